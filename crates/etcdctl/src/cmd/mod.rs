@@ -1,7 +1,7 @@
 //! The commands, one file each.
 //!
-//! Each file declares a command ([`CommandSpec`]), checks its arguments, calls the cluster and prints the result. Arguments
-//! are checked before any request, in the same order as in etcd's etcdctl.
+//! Each file declares a command ([`CommandSpec`]), checks its arguments, calls the cluster and prints the result.
+//! Arguments are checked before any request, in the same order as in etcd's etcdctl.
 
 pub mod alarm;
 pub mod auth;

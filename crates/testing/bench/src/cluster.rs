@@ -204,7 +204,7 @@ fn plan(
         ..client::Tls::default()
     });
     let scheme = if tls.is_some() { "https" } else { "http" };
-    let mut members = testkit::Member::founders(vec![program.to_owned(); count], directory, ports, tls.as_ref());
+    let mut members = testkit::Member::initial_members(vec![program.to_owned(); count], directory, ports, tls.as_ref());
     for (member, number) in members.iter_mut().zip(2 * count as u16..) {
         // etcd recommends a port of its own for HTTP. On a shared TLS port, it serves gRPC through a slower HTTP server.
         member.flags(&["--listen-client-http-urls", &format!("{scheme}://127.0.0.1:{}", ports.port(number))]);

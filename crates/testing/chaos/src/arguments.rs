@@ -24,13 +24,13 @@ pub struct Arguments {
     #[arg(long, value_parser = three_or_five)]
     pub members: Option<u64>,
     /// A kind of fault that must have an effect in each round; may be repeated
-    #[arg(long, value_name = "KIND", value_parser = fault_kind)]
-    pub demand: Vec<String>,
+    #[arg(long = "require-fault", alias = "demand", value_name = "KIND", value_parser = fault_kind)]
+    pub required_faults: Vec<String>,
     /// Only verify that the checks detect lost writes, by a power loss with syncs disabled
-    #[arg(long)]
-    pub guard: bool,
+    #[arg(long, alias = "guard")]
+    pub self_test: bool,
     /// Only kill, stop or isolate this many leaders in turn; no request through the other members may fail
-    #[arg(long, value_name = "COUNT", conflicts_with_all = ["guard", "demand"])]
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["self_test", "required_faults"])]
     pub leaders: Option<u32>,
     /// Disables membership changes
     #[arg(long)]
@@ -39,14 +39,14 @@ pub struct Arguments {
     #[arg(long)]
     pub backups: bool,
     /// Prints each fault when it starts
-    #[arg(long)]
-    pub tell: bool,
+    #[arg(long, alias = "tell")]
+    pub verbose: bool,
     /// Also keeps logs, data and history of rounds that pass
     #[arg(long)]
     pub keep: bool,
     /// Runs one round of this many seconds in the current namespaces
     #[arg(long, hide = true)]
-    pub inside: Option<u64>,
+    pub round_seconds: Option<u64>,
 }
 
 /// Parses the cluster size.

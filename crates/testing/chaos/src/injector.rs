@@ -41,10 +41,10 @@ impl Injected {
     }
 
     /// The required kinds that had no effect.
-    pub fn missed<'a>(&self, demanded: &'a [String]) -> Vec<&'a str> {
+    pub fn missed<'a>(&self, required: &'a [String]) -> Vec<&'a str> {
         let counts = self.counts();
         let with_effect = |name: &str| counts.get(name).is_some_and(|(with_effect, _)| *with_effect > 0);
-        demanded.iter().map(String::as_str).filter(|name| !with_effect(name)).collect()
+        required.iter().map(String::as_str).filter(|name| !with_effect(name)).collect()
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
         let faults = vec![("loss", effects), ("loss", no_effects.clone()), ("one killed", no_effects)];
         let injected = Injected { faults, ..Injected::default() };
         assert_eq!(injected.counts(), BTreeMap::from([("loss", (1, 2)), ("one killed", (0, 1))]));
-        let demanded = ["loss", "one killed", "all killed"].map(str::to_owned);
-        assert_eq!(injected.missed(&demanded), ["one killed", "all killed"]);
+        let required = ["loss", "one killed", "all killed"].map(str::to_owned);
+        assert_eq!(injected.missed(&required), ["one killed", "all killed"]);
     }
 }

@@ -46,8 +46,8 @@ use std::process::ExitCode;
 
 fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
-    match arguments.inside {
-        Some(seconds) => run::inside(&arguments, seconds),
+    match arguments.round_seconds {
+        Some(seconds) => run::one_round(&arguments, seconds),
         None => runner::rounds(&arguments),
     }
 }

@@ -106,12 +106,12 @@ impl Member {
     }
 
     /// Kills the process and keeps it down until [`Member::release`]. Returns whether it was running.
-    pub fn hold_down(&mut self) -> bool {
+    pub fn kill_and_keep_down(&mut self) -> bool {
         self.down += 1;
         self.kill()
     }
 
-    /// Undoes one [`Member::hold_down`]. The last call starts the process.
+    /// Undoes one [`Member::kill_and_keep_down`]. The last call starts the process.
     pub fn release(&mut self) -> Result<()> {
         assert!(self.down > 0, "the member is held down");
         self.down -= 1;

@@ -37,7 +37,7 @@ pub fn clock_library() -> Result<PathBuf> {
     library("faketime/libfaketimeMT.so.1", "libfaketime")
 }
 
-/// The library that disables syncs, for `--guard`.
+/// The library that disables syncs, for `--self-test`.
 pub fn no_sync_library() -> Result<PathBuf> {
     library("libeatmydata.so", "libeatmydata1")
 }

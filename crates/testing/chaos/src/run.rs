@@ -31,13 +31,13 @@ const RETRIES: u64 = 2;
 const RETRIED_KINDS_MAX: usize = 4;
 /// Time for a new cluster to start serving.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// The writes that `--guard` waits for before its sync, and again before the power loss.
-const GUARD_WRITES: u64 = 100;
+/// The writes that `--self-test` waits for before its sync, and again before the power loss.
+const SELF_TEST_WRITES: u64 = 100;
 /// Short, because a cluster that has lost writes never quiesces: its watches wait for the lost revisions.
-const GUARD_TIMEOUT: Duration = Duration::from_secs(10);
+const SELF_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs a round in its own namespaces.
-pub fn inside(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
+pub fn one_round(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
     end_with_parent()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let seed = arguments.seed.context("a round has a seed")?;
@@ -46,7 +46,7 @@ pub fn inside(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
     let mut round = Round::new(arguments, seed, members)?;
     let result = match arguments.leaders {
         Some(count) => round.leaders(&runtime, seed, count),
-        None if arguments.guard => round.guard(&runtime),
+        None if arguments.self_test => round.self_test(&runtime),
         None => round.run(&runtime, seed, seconds),
     };
     let findings = result.or_else(|error| match error.downcast::<TimedOut>() {
@@ -81,8 +81,8 @@ fn end_with_parent() -> Result<()> {
 struct Round<'a> {
     program: &'a Path,
     directory: &'a Path,
-    demand: &'a [String],
-    tell: bool,
+    required_faults: &'a [String],
+    verbose: bool,
     /// Whether to take backups regardless of the seed.
     backups: bool,
     setup: Setup,
@@ -93,14 +93,23 @@ struct Round<'a> {
 impl<'a> Round<'a> {
     fn new(arguments: &'a Arguments, seed: u64, members: usize) -> Result<Round<'a>> {
         let mut setup = Setup::new(members, seed, &arguments.etcd, &arguments.directory)?;
-        if arguments.guard {
+        if arguments.self_test {
             let library = prerequisites::no_sync_library()?;
             setup.members.iter_mut().for_each(|member| member.preload.push(library.clone()));
         }
         setup.start()?;
-        let Arguments { etcd: program, directory, demand, tell, backups, .. } = arguments;
-        let (tell, backups, history) = (*tell, *backups, History::default());
-        Ok(Round { program, directory, demand, tell, backups, setup, same_members: arguments.same_members, history })
+        let Arguments { etcd: program, directory, required_faults, verbose, backups, .. } = arguments;
+        let (verbose, backups, history) = (*verbose, *backups, History::default());
+        Ok(Round {
+            program,
+            directory,
+            required_faults,
+            verbose,
+            backups,
+            setup,
+            same_members: arguments.same_members,
+            history,
+        })
     }
 
     /// Runs faults, load, quiescence and checks.
@@ -120,7 +129,7 @@ impl<'a> Round<'a> {
         let taken = backups.map(|operator| runtime.block_on(operator.end())).transpose()?;
         for message in std::mem::take(&mut self.setup.expected_exits) {
             writeln!(faults, "{message}")?;
-            if self.tell {
+            if self.verbose {
                 println!("  {message}");
             }
         }
@@ -187,7 +196,7 @@ impl<'a> Round<'a> {
 
     /// Runs the seed's schedule, retries required faults that had no effect, and finally isolates the leader.
     fn faults(&mut self, seed: u64, began: Instant, length: Duration, log: &mut impl Write) -> Result<Injected> {
-        let verbose = self.tell;
+        let verbose = self.verbose;
         let mut report = |line: &str| {
             if verbose {
                 println!("  {line}");
@@ -219,24 +228,24 @@ impl<'a> Round<'a> {
     }
 
     /// Tests the checks: with syncs disabled, a power loss on all members must be reported as lost writes.
-    fn guard(&mut self, runtime: &tokio::runtime::Runtime) -> Result<Findings> {
+    fn self_test(&mut self, runtime: &tokio::runtime::Runtime) -> Result<Findings> {
         runtime.block_on(wait_until_serving(&mut self.setup))?;
         // No compactions: lost revisions would be indistinguishable from compacted ones.
         let mut load = Load::start(&self.setup, 1, false)?;
-        runtime.block_on(more_writes(&load, GUARD_WRITES))?;
+        runtime.block_on(more_writes(&load, SELF_TEST_WRITES))?;
         // Make the writes so far durable. Later ones are not, because the members' syncs are disabled.
         for member in &self.setup.members {
             member.disk.sync()?;
         }
-        runtime.block_on(more_writes(&load, GUARD_WRITES))?;
+        runtime.block_on(more_writes(&load, SELF_TEST_WRITES))?;
         for member in &mut self.setup.members {
-            member.hold_down();
+            member.kill_and_keep_down();
             member.disk.lose_power()?;
         }
         for member in &mut self.setup.members {
             member.release()?;
         }
-        let checkers = Checkers::new(self.setup.members.len(), GUARD_TIMEOUT)?;
+        let checkers = Checkers::new(self.setup.members.len(), SELF_TEST_TIMEOUT)?;
         let served = runtime.block_on(checkers.serve(&mut self.setup, &load))?;
         runtime.block_on(load.stop())?;
         let final_checks = match served {
@@ -260,7 +269,7 @@ impl<'a> Round<'a> {
 
     /// Required kinds that are enabled and that had no effect.
     fn missed(&self, injected: &Injected) -> Vec<&'static Kind> {
-        let missed = injected.missed(self.demand);
+        let missed = injected.missed(self.required_faults);
         schedule::enabled(self.same_members).filter(|kind| missed.contains(&kind.name)).collect()
     }
 

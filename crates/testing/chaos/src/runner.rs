@@ -31,13 +31,13 @@ pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
     let own = arguments.directory.join(std::process::id().to_string());
     fs::create_dir_all(&own).with_context(|| format!("cannot create {}", own.display()))?;
     let first = arguments.seed.unwrap_or_else(seed);
-    let ends_by_itself = arguments.guard || arguments.leaders.is_some();
-    let lengths = if ends_by_itself { vec![0] } else { lengths(arguments) };
+    let is_untimed = arguments.self_test || arguments.leaders.is_some();
+    let lengths = if is_untimed { vec![0] } else { lengths(arguments) };
     for (seed, (turn, minutes)) in (first..).zip(lengths.into_iter().enumerate()) {
         let members = arguments.members.unwrap_or(if turn % 2 == 0 { 3 } else { 5 });
         let repeat = format!("cargo x chaos --seed {seed} --members {members} --minutes {minutes}");
-        match (arguments.guard, arguments.leaders) {
-            (true, _) => println!("seed {seed}: {members} members; the guard"),
+        match (arguments.self_test, arguments.leaders) {
+            (true, _) => println!("seed {seed}: {members} members, self-test"),
             (_, Some(count)) => println!("seed {seed}: {members} members, {count} leader failures"),
             _ => println!("seed {seed}: {members} members, {minutes} minutes; `{repeat}` repeats this schedule"),
         }
@@ -87,12 +87,19 @@ fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, secon
     command.arg(std::env::current_exe()?);
     command.arg("--etcd").arg(fs::canonicalize(&arguments.etcd).context("cannot find the program under test")?);
     command.arg("--directory").arg(fs::canonicalize(directory)?);
-    command.args(["--seed", &seed.to_string(), "--members", &members.to_string(), "--inside", &seconds.to_string()]);
+    command.args([
+        "--seed",
+        &seed.to_string(),
+        "--members",
+        &members.to_string(),
+        "--round-seconds",
+        &seconds.to_string(),
+    ]);
     let switches = [
-        (arguments.guard, "--guard"),
+        (arguments.self_test, "--self-test"),
         (arguments.same_members, "--same-members"),
         (arguments.backups, "--backups"),
-        (arguments.tell, "--tell"),
+        (arguments.verbose, "--verbose"),
         (arguments.keep, "--keep"),
     ];
     for (given, flag) in switches {
@@ -103,8 +110,8 @@ fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, secon
     if let Some(count) = arguments.leaders {
         command.args(["--leaders", &count.to_string()]);
     }
-    for kind in &arguments.demand {
-        command.args(["--demand", kind]);
+    for kind in &arguments.required_faults {
+        command.args(["--require-fault", kind]);
     }
     // The pipe stays open until this process exits.
     let mut process = Process::spawn(command.stdin(Stdio::piped()))?;

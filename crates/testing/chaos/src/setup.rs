@@ -89,7 +89,7 @@ impl Setup {
         }
         netns::clients(members)?;
         let mut spare = all.pop().context("there is a spare member")?;
-        spare.hold_down();
+        spare.kill_and_keep_down();
         Ok(Setup {
             members: all,
             spare,
@@ -155,7 +155,7 @@ impl Setup {
     fn lose_data(&mut self, number: usize) {
         let member = self.or_spare(number);
         member.end_join();
-        member.hold_down();
+        member.kill_and_keep_down();
         let cleared = member.disk.clear();
         self.record_error("cannot delete the data", cleared);
     }

@@ -33,7 +33,7 @@ impl Cluster {
         let directory = scratch.join(&token);
         std::fs::create_dir_all(&directory)?;
         let chosen = ours.iter().map(|&ours| if ours { &programs.ours } else { &programs.real });
-        let mut members = Member::founders(chosen.cloned().collect(), &directory, &ports, None);
+        let mut members = Member::initial_members(chosen.cloned().collect(), &directory, &ports, None);
         for (member, &ours) in members.iter_mut().zip(ours) {
             member.flags(&["--log-level", "warn", "--initial-cluster-token", &token]);
             member.flags(&["--max-request-bytes", &lane.limits.request_bytes.to_string()]);

@@ -35,8 +35,9 @@ static KEY: LazyLock<KeyPair> = LazyLock::new(|| {
 /// The pieces of the input are a revocation list, a root, a leaf and intermediates.
 pub fn check(bytes: &[u8]) {
     let [list, root, leaf, intermediates @ ..] = &pieces(bytes)[..] else { return };
-    let leaf = signed_again(leaf);
-    let mut intermediates: Vec<_> = intermediates.iter().take(INTERMEDIATES_MAX).map(|der| signed_again(der)).collect();
+    let leaf = with_valid_signature(leaf);
+    let mut intermediates: Vec<_> =
+        intermediates.iter().take(INTERMEDIATES_MAX).map(|der| with_valid_signature(der)).collect();
     let info = CertificateInfo::of(&leaf);
     let results = [
         verify::host(&leaf, "a.example"),
@@ -70,7 +71,7 @@ pub fn check(bytes: &[u8]) {
 }
 
 /// Replaces an Ed25519 signature with a valid one. Other input is unchanged.
-fn signed_again(der: &[u8]) -> CertificateDer<'static> {
+fn with_valid_signature(der: &[u8]) -> CertificateDer<'static> {
     let unsigned = &der[..der.len().saturating_sub(SIGNATURE_BYTES)];
     match unsigned.strip_suffix(BEFORE_SIGNATURE).and_then(|start| start.get(HEADER_BYTES..)) {
         Some(signed) => [unsigned, &KEY.sign(signed).expect("any bytes can be signed")].concat().into(),
@@ -151,7 +152,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let (root, middle, leaf) = (sign(&root, &root), sign(&middle, &root), sign(&leaf, &middle));
     let roots = Roots::from_pem(&pem("CERTIFICATE", &root)).expect("the root is valid");
     let now = UnixTime::since_unix_epoch(Duration::from_secs(1 << 30));
-    let result = verify::chain(&signed_again(&leaf), &[signed_again(&middle)], &roots, Usage::Server, now);
+    let result =
+        verify::chain(&with_valid_signature(&leaf), &[with_valid_signature(&middle)], &roots, Usage::Server, now);
     result.expect("the chain is valid after it is signed again");
 
     let mut seeds = vec![

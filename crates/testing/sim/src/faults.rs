@@ -181,8 +181,8 @@ impl Fault {
     }
 }
 
-/// Whether faults of two kinds can overlap. [`Fault::Heal`] never does. Only runs with `unlimited_faults` corrupt more than one
-/// disk at a time.
+/// Whether faults of two kinds can overlap. [`Fault::Heal`] never does. Only runs with `unlimited_faults` corrupt more
+/// than one disk at a time.
 pub fn can_overlap(one: usize, other: usize, unlimited_faults: bool) -> bool {
     one != other
         && one != HEAL

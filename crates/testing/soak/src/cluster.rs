@@ -44,7 +44,8 @@ impl Cluster {
         let pair = certificates::sign(&authority, "member", &["127.0.0.1"]);
         let tls = |pair| Tls { authorities: Some(authority.certificate()), pair: Some(pair), ..Tls::default() };
         let ports = Ports::reserve();
-        let mut members = Member::founders(vec![program.to_owned(); 3], &directory, &ports, Some(&tls(pair.clone())));
+        let mut members =
+            Member::initial_members(vec![program.to_owned(); 3], &directory, &ports, Some(&tls(pair.clone())));
         for member in &mut members {
             member.add_mutual_tls_flags(&authority.certificate(), &pair);
             // At the default cost, logins would use more CPU time than all other load.

@@ -49,7 +49,7 @@ impl Cluster {
         let ports = Ports::reserve();
         let directory = new_directory(title);
         let timing = if programs.len() == 1 { ELECTIONS } else { STABLE };
-        let mut members = Member::founders(programs, &directory, &ports, None);
+        let mut members = Member::initial_members(programs, &directory, &ports, None);
         for member in &mut members {
             member.disable_syncs();
             member.flags(&["--initial-cluster-token", title]);
@@ -70,9 +70,9 @@ impl Cluster {
     /// Starts the first `count` members as a cluster of their own, and waits for a leader. The others are configured to
     /// join it.
     pub async fn start_first(&mut self, count: usize) {
-        let (founders, others) = self.members.split_at_mut(count);
-        let pairs = founders.iter().map(Member::pair).collect::<Vec<_>>().join(",");
-        for member in founders {
+        let (initial_members, others) = self.members.split_at_mut(count);
+        let pairs = initial_members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+        for member in initial_members {
             member.flags(&["--initial-cluster", &pairs]);
             member.start();
         }

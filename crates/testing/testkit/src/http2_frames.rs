@@ -44,7 +44,7 @@ pub fn literal(name: &str, value: &str) -> Vec<u8> {
 }
 
 /// The preface and empty settings, with which a client starts a connection.
-pub fn greeting() -> Vec<u8> {
+pub fn client_preface() -> Vec<u8> {
     [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()
 }
 

@@ -60,7 +60,7 @@ impl Member {
 
     /// The members `m1`, `m2`, … of a new cluster, with the flags for their names, directories, URLs and initial
     /// cluster. Each takes two ports from the start of the block.
-    pub fn founders(programs: Vec<PathBuf>, directory: &Path, ports: &Ports, tls: Option<&Tls>) -> Vec<Member> {
+    pub fn initial_members(programs: Vec<PathBuf>, directory: &Path, ports: &Ports, tls: Option<&Tls>) -> Vec<Member> {
         let member = |(number, program): (u16, PathBuf)| {
             let (client_port, peer_port) = (ports.port(2 * number), ports.port(2 * number + 1));
             let mut member = Member::new(&format!("m{}", number + 1), program, directory, client_port, peer_port);

@@ -78,13 +78,13 @@ impl SmallDisk {
     }
 
     /// Uses up all inodes.
-    pub fn take_all_files(&self) {
+    pub fn exhaust_inodes(&self) {
         std::fs::create_dir(self.filler()).expect("some inodes are free");
         let mut names = (0..u32::MAX).map(|at| self.filler().join(at.to_string()));
         while names.next().is_some_and(|name| File::create_new(name).is_ok()) {}
     }
 
-    /// Undoes `take_all_files`.
+    /// Undoes `exhaust_inodes`.
     pub fn free_files(&self) {
         std::fs::remove_dir_all(self.filler()).expect("the filler can be removed");
     }

@@ -17,10 +17,10 @@ pub struct Options {
     /// Only inject this many leader failures, one after the other.
     pub leaders: Option<u64>,
     /// Kinds of faults that must have an effect in each round.
-    pub demand: &'static [&'static str],
+    pub required_faults: &'static [&'static str],
 }
 
-/// Verifies that the checks detect lost writes (`--guard`), then runs faults and load once for each of `runs`. The
+/// Verifies that the checks detect lost writes (`--self-test`), then runs faults and load once for each of `runs`. The
 /// program checks its own prerequisites.
 pub fn run(runs: &[Options]) -> Result<()> {
     let bin = build::programs(&["etcd", "chaos"])?;
@@ -29,12 +29,12 @@ pub fn run(runs: &[Options]) -> Result<()> {
         command.arg("--etcd").arg(bin.join("etcd")).arg("--directory").arg(shell::target().join("chaos"));
         command
     };
-    let guard = || {
-        let mut guard = command();
-        guard.arg("--guard");
-        Outcome::of(guard)
+    let self_test = || {
+        let mut self_test = command();
+        self_test.arg("--self-test");
+        Outcome::of(self_test)
     };
-    rerun_if_inconclusive("chaos --guard", guard()?, guard)?;
+    rerun_if_inconclusive("chaos --self-test", self_test()?, self_test)?;
     for run in runs {
         let faults = || Outcome::of(arguments(command(), run));
         match run.seed {
@@ -54,8 +54,8 @@ fn arguments(mut faults: Command, run: &Options) -> Command {
             faults.args([name, &value.to_string()]);
         }
     }
-    for kind in run.demand {
-        faults.args(["--demand", kind]);
+    for kind in run.required_faults {
+        faults.args(["--require-fault", kind]);
     }
     faults
 }

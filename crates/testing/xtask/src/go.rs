@@ -16,11 +16,11 @@ pub fn require() -> Result<()> {
     Ok(())
 }
 
-/// `go VERB` in this directory, using the versions pinned by the module's lock file.
-pub fn command(directory: &Path, verb: &str) -> Command {
+/// `go SUBCOMMAND` in this directory, using the versions pinned by the module's lock file.
+pub fn command(directory: &Path, subcommand: &str) -> Command {
     let cache = shell::root().join(".cache").join("clients").join("go");
     let mut command = Command::new("go");
-    command.current_dir(directory).arg(verb);
+    command.current_dir(directory).arg(subcommand);
     command.env("GOMODCACHE", cache.join("mod")).env("GOCACHE", cache.join("build"));
     // Keep the cache deletable, and download no other toolchain.
     command.env("GOFLAGS", "-mod=readonly -modcacherw").env("GOTOOLCHAIN", "local").env("GOWORK", "off");

@@ -25,7 +25,7 @@ pub struct SimFaults {
     /// Report `QuotaExceeded` instead of `StorageFull`.
     pub over_quota: bool,
     /// Power is lost during the operation with this number ([`crate::SimDisk::operations`] counts them from 1).
-    pub dies_at: Option<u64>,
+    pub power_loss_at: Option<u64>,
 }
 
 /// Counts of writes and injected faults.

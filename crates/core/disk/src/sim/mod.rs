@@ -124,7 +124,7 @@ impl SimDisk {
     }
 
     /// Restarts after a power loss: unsynced bytes and names are kept, lost or torn. Open files become invalid.
-    /// `dies_at` is cleared.
+    /// `power_loss_at` is cleared.
     pub fn restart(&self) -> SimDisk {
         let mut state = self.locked();
         state.lose_power();
@@ -133,8 +133,8 @@ impl SimDisk {
         self.clone()
     }
 
-    /// Restarts after a process crash: all written data remains, still unsynced. Open files become invalid. `dies_at`
-    /// is cleared.
+    /// Restarts after a process crash: all written data remains, still unsynced. Open files become invalid.
+    /// `power_loss_at` is cleared.
     pub fn restart_process(&self) -> SimDisk {
         self.locked().begin_generation();
         self.clone()
@@ -397,7 +397,7 @@ impl State {
     fn begin_operation(&mut self) -> io::Result<Power> {
         self.check_power()?;
         self.operations += 1;
-        Ok(match self.faults.dies_at == Some(self.operations) {
+        Ok(match self.faults.power_loss_at == Some(self.operations) {
             true => Power::Lost,
             false => Power::On,
         })
@@ -507,7 +507,7 @@ impl State {
     fn begin_generation(&mut self) {
         self.generation += 1;
         self.dead = false;
-        self.faults.dies_at = None;
+        self.faults.power_loss_at = None;
     }
 
     /// Frees the files that have neither a name nor an open handle.

@@ -113,8 +113,8 @@ fn check(found: &[Vec<u8>], synced: u64, begun: u64, context: &str) {
     }
 }
 
-fn dies_at(operation: u64) -> SimFaults {
-    SimFaults { dies_at: Some(operation), ..SimFaults::default() }
+fn power_loss_at(operation: u64) -> SimFaults {
+    SimFaults { power_loss_at: Some(operation), ..SimFaults::default() }
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn a_crash_at_any_operation_loses_nothing_that_was_synced() {
     for seed in 0..40 {
         for operation in 1..=operations {
             let context = format!("seed {seed}, power lost at operation {operation}");
-            let disk = SimDisk::new(seed * 1000 + operation, dies_at(operation));
+            let disk = SimDisk::new(seed * 1000 + operation, power_loss_at(operation));
             let (synced, begun) = match Log::open(&disk) {
                 Ok((mut log, _)) => {
                     let (synced, begun, result) = work(&mut log, 0);
@@ -142,7 +142,7 @@ fn a_crash_at_any_operation_loses_nothing_that_was_synced() {
             // Recovery is interrupted too, one operation later each time, until it completes.
             let mut step = 1;
             let (mut log, found) = loop {
-                disk.set_faults(dies_at(disk.operations() + step));
+                disk.set_faults(power_loss_at(disk.operations() + step));
                 match Log::open(&disk) {
                     Ok(open) => break open,
                     Err(error) if disk.is_dead() => {

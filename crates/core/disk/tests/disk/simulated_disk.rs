@@ -96,7 +96,7 @@ fn a_later_sync_does_not_repair_a_failed_one() {
 #[test]
 fn power_is_lost_at_the_chosen_operation_until_the_restart() {
     let (disk, file) = disk_with_file(1);
-    disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 2), ..SimFaults::default() });
+    disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + 2), ..SimFaults::default() });
     file.write_at(0, &[b"x"]).unwrap();
     assert!(file.write_at(0, &[b"y"]).is_err());
     assert!(disk.is_dead());

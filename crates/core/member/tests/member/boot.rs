@@ -169,18 +169,19 @@ fn a_first_start_recovers_from_a_crash_at_any_operation() {
     workload(&whole).unwrap();
     let operations = whole.operations();
     assert!(operations > 10, "{operations}");
-    for dies_at in 1..=operations {
-        let disk = SimDisk::new(dies_at, SimFaults { dies_at: Some(dies_at), ..SimFaults::default() });
-        assert!(workload(&disk).is_err(), "the disk died at {dies_at}");
+    for power_loss_at in 1..=operations {
+        let disk =
+            SimDisk::new(power_loss_at, SimFaults { power_loss_at: Some(power_loss_at), ..SimFaults::default() });
+        assert!(workload(&disk).is_err(), "the disk died at {power_loss_at}");
         let disk = disk.restart();
         let mut opened = match try_open(&disk, first_start()) {
             Ok(opened) => opened,
-            Err(fault) => panic!("died at {dies_at}: {fault}"),
+            Err(fault) => panic!("died at {power_loss_at}: {fault}"),
         };
         lead(&mut opened).unwrap();
         write(&mut opened, 2, "k").unwrap();
-        assert!(opened.store.view().revision() >= 2, "died at {dies_at}");
-        assert_eq!(opened.core.conf_state().voters, [7], "died at {dies_at}");
+        assert!(opened.store.view().revision() >= 2, "died at {power_loss_at}");
+        assert_eq!(opened.core.conf_state().voters, [7], "died at {power_loss_at}");
     }
 }
 
@@ -290,7 +291,7 @@ fn a_snapshot_that_arrives_twice_always_has_a_sidecar() {
     for (step, seed) in (1..=operations).flat_map(|step| (0..20).map(move |seed| (step, seed))) {
         let disk = SimDisk::new(seed, SimFaults::default());
         pending_snapshot(&disk, Some(&v2_sidecar()));
-        disk.set_faults(SimFaults { dies_at: Some(disk.operations() + step), ..SimFaults::default() });
+        disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + step), ..SimFaults::default() });
         assert!(receive(&disk, index, &image, &v2_sidecar()).is_err(), "the disk died at step {step}");
         let opened = try_open(&disk.restart(), first_start());
         let opened = opened.unwrap_or_else(|fault| panic!("died at step {step}, seed {seed}: {fault}"));
@@ -310,7 +311,7 @@ fn a_crash_while_installing_at_start_is_tried_again() {
     for step in 1..=operations {
         let disk = disk();
         pending_snapshot(&disk, Some(""));
-        disk.set_faults(SimFaults { dies_at: Some(disk.operations() + step), ..SimFaults::default() });
+        disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + step), ..SimFaults::default() });
         assert!(try_open(&disk, first_start()).is_err(), "the disk died at step {step}");
         let opened = try_open(&disk.restart(), first_start());
         let opened = opened.unwrap_or_else(|fault| panic!("died at step {step}: {fault}"));

@@ -142,24 +142,28 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
     workload(&whole, &mut 0).unwrap();
     let operations = whole.operations();
     assert!(operations > 100, "{operations} operations");
-    for dies_at in 1..=operations {
-        let disk = SimDisk::new(dies_at, SimFaults { dies_at: Some(dies_at), ..SimFaults::default() });
+    for power_loss_at in 1..=operations {
+        let disk =
+            SimDisk::new(power_loss_at, SimFaults { power_loss_at: Some(power_loss_at), ..SimFaults::default() });
         let mut acknowledged = 0;
-        assert!(workload(&disk, &mut acknowledged).is_err(), "the disk died at {dies_at}");
+        assert!(workload(&disk, &mut acknowledged).is_err(), "the disk died at {power_loss_at}");
         let disk = disk.restart();
         if !Log::exists(&disk, DIR).unwrap() {
-            assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (died at {dies_at})");
+            assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (died at {power_loss_at})");
             continue;
         }
         let (mut log, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES)
-            .unwrap_or_else(|fault| panic!("died at {dies_at}, {acknowledged} acknowledged: {fault}"));
+            .unwrap_or_else(|fault| panic!("died at {power_loss_at}, {acknowledged} acknowledged: {fault}"));
         let last = recovered.base.0 + recovered.entries.len() as u64;
-        assert!(last >= acknowledged, "died at {dies_at}: {acknowledged} were acknowledged, {last} were recovered");
-        assert!(last <= acknowledged + 1, "died at {dies_at}: {last} entries, {acknowledged} acknowledged");
+        assert!(
+            last >= acknowledged,
+            "died at {power_loss_at}: {acknowledged} were acknowledged, {last} were recovered"
+        );
+        assert!(last <= acknowledged + 1, "died at {power_loss_at}: {last} entries, {acknowledged} acknowledged");
         log.append(&[run(last + 1, last + 1, 1)]).unwrap();
         drop(log);
         let (_, again) = reopen(&disk);
-        assert_eq!(again.base.0 + again.entries.len() as u64, last + 1, "died at {dies_at}: appending continues");
+        assert_eq!(again.base.0 + again.entries.len() as u64, last + 1, "died at {power_loss_at}: appending continues");
     }
 }
 
@@ -252,7 +256,7 @@ fn a_power_loss_while_segments_are_released_leaves_no_gap() {
             log.append(&[run(index, index, 1)]).unwrap();
         }
         // Crash during the removal or right after it.
-        disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 1 + seed % 12), ..SimFaults::default() });
+        disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + 1 + seed % 12), ..SimFaults::default() });
         let _ = log.release(Release::up_to(350));
         disk.kill();
         let (_, recovered) = reopen(&disk.restart());

@@ -8,7 +8,7 @@
 //!            └──────┴─────────┴──────┴──────────┴───────────┴──────┴──────┴─ ─  size is of the whole body
 //!   item     ┌──────────┬──────────────────┬──────┐
 //!            │ checksum │ size ·16 + kind  │ body │                         u32 LE, u32 LE; size is of the whole item,
-//!            └──────────┴──────────────────┴──────┘                         checksum is CRC-32C of all that follows it,
+//!            └──────────┴──────────────────┴──────┘                         checksum: CRC-32C of all that follows it,
 //!                                                                           bound to the item's location
 //!   change   ┌─────┬──────────┬────────────────┬───────────────────────┐
 //!   of a key │ sub │ previous │ [previous sub] │ encoded KeyValue      │    varints; previous is 0, or 1 + how far back

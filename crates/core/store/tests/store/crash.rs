@@ -117,7 +117,7 @@ fn resume(store: &mut Store<SimDisk>, workload: &Workload, mut durable: u64) -> 
 }
 
 fn crash_at(workload: &Workload, seed: u64, operation: u64) {
-    let faults = SimFaults { dies_at: Some(operation), ..SimFaults::default() };
+    let faults = SimFaults { power_loss_at: Some(operation), ..SimFaults::default() };
     let disk = SimDisk::new(seed.wrapping_mul(1_000_003) + operation, faults);
     let settings = || workload.settings.clone();
     let (durable, created) = match Store::create(disk.clone(), DIR, settings()) {
@@ -140,7 +140,7 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     let model = &workload.models[applied as usize];
     assert_same(&store.view(), model, &mut rng);
     // Crash again while resuming.
-    disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 1 + operation % 23), ..SimFaults::default() });
+    disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + 1 + operation % 23), ..SimFaults::default() });
     let (more, ended) = resume(&mut store, workload, durable);
     if !ended {
         drop(store);

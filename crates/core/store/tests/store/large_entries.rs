@@ -88,7 +88,7 @@ fn a_crash_between_the_frames_leaves_none_of_them() {
         let disk = SimDisk::new(seed, SimFaults::default());
         let mut store = with_keys(&disk, few_in_a_frame());
         let before = (store.applied().0, dump(&store));
-        disk.set_faults(SimFaults { dies_at: Some(disk.operations() + 1 + seed % 14), ..SimFaults::default() });
+        disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + 1 + seed % 14), ..SimFaults::default() });
         let change = entry(before.0 + 1, delete("a", "z"));
         let done = store.apply(std::slice::from_ref(&change), &|_| false).and_then(|_| store.sync()).is_ok();
         drop(store);

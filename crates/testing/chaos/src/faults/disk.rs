@@ -45,12 +45,12 @@ fn full(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duratio
     })
 }
 
-pub fn power_of_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+pub fn power_loss_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let victims = vec![setup.any(&mut fault.rng)];
     power(setup, victims, fault, fault.duration)
 }
 
-pub fn power_of_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+pub fn power_loss_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let victims = (0..setup.members.len()).collect();
     power(setup, victims, fault, fault.duration / 3)
 }
@@ -58,7 +58,7 @@ pub fn power_of_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
 /// Counts one effect for each disk that loses data.
 fn power(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duration) -> FollowUps {
     for &victim in &victims {
-        setup.members[victim].hold_down();
+        setup.members[victim].kill_and_keep_down();
     }
     for &victim in &victims {
         match setup.members[victim].disk.lose_power() {

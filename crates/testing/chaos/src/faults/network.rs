@@ -53,7 +53,7 @@ pub fn split(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     isolate(setup, &group, fault)
 }
 
-pub fn all_apart(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+pub fn isolate_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let all = members(setup);
     let links = between(&all, &all);
     cut(setup, links, fault, fault.duration / 2)

@@ -30,12 +30,12 @@ pub fn kill_all(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
 }
 
 fn kill(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duration) -> FollowUps {
-    victims.iter().for_each(|&victim| hold_down(setup, victim, &fault.effects));
+    victims.iter().for_each(|&victim| kill_and_keep_down(setup, victim, &fault.effects));
     then(duration, move |setup| release(setup, &victims))
 }
 
-fn hold_down(setup: &mut Setup, victim: usize, effects: &EffectCounter) {
-    let ran = setup.members[victim].hold_down();
+fn kill_and_keep_down(setup: &mut Setup, victim: usize, effects: &EffectCounter) {
+    let ran = setup.members[victim].kill_and_keep_down();
     effects.add(u64::from(ran));
 }
 
@@ -52,7 +52,7 @@ pub fn crash_loop(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let (rng, duration) = (&mut fault.rng, fault.duration);
     let victim = setup.any(rng);
     let times = rng.u32(2..6);
-    setup.members[victim].hold_down();
+    setup.members[victim].kill_and_keep_down();
     let mut follow_ups = FollowUps::new();
     for turn in 1..=times {
         let at = duration * turn / times;
@@ -61,7 +61,8 @@ pub fn crash_loop(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
             // The kill precedes the next start, so kills and starts alternate.
             let lifetime = (duration / times).min(LIFETIME_MAX).mul_f64(rng.f64());
             let effects = fault.effects.clone();
-            follow_ups.push((at + lifetime, Box::new(move |setup: &mut Setup| hold_down(setup, victim, &effects))));
+            follow_ups
+                .push((at + lifetime, Box::new(move |setup: &mut Setup| kill_and_keep_down(setup, victim, &effects))));
         }
     }
     follow_ups
@@ -78,7 +79,7 @@ pub fn stop_leader(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     mark_isolated(setup, leader, follow_ups)
 }
 
-pub fn stop_most(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
+pub fn stop_all_but_one(setup: &mut Setup, fault: &mut Fault) -> FollowUps {
     let victims = setup.some(setup.members.len() - 1, &mut fault.rng);
     stop(setup, victims, fault, fault.duration / 2)
 }

@@ -37,7 +37,7 @@ pub async fn write(number: usize, client: Client, recorder: Arc<Recorder>, seed:
         let request = writer.draw();
         let begin = recorder.now();
         let outcome = send(&client, &request).await;
-        writer.learn(&outcome);
+        writer.note_revisions(&outcome);
         recorder.record_op(number, begin, request, outcome);
         recorder.pause(Duration::from_millis(writer.rng.u64(0..PAUSE_MAX_MS))).await;
     }
@@ -110,7 +110,7 @@ impl Writer {
     }
 
     /// Remembers the mod revisions of the keys that were read.
-    fn learn(&mut self, outcome: &Outcome) {
+    fn note_revisions(&mut self, outcome: &Outcome) {
         let Outcome::Answered(response) = outcome else { return };
         let mut kvs = Vec::new();
         match response {

@@ -39,7 +39,7 @@ impl Round<'_> {
             let kind = KINDS.iter().find(|kind| kind.name == *name).expect("the fault kind exists");
             let from = load.recorder.now();
             let planned = Planned { at: began.elapsed(), kind, duration: DURATION, seed: seed ^ u64::from(number) };
-            let verbose = self.tell;
+            let verbose = self.verbose;
             injector::execute(&mut self.setup, began, vec![planned], &mut injected, |line| {
                 if verbose {
                     println!("  {line}");

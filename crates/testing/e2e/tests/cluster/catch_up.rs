@@ -13,7 +13,7 @@ const INSTALLED: &str = "applied snapshot";
 
 /// Kills one member, waits for `missed` writes, restarts it, and checks that it catches up under load. Returns its log
 /// since the restart.
-async fn miss(title: &str, catch_up_entries: &str, missed: usize) -> String {
+async fn catch_up_after(title: &str, catch_up_entries: &str, missed: usize) -> String {
     let flags = ["--snapshot-count", "100", "--snapshot-catchup-entries", catch_up_entries];
     let mut cluster = Cluster::start(title, 3, &flags).await;
     let away = cluster.others(cluster.leader().await)[0];
@@ -51,13 +51,13 @@ async fn miss(title: &str, catch_up_entries: &str, missed: usize) -> String {
 
 #[tokio::test]
 async fn from_the_log() {
-    let output = miss("catch-up-log", "500000", 1_200).await;
+    let output = catch_up_after("catch-up-log", "500000", 1_200).await;
     assert!(!output.contains(INSTALLED), "the log was long enough, yet a snapshot was sent");
 }
 
 #[tokio::test]
 async fn from_a_snapshot_when_the_log_is_truncated() {
-    let output = miss("catch-up-snapshot", "10", 600).await;
+    let output = catch_up_after("catch-up-snapshot", "10", 600).await;
     assert!(output.contains(INSTALLED), "the log was too short, yet no snapshot was installed");
 }
 

@@ -232,7 +232,7 @@ mod privileged {
 
     /// The error names the directory once and gives advice.
     #[tokio::test]
-    async fn a_first_start_on_a_full_disk_says_what_to_do() {
+    async fn a_first_start_on_a_full_disk_reports_the_remedy() {
         let mut cluster = Cluster::plan("full-first", 1, &[]);
         let disk = SmallDisk::mount(&cluster.members[0].data, "size=64k");
         disk.fill();
@@ -266,7 +266,7 @@ mod privileged {
         client.put(big(0)).await.expect("a healthy member");
         let files = (disk.segments(STORE), disk.segments(LOG));
         assert_eq!(files, (1, 1));
-        disk.take_all_files();
+        disk.exhaust_inodes();
         for at in 1..75 {
             client.put(big(at)).await.expect("there is space for the write");
         }

@@ -11,7 +11,7 @@ const VALUE_BYTES: usize = 32 << 10;
 const WRITERS: usize = 32;
 /// The writes between two compactions.
 const COMPACT_EVERY: i64 = 4_000;
-const PATIENCE: Duration = Duration::from_secs(600);
+const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 
 fn put(key: usize) -> PutRequest {
     PutRequest { key: format!("key/{key:08}").into(), value: vec![7; VALUE_BYTES].into(), ..PutRequest::default() }
@@ -34,7 +34,7 @@ async fn fill_and_keep_writing(member: &Member, keys: usize) -> JoinSet<()> {
         });
     }
     let is_filled = async || (revision(member).await? > keys as i64).then_some(());
-    testkit::within("the store is filled", PATIENCE, &mut { is_filled }).await;
+    testkit::within("the store is filled", STEP_TIMEOUT, &mut { is_filled }).await;
     writers
 }
 
@@ -57,9 +57,10 @@ async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
     let (started, first, mut retained_most) = (Instant::now(), revision(leader).await.expect("a status"), 0);
     // The installation lasts at least until the leader retains a segment, however fast the machine is.
     let is_installing = async || member.output().contains("applying snapshot").then_some(());
-    testkit::within("the snapshot has arrived", PATIENCE, &mut { is_installing }).await;
+    testkit::within("the snapshot has arrived", STEP_TIMEOUT, &mut { is_installing }).await;
     member.pause();
-    testkit::within("a segment is retained", PATIENCE, &mut async || (retained_bytes(leader) > 0).then_some(())).await;
+    testkit::within("a segment is retained", STEP_TIMEOUT, &mut async || (retained_bytes(leader) > 0).then_some(()))
+        .await;
     member.signal(Signal::CONT);
     let mut has_caught_up = async || {
         retained_most = retained_most.max(retained_bytes(leader));
@@ -67,7 +68,7 @@ async fn join(cluster: &mut Cluster, number: usize, peers: &[usize]) {
         let per_second = (leaders - first) as f64 / started.elapsed().as_secs_f64();
         (own > first && (leaders - own) as f64 <= per_second && retained_bytes(leader) == 0).then_some(per_second)
     };
-    let per_second = testkit::within("the member has caught up", PATIENCE, &mut has_caught_up).await;
+    let per_second = testkit::within("the member has caught up", STEP_TIMEOUT, &mut has_caught_up).await;
     let (rate, retained) = (per_second * VALUE_BYTES as f64 / MIB as f64, retained_most / MIB);
     println!("caught up in {:.0?} at {rate:.0} MiB/s of writes; {retained} MiB were retained", started.elapsed());
     assert_eq!(member.output().matches("applied snapshot").count(), 1);
@@ -97,7 +98,7 @@ async fn a_learner_and_a_replacement_need_one_snapshot_under_full_load() {
     testkit::until("the replacement is added", async || testkit::log::read(&log).contains("ETCD_NAME").then_some(()))
         .await;
     join(&mut cluster, 4, &[0, 1, 2]).await;
-    let ended = tokio::task::spawn_blocking(|| replace.wait_for(PATIENCE)).await.expect("waiting does not panic");
+    let ended = tokio::task::spawn_blocking(|| replace.wait_for(STEP_TIMEOUT)).await.expect("waiting does not panic");
     assert!(ended.is_some_and(|status| status.success()), "{}", testkit::log::read(&log));
     cluster.members[2].kill();
 

@@ -1,9 +1,9 @@
 //! Many keys under one prefix: read page by page, and all at once by clients that do not read the response.
 
-use crate::many;
+use crate::bulk_load;
+use crate::full_range;
 use crate::memory::{self, MIB};
 use crate::slow;
-use crate::whole;
 use client::Client;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
@@ -55,12 +55,12 @@ fn all() -> RangeRequest {
 
 async fn fill(client: &Client, keys: usize) {
     let filling = client.clone();
-    many::in_parts(keys, move |part| {
+    bulk_load::in_parts(keys, move |part| {
         let client = filling.clone();
         async move {
             let put =
                 |number| PutRequest { key: key(number).into(), value: value(number).into(), ..Default::default() };
-            many::put_all(&client, part.map(put)).await;
+            bulk_load::put_all(&client, part.map(put)).await;
         }
     })
     .await;
@@ -101,7 +101,7 @@ async fn read_pages(client: &Client, keys: usize) {
 async fn read_whole(member: &Member, keys: usize) {
     memory::reset_peak(member);
     let before = memory::resident(member);
-    whole::read(member, &all(), keys, |number, kv| {
+    full_range::read(member, &all(), keys, |number, kv| {
         assert_eq!((&kv.key[..], &kv.value[..]), (key(number).as_bytes(), &value(number)[..]));
     })
     .await;

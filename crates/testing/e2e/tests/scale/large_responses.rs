@@ -1,7 +1,7 @@
 //! Very large responses for many clients at once: a revision for its watchers, a txn at the gateway, lists of keys.
 
 use crate::memory::{self, MIB};
-use crate::{many, slow};
+use crate::{bulk_load, slow};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{SinkExt, StreamExt};
@@ -37,7 +37,7 @@ async fn loaded(title: &str, keys: usize, key_bytes: usize, value_bytes: usize) 
     let cluster = memory::start_single(title).await;
     let client = cluster.members[0].client();
     client.lease_grant(LeaseGrantRequest { id: LEASE, ttl: 3_600 }).await.expect("a lease");
-    many::in_parts(keys, move |numbers| {
+    bulk_load::in_parts(keys, move |numbers| {
         let client = client.clone();
         let puts = numbers.map(move |number| PutRequest {
             key: key(number, key_bytes),
@@ -45,7 +45,7 @@ async fn loaded(title: &str, keys: usize, key_bytes: usize, value_bytes: usize) 
             lease: LEASE,
             ..PutRequest::default()
         });
-        async move { many::put_all(&client, puts).await }
+        async move { bulk_load::put_all(&client, puts).await }
     })
     .await;
     cluster

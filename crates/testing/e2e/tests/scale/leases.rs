@@ -1,7 +1,7 @@
 //! Many leases that expire in the same second.
 
 use crate::memory::MIB;
-use crate::{many, memory};
+use crate::{bulk_load, memory};
 use client::Client;
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use proto::mvccpb::event::EventType;
@@ -53,7 +53,7 @@ async fn many_leases_expire_in_the_same_second() {
     // The earliest time at which each may expire, in milliseconds since `begun`.
     let promised: Arc<Vec<AtomicU32>> = Arc::new((0..leases).map(|_| AtomicU32::new(0)).collect());
     let (granting, promises) = (client.clone(), promised.clone());
-    many::in_parts(leases, move |part| {
+    bulk_load::in_parts(leases, move |part| {
         let (client, promised) = (granting.clone(), promises.clone());
         async move {
             let mut grants = tokio::task::JoinSet::new();
@@ -73,7 +73,7 @@ async fn many_leases_expire_in_the_same_second() {
                 lease: number as i64 + 1,
                 ..PutRequest::default()
             });
-            many::put_all(&client, puts).await;
+            bulk_load::put_all(&client, puts).await;
         }
     })
     .await;

@@ -5,11 +5,12 @@
 //! docs/reference/performance.md has the figures and commands. With `QUORATE_SCALE_PROGRAM`, they run that program
 //! and only print its memory use. `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS`, `_LEASES` and `_MEGABYTES` set the counts.
 
-mod many;
+mod bulk_load;
 mod memory;
 mod slow;
 
 mod catch_up;
+mod full_range;
 mod keys;
 mod large_responses;
 mod leases;
@@ -19,4 +20,3 @@ mod pressure;
 mod unfinished;
 mod unread;
 mod watchers;
-mod whole;

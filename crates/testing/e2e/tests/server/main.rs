@@ -3,12 +3,12 @@
 mod caller;
 mod single;
 
-mod absurd;
 mod gateway;
 mod listeners;
+mod malformed;
 mod metrics;
 mod pages;
 mod rpc;
+mod scripts;
 mod secured;
 mod start;
-mod stories;

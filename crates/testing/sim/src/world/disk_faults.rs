@@ -50,7 +50,7 @@ impl DiskFault {
 
     pub fn add_to(self, faults: &mut SimFaults) {
         match self {
-            DiskFault::PowerLoss(at) => faults.dies_at = Some(at),
+            DiskFault::PowerLoss(at) => faults.power_loss_at = Some(at),
             DiskFault::FailsToWrite => (faults.sync_error, faults.write_error) = (0.5, 0.1),
             DiskFault::FailsToRead => faults.read_error = 0.2,
             DiskFault::Full => faults.capacity_bytes = Some(0),

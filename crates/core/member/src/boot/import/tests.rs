@@ -151,16 +151,16 @@ fn a_crash_at_any_point_loses_nothing() {
     import(&untouched, settings()).unwrap();
     let operations = untouched.operations() - begun;
     assert!(operations > 20, "{operations}");
-    for dies_at in 1..=operations {
+    for power_loss_at in 1..=operations {
         let disk = etcd();
-        disk.set_faults(SimFaults { dies_at: Some(begun + dies_at), ..SimFaults::default() });
+        disk.set_faults(SimFaults { power_loss_at: Some(begun + power_loss_at), ..SimFaults::default() });
         let ended = import(&disk, settings());
-        assert!(ended.is_err() || dies_at == operations, "it died at operation {dies_at}");
+        assert!(ended.is_err() || power_loss_at == operations, "it died at operation {power_loss_at}");
         let disk = disk.restart();
         disk.set_faults(SimFaults::default());
         if find(&disk).unwrap() == Found::Member {
             assert_eq!(identity(&disk).unwrap(), IDENTITY);
-            import(&disk, settings()).unwrap_or_else(|fault| panic!("after operation {dies_at}: {fault}"));
+            import(&disk, settings()).unwrap_or_else(|fault| panic!("after operation {power_loss_at}: {fault}"));
         }
         expect_all(&disk);
     }

@@ -102,7 +102,7 @@ fn follow(log: &mut Log<SimDisk>, committed: usize, changes: &[Content]) -> i64 
 }
 
 fn die_after(disk: &SimDisk, steps: u64) {
-    disk.set_faults(SimFaults { dies_at: Some(disk.operations() + steps), ..SimFaults::default() });
+    disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + steps), ..SimFaults::default() });
 }
 
 /// Forces a new cluster twice and then starts normally, with a power loss after each start. Each time the member leads

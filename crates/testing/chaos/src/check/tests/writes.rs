@@ -5,7 +5,7 @@ use crate::history::{Op, Outcome, Request, Response};
 use proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op};
 
 #[test]
-fn an_invented_value() {
+fn a_value_that_was_never_written() {
     let mut fixture = valid();
     changed(&mut fixture, |kv| {
         if kv.value == "e" {

@@ -92,7 +92,7 @@ fn start(arguments: &Arguments, ports: &Ports) -> Result<Vec<Member>> {
         ..Tls::default()
     });
     let mut members =
-        Member::founders(vec![arguments.etcd.clone(); MEMBERS], &arguments.directory, ports, tls.as_ref());
+        Member::initial_members(vec![arguments.etcd.clone(); MEMBERS], &arguments.directory, ports, tls.as_ref());
     for member in &mut members {
         member.disable_syncs();
         member.flags(&FLAGS);

@@ -437,7 +437,7 @@ async fn observers(member: &Member) -> Vec<String> {
 }
 
 /// Intended differences: etcd's line and Quorate's. COMPAT.md gives the reasons.
-const ON_PURPOSE: [(&str, &str); 2] = [
+const KNOWN_DIFFERENCES: [(&str, &str); 2] = [
     ("resigned without a lease: 1 lease more", "resigned without a lease: 0 lease more"),
     (
         "lease lost while waiting: @19 Some(LeaderKey { name: b\"e\", key: b\"e/6000\", rev: 19, lease: 24576 })",
@@ -456,7 +456,8 @@ async fn both(title: &str, scenario: impl AsyncFn(&Member) -> Vec<String>) {
     let [real, ours] = &transcripts[..] else { unreachable!("two servers") };
     assert_eq!(real.len(), ours.len());
     for (real, ours) in real.iter().zip(ours) {
-        let expected = ON_PURPOSE.iter().find(|(theirs, _)| theirs == real).map_or(real.as_str(), |(_, ours)| ours);
+        let expected =
+            KNOWN_DIFFERENCES.iter().find(|(theirs, _)| theirs == real).map_or(real.as_str(), |(_, ours)| ours);
         assert_eq!(ours, expected);
     }
 }

@@ -71,7 +71,7 @@ async fn full_ports_leave_descriptors_for_the_logs_and_for_probes() {
 }
 
 #[tokio::test]
-async fn strangers_and_forwarded_requests_do_not_cut_members_off() {
+async fn unknown_peers_and_forwarded_requests_do_not_disconnect_members() {
     let mut cluster = Cluster::plan("full-peer-port", 3, &[]);
     cluster.members.iter_mut().for_each(|member| limit(member, LIMIT));
     cluster.start_all();
@@ -79,14 +79,14 @@ async fn strangers_and_forwarded_requests_do_not_cut_members_off() {
     let follower = cluster.others(leader)[0];
 
     cluster.members[follower].kill();
-    let strangers = connections(cluster.members[leader].peer_port, VERSION, LIMIT).await;
+    let unknown_peers = connections(cluster.members[leader].peer_port, VERSION, LIMIT).await;
     logged(&cluster.members[leader], "too many peer connections").await;
     cluster.members[follower].start();
     let port = cluster.members[follower].client_port;
     let mut client = Client::new(until("the follower to listen", async || http1::connect(port).await.ok()).await).await;
     put(&mut client, "through the follower").await;
     appears(&cluster.members[leader].client(), "through the follower").await;
-    drop(strangers);
+    drop(unknown_peers);
 
     // A follower forwards each of these calls on a connection of its own.
     cluster.members[leader].pause();

@@ -7,9 +7,9 @@ use testkit::certificates::{authority, flags, sign};
 use testkit::http2::Client;
 use tokio::io::AsyncWriteExt;
 
-const CROWD: usize = 10_000;
+const CONNECTIONS: usize = 10_000;
 /// The open files that this program needs, with an allowance for concurrent tests.
-const FILES_MIN: u64 = CROWD as u64 + 1_000;
+const FILES_MIN: u64 = CONNECTIONS as u64 + 1_000;
 /// The first bytes of a 512-byte ClientHello.
 const HELLO: [u8; 9] = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc];
 
@@ -29,14 +29,14 @@ async fn unfinished_handshakes_do_not_block_other_clients() {
     cluster.leader().await;
 
     let mut before = Client::new(handshake(tcp(port).await, &["h2"], None).await.expect("a handshake")).await;
-    let mut crowd = Vec::new();
-    for number in 0..CROWD {
+    let mut connections = Vec::new();
+    for number in 0..CONNECTIONS {
         let mut one = tcp(port).await;
         // Every second client sends nothing.
         if number % 2 == 0 {
             one.write_all(&HELLO).await.expect("the write succeeds");
         }
-        crowd.push(one);
+        connections.push(one);
         if number % 1_000 == 0 {
             put(&mut before, &number.to_string()).await;
         }

@@ -1,6 +1,6 @@
 //! Additional listeners, socket options and keepalive.
 
-use testkit::http2_frames::{ACK, PING, SETTINGS, frame, greeting, read};
+use testkit::http2_frames::{ACK, PING, SETTINGS, client_preface, frame, read};
 use testkit::{Cluster, Ports, http1, in_time};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpSocket;
@@ -42,7 +42,7 @@ async fn the_keepalive_flags_disconnect_an_unresponsive_client() {
     let flags = ["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=1s"];
     let cluster = Cluster::start("keepalive", 1, &flags).await;
     let mut client = http1::connect(cluster.members[0].client_port).await.expect("the member is listening");
-    client.write_all(&[greeting(), frame(SETTINGS, ACK, 0, &[])].concat()).await.expect("it reads");
+    client.write_all(&[client_preface(), frame(SETTINGS, ACK, 0, &[])].concat()).await.expect("it reads");
     let mut kinds = Vec::new();
     let receive = async {
         while let Ok(frame) = read(&mut client).await {

@@ -4,7 +4,7 @@ use prost::Message;
 use proto::etcdserverpb::{Member, MemberAddResponse, MemberListResponse};
 use testkit::poll;
 
-use super::twins::Twins;
+use super::pair::MemberPair;
 use crate::support::{Outcome, closed, closed_port, run, theirs};
 
 const FORMATS: [&str; 6] = ["simple", "json", "fields", "protobuf", "table", "json --hex"];
@@ -51,13 +51,13 @@ fn added(endpoint: &str) -> u64 {
 
 #[test]
 fn learners_are_added_updated_and_removed() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     let ports = [3, 4].map(closed_port);
     for (number, format) in (1..).zip(FORMATS) {
         // A member that is re-added at the same URL within a second gets the id of the removed member.
         let [first, second] = ports.map(|port| format!("http://127.0.0.{number}:{port}"));
         let same = |line: &str| {
-            let [ours, theirs] = twins.sides().map(|(binary, endpoint)| {
+            let [ours, theirs] = pair.sides().map(|(binary, endpoint)| {
                 let before = if line.contains(" ID") { Some(added(endpoint)) } else { None };
                 let line = line.replace(" ID", &format!(" {:x}", before.unwrap_or_default()));
                 let outcome = run(&binary, endpoint, &format!("{line} -w {format}"));
@@ -83,9 +83,9 @@ fn learners_are_added_updated_and_removed() {
 
 #[test]
 fn a_voter_is_added() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     let [one, two] = [3, 4].map(|number| format!("http://127.0.0.1:{}", closed_port(number)));
-    let outcomes = twins.both(&format!("member add new --peer-urls={one},{two}"));
+    let outcomes = pair.both(&format!("member add new --peer-urls={one},{two}"));
     // The first line names the new member, whose id depends on the time. From here on the cluster has no majority.
     let without_new = |text: String| {
         let (first, rest) = text.split_once('\n').expect("a line");
@@ -99,7 +99,7 @@ fn a_voter_is_added() {
 
 #[test]
 fn refused_changes() {
-    let twins = Twins::with_versions();
+    let pair = MemberPair::with_versions();
     for line in [
         "member add",
         "member add new",
@@ -135,11 +135,11 @@ fn refused_changes() {
         "downgrade enable 3.6 3.5",
         "downgrade enable 3.5",
     ] {
-        let outcome = twins.same(line);
+        let outcome = pair.same(line);
         assert_ne!(outcome.exit, Some(0), "{line}");
         assert!(outcome.stderr.starts_with("Error: "), "{line}: {outcome:?}");
     }
-    let empty = twins.same_with(&["downgrade", "validate", ""], "");
+    let empty = pair.same_with(&["downgrade", "validate", ""], "");
     assert_eq!(empty.stderr, "Error: target version not provided");
 }
 
@@ -147,13 +147,13 @@ fn refused_changes() {
 fn downgrades() {
     for format in FORMATS {
         let attempt = || {
-            let twins = Twins::with_versions();
-            let verbs = ["validate 3.6", "enable 3.6", "cancel"];
-            let outcomes = verbs.map(|verb| twins.both(&format!("downgrade {verb} -w {format}")));
+            let pair = MemberPair::with_versions();
+            let commands = ["validate 3.6", "enable 3.6", "cancel"];
+            let outcomes = commands.map(|command| pair.both(&format!("downgrade {command} -w {format}")));
             let can_downgrade = |(_, endpoint)| run(&theirs(), endpoint, "downgrade validate 3.6").exit == Some(0);
-            (outcomes, twins.sides().into_iter().all(can_downgrade))
+            (outcomes, pair.sides().into_iter().all(can_downgrade))
         };
-        // A timer in etcd may lower the cluster version between `enable` and `cancel`. The twins then differ.
+        // A timer in etcd may lower the cluster version between `enable` and `cancel`. The members then differ.
         let (outcomes, _) = poll(attempt, |(_, is_version_unchanged)| *is_version_unchanged);
         for [ours, theirs] in outcomes {
             assert_eq!(ours, theirs, "{format}");
@@ -164,7 +164,7 @@ fn downgrades() {
 
 #[test]
 fn defragmentation() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     let closed = closed();
     // Mask the duration.
     let untimed = |text: &str| {
@@ -178,7 +178,7 @@ fn defragmentation() {
         lines.collect::<String>()
     };
     let of = |line: &str, more: &str| {
-        twins.sides().map(|(binary, endpoint)| {
+        pair.sides().map(|(binary, endpoint)| {
             let outcome = run(&binary, &format!("{endpoint}{more}"), line);
             let at = |text: &str| untimed(text).replace(endpoint, "MEMBER");
             (at(&outcome.text()), at(&outcome.stderr), outcome.exit)

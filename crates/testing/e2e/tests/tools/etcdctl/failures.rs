@@ -1,17 +1,17 @@
 //! Endpoints that do not answer, and alarms.
 
-use super::twins::Twins;
+use super::pair::MemberPair;
 use crate::support::{Etcd, Outcome, closed, log_of, ours, output, run, theirs};
 
 /// One endpoint accepts connections but never responds.
 #[test]
 fn one_of_two_endpoints_is_silent() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let silent_at = silent.local_addr().expect("a local address").to_string();
     let both = |line: &str| {
         for reversed in [false, true] {
-            let [ours, theirs] = twins.sides().map(|(binary, endpoint)| {
+            let [ours, theirs] = pair.sides().map(|(binary, endpoint)| {
                 let endpoints = if reversed { [endpoint, &silent_at] } else { [&silent_at, endpoint] };
                 run(&binary, &endpoints.join(","), line)
             });
@@ -28,26 +28,26 @@ fn one_of_two_endpoints_is_silent() {
 
 #[test]
 fn alarms_are_listed_and_disarmed() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     for format in ["simple", "json", "fields", "protobuf"] {
-        for member in [&twins.for_ours, &twins.for_real] {
+        for member in [&pair.for_ours, &pair.for_real] {
             raise_no_space(member);
         }
         // Go separates message fields by one or two spaces, depending on the build.
         let same = |line: &str| {
-            let [ours, theirs] = twins.both(line);
+            let [ours, theirs] = pair.both(line);
             let trimmed = |text: String| text.replace("  alarm", " alarm");
             assert_eq!(ours.clone().map(trimmed), theirs.map(trimmed), "{line}");
             ours.text()
         };
         assert!(same("alarm list").ends_with(" alarm:NOSPACE\n"));
-        assert_eq!(twins.same("put a 1").stderr, "Error: etcdserver: mvcc: database space exceeded");
+        assert_eq!(pair.same("put a 1").stderr, "Error: etcdserver: mvcc: database space exceeded");
         same(&format!("alarm list -w {format}"));
         same(&format!("alarm disarm -w {format}"));
         assert_eq!(same("alarm list"), "", "the alarm is cleared");
-        twins.same("put a 1");
+        pair.same("put a 1");
         // Nothing to disarm.
-        twins.same(&format!("alarm disarm -w {format}"));
+        pair.same(&format!("alarm disarm -w {format}"));
     }
 }
 

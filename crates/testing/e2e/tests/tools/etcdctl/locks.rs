@@ -1,6 +1,6 @@
 //! Locks and elections.
 
-use super::twins::Twins;
+use super::pair::MemberPair;
 use crate::support::{Etcd, Running, ours, run, theirs, until_keys};
 
 /// Replaces server-assigned lease ids with `LEASE`.
@@ -17,9 +17,9 @@ fn without_leases(text: &str) -> String {
 
 #[test]
 fn locks_around_programs() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     let same = |arguments: &[&str]| {
-        let [ours, theirs] = twins.both_with(arguments, "").map(|outcome| outcome.map(|text| without_leases(&text)));
+        let [ours, theirs] = pair.both_with(arguments, "").map(|outcome| outcome.map(|text| without_leases(&text)));
         assert_eq!(ours.text(), theirs.text(), "{arguments:?}");
         assert_eq!(ours, theirs, "{arguments:?}");
         ours
@@ -42,14 +42,14 @@ fn locks_around_programs() {
     same(&["lock", "a", "--", "sh", "-c", "kill -TERM $PPID; echo done"]);
     assert_eq!(same(&["get", "", "--prefix"]).text(), "");
     for line in ["lock", "elect", "elect a", "elect a b c", "elect -l a b"] {
-        twins.same(line);
+        pair.same(line);
     }
 }
 
 #[test]
 fn locks_and_elections_until_interrupted() {
-    let twins = Twins::new();
-    let [ours, theirs] = [(ours(), twins.for_ours), (theirs(), twins.for_real)].map(|(binary, mut member)| {
+    let pair = MemberPair::new();
+    let [ours, theirs] = [(ours(), pair.for_ours), (theirs(), pair.for_real)].map(|(binary, mut member)| {
         let endpoint = member.endpoint.clone();
         let start = |line: &str| Running::start(&binary, &endpoint, line);
         let keys = |prefix: &str, count: usize| until_keys(&endpoint, prefix, count);

@@ -8,7 +8,7 @@ const ROOT: &str = "--user=root:secret";
 const ALICE: &str = "--user=alice:wonder";
 const WRONG: &str = "--user=alice:wrong";
 const FORGED: &str = "--auth-jwt-token=forged";
-const NOBODY: &str = "--user=";
+const ANONYMOUS: &str = "--user=";
 
 /// A member at which alice may read and write the keys that begin with `a`.
 fn secured() -> Etcd {
@@ -67,7 +67,7 @@ fn short_commands_for_each_identity() {
         &format!("snapshot save {}", member.path("backup")),
     ] {
         assert_eq!(same(&member, &format!("{ROOT} {line}"), &[]).exit, Some(0), "{line}");
-        for identity in [ALICE, WRONG, FORGED, NOBODY] {
+        for identity in [ALICE, WRONG, FORGED, ANONYMOUS] {
             same(&member, &format!("{identity} {line}"), &[]);
         }
     }
@@ -81,7 +81,7 @@ fn refused_commands_exit() {
     for line in
         ["watch b", "lock b", "elect b x", "elect -l b", "check perf", "check datascale", "auth disable", &mirror]
     {
-        for identity in [ALICE, WRONG, NOBODY] {
+        for identity in [ALICE, WRONG, ANONYMOUS] {
             assert_ne!(same(&member, &format!("{identity} {line}"), &[]).exit, Some(0), "{line}");
         }
     }

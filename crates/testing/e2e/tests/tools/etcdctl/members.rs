@@ -5,7 +5,7 @@ use crate::support::{Etcd, both, closed, on_same_state, ours, run, succeed};
 #[test]
 fn members_endpoints_and_alarms() {
     let member = Etcd::single();
-    let verbs = [
+    let commands = [
         "member list",
         "mem l",
         "alarm list",
@@ -14,9 +14,9 @@ fn members_endpoints_and_alarms() {
         "--rev=1 endpoint hashkv",
         "endpoint hashkv --rev 99999",
     ];
-    for verb in verbs {
+    for command in commands {
         for format in ["simple", "json", "fields", "protobuf", "table", "json --hex", "fields --hex"] {
-            let line = format!("{verb} -w {format}");
+            let line = format!("{command} -w {format}");
             let [ours, theirs] = on_same_state(|binary| run(&binary, &member.endpoint, &line));
             assert_eq!(ours, theirs, "{line}");
         }

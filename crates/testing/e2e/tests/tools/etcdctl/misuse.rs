@@ -1,13 +1,13 @@
 //! Invalid requests, usage errors and environment variables.
 
-use super::twins::Twins;
+use super::pair::MemberPair;
 use crate::support::{Etcd, Outcome, ours, run_with, theirs};
 
 #[test]
 fn error_messages_match() {
-    let twins = Twins::new();
-    twins.same("put a 1");
-    twins.same("put a 2");
+    let pair = MemberPair::new();
+    pair.same("put a 1");
+    pair.same("put a 2");
     for line in [
         "get",
         "get a --order x",
@@ -68,32 +68,32 @@ fn error_messages_match() {
         "put a 3 --command-timeout=0s",
         "put a 3 --command-timeout=-5s",
     ] {
-        let outcome = twins.same(line);
+        let outcome = pair.same(line);
         assert_ne!(outcome.exit, Some(0), "{line}");
         assert!(outcome.stderr.starts_with("Error: "), "{line}: {outcome:?}");
     }
-    let empty_key = twins.same_with(&["put", "", "x"], "");
+    let empty_key = pair.same_with(&["put", "", "x"], "");
     assert_eq!(empty_key.stderr, "Error: etcdserver: key is not provided");
     // The puts with an expired timeout wrote nothing.
-    twins.same("get a");
+    pair.same("get a");
     // A repeated compaction and a read of a compacted revision fail.
-    twins.same("compaction 3");
-    twins.same("compaction 3");
-    twins.same("get a --rev 1");
-    twins.same("compaction 3 --physical -w json");
+    pair.same("compaction 3");
+    pair.same("compaction 3");
+    pair.same("get a --rev 1");
+    pair.same("compaction 3 --physical -w json");
 }
 
 #[test]
 fn authentication_is_off() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     for line in ["auth status", "auth status -w json", "auth status -w protobuf", "get a --user=root:x"] {
-        assert_eq!(twins.same(line).exit, Some(0), "{line}");
+        assert_eq!(pair.same(line).exit, Some(0), "{line}");
     }
 }
 
 #[test]
 fn misuse_of_the_command_line() {
-    let twins = Twins::new();
+    let pair = MemberPair::new();
     for line in [
         "foo",
         "gett a",
@@ -113,7 +113,7 @@ fn misuse_of_the_command_line() {
         "--rev 2 lease list",
         "lease --keys timetolive 12",
     ] {
-        let [ours, theirs] = twins.both(line);
+        let [ours, theirs] = pair.both(line);
         // Ignore the usage text, which differs intentionally.
         let refusal = |outcome: &Outcome| outcome.stderr.split("\nUsage:\n").next().map(str::to_owned);
         assert_eq!(refusal(&ours), refusal(&theirs), "{line}");
@@ -124,9 +124,9 @@ fn misuse_of_the_command_line() {
 /// Cobra accepts flags before their command.
 #[test]
 fn flags_in_front_of_their_command() {
-    let twins = Twins::new();
-    twins.same("put a 1");
-    twins.same("--prev-kv=true put a 2");
+    let pair = MemberPair::new();
+    pair.same("put a 1");
+    pair.same("--prev-kv=true put a 2");
     for line in [
         "--rev=2 get a",
         "--rev 2 -w json get a",
@@ -134,7 +134,7 @@ fn flags_in_front_of_their_command() {
         "--keys=true lease timetolive 12",
         "--ttl 5 lock l true",
     ] {
-        assert_eq!(twins.same(line).exit, Some(0), "{line}");
+        assert_eq!(pair.same(line).exit, Some(0), "{line}");
     }
 }
 

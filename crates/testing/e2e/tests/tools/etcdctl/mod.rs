@@ -3,7 +3,7 @@
 //! Each etcdctl runs the same commands against one of two identical members, which even share their ids. Output and
 //! exit codes must match byte for byte. Tests explain intentional differences.
 
-mod twins;
+mod pair;
 
 mod changes;
 mod failures;

@@ -207,7 +207,7 @@ fn a_dead_member_is_removed_first() {
 }
 
 #[test]
-fn a_member_whose_disk_is_lost_comes_back_at_its_urls() {
+fn a_member_with_a_lost_disk_is_replaced_at_its_urls() {
     let mut cluster = Cluster::new(3);
     cluster.kill(3);
     // The name could also mean an unreachable new member, so the id is required.

@@ -1,10 +1,10 @@
 //! `user` and `role`: arguments, prompts and output formats.
 
-use super::twins::Twins;
+use super::pair::MemberPair;
 
 #[test]
-fn every_verb_in_every_format() {
-    let twins = Twins::new();
+fn every_command_in_every_format() {
+    let pair = MemberPair::new();
     for format in ["simple --hex", "json", "fields", "protobuf", "table"] {
         for line in [
             "role list",
@@ -24,52 +24,52 @@ fn every_verb_in_every_format() {
             "role delete r",
             "user delete <é>",
         ] {
-            twins.same(&format!("{line} -w {format}"));
+            pair.same(&format!("{line} -w {format}"));
         }
     }
 }
 
 #[test]
 fn ranges_of_permissions() {
-    let twins = Twins::new();
-    twins.same("role add r");
+    let pair = MemberPair::new();
+    pair.same("role add r");
     // A leading space makes the key empty.
     let valid = ["a", "b d", "c d ignored", "e --prefix", "f --from-key", " --prefix", " --from-key", " z"];
     let invalid = ["b a", "a b --prefix", "a b --from-key", "a --prefix --from-key", " b --prefix --from-key"];
     for range in valid.iter().chain(&invalid) {
-        twins.same(&format!("role grant-permission r write {range}"));
+        pair.same(&format!("role grant-permission r write {range}"));
     }
-    assert!(twins.same("role get r").text().contains("\t[e, f) (prefix e)\n"));
+    assert!(pair.same("role get r").text().contains("\t[e, f) (prefix e)\n"));
     for range in valid.iter().chain(&invalid) {
-        twins.same(&format!("role revoke-permission r {range}"));
+        pair.same(&format!("role revoke-permission r {range}"));
     }
-    assert_eq!(twins.same("role get r").text(), "Role r\nKV Read:\nKV Write:\n");
+    assert_eq!(pair.same("role get r").text(), "Role r\nKV Read:\nKV Write:\n");
 }
 
 #[test]
 fn invalid_arguments_and_unknown_names() {
-    let twins = Twins::new();
-    for (group, verbs) in [
+    let pair = MemberPair::new();
+    for (group, commands) in [
         ("auth", "enable disable"),
         ("user", "add delete get list passwd grant-role revoke-role"),
         ("role", "add delete get list grant-permission revoke-permission"),
     ] {
-        for verb in verbs.split(' ') {
-            twins.same(&format!("{group} {verb} --help"));
-            twins.same(&format!("{group} {verb}"));
-            twins.same(&format!("{group} {verb} a b c"));
+        for command in commands.split(' ') {
+            pair.same(&format!("{group} {command} --help"));
+            pair.same(&format!("{group} {command}"));
+            pair.same(&format!("{group} {command} a b c"));
         }
     }
     for line in ["user add :x", "user add  --no-password", "role add ", "user get a", "user grant-role a b"] {
-        assert_ne!(twins.same(line).exit, Some(0), "{line}");
+        assert_ne!(pair.same(line).exit, Some(0), "{line}");
     }
-    assert_eq!(twins.same(&format!("user add a:{}", "x".repeat(73))).exit, Some(1));
+    assert_eq!(pair.same(&format!("user add a:{}", "x".repeat(73))).exit, Some(1));
 }
 
 #[test]
 fn sources_of_passwords() {
-    let twins = Twins::new();
-    let exit = |line: &str, input| twins.same_with(&line.split(' ').collect::<Vec<_>>(), input).exit;
+    let pair = MemberPair::new();
+    let exit = |line: &str, input| pair.same_with(&line.split(' ').collect::<Vec<_>>(), input).exit;
     for input in ["", "\n", "one\n", "one\ntwo\n"] {
         assert_eq!(exit("user add root", input), Some(128));
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::twins::Twins;
+use super::pair::MemberPair;
 use crate::support::{Etcd, Running, both, ours, run_until, succeed, theirs, until_keys};
 
 /// The contents of a mirror, after changes made before and after its start.
@@ -101,28 +101,28 @@ fn check_perf() {
 #[test]
 fn check_datascale() {
     const PREFIX: &str = "/etcdctl-check-datascale/";
-    let twins = Twins::new();
-    let [ours, theirs] = twins.both("check datascale --auto-compact --auto-defrag");
+    let pair = MemberPair::new();
+    let [ours, theirs] = pair.both("check datascale --auto-compact --auto-defrag");
     let without_result = |text: String, member: &Etcd| {
         let (begin, memory) = text.rsplit_once(" : ").expect("a result");
         assert!(memory.trim_end().strip_suffix(" MB.").is_some_and(|number| number.parse::<f64>().is_ok()), "{text}");
         begin.replace(&member.endpoint, "ENDPOINT")
     };
-    let ours = ours.map(|text| without_result(text, &twins.for_ours));
-    let theirs = theirs.map(|text| without_result(text, &twins.for_real));
+    let ours = ours.map(|text| without_result(text, &pair.for_ours));
+    let theirs = theirs.map(|text| without_result(text, &pair.for_real));
     // The real etcdctl prints a progress bar even if standard error is not a terminal.
     assert_eq!((ours.text(), ours.exit, ours.stderr.as_str()), (theirs.text(), Some(0), ""));
     assert!(ours.text().contains("\nCompacting with revision 10002\n"), "10,000 puts, and a deletion: {ours:?}");
-    assert_eq!(succeed(&twins.for_ours.endpoint, &format!("get {PREFIX} --prefix --keys-only")), "");
+    assert_eq!(succeed(&pair.for_ours.endpoint, &format!("get {PREFIX} --prefix --keys-only")), "");
 
-    let interrupted = Running::start(&crate::support::ours(), &twins.for_ours.endpoint, "check datascale --load m");
-    run_until(&crate::support::ours(), &twins.for_ours.endpoint, &format!("watch {PREFIX} --prefix -w json"), "", 100);
+    let interrupted = Running::start(&crate::support::ours(), &pair.for_ours.endpoint, "check datascale --load m");
+    run_until(&crate::support::ours(), &pair.for_ours.endpoint, &format!("watch {PREFIX} --prefix -w json"), "", 100);
     assert_eq!(interrupted.stop().exit, Some(130));
-    assert_eq!(succeed(&twins.for_ours.endpoint, &format!("get {PREFIX} --prefix --keys-only")), "");
+    assert_eq!(succeed(&pair.for_ours.endpoint, &format!("get {PREFIX} --prefix --keys-only")), "");
 
-    twins.same(&format!("put {PREFIX}a b"));
+    pair.same(&format!("put {PREFIX}a b"));
     for (line, exit) in [("check datascale", 3), ("check datascale --load x", 4)] {
-        assert_eq!(twins.same(line).exit, Some(exit), "{line}");
+        assert_eq!(pair.same(line).exit, Some(exit), "{line}");
     }
 }
 

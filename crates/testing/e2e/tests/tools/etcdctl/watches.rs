@@ -1,25 +1,25 @@
 //! Watches: their output, the programs they run, the environment they read.
 
-use super::twins::Twins;
+use super::pair::MemberPair;
 use crate::support::{Etcd, Running, both, ours, run_with};
 
 #[test]
 fn watches() {
-    let twins = Twins::new();
-    twins.same("put a 1");
-    twins.same("put a 2");
-    twins.same("put ab 3");
-    twins.same("del a");
-    twins.same_until("watch a --rev 2", "", 9);
-    twins.same_until("watch a --rev 2 --prev-kv --prefix", "", 16);
-    twins.same_until("watch a b --rev 2 --hex", "", 12);
-    let json = twins.same_until("watch --rev 2 a --prefix -w json --prev-kv", "", 1);
+    let pair = MemberPair::new();
+    pair.same("put a 1");
+    pair.same("put a 2");
+    pair.same("put ab 3");
+    pair.same("del a");
+    pair.same_until("watch a --rev 2", "", 9);
+    pair.same_until("watch a --rev 2 --prev-kv --prefix", "", 16);
+    pair.same_until("watch a b --rev 2 --hex", "", 12);
+    let json = pair.same_until("watch --rev 2 a --prefix -w json --prev-kv", "", 1);
     assert!(json.contains("\"type\":1"), "{json}");
-    twins.same_until("watch a --rev=2 -w fields", "", 25);
-    twins.same_until("watch -i", "watch a --rev 2\n", 9);
-    let shown = twins.same_until("watch a --rev 4 -- sh -c echo\u{a0}$ETCD_WATCH_REVISION", "", 3);
+    pair.same_until("watch a --rev=2 -w fields", "", 25);
+    pair.same_until("watch -i", "watch a --rev 2\n", 9);
+    let shown = pair.same_until("watch a --rev 4 -- sh -c echo\u{a0}$ETCD_WATCH_REVISION", "", 3);
     assert_eq!(shown, "DELETE\na\n");
-    let shown = twins.same_until("watch -i", "watch a\nprogress\n", 1);
+    let shown = pair.same_until("watch -i", "watch a\nprogress\n", 1);
     assert_eq!(shown, "progress notify: 5");
 
     for input in [
@@ -32,11 +32,11 @@ fn watches() {
         "watch a --rev\n",
         "watch -x\n",
     ] {
-        twins.same_with(&["watch", "-i"], input);
+        pair.same_with(&["watch", "-i"], input);
     }
-    twins.same("compaction 4");
+    pair.same("compaction 4");
     for format in ["simple", "json", "fields", "protobuf", "table"] {
-        twins.same(&format!("watch a --rev 1 -w {format}"));
+        pair.same(&format!("watch a --rev 1 -w {format}"));
     }
 }
 
@@ -59,17 +59,17 @@ fn a_watch_without_a_leader_ends() {
 
 #[test]
 fn watch_runs_programs_and_reads_the_environment() {
-    let twins = Twins::new();
-    twins.same("put a 1");
+    let pair = MemberPair::new();
+    pair.same("put a 1");
     let script = "echo $ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY \
                   $ETCD_WATCH_VALUE; exit 3";
-    let outcome = twins.same_with(&["watch", "a", "--rev", "2", "--", "sh", "-c", script], "");
+    let outcome = pair.same_with(&["watch", "a", "--rev", "2", "--", "sh", "-c", script], "");
     assert_eq!(outcome.exit, Some(1));
     assert_eq!(outcome.text(), "PUT\na\n1\n2 \"PUT\" \"a\" \"1\"\n");
 
     let with = |environment: &[(&str, &str)], words: &[&str]| {
         let [ours, theirs] =
-            twins.sides().map(|(program, endpoint)| run_with(&program, endpoint, words, "", environment));
+            pair.sides().map(|(program, endpoint)| run_with(&program, endpoint, words, "", environment));
         assert_eq!(ours, theirs, "{words:?} with {environment:?}");
         ours
     };

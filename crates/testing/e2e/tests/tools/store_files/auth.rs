@@ -11,9 +11,9 @@ const USERS: [&str; 4] = ["root", "ann", "bob", ""];
 const ROLES: [&str; 4] = ["root", "one", "two", ""];
 const KEYS: [&str; 10] = ["\0", "a", "a\0", "b", "b\0", "c", "d", "e", "f", "g"];
 
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % bound
@@ -100,35 +100,35 @@ impl Recorder {
     }
 
     /// Gives `ann` new roles, and writes as `ann`.
-    fn probe_permissions(&mut self, dice: &mut Dice) {
+    fn probe_permissions(&mut self, rng: &mut Rng) {
         self.log_in("root");
         for role in ["one", "two"] {
             self.send(("auth/role/delete", json!({ "role": role })));
             self.send(("auth/role/add", json!({ "name": role })));
             self.send(("auth/user/grant", json!({ "user": "ann", "role": role })));
-            (0..2 + dice.below(8)).for_each(|_| self.send(dice.grant(role)));
+            (0..2 + rng.below(8)).for_each(|_| self.send(rng.grant(role)));
         }
-        (0..5).for_each(|_| self.send(dice.write()));
+        (0..5).for_each(|_| self.send(rng.write()));
         self.log_in("ann");
-        (0..50).for_each(|_| self.send(dice.write()));
+        (0..50).for_each(|_| self.send(rng.write()));
     }
 }
 
 #[test]
 fn auth_entries_are_applied_as_in_etcd() {
-    let (mut client, mut dice) = (Recorder { etcd: Etcd::single(), token: None, sent: Vec::new() }, Dice(1));
+    let (mut client, mut rng) = (Recorder { etcd: Etcd::single(), token: None, sent: Vec::new() }, Rng(1));
 
     // This role passes through all the lengths for which Go sorts differently.
     client.send(("auth/role/add", json!({ "name": "long" })));
-    (0..110).for_each(|_| client.send(dice.grant("long")));
+    (0..110).for_each(|_| client.send(rng.grant("long")));
     client.send(("auth/user/add", json!({ "name": "root", "password": "p" })));
     client.send(("auth/user/add", json!({ "name": "ann", "password": "p" })));
     client.send(("auth/user/grant", json!({ "user": "root", "role": "root" })));
     client.send(("auth/enable", json!({})));
-    (0..12).for_each(|_| client.probe_permissions(&mut dice));
+    (0..12).for_each(|_| client.probe_permissions(&mut rng));
     for _ in 0..400 {
-        client.log_in(dice.pick(&["root", "root", "root", "ann", ""]));
-        client.send(dice.management());
+        client.log_in(rng.pick(&["root", "root", "root", "ann", ""]));
+        client.send(rng.management());
     }
     let saved = client.etcd.path("saved.db");
     client.etcd.ctl(&["snapshot", "save", &saved, "--user", "root:p"]);

@@ -22,7 +22,7 @@ const STEPS: usize = 1000;
 const CALLS_SHOWN: usize = 30;
 
 const AUTH_SERVICE: &str = "/etcdserverpb.Auth/";
-const NOBODY: [Credential; 2] = [Credential::None, Credential::None];
+const ANONYMOUS: [Credential; 2] = [Credential::None, Credential::None];
 
 #[tokio::test]
 async fn random_requests_are_answered_as_by_etcd() {
@@ -127,7 +127,7 @@ impl Pair {
 
     /// Sends a call to both servers. Returns the responses if it succeeds.
     async fn compare(&mut self, caller: Option<&str>, call: &Call) -> Option<[Bytes; 2]> {
-        let credentials = caller.and_then(|user| self.tokens.get(user)).cloned().unwrap_or(NOBODY);
+        let credentials = caller.and_then(|user| self.tokens.get(user)).cloned().unwrap_or(ANONYMOUS);
         let to = |side: usize| send(self.servers[side].channel(call), call, &credentials[side]);
         let (etcd, ours) = tokio::join!(to(0), to(1));
         let [expected, found] = [&etcd, &ours].map(|outcome| outcome.clone().map(|body| describe(call.path, body)));

@@ -18,7 +18,7 @@ fn snapshot_in(dir: &Path) -> Option<PathBuf> {
 }
 
 /// Copies a snapshot that the member has received. None if the member has already installed it.
-fn catch(member: &Member, into: &Path) -> Option<PathBuf> {
+fn copy_pending_snapshot(member: &Member, into: &Path) -> Option<PathBuf> {
     let deadline = Instant::now() + START_TIMEOUT;
     while Instant::now() < deadline {
         let Some(path) = snapshot_in(&member.data.join("member/snap")) else {
@@ -56,7 +56,7 @@ async fn with_an_uninstalled_leader_snapshot() {
         std::fs::copy(&database, &old).expect("a database can be copied");
         load.wait_for_writes(400).await;
         cluster.members[away].start();
-        caught = catch(&cluster.members[away], &cluster.directory);
+        caught = copy_pending_snapshot(&cluster.members[away], &cluster.directory);
         if caught.is_some() {
             break;
         }

@@ -9,7 +9,7 @@ use testkit::load::{Acknowledged, Load, expect_all};
 use testkit::{Cluster, Member, command};
 
 /// Makes the member run Quorate from its next start on.
-fn become_ours(member: &mut Member) {
+fn switch_to_quorate(member: &mut Member) {
     member.program = testkit::our_program();
 }
 
@@ -56,7 +56,7 @@ async fn after_a_graceful_shutdown() {
     cluster.members[0].signal(Signal::TERM);
     cluster.members[0].ended().await;
     for start in 0..2 {
-        become_ours(&mut cluster.members[0]);
+        switch_to_quorate(&mut cluster.members[0]);
         cluster.start_all();
         cluster.leader().await;
         let now = client.hash_kv(0).await.expect("a hash");
@@ -97,7 +97,7 @@ async fn killed(title: &str, real: PathBuf) {
         cluster.members[0].kill();
         load.stop().await;
         let recovered = recovered_by_etcd(&mut cluster).await;
-        become_ours(&mut cluster.members[0]);
+        switch_to_quorate(&mut cluster.members[0]);
         cluster.start_all();
         cluster.leader().await;
         let client = cluster.members[0].client();
@@ -137,7 +137,7 @@ async fn with_its_log_on_another_disk() {
     let old = cluster.members[0].data.join("member/wal");
     command::copy(&wal, &old);
     for _ in 0..2 {
-        become_ours(&mut cluster.members[0]);
+        switch_to_quorate(&mut cluster.members[0]);
         cluster.start_all();
         cluster.leader().await;
         expect_all(&cluster.members[0].client(), "load", &acknowledged).await;
@@ -159,7 +159,7 @@ async fn one_of_three_while_the_others_run() {
         load.wait_for_writes(500).await;
         cluster.members[number].kill();
         load.wait_for_writes(100).await;
-        become_ours(&mut cluster.members[number]);
+        switch_to_quorate(&mut cluster.members[number]);
         // It catches up as a Quorate member.
         cluster.members[number].start();
         cluster.leader().await;

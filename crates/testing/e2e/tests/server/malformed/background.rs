@@ -16,25 +16,25 @@ use proto::mvccpb::event::EventType;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use super::member::{BYSTANDERS_LEASE, IGNORED_PREFIX};
+use super::member::{BACKGROUND_LEASE, IGNORED_PREFIX};
 use crate::single::Single;
 use testkit::http2::{Reader, frame};
 use testkit::in_time;
 
 /// The codes that alarms cause. Alarms are meant to affect all clients.
-const ALARMED: [&str; 2] = ["8", "15"];
+const ALARM_CODES: [&str; 2] = ["8", "15"];
 
-pub struct Bystander {
+pub struct BackgroundClient {
     rounds: Arc<AtomicU64>,
     again: Arc<Notify>,
     working: JoinHandle<()>,
 }
 
-impl Bystander {
-    pub async fn start(server: &Single) -> Bystander {
+impl BackgroundClient {
+    pub async fn start(server: &Single) -> BackgroundClient {
         let (rounds, again) = (Arc::new(AtomicU64::new(0)), Arc::new(Notify::new()));
         let mut client = server.grpc().await;
-        let grant = LeaseGrantRequest { id: BYSTANDERS_LEASE, ttl: 3600 };
+        let grant = LeaseGrantRequest { id: BACKGROUND_LEASE, ttl: 3600 };
         let _: LeaseGrantResponse = client.unary(path::LEASE_GRANT, grant).await;
         let (count, notify) = (rounds.clone(), again.clone());
         let working = tokio::spawn(async move {
@@ -60,16 +60,16 @@ impl Bystander {
                     };
                     assert_eq!((&kv.key, &kv.value), (&key, &value));
                 } else {
-                    assert!(ALARMED.contains(&code.as_str()), "{code} {message}");
+                    assert!(ALARM_CODES.contains(&code.as_str()), "{code} {message}");
                 }
-                let keep = LeaseKeepAliveRequest { id: BYSTANDERS_LEASE };
+                let keep = LeaseKeepAliveRequest { id: BACKGROUND_LEASE };
                 let kept: LeaseKeepAliveResponse = client.unary(path::LEASE_KEEP_ALIVE, keep).await;
                 assert_eq!(kept.ttl, 3600);
                 count.fetch_add(1, Ordering::Relaxed);
                 notify.notify_waiters();
             }
         });
-        Bystander { rounds, again, working }
+        BackgroundClient { rounds, again, working }
     }
 
     /// Waits until it has completed another full round.

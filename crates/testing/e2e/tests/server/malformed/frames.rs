@@ -10,7 +10,7 @@ use prost::Message;
 use proto::etcdserverpb::PutRequest;
 use proto::methods::path;
 
-use super::bystander::Bystander;
+use super::background::BackgroundClient;
 use super::cases::valid_message;
 use super::member::{start, state};
 use super::schema::Schema;
@@ -22,7 +22,7 @@ const MESSAGE_BYTES_MAX: usize = 1_572_864 + (512 << 10);
 /// A request and its expected HTTP status, gRPC code and message prefix.
 struct Attempt {
     title: String,
-    verb: &'static str,
+    http_method: &'static str,
     path: String,
     fields: Vec<(&'static str, String)>,
     body: Vec<u8>,
@@ -46,7 +46,7 @@ fn attempts() -> Vec<Attempt> {
         let fields = fields.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
         attempts.push(Attempt {
             title: title.to_owned(),
-            verb: "POST",
+            http_method: "POST",
             path: path::PUT.to_owned(),
             fields,
             body,
@@ -135,13 +135,13 @@ fn attempts() -> Vec<Attempt> {
     ] {
         let (path, body, fields) = (path.to_owned(), whole.clone(), Vec::new());
         let expected = (200, "12", message);
-        attempts.push(Attempt { title: format!("path {path}"), verb: "POST", path, fields, body, expected });
+        attempts.push(Attempt { title: format!("path {path}"), http_method: "POST", path, fields, body, expected });
     }
-    for verb in ["PUT", "DELETE", "PATCH", "OPTIONS"] {
+    for http_method in ["PUT", "DELETE", "PATCH", "OPTIONS"] {
         let (path, body, fields) = (path::PUT.to_owned(), whole.clone(), Vec::new());
         attempts.push(Attempt {
-            title: format!("verb {verb}"),
-            verb,
+            title: format!("verb {http_method}"),
+            http_method,
             path,
             fields,
             body,
@@ -152,7 +152,7 @@ fn attempts() -> Vec<Attempt> {
 }
 
 async fn attempt(client: &mut Client, attempt: &Attempt) -> Answer {
-    let mut request = Request::builder().method(attempt.verb).uri(format!("http://localhost{}", attempt.path));
+    let mut request = Request::builder().method(attempt.http_method).uri(format!("http://localhost{}", attempt.path));
     request = request.header("te", "trailers");
     if !attempt.fields.iter().any(|(name, _)| *name == "content-type") {
         request = request.header("content-type", "application/grpc");
@@ -168,7 +168,7 @@ async fn attempt(client: &mut Client, attempt: &Attempt) -> Answer {
 
 async fn try_all(program: PathBuf, attempts: Vec<Attempt>) -> Vec<String> {
     let server = start(program).await;
-    let bystander = Bystander::start(&server).await;
+    let background = BackgroundClient::start(&server).await;
     let mut client = server.grpc().await;
     let before = state(&mut client, true).await;
     let mut wrong = Vec::new();
@@ -181,7 +181,7 @@ async fn try_all(program: PathBuf, attempts: Vec<Attempt>) -> Vec<String> {
         }
     }
     assert_eq!(state(&mut client, true).await, before, "only ignored keys were written");
-    bystander.end().await;
+    background.end().await;
     wrong
 }
 

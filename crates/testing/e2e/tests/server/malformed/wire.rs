@@ -18,7 +18,7 @@ pub fn bytes(number: u32, value: &[u8]) -> Vec<u8> {
 }
 
 /// A field with a declared length of `claimed` bytes.
-pub fn claims(number: u32, claimed: u64, value: &[u8]) -> Vec<u8> {
+pub fn with_declared_length(number: u32, claimed: u64, value: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     encode_key(number, WireType::LengthDelimited, &mut out);
     encode_varint(claimed, &mut out);

@@ -12,7 +12,7 @@ use proto::etcdserverpb::{RangeRequest, RangeResponse, WatchCreateRequest, Watch
 use proto::v3lockpb::{UnlockRequest, UnlockResponse};
 use tokio::time::timeout;
 
-use super::bystander::Bystander;
+use super::background::BackgroundClient;
 use super::cases::{Case, Form, cases, valid_message};
 use super::member::{IGNORED_PREFIX, delete_users_and_roles, disarm, revoke, start, state};
 use super::refusals;
@@ -110,7 +110,10 @@ struct Answer {
 }
 
 /// Runs the cases that `wanted` selects. Returns their results by title, and any failures.
-async fn attack(server: &Single, wanted: impl Fn(&Method, &Case) -> bool) -> (BTreeMap<String, Answer>, Vec<String>) {
+async fn run_cases(
+    server: &Single,
+    wanted: impl Fn(&Method, &Case) -> bool,
+) -> (BTreeMap<String, Answer>, Vec<String>) {
     let schema = Schema::read();
     // All cases share one connection, which none may break.
     let mut client = server.grpc().await;
@@ -154,11 +157,11 @@ async fn release_locks(client: &mut Client) {
 }
 
 #[tokio::test]
-async fn every_field_with_every_absurd_value() {
+async fn every_field_with_every_invalid_value() {
     let server = start(testkit::our_program()).await;
-    let bystander = Bystander::start(&server).await;
-    let (answers, mut wrong) = attack(&server, |_, _| true).await;
-    bystander.end().await;
+    let background = BackgroundClient::start(&server).await;
+    let (answers, mut wrong) = run_cases(&server, |_, _| true).await;
+    background.end().await;
     assert!(answers.len() > 4000, "{} cases", answers.len());
     for (title, Answer { form, outcome, unreadable }) in &answers {
         if !CODES.contains(&outcome.0.as_str()) {
@@ -186,7 +189,7 @@ fn nested(depth: usize) -> Vec<u8> {
 /// Sends read-only txns nested to these depths and returns their statuses.
 async fn send_nested(program: PathBuf, depths: impl IntoIterator<Item = usize>) -> Vec<(usize, Outcome)> {
     let server = start(program).await;
-    let bystander = Bystander::start(&server).await;
+    let background = BackgroundClient::start(&server).await;
     let mut client = server.grpc().await;
     let before = state(&mut client, true).await;
     let mut answers = Vec::new();
@@ -195,7 +198,7 @@ async fn send_nested(program: PathBuf, depths: impl IntoIterator<Item = usize>) 
         answers.push((depth, answer.grpc()));
     }
     assert_eq!(state(&mut client, true).await, before);
-    bystander.end().await;
+    background.end().await;
     answers
 }
 
@@ -248,7 +251,7 @@ mod with_etcd {
     /// Compares the statuses of a real etcd with the recorded ones. Returns the number of cases.
     async fn compare_with(program: PathBuf, wanted: impl Fn(&Method, &Case) -> bool) -> usize {
         let server = start(program).await;
-        let (answers, mut wrong) = attack(&server, wanted).await;
+        let (answers, mut wrong) = run_cases(&server, wanted).await;
         let expected = refusals::read();
         for (title, Answer { form, outcome, unreadable }) in &answers {
             let ok = ("0".to_owned(), String::new());

@@ -11,12 +11,12 @@ use tokio::net::TcpStream;
 
 use super::member::start;
 use testkit::http2;
-use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, frame, greeting, grpc_head, read};
+use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, client_preface, frame, grpc_head, read};
 
 /// Fields before the regular ones, fields after them, and whether the call is served.
-type Odd = (&'static [(&'static str, &'static [u8])], &'static [(&'static str, &'static [u8])], bool);
+type HeaderCase = (&'static [(&'static str, &'static [u8])], &'static [(&'static str, &'static [u8])], bool);
 
-const ODD: [Odd; 23] = [
+const CASES: [HeaderCase; 23] = [
     (&[], &[], true),
     // gRPC ignores these.
     (&[], &[("te", b"gzip")], true),
@@ -72,15 +72,15 @@ pub async fn answered(connection: &mut TcpStream, stream: u32) -> Option<RangeRe
 async fn only_the_call_is_affected(program: PathBuf) {
     let server = start(program).await;
     let mut wrong = Vec::new();
-    for (front, back, is_served) in ODD {
+    for (front, back, is_served) in CASES {
         let mut connection = server.connect().await;
-        connection.write_all(&greeting()).await.expect("the connection is open");
+        connection.write_all(&client_preface()).await.expect("the connection is open");
         let (mut first, mut last): (Vec<u8>, Vec<u8>) =
             (front.iter().flat_map(indexed).collect(), back.iter().flat_map(indexed).collect());
         let newest = 0x80 | 62;
         for (stream, is_served) in [(1, is_served), (3, true), (5, is_served), (7, true)] {
-            let odd = if stream % 4 == 1 { range(stream, &first, &last) } else { range(stream, &[], &[]) };
-            connection.write_all(&odd).await.expect("the connection is open");
+            let unusual = if stream % 4 == 1 { range(stream, &first, &last) } else { range(stream, &[], &[]) };
+            connection.write_all(&unusual).await.expect("the connection is open");
             let answer = answered(&mut connection, stream).await;
             if answer.is_some_and(|answer| answer.count == 1) != is_served {
                 wrong.push(format!("{front:?} {back:?} on stream {stream}"));

@@ -9,12 +9,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::timeout;
 
-use super::bystander::Bystander;
+use super::background::BackgroundClient;
 use super::member::{start, state};
 use crate::single::Single;
 use testkit::TIMEOUT;
 use testkit::http2_frames::{
-    ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, frame, greeting,
+    ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, client_preface, frame,
     grpc_head, literal, read,
 };
 
@@ -54,7 +54,7 @@ use Outcome::{Closed, StaysOpen};
 
 /// Inputs that follow the preface and the settings. Connection errors and expensive floods close the connection. Stream
 /// errors end only the stream (RFC 9113, section 5.4).
-fn attacks() -> Vec<(Outcome, &'static str, Vec<u8>)> {
+fn invalid_inputs() -> Vec<(Outcome, &'static str, Vec<u8>)> {
     let open = |stream| frame(HEADERS, END_HEADERS, stream, &head());
     let with = |fields: Vec<u8>| frame(HEADERS, END_HEADERS | END_STREAM, 1, &[head(), fields].concat());
     let setting = |id: u16, value: u32| [&id.to_be_bytes()[..], &value.to_be_bytes()[..]].concat();
@@ -177,18 +177,18 @@ async fn ends(title: &str, mut reader: OwnedReadHalf) -> Vec<u8> {
 #[tokio::test]
 async fn malformed_http2() {
     let server = start(testkit::our_program()).await;
-    let bystander = Bystander::start(&server).await;
+    let background = BackgroundClient::start(&server).await;
     let mut before = server.grpc().await;
     let held = state(&mut before, true).await;
     let mut wrong = Vec::new();
-    for (expected, title, bytes) in attacks() {
+    for (expected, title, bytes) in invalid_inputs() {
         for settings in [frame(SETTINGS, 0, 0, &[]), Vec::new()] {
             let outcome = send_and_probe(&server, title, &[PREFACE, &settings, &bytes].concat()).await;
             if outcome != expected {
                 wrong.push(format!("{title}, after {} bytes of settings: {outcome:?}", settings.len()));
             }
         }
-        bystander.wait_for_round().await;
+        background.wait_for_round().await;
         // New clients are still served.
         let mut client = server.grpc().await;
         let answer = client.call(path::STATUS, &[], vec![0; 5]).await;
@@ -201,7 +201,7 @@ async fn malformed_http2() {
         send_and_close(&server, "incomplete input", &sent).await;
     }
     assert_eq!(state(&mut before, true).await, held);
-    bystander.end().await;
+    background.end().await;
 }
 
 /// Sends the bytes and half-closes the connection. Returns what the member sends before it closes too.
@@ -215,7 +215,7 @@ async fn send_and_close(server: &Single, title: &str, bytes: &[u8]) -> Vec<u8> {
 #[tokio::test]
 async fn malformed_http1() {
     let server = start(testkit::our_program()).await;
-    let bystander = Bystander::start(&server).await;
+    let background = BackgroundClient::start(&server).await;
     let lines: [(&str, &str, Vec<u8>); 7] = [
         ("no verb", "400", b"/health\r\n\r\n".to_vec()),
         ("an unknown version", "400", b"GET /health HTTP/9.9\r\n\r\n".to_vec()),
@@ -236,36 +236,36 @@ async fn malformed_http1() {
         let (_sent, received) = tokio::join!(sent, ends(title, reader));
         let received = String::from_utf8_lossy(&received);
         assert!(received.starts_with(&format!("HTTP/1.1 {status} ")), "{title}: {received}");
-        bystander.wait_for_round().await;
+        background.wait_for_round().await;
     }
     for (title, bytes) in [("nothing", &b""[..]), ("no line", b"\r\n\r\n"), ("half a line", b"GET /he")] {
         let received = send_and_close(&server, title, bytes).await;
         assert!(received.is_empty(), "{title} is answered: {}", String::from_utf8_lossy(&received));
     }
-    bystander.end().await;
+    background.end().await;
 }
 
 /// Opens connections that stay idle. Returns the time that a new client then needs for a call.
 async fn call_beside_idle_connections() -> Duration {
     let server = start(testkit::our_program()).await;
-    let bystander = Bystander::start(&server).await;
+    let background = BackgroundClient::start(&server).await;
     let mut silent = Vec::new();
     for number in 0..300 {
         let mut stream = server.connect().await;
         match number % 3 {
             0 => {}
             1 => stream.write_all(&PREFACE[..5]).await.expect("the write succeeds"),
-            _ => stream.write_all(&greeting()).await.expect("the write succeeds"),
+            _ => stream.write_all(&client_preface()).await.expect("the write succeeds"),
         }
         silent.push(stream);
     }
-    bystander.wait_for_round().await;
+    background.wait_for_round().await;
     let started = Instant::now();
     assert_eq!(server.grpc().await.call(path::STATUS, &[], vec![0; 5]).await.grpc().0, "0");
     let took = started.elapsed();
     let oldest = silent[0].try_read(&mut [0]).map_err(|error| error.kind());
     assert_eq!(oldest, Err(ErrorKind::WouldBlock), "the idle connections are still open");
-    bystander.end().await;
+    background.end().await;
     took
 }
 

@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use super::heads::answered;
 use super::member::start;
 use testkit::http2;
-use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, frame, greeting, literal};
+use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, client_preface, frame, literal};
 
 /// Values from the Go client 3.5.0 and from gRPC's C core with several addresses, and made-up ones.
 const AUTHORITIES: [&str; 10] = [
@@ -48,7 +48,7 @@ async fn every_request_is_answered(program: PathBuf) {
     let server = start(program).await;
     for authority in AUTHORITIES {
         let mut connection = server.connect().await;
-        connection.write_all(&greeting()).await.expect("the connection is open");
+        connection.write_all(&client_preface()).await.expect("the connection is open");
         for (stream, field) in [(1, indexed(authority)), (3, LAST_INDEXED.to_vec()), (5, indexed(authority))] {
             connection.write_all(&range(stream, &field)).await.expect("the connection is open");
             let answer = answered(&mut connection, stream).await;
@@ -62,7 +62,7 @@ async fn every_request_is_answered(program: PathBuf) {
 async fn after_a_valid_host(program: PathBuf) -> [bool; 3] {
     let server = start(program).await;
     let mut connection = server.connect().await;
-    connection.write_all(&greeting()).await.expect("the connection is open");
+    connection.write_all(&client_preface()).await.expect("the connection is open");
     let mut all = [false; 3];
     for (at, authority) in [AUTHORITIES[0], AUTHORITIES[1], AUTHORITIES[0]].into_iter().enumerate() {
         let stream = 2 * at as u32 + 1;

@@ -1,4 +1,4 @@
-//! Parses the commands of a story into requests.
+//! Parses the commands of a script into requests.
 
 use proto::etcdserverpb::compare::TargetUnion;
 use proto::etcdserverpb::request_op::Request;

@@ -2,11 +2,11 @@
 //! it may crash a member or affect another client, and refused requests must change nothing.
 
 mod authority;
-mod bystander;
+mod background;
 mod cases;
 mod fields;
 mod frames;
-mod heads;
+mod headers;
 mod http2;
 mod member;
 mod refusals;

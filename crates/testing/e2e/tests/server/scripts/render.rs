@@ -1,4 +1,4 @@
-//! Formats responses in the notation of stories. Every non-zero field is shown, so that none goes unchecked.
+//! Formats responses in the notation of scripts. Every non-zero field is shown, so that none goes unchecked.
 
 use bytes::Bytes;
 use proto::etcdserverpb::response_op::Response;

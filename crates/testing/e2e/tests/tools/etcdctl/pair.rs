@@ -5,30 +5,30 @@ use std::path::PathBuf;
 use testkit::etcd_3_7;
 
 /// Two single-member clusters with the same ids.
-pub struct Twins {
+pub struct MemberPair {
     pub for_ours: Etcd,
     pub for_real: Etcd,
 }
 
-impl Twins {
+impl MemberPair {
     pub fn new() -> Self {
         // The advertised URLs determine the ids. Nothing listens at them.
         let [client, peer] = [1, 2].map(|number| format!("http://127.0.0.1:{}", closed_port(number)));
         let pair = format!("m1={peer}");
         let flags =
             ["--advertise-client-urls", &client, "--initial-advertise-peer-urls", &peer, "--initial-cluster", &pair];
-        let mut twins = [(); 2].map(|()| Etcd::plan(etcd_3_7("etcd"), 1, &flags));
-        twins.iter_mut().for_each(|etcd| etcd.cluster.start_all());
-        let [for_ours, for_real] = twins.map(Etcd::start);
+        let mut pair = [(); 2].map(|()| Etcd::plan(etcd_3_7("etcd"), 1, &flags));
+        pair.iter_mut().for_each(|etcd| etcd.cluster.start_all());
+        let [for_ours, for_real] = pair.map(Etcd::start);
         Self { for_ours, for_real }
     }
 
-    /// Twins whose cluster version is set.
+    /// A pair whose cluster version is set.
     pub fn with_versions() -> Self {
-        let mut twins = Twins::new();
-        twins.for_ours.wait_for_versions();
-        twins.for_real.wait_for_versions();
-        twins
+        let mut pair = MemberPair::new();
+        pair.for_ours.wait_for_versions();
+        pair.for_real.wait_for_versions();
+        pair
     }
 
     /// Each etcdctl with the endpoint of its member. Ours is first.

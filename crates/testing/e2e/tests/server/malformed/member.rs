@@ -13,13 +13,13 @@ use proto::methods::path;
 use crate::single::Single;
 use testkit::http2::Client;
 
-/// The prefix of keys that [`state`] ignores, such as the bystander's.
+/// The prefix of keys that [`state`] ignores, such as the background client's.
 pub const IGNORED_PREFIX: &str = "\u{f8ff}";
 
 /// The attacked key's lease.
 pub const LEASE: i64 = 7;
-/// The lease that the bystander renews.
-pub const BYSTANDERS_LEASE: i64 = 4711;
+/// The lease that the background client renews.
+pub const BACKGROUND_LEASE: i64 = 4711;
 
 /// The state that a refused request must not change.
 #[derive(Debug, PartialEq)]
@@ -74,7 +74,7 @@ pub async fn disarm(client: &mut Client) {
 /// Revokes all leases except the two fixed ones. Others could expire during a later case.
 pub async fn revoke(client: &mut Client) {
     let leases: LeaseLeasesResponse = client.unary(path::LEASE_LEASES, LeaseLeasesRequest {}).await;
-    for lease in leases.leases.iter().filter(|lease| ![LEASE, BYSTANDERS_LEASE].contains(&lease.id)) {
+    for lease in leases.leases.iter().filter(|lease| ![LEASE, BACKGROUND_LEASE].contains(&lease.id)) {
         // It may have expired meanwhile.
         let (code, message) = client.ask(path::LEASE_REVOKE, LeaseRevokeRequest { id: lease.id }).await.grpc();
         assert!(code == "0" || message == "etcdserver: requested lease not found", "{code} {message}");

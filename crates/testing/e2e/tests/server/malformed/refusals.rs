@@ -1,6 +1,6 @@
 //! `refusals.txt` lists the refused cases, one per line. All other cases must succeed.
 //!
-//! `ABSURD_UPDATE=1` rewrites the file with Quorate's responses. Review the diff before committing it.
+//! `MALFORMED_UPDATE=1` rewrites the file with Quorate's responses. Review the diff before committing it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 pub type Refusals = BTreeMap<String, (String, String)>;
 
 fn path() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/server/absurd/refusals.txt")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/server/malformed/refusals.txt")
 }
 
 pub fn read() -> Refusals {
@@ -23,7 +23,7 @@ pub fn read() -> Refusals {
 
 /// Returns the differences from the file.
 pub fn compare(actual: &Refusals) -> Vec<String> {
-    if std::env::var_os("ABSURD_UPDATE").is_some() {
+    if std::env::var_os("MALFORMED_UPDATE").is_some() {
         let mut lines = vec!["# Refused cases: title | code | message. All other cases succeed.".to_owned()];
         lines.extend(actual.iter().map(|(title, (code, message))| format!("{title} | {code} | {message}")));
         std::fs::write(path(), lines.join("\n") + "\n").expect("the refusals can be written");

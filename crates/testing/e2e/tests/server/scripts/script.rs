@@ -1,4 +1,4 @@
-//! The form of a story:
+//! The form of a script:
 //!
 //! ```text
 //! # What it is about.
@@ -23,7 +23,7 @@ use std::path::PathBuf;
 
 const LINE: &str = "----";
 
-pub struct Story {
+pub struct Script {
     pub name: String,
     pub path: PathBuf,
     pub steps: Vec<Step>,
@@ -48,10 +48,10 @@ pub struct Command {
     pub below: Vec<String>,
 }
 
-impl Story {
+impl Script {
     /// `excluded` holds the names of the known differences from 3.5.
-    pub fn read(path: PathBuf, excluded: &str) -> Story {
-        let text = std::fs::read_to_string(&path).expect("a story can be read");
+    pub fn read(path: PathBuf, excluded: &str) -> Script {
+        let text = std::fs::read_to_string(&path).expect("a script can be read");
         let name = path.file_stem().expect("a file has a name").to_string_lossy().into_owned();
         let mut lines = text.lines().enumerate().peekable();
         let mut steps = Vec::new();
@@ -92,10 +92,10 @@ impl Story {
             });
         }
         assert!(steps.first().is_some_and(|step| !step.comments.is_empty()), "{name} must start with a comment");
-        Story { name, path, steps, rest: comments }
+        Script { name, path, steps, rest: comments }
     }
 
-    /// Rewrites the story with these responses.
+    /// Rewrites the script with these responses.
     pub fn write(&self, answers: &[Vec<String>]) {
         let mut lines = Vec::new();
         for (step, output) in self.steps.iter().zip(answers) {
@@ -108,6 +108,6 @@ impl Story {
             lines.extend(output.iter().cloned());
         }
         lines.extend(self.rest.iter().cloned());
-        std::fs::write(&self.path, lines.join("\n") + "\n").expect("a story can be written");
+        std::fs::write(&self.path, lines.join("\n") + "\n").expect("a script can be written");
     }
 }

@@ -45,7 +45,7 @@ pub fn cases(schema: &Schema, method: &Method) -> Vec<Case> {
     let title = format!("{} as it should be", method.name);
     let mut cases = vec![Case { title, message: valid_message(&method.input), form: WellFormed }];
     walk(schema, method, &mut Vec::new(), &method.input, &mut cases);
-    for (name, form, extra) in strange_fields() {
+    for (name, form, extra) in unusual_fields() {
         let message = [valid_message(&method.input), extra].concat();
         cases.push(Case { title: format!("{} with {name}", method.name), message, form });
     }
@@ -58,7 +58,7 @@ fn walk(schema: &Schema, method: &Method, path: &mut Vec<(String, Field)>, messa
         path.push((message.to_owned(), field.clone()));
         let names: Vec<&str> = path.iter().map(|(_, field)| field.name.as_str()).collect();
         let name = format!("{}.{}", method.name, names.join("."));
-        for (value, form, records) in absurd(&field) {
+        for (value, form, records) in invalid_values(&field) {
             cases.push(Case { title: format!("{name} = {value}"), message: build(path, &records), form });
         }
         if let Kind::Message(inner) = &field.kind
@@ -84,14 +84,14 @@ fn build(path: &[(String, Field)], records: &[u8]) -> Vec<u8> {
 }
 
 /// Extreme and invalid encodings of a field.
-fn absurd(field: &Field) -> Vec<(String, Form, Vec<u8>)> {
+fn invalid_values(field: &Field) -> Vec<(String, Form, Vec<u8>)> {
     let number = field.number;
     let as_bytes = |name: &str, form: Form, value: &[u8]| (name.to_owned(), form, wire::bytes(number, value));
     let as_number = |value: i64| (value.to_string(), WellFormed, wire::varint(number, value as u64));
     let mut values = vec![
         ("missing".to_owned(), WellFormed, Vec::new()),
-        ("a length beyond the end".to_owned(), Malformed, wire::claims(number, 1000, b"short")),
-        ("the maximum length".to_owned(), Malformed, wire::claims(number, u64::MAX, b"short")),
+        ("a length beyond the end".to_owned(), Malformed, wire::with_declared_length(number, 1000, b"short")),
+        ("the maximum length".to_owned(), Malformed, wire::with_declared_length(number, u64::MAX, b"short")),
     ];
     match &field.kind {
         Kind::Bytes | Kind::Text => values.extend([
@@ -133,7 +133,7 @@ fn absurd(field: &Field) -> Vec<(String, Form, Vec<u8>)> {
 }
 
 /// Unknown and malformed fields.
-fn strange_fields() -> Vec<(&'static str, Form, Vec<u8>)> {
+fn unusual_fields() -> Vec<(&'static str, Form, Vec<u8>)> {
     vec![
         ("an unknown number", WellFormed, wire::varint(2047, 7)),
         ("an unknown text", WellFormed, wire::bytes(536_870_911, b"from the future")),
@@ -168,7 +168,7 @@ fn random(schema: &Schema, method: &Method, cases: &mut Vec<Case>) {
                         .extend(kept.into_iter().filter(|(number, _)| *number == field.number).flat_map(|one| one.1));
                 }
                 _ => {
-                    let mut values = absurd(field);
+                    let mut values = invalid_values(field);
                     message.extend(values.swap_remove(rng.below(values.len() as u64) as usize).2);
                 }
             }

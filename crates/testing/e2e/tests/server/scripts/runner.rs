@@ -1,4 +1,4 @@
-//! Runs the steps of a story against a member.
+//! Runs the steps of a script against a member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use testkit::{TIMEOUT, http1};
 
 /// A remaining TTL within this many seconds of the granted one is shown as `all`.
 const FRESH_SECONDS: i64 = 10;
-/// How long to wait for unexpected responses at the end of a story.
+/// How long to wait for unexpected responses at the end of a script.
 const QUIET: Duration = Duration::from_millis(20);
 
 /// The flow-control window. It is large, so that unread responses block nothing.
@@ -83,7 +83,7 @@ impl Runner {
     async fn command(&mut self, command: &Command) -> Vec<String> {
         let mut tokens = Tokens::of(&command.text);
         let name = tokens.take();
-        if name.starts_with("watch") || ["hear", "cancel", "progress"].contains(&name) {
+        if name.starts_with("watch") || ["receive", "cancel", "progress"].contains(&name) {
             return self.watching(name, tokens).await;
         }
         match self.unary(name, tokens, command).await {
@@ -168,14 +168,14 @@ impl Runner {
                 let ids: Vec<String> = response.leases.iter().map(|lease| lease.id.to_string()).collect();
                 vec![format!("leases [{}] {}", ids.join(" "), render::at(&response.header))]
             }
-            "keep" => self.keep(tokens).await?,
+            "keep-alive" => self.keep_alive(tokens).await?,
             "alarm" => self.alarm(tokens).await?,
             other => panic!("{other} is not a command"),
         })
     }
 
     /// Renews all ids on one stream. Returns the responses in order, or the stream's error.
-    async fn keep(&mut self, mut tokens: Tokens<'_>) -> Result<Vec<String>, (String, String)> {
+    async fn keep_alive(&mut self, mut tokens: Tokens<'_>) -> Result<Vec<String>, (String, String)> {
         let mut body = Vec::new();
         while let Some(id) = tokens.take_plain(&[]) {
             let id = String::from_utf8_lossy(&id).parse().expect("the id of a lease");
@@ -220,8 +220,8 @@ impl Runner {
         }
     }
 
-    /// `watch KEY …`, `cancel ID` and `progress` send a request, and `hear N` reads N responses. Each may name a stream
-    /// with `on=NAME`. `watch` also reads one response, which may be an earlier one than its own.
+    /// `watch KEY …`, `cancel ID` and `progress` send a request, and `receive N` reads N responses. Each may name a
+    /// stream with `on=NAME`. `watch` also reads one response, which may be an earlier one than its own.
     async fn watching(&mut self, name: &str, mut tokens: Tokens<'_>) -> Vec<String> {
         let stream = tokens.option("on").unwrap_or_default();
         if !self.streams.contains_key(stream) {
@@ -246,7 +246,7 @@ impl Runner {
                 stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
                 0
             }
-            "hear" => {
+            "receive" => {
                 let count = tokens.take_number();
                 tokens.end();
                 count

@@ -60,7 +60,7 @@ impl<'a> Tokens<'a> {
         })
     }
 
-    /// Panics on unused tokens, so that a typo in a story is not ignored.
+    /// Panics on unused tokens, so that a typo in a script is not ignored.
     pub fn end(self) {
         assert!(self.tokens.is_empty(), "{}: not understood: {:?}", self.text, self.tokens);
     }
