@@ -36,9 +36,9 @@ pub async fn disarm(matches: &ArgMatches) -> Result<()> {
     session.style.show(&Answer::Alarms(disarmed))
 }
 
-fn no_arguments(matches: &ArgMatches, spec: &str) -> Result<()> {
+fn no_arguments(matches: &ArgMatches, action: &str) -> Result<()> {
     match arguments(matches).is_empty() {
         true => Ok(()),
-        false => Err(Failure::arguments(format!("alarm {spec} command accepts no arguments"))),
+        false => Err(Failure::arguments(format!("alarm {action} command accepts no arguments"))),
     }
 }

@@ -43,9 +43,9 @@ pub async fn status(matches: &ArgMatches) -> Result<()> {
     session.style.show(&Answer::Auth(response))
 }
 
-async fn open(matches: &ArgMatches, spec: &str) -> Result<Session> {
+async fn open(matches: &ArgMatches, action: &str) -> Result<Session> {
     if !arguments(matches).is_empty() {
-        return Err(Failure::arguments(format!("auth {spec} command does not accept any arguments")));
+        return Err(Failure::arguments(format!("auth {action} command does not accept any arguments")));
     }
     Session::open(matches).await
 }

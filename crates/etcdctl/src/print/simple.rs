@@ -63,8 +63,8 @@ pub fn bytes(answer: &Answer, style: &Style) -> Vec<u8> {
         Answer::MoveLeader(from, to, _) => {
             out.line(&format!("Leadership transferred from {from:x} to {to:x}"));
         }
-        Answer::Downgrade(spec, response) => {
-            out.line(&format!("Downgrade {spec} success, cluster version {}", response.version));
+        Answer::Downgrade(action, response) => {
+            out.line(&format!("Downgrade {action} success, cluster version {}", response.version));
         }
         Answer::Alarms(response) => out.alarms(response),
         Answer::AuthChange(change, _) => return auth::change(change),

@@ -14,9 +14,9 @@ impl MemberPair {
     pub fn new() -> Self {
         // The advertised URLs determine the ids. Nothing listens at them.
         let [client, peer] = [1, 2].map(|number| format!("http://127.0.0.1:{}", closed_port(number)));
-        let pair = format!("m1={peer}");
+        let cluster = format!("m1={peer}");
         let flags =
-            ["--advertise-client-urls", &client, "--initial-advertise-peer-urls", &peer, "--initial-cluster", &pair];
+            ["--advertise-client-urls", &client, "--initial-advertise-peer-urls", &peer, "--initial-cluster", &cluster];
         let mut pair = [(); 2].map(|()| Etcd::plan(etcd_3_7("etcd"), 1, &flags));
         pair.iter_mut().for_each(|etcd| etcd.cluster.start_all());
         let [for_ours, for_real] = pair.map(Etcd::start);
