@@ -5,7 +5,6 @@
 
 mod data_dir;
 mod errors;
-pub mod first_start;
 mod identity;
 mod ignored;
 mod import;
@@ -18,12 +17,12 @@ pub use errors::lost_data_message;
 pub use identity::{Plan, plan};
 pub use refusals::check_directory;
 
-use crate::config::Config;
-use crate::handle::Settings;
+use config::Config;
 use disk::{DirectoryLock, OsDisk};
 use errors::{unreadable, unusable};
 use identity::resolve;
 use member::boot::Opened;
+use node::{Settings, first_start};
 use refusals::refuse_many_learners;
 use store::roster::Member;
 use tuning::{core_config, store_settings};
@@ -60,7 +59,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
     writable::check_file_size_limit(config)?;
     let disk = data_dir::open(config)?;
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
-    let settings = Settings::new(config, plan.identity.member_id, plan.identity.cluster_id);
+    let settings = crate::options::settings(config, plan.identity.member_id, plan.identity.cluster_id);
     import::import(config, &disk, store_settings(config, plan.identity))?;
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
     let is_first_start = marked.and_then(|()| first_start::is_in_progress(&disk));
@@ -96,5 +95,5 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
 /// Logs the flags that are ignored because they contradict the stored membership.
 pub fn log_ignored_flags(config: &Config, me: u64, known: &store::roster::Roster) {
     let members: Vec<&Member> = known.members().collect();
-    ignored::notes(config, me, &members, &resolve).iter().for_each(crate::logging::emit);
+    ignored::records(config, me, &members, &resolve).iter().for_each(telemetry::logging::emit);
 }

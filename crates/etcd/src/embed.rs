@@ -4,12 +4,12 @@
 //! peer ports. A panic ends a connection or a thread, not the process.
 
 use crate::boot::{self, Booted};
-use crate::config::Config;
-use crate::dial::Dialer;
-use crate::edge::Edge;
-use crate::listen::{self, Endpoint, Protocols, TlsMode};
-use crate::run::{self, Running};
-use crate::{clock, cluster, serve};
+use crate::options::run_options;
+use crate::seed::seed;
+use api::Protocols;
+use config::Config;
+use net::{Dialer, Edge, Endpoint, TlsMode};
+use node::{Running, tasks};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -40,19 +40,19 @@ impl Embedded {
         let listener = listener.map_err(|error| format!("cannot listen on loopback: {error}"))?;
         let address = listener.local_addr().map_err(|error| format!("cannot read the listener's address: {error}"))?;
         let edge = Arc::new(Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?);
-        let Booted { lock, disk, opened, settings, .. } = boot::boot(config, plan, clock::seed())?;
-        let running =
-            run::start(disk, opened, serve::run_options(config, settings, Dialer::default()), runtime.handle());
+        let Booted { lock, disk, opened, settings, .. } = boot::boot(config, plan, seed())?;
+        api::configure_metrics(config.metrics_extensive, &config.feature_gates);
+        let running = node::start(disk, opened, run_options(config, settings, Dialer::default()), runtime.handle());
         let (stop, stopped) = watch::channel(false);
         let handle = running.handle.clone();
-        runtime.spawn(cluster::follow_roster(handle.clone(), running.roster_changes.clone()));
-        runtime.spawn(cluster::maintain_version(handle.clone()));
+        runtime.spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
+        runtime.spawn(tasks::maintain_version(handle.clone()));
         running.campaign();
         let (name, urls) = (config.name.clone(), config.advertise_client_urls.clone());
         runtime.spawn(async move {
-            cluster::publish(&handle, &name, &urls).await;
+            tasks::publish(&handle, &name, &urls).await;
             let endpoint = Endpoint { listener: tls::Listener::Tcp(listener), tls_mode: TlsMode::Plain };
-            listen::serve(endpoint, Protocols::All, edge, handle, stopped).await;
+            api::serve(endpoint, Protocols::All, edge, handle, stopped).await;
         });
         Ok(Embedded { address, stop, running: Some(running), runtime: Some(runtime), _lock: lock })
     }

@@ -1,46 +1,17 @@
-//! The etcd server as a library: the threads, sockets and services around a member.
+//! The program `etcd`: it assembles the crates of the server into a process.
 //!
-//! `main.rs` is the program. This library exists for it, its tests and its benchmarks. All decisions about keys are
-//! left to the crate `store`.
+//! `boot` checks the flags against the data directory and the peers, and opens the data. [`serve`] binds the listeners,
+//! starts the member and waits for signals. This library exists for `main.rs`, for tests and for fuzzers.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-pub(crate) mod access;
-pub mod ask;
-pub mod auth;
-pub mod boot;
-pub mod clock;
-pub mod cluster;
-pub(crate) mod compactor;
-pub mod config;
-mod connections;
-mod descriptors;
-pub mod dial;
-pub(crate) mod edge;
+mod boot;
 pub mod embed;
-pub mod flags;
-pub mod grpc;
-pub(crate) mod handle;
-pub mod http;
-mod http1;
-mod http_client;
-pub(crate) mod inline_poll;
-pub(crate) mod leaderless;
-pub(crate) mod limits;
-pub mod listen;
-pub mod logging;
-pub mod metrics;
+mod limits;
 mod notify;
-pub mod origin;
-pub mod peer;
+mod options;
 pub mod playground;
-mod request_memory;
-pub mod rpc;
-pub(crate) mod run;
-pub mod secure;
+mod secure;
+mod seed;
 pub mod serve;
 mod signals;
-pub(crate) mod slow;
-pub(crate) mod upkeep;
-pub mod version;
-mod write_timeout;

@@ -1,11 +1,6 @@
 //! Resource limits of the process: open files and locked memory.
 
-use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustix::thread::{CapabilitySet, capabilities};
-
-/// The value used if the system sets no limit.
-const UNLIMITED: usize = 1 << 20;
 
 /// Raises the soft limit on open files to the hard limit, as the Go runtime does for etcd.
 pub fn raise_open_files() {
@@ -13,11 +8,6 @@ pub fn raise_open_files() {
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
         tracing::warn!(%error, "cannot raise the limit of open files (ulimit -n)");
     }
-}
-
-/// The current limit on open files.
-pub fn open_files() -> usize {
-    getrlimit(Resource::Nofile).current.map_or(UNLIMITED, |limit| usize::try_from(limit).unwrap_or(UNLIMITED))
 }
 
 /// Locks all current and future memory of this process, so that it is not swapped out.
@@ -28,14 +18,11 @@ pub fn lock_memory() -> Result<(), String> {
     let maximum = getrlimit(Resource::Memlock).maximum;
     // Any process may raise its soft limit to the hard limit.
     let is_unlimited = maximum.is_none() && setrlimit(Resource::Memlock, Rlimit { current: None, maximum }).is_ok();
-    let is_privileged = || capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK));
     let advice = "set RLIMIT_MEMLOCK to unlimited (LimitMEMLOCK=infinity in the systemd unit, --ulimit memlock=-1 in \
                   Docker, ulimit -l unlimited in a shell), or give the process the capability CAP_IPC_LOCK";
-    if !is_unlimited && !is_privileged() {
+    if !is_unlimited && !os::may_exceed_lock_limit() {
         let limit = maximum.map_or_else(|| "too low".to_owned(), |bytes| format!("{bytes} bytes"));
         return Err(format!("--memory-mlock: the limit on locked memory (RLIMIT_MEMLOCK) is {limit}; {advice}"));
     }
-    // Lock pages only when they are touched, because thread stacks are mostly unused.
-    mlockall(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
-        .map_err(|error| format!("--memory-mlock: memory cannot be locked: {error}; {advice}"))
+    os::lock_memory().map_err(|error| format!("--memory-mlock: memory cannot be locked: {error}; {advice}"))
 }

@@ -3,10 +3,11 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-use etcd::flags::{self, Action, Exit};
-use etcd::{logging, playground, serve};
+use config::{Action, Exit};
+use etcd::{playground, serve};
 use std::io::Write;
 use std::process::ExitCode;
+use telemetry::logging;
 
 fn main() -> ExitCode {
     if etcdctl::is_called() {
@@ -37,13 +38,13 @@ fn server() {
     let environment: Vec<(String, String)> = std::env::vars_os()
         .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
         .collect();
-    match flags::parse_with(&arguments[1..], &environment, &flags::file::read) {
-        Ok(Action::Run(config, notes)) => {
+    match config::parse_with(&arguments[1..], &environment, &config::read) {
+        Ok(Action::Run(config, records)) => {
             if let Err(message) = logging::outputs::open(&config.log_targets) {
-                Exit::refused(notes, message).end();
+                Exit::refused(records, message).report_and_exit();
             }
             logging::install(config.log);
-            notes.iter().for_each(logging::emit);
+            records.iter().for_each(logging::emit);
             let code = serve::main(&config);
             logging::flush();
             std::process::exit(code);
@@ -54,7 +55,7 @@ fn server() {
             print(&flags);
         }
         Ok(Action::Version(text)) => print(&text),
-        Err(exit) => exit.end(),
+        Err(exit) => exit.report_and_exit(),
     }
 }
 

@@ -3,7 +3,6 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
@@ -25,8 +24,7 @@ pub fn ready() {
 
 fn send(socket: &OsString, state: &[u8]) -> io::Result<()> {
     let address = match socket.as_bytes() {
-        // A socket in the abstract namespace.
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
+        [b'@', name @ ..] => os::abstract_address(name)?,
         _ => SocketAddr::from_pathname(socket)?,
     };
     let sender = UnixDatagram::unbound()?;
@@ -45,7 +43,7 @@ mod tests {
         let path = std::env::temp_dir().join(format!("quorate-notify-{id}"));
         let by_path = UnixDatagram::bind(&path).unwrap();
         let name = format!("quorate-notify-{id}");
-        let by_name = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+        let by_name = UnixDatagram::bind_addr(&os::abstract_address(name.as_bytes()).unwrap()).unwrap();
         let mut received = [0; 16];
         for (listener, socket) in [(by_path, path.clone().into_os_string()), (by_name, format!("@{name}").into())] {
             send(&socket, b"READY=1").unwrap();

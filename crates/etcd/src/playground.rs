@@ -3,12 +3,11 @@
 //! Each member is a separate process with ordinary flags, so it behaves as in production.
 
 use self::member::{Member, PARENT_PID_VARIABLE};
-use crate::ask;
-use crate::dial::Dialer;
 use clap::{Parser, builder::PossibleValuesParser, builder::TypedValueParser};
 use commands::Commands;
 use futures_util::future::select_all;
 use keys::Keys;
+use net::{Dialer, http_client};
 use rustix::process::{Pid, Signal};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -63,8 +62,7 @@ struct Arguments {
 /// at startup. Fails if the playground has already exited.
 pub fn exit_with_parent() -> Result<(), String> {
     let Ok(playground) = std::env::var(PARENT_PID_VARIABLE) else { return Ok(()) };
-    rustix::process::set_parent_process_death_signal(Some(Signal::TERM))
-        .map_err(|error| format!("cannot set the parent-death signal: {error}"))?;
+    os::terminate_with_parent().map_err(|error| format!("cannot set the parent-death signal: {error}"))?;
     let parent = rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get());
     if parent.to_string() == playground {
         Ok(())
@@ -147,7 +145,7 @@ async fn run(arguments: &Arguments) -> Result<i32, String> {
 /// The signals that stop the playground. SIGHUP stays ignored if it was ignored at startup, as under `nohup`.
 fn signals() -> Result<Vec<tokio::signal::unix::Signal>, String> {
     let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
-    if !ignores_hangup() {
+    if !os::ignores_hangup() {
         kinds.push(SignalKind::hangup());
     }
     kinds.into_iter().map(listen_for).collect()
@@ -155,14 +153,6 @@ fn signals() -> Result<Vec<tokio::signal::unix::Signal>, String> {
 
 fn listen_for(kind: SignalKind) -> Result<tokio::signal::unix::Signal, String> {
     tokio::signal::unix::signal(kind).map_err(|error| format!("cannot listen for signals: {error}"))
-}
-
-fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = ignored.and_then(|hex| u64::from_str_radix(hex.trim(), 16).ok()).unwrap_or(0);
-    // Bit 0 is signal 1.
-    mask & (1 << (Signal::HUP.as_raw() - 1)) != 0
 }
 
 fn member_count(members: usize) -> String {
@@ -358,12 +348,12 @@ async fn first_leader(dialer: &Dialer, urls: &[String]) -> Option<usize> {
 async fn leader(dialer: &Dialer, urls: &[String]) -> Option<Option<usize>> {
     let mut leader = None;
     for (number, url) in urls.iter().enumerate() {
-        let healthy = ask::get_through(dialer, url, "/health", Duration::from_secs(1)).await.ok()?;
-        if !healthy.status.is_success() {
+        let healthy = http_client::get(dialer, url, "/health", Duration::from_secs(1)).await.ok()?;
+        if !healthy.status().is_success() {
             return None;
         }
-        let metrics = ask::get_through(dialer, url, "/metrics", Duration::from_secs(1)).await.ok()?;
-        let text = String::from_utf8_lossy(&metrics.body).into_owned();
+        let metrics = http_client::get(dialer, url, "/metrics", Duration::from_secs(1)).await.ok()?;
+        let text = String::from_utf8_lossy(metrics.body()).into_owned();
         if text.lines().any(|line| line == "etcd_server_is_leader 1") {
             leader = Some(number);
         }

@@ -3,56 +3,17 @@
 
 pub mod expiry;
 
-use crate::config::{Config, Url, security::Security, security::Side};
-use crate::dial::{Dialer, HANDSHAKE_TIMEOUT};
-use crate::origin;
-use std::io;
+use config::{Config, Security, Side};
+use net::{Dialer, TlsAcceptor};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use syntax::Url;
 use tls::verify::Allowed;
-use tls::{
-    Client, ClientSettings, Expiry, HandshakeError, Handshakes, Pair, Protocol, Server, ServerSettings, Socket, Stream,
-    Trust,
-};
+use tls::{Client, ClientSettings, Expiry, Handshakes, Pair, Protocol, Server, ServerSettings, Trust};
 
 /// The ALPN names of HTTP/2 and HTTP/1.
 const HTTP: [&str; 2] = ["h2", "http/1.1"];
 const HTTP1: &str = "http/1.1";
-
-/// The TLS acceptor of one kind of listener.
-#[derive(Clone, Debug)]
-pub struct TlsAcceptor {
-    handshakes: Arc<Handshakes>,
-    server: Arc<Server>,
-    /// Whether a client's certificate must match its address.
-    checks_address: bool,
-}
-
-impl TlsAcceptor {
-    /// Performs the server side of a handshake.
-    ///
-    /// # Errors
-    /// The inner error is a [`tls::Rejected`], or the error of [`origin::check`].
-    pub async fn accept(&self, socket: Socket) -> io::Result<Stream> {
-        let result = self.handshakes.accept(self.server.clone(), socket, HANDSHAKE_TIMEOUT).await;
-        let stream = result.map_err(|rejected| {
-            let kind = match &rejected.cause {
-                HandshakeError::Failed(error) => error.kind(),
-                HandshakeError::TimedOut(_) => io::ErrorKind::TimedOut,
-                HandshakeError::Refused(_) => io::ErrorKind::PermissionDenied,
-            };
-            io::Error::new(kind, rejected)
-        })?;
-        // The future is boxed, because it is large and most connections skip the check.
-        if self.checks_address
-            && let Err(mismatch) = Box::pin(origin::check(&stream)).await
-        {
-            stream.close_gracefully().await;
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, mismatch));
-        }
-        Ok(stream)
-    }
-}
 
 /// The TLS acceptors and the dialer of a member.
 #[derive(Clone, Debug)]

@@ -1,20 +1,21 @@
 //! The lifecycle of a server process: boot, run, publish, serve, stop.
 
 use crate::boot::{self, Booted};
-use crate::config::{Config, Url, url};
-use crate::dial::Dialer;
-use crate::edge::Edge;
-use crate::handle::{Handle, Settings};
-use crate::listen::Protocols;
-use crate::run::{self, Options, Running};
-use crate::secure::{TlsAcceptor, TlsContext, expiry};
-use crate::signals::{Signals, exit_by_signal};
-use crate::{clock, cluster, compactor, descriptors, leaderless, limits, listen, logging, notify, upkeep};
+use crate::secure::{TlsContext, expiry};
+use crate::seed::seed;
+use crate::signals::Signals;
+use crate::{limits, notify, options};
+use api::Protocols;
 use bind::Bound;
+use config::Config;
 use disk::OsDisk;
+use net::{Edge, TlsAcceptor, descriptors};
+use node::{Handle, Running, exit_by_signal, tasks};
 use std::sync::Arc;
 use std::time::Duration;
 use store::roster::Member;
+use syntax::url;
+use telemetry::logging;
 use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 
@@ -40,7 +41,7 @@ pub fn main(config: &Config) -> i32 {
     {
         return fail(&reason);
     }
-    if let Err(error) = heap::trim_periodically() {
+    if let Err(error) = os::trim_heap_periodically() {
         return fail(&format!("cannot start a thread: {error}"));
     }
     // The main thread accepts connections, publishes the member and waits for signals. Connections and components run
@@ -102,14 +103,15 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
         bind::shared(config, &config.listen_metrics_urls, "listen-metrics-urls", &mut files).await?;
 
     let Booted { lock, disk, opened, settings, is_initialized, is_first_start, join_members } =
-        boot::boot(config, plan, clock::seed())?;
+        boot::boot(config, plan, seed())?;
     if let Some((file, offset)) = &opened.torn_tail {
         tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
     }
     signals.enable_graceful_shutdown();
     lifecycle_log::starting(config, &settings, is_initialized);
-    crate::metrics::configure(config);
-    let running = run::start(disk.clone(), opened, run_options(config, settings, secure.dialer.clone()), runtime);
+    api::configure_metrics(config.metrics_extensive, &config.feature_gates);
+    let running =
+        node::start(disk.clone(), opened, options::run_options(config, settings, secure.dialer.clone()), runtime);
     let edge = Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?;
     let edge = Arc::new(edge);
     runtime.spawn(descriptors::divide());
@@ -118,7 +120,7 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
     if is_first_start {
         handle.peers().begin_first_start_check();
     }
-    cluster::create_initial_links(&handle, running.roster_changes.clone(), running.committed_at_start, join_members)
+    tasks::create_initial_links(&handle, running.roster_changes.clone(), running.committed_at_start, join_members)
         .await;
     if is_initialized {
         boot::log_ignored_flags(config, handle.settings().member_id, handle.view().roster());
@@ -134,22 +136,22 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
     }
     for bound in metrics_listeners {
         let endpoint = bound.endpoint(secure.metrics.as_ref());
-        runtime.spawn(listen::serve_http(endpoint, edge.clone(), handle.clone(), stopped.clone()));
+        runtime.spawn(api::serve_http(endpoint, edge.clone(), handle.clone(), stopped.clone()));
     }
     lifecycle_log::serving(config, &handle);
-    runtime.spawn(cluster::follow_roster(handle.clone(), running.roster_changes.clone()));
-    runtime.spawn(cluster::maintain_version(handle.clone()));
+    runtime.spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
+    runtime.spawn(tasks::maintain_version(handle.clone()));
     if config.auto_disarm_nospace {
-        runtime.spawn(upkeep::auto_disarm_nospace(handle.clone(), running.committed_at_start));
+        runtime.spawn(tasks::auto_disarm_nospace(handle.clone(), running.committed_at_start));
     }
     if config.auto_promote_learners {
-        runtime.spawn(upkeep::promote_learners(handle.clone()));
+        runtime.spawn(tasks::promote_learners(handle.clone()));
     }
-    if let Some(retention) = config.retention {
-        runtime.spawn(compactor::run(handle.clone(), retention));
+    if let Some(retention) = options::retention(config) {
+        runtime.spawn(tasks::auto_compact(handle.clone(), retention));
     }
     runtime.spawn(expiry::watch(secure.clone()));
-    runtime.spawn(leaderless::report(handle.clone(), peer_urls(config)));
+    runtime.spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.
     let skips_timeout = is_first_start || handle.view().conf_state().voters.len() == 1;
     if skips_timeout && config.initial_election_tick_advance {
@@ -164,7 +166,7 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
             None
         }
         signal = signals.next() => Some(signal),
-        () = cluster::removed(handle.clone(), running.roster_changes.clone(), running.removed.clone()) => None,
+        () = tasks::removed(handle.clone(), running.roster_changes.clone(), running.removed.clone()) => None,
         message = data_loss_detected(config, &mut has_run) => {
             failure = Some(message);
             None
@@ -193,25 +195,6 @@ async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Optio
     }
 }
 
-/// The advertised peer URLs.
-fn peer_urls(config: &Config) -> Vec<String> {
-    config.initial_advertise_peer_urls.iter().map(Url::to_string).collect()
-}
-
-/// The options for running a member.
-pub(crate) fn run_options(config: &Config, settings: Settings, dialer: Dialer) -> Options {
-    Options {
-        settings,
-        dialer,
-        peer_urls: peer_urls(config),
-        snapshot_count: config.snapshot_count,
-        watch_progress_interval: config.watch_progress_notify_interval,
-        lease_checkpoint_interval: config.lease_checkpoint_interval,
-        auth: config.auth.clone(),
-        id_seed: clock::seed(),
-    }
-}
-
 /// Publishes this member, then serves clients. Returns only on failure, with the reason. Earlier connections wait in
 /// the accept queue, as in etcd.
 async fn serve_clients(
@@ -222,15 +205,15 @@ async fn serve_clients(
     (listeners, secured): (Vec<(Bound, Protocols)>, Option<&TlsAcceptor>),
     stopped: &watch::Receiver<bool>,
 ) -> String {
-    if let Err(reason) = cluster::complete_first_start(&handle, disk).await {
+    if let Err(reason) = tasks::complete_first_start(&handle, disk).await {
         return reason;
     }
-    cluster::publish(&handle, &config.name, &config.advertise_client_urls).await;
-    cluster::await_version(&handle).await;
+    tasks::publish(&handle, &config.name, &config.advertise_client_urls).await;
+    tasks::await_version(&handle).await;
     let mut serving = tokio::task::JoinSet::new();
     for (bound, protocols) in listeners {
         lifecycle_log::serving_clients(&bound, protocols);
-        serving.spawn(listen::serve(bound.endpoint(secured), protocols, edge.clone(), handle.clone(), stopped.clone()));
+        serving.spawn(api::serve(bound.endpoint(secured), protocols, edge.clone(), handle.clone(), stopped.clone()));
     }
     notify::ready();
     while serving.join_next().await.is_some() {}

@@ -1,11 +1,12 @@
 //! Signal handling: shutdown, and changing the log level.
 
-use crate::logging::level::{self, Level};
-use signal_hook::{flag, low_level};
+use node::is_pid_1;
+use signal_hook::flag;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use telemetry::logging::level::{self, Level};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
@@ -87,21 +88,4 @@ async fn change_level(mut debug: Signal, mut reset: Signal) {
         tracing::info!("log-level" = next.name(), "for-seconds" = seconds, "changed the log level");
         level::set(next);
     }
-}
-
-/// Re-raises the signal after a graceful shutdown. systemd treats a nonzero exit code as a failure, but termination by
-/// its own signal as a clean stop. Pid 1 cannot be terminated this way, so there this returns the exit code 0.
-pub(crate) fn exit_by_signal(kind: SignalKind) -> i32 {
-    crate::logging::flush();
-    if is_pid_1() {
-        return 0;
-    }
-    // This returns only if the signal's default action does not terminate the process.
-    let _ = low_level::emulate_default_handler(kind.as_raw_value());
-    128 + kind.as_raw_value()
-}
-
-/// Whether this process has pid 1, as in a container.
-fn is_pid_1() -> bool {
-    std::process::id() == 1
 }

@@ -8,12 +8,9 @@ use client::{Client, Config, Credentials};
 
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind, trimmed};
-use crate::go;
-use crate::log;
-use crate::out;
-use crate::password;
 use crate::print::{Format, Style};
 use crate::secure::TlsFlags;
+use crate::{go, log, out, password};
 
 const ENDPOINTS: Flag = Flag::new("endpoints", Kind::Texts, "127.0.0.1:2379", "gRPC endpoints");
 const DEBUG: Flag = Flag::switch("debug", "enable client-side debug logging");

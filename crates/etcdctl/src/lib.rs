@@ -15,7 +15,6 @@ mod dispatch;
 mod fail;
 mod flag;
 mod global;
-mod go;
 mod help;
 mod log;
 mod misread;
@@ -26,15 +25,13 @@ mod secure;
 mod spec;
 mod text;
 pub mod utl;
-mod version;
+mod words;
 
 use std::process::ExitCode;
 
-pub use go::size::si as format_size;
-
 use cmd::ETCDCTL;
 use dispatch::{dispatch, is_called_as, report};
-pub use version::VERSION;
+use syntax::go;
 
 /// Whether this process was started as `etcdctl`, for example through a link to the `etcd` binary.
 pub fn is_called() -> bool {

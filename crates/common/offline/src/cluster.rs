@@ -1,10 +1,10 @@
 //! The initial membership of a cluster, derived from the bootstrap flags.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::ToSocketAddrs;
 
 use store::roster::{Member, identity};
-
-use crate::url::Url;
+use syntax::Url;
 
 /// The initial members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl Cluster {
     /// # Errors
     /// The messages match etcd's.
     pub fn new(name: &str, initial_cluster: &str, token: &str, peer_urls: &str) -> Result<Cluster, String> {
-        let advertised = Url::parse_all(peer_urls.split(','))?;
+        let advertised = sorted_urls(peer_urls.split(','))?;
         let named = parse(initial_cluster)?;
         let mine = named
             .get(name)
@@ -57,11 +57,27 @@ fn parse(text: &str) -> Result<BTreeMap<String, Vec<Url>>, String> {
         let (name, url) = part.split_once('=').unwrap_or((part, ""));
         texts.entry(name.to_owned()).or_default().push(url);
     }
-    texts.into_iter().map(|(name, urls)| Ok((name, Url::parse_all(urls.into_iter())?))).collect()
+    texts.into_iter().map(|(name, urls)| Ok((name, sorted_urls(urls.into_iter())?))).collect()
+}
+
+fn sorted_urls<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<Url>, String> {
+    let mut urls = texts.map(Url::parse).collect::<Result<Vec<Url>, String>>()?;
+    urls.sort();
+    Ok(urls)
+}
+
+/// The URL with its host name resolved if possible, so that equivalent URLs compare equal. As in etcd, `localhost` is
+/// not resolved.
+fn resolved_url(url: &Url) -> String {
+    let address = match url.is_unix() || url.host() == "localhost" {
+        true => None,
+        false => url.authority().to_socket_addrs().ok().and_then(|mut all| all.next()),
+    };
+    address.map_or_else(|| url.to_string(), |address| format!("{}://{address}", url.scheme()))
 }
 
 fn check_advertised(name: &str, listed: &[Url], advertised: &[Url]) -> Result<(), String> {
-    let resolved = |urls: &[Url]| urls.iter().map(Url::resolved).collect::<BTreeSet<String>>();
+    let resolved = |urls: &[Url]| urls.iter().map(resolved_url).collect::<BTreeSet<String>>();
     if listed == advertised || (listed.len() == advertised.len() && resolved(listed) == resolved(advertised)) {
         return Ok(());
     }
@@ -72,7 +88,7 @@ fn check_advertised(name: &str, listed: &[Url], advertised: &[Url]) -> Result<()
     };
     let difference = match listed.len() == advertised.len() {
         true => {
-            let mut places = advertised.iter().map(Url::resolved).zip(listed.iter().map(Url::resolved));
+            let mut places = advertised.iter().map(resolved_url).zip(listed.iter().map(resolved_url));
             let differ = places.find(|(one, other)| one != other);
             differ.map_or_else(String::new, |(one, other)| format!("resolved urls: {one:?} != {other:?}"))
         }
@@ -108,6 +124,12 @@ mod tests {
         let cluster = Cluster::new("default", &format!("default={URL}"), "etcd-cluster", URL).unwrap();
         assert_eq!((cluster.me, cluster.id), (0x8e9e_05c5_2164_694d, 0xcdf8_1819_4e3a_8c32));
         assert_eq!(cluster.members[0].name, "default");
+    }
+
+    #[test]
+    fn both_forms_of_a_socket_url_produce_the_same_ids() {
+        let cluster = |url| Cluster::new("a", &format!("a={url}"), "t", url).unwrap();
+        assert_eq!(cluster("unix:/run/a.sock"), cluster("unix:///run/a.sock"));
     }
 
     #[test]

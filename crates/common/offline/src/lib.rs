@@ -22,7 +22,6 @@ mod location;
 mod restore;
 mod source;
 mod status;
-mod url;
 
 pub use defrag::{Usage, defrag};
 pub use error::Error;

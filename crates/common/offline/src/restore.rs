@@ -16,8 +16,7 @@ use std::path::{Path, PathBuf};
 use disk::{Disk, OsDisk};
 use member::boot::dirs;
 use member::log::Identity;
-use store::Settings;
-use store::snapshot::RestoredCluster;
+use store::{RestoredCluster, Settings};
 
 use crate::cluster::Cluster;
 use crate::location::{LockTimeout, lock};

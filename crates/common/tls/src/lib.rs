@@ -24,6 +24,7 @@ mod server;
 mod socket;
 mod stream;
 mod trust;
+mod unreadable;
 pub mod verify;
 
 pub use authority::Authority;

@@ -1,6 +1,6 @@
 //! A lenient PEM parser.
 
-use crate::verify::Unreadable;
+use crate::unreadable::Unreadable;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::borrow::Cow;

@@ -3,10 +3,9 @@
 //! The operating system reports only "No space left on device". A disk adds the file or directory. Callers know a path
 //! too, but sometimes only the directory. [`path_and_reason`] shows the more precise one.
 
-use std::fmt;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fmt, io};
 
 /// An I/O error with its path.
 #[derive(Debug)]

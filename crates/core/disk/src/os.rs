@@ -337,8 +337,7 @@ impl DiskFile for OsFile {
         if present >= len {
             return Ok(());
         }
-        rustix::fs::fallocate(&self.open.file, rustix::fs::FallocateFlags::empty(), present, len - present)
-            .map_err(|error| self.with_path(error.into()))
+        os::allocate(&self.open.file, present, len).map_err(|error| self.with_path(error))
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {

@@ -10,11 +10,10 @@ pub mod import;
 mod received;
 mod restore;
 
-use crate::Fault;
 use crate::core::{self, Core};
 use crate::ids::Index;
-use crate::limits;
 use crate::log::{Identity, Log, Recovered};
+use crate::{Fault, limits};
 use bytes::Bytes;
 use disk::Disk;
 use raft::{

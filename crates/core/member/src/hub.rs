@@ -37,8 +37,7 @@ mod select;
 mod tests;
 mod watch;
 
-use crate::Fault;
-use crate::limits;
+use crate::{Fault, limits};
 use bytes::Bytes;
 use disk::Disk;
 use matching::Matching;

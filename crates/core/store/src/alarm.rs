@@ -8,6 +8,7 @@
 //! This module never decides what an active alarm forbids; admission does.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use crate::ids::MemberId;
 
@@ -22,6 +23,18 @@ impl AlarmKind {
     pub const NO_SPACE: AlarmKind = AlarmKind(1);
     /// The member's content differs from the others'.
     pub const CORRUPT: AlarmKind = AlarmKind(2);
+}
+
+/// The name in `AlarmType`, or the number of an unknown kind.
+impl fmt::Display for AlarmKind {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            AlarmKind::NONE => out.write_str("NONE"),
+            AlarmKind::NO_SPACE => out.write_str("NOSPACE"),
+            AlarmKind::CORRUPT => out.write_str("CORRUPT"),
+            AlarmKind(other) => other.fmt(out),
+        }
+    }
 }
 
 /// One active alarm. Sorted by member and then by kind, as in etcd's alarm bucket.

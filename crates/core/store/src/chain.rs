@@ -26,7 +26,7 @@ use crate::alarm::Alarms;
 use crate::ids::{Index, LeaseId};
 use crate::revision::Revision;
 use crate::revlog::item::{key_only, stored};
-use crate::revlog::put_roster;
+use crate::revlog::roster_item::put_roster;
 use crate::roster::Roster;
 
 /// The version of the hash functions. Chains of another version are neither compared nor read.

@@ -13,8 +13,8 @@ use proto::membershippb as mb;
 use crate::auth::{self, CallerRef, Operation};
 use crate::entry::{Entry, EntryKind};
 use crate::ids::{LeaseId, RequestId};
+use crate::legacy::{self, LegacyChange};
 use crate::nested;
-use crate::roster::legacy::{self, LegacyChange};
 
 /// A decoded request from the log.
 #[derive(Debug)]

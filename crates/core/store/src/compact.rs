@@ -19,9 +19,9 @@ use disk::Disk;
 use crate::fault::Fault;
 use crate::revision::Revision;
 use crate::revlog::walk::Walk;
-use crate::revlog::{Sweep, SweepStart, Writer, seal_if_dirty};
 use crate::state::State;
 use crate::stats::Stats;
+use crate::storage::{Sweep, SweepStart, Writer, seal_if_dirty};
 
 /// The size of one read.
 const READ_BYTES: usize = 128 << 10;

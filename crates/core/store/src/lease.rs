@@ -8,11 +8,14 @@
 //!
 //! Clones share everything and cost O(1), so that each View has its own.
 
+mod key_set;
+
 use bytes::Bytes;
+use imbl::OrdMap;
+use key_set::KeySet;
 
 use crate::chain;
 use crate::ids::LeaseId;
-use crate::ordered::Ordered;
 use crate::refusal::Refusal;
 
 /// The lease id of a key without a lease.
@@ -26,12 +29,12 @@ pub const TTL_SECONDS_MAX: i64 = 9_000_000_000;
 pub struct Lease {
     ttl_seconds: i64,
     remaining_seconds: i64,
-    keys: Ordered<Bytes, ()>,
+    keys: KeySet,
 }
 
 impl Lease {
     fn new(ttl_seconds: i64, remaining_seconds: i64) -> Lease {
-        Lease { ttl_seconds, remaining_seconds, keys: Ordered::default() }
+        Lease { ttl_seconds, remaining_seconds, keys: KeySet::default() }
     }
 
     /// This lease's contribution to the hash chain.
@@ -52,7 +55,7 @@ impl Lease {
 
     /// The attached keys, sorted.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.keys.iter().map(|(key, ())| key)
+        self.keys.iter()
     }
 
     /// The first and the last attached key.
@@ -69,7 +72,7 @@ impl Lease {
 /// All granted leases, by id.
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
-    granted: Ordered<LeaseId, Lease>,
+    granted: OrdMap<LeaseId, Lease>,
     /// The sum of the hashes of all leases, for the hash chain.
     sum: u64,
 }
@@ -121,16 +124,16 @@ impl Leases {
             return false;
         }
         let Some(lease) = self.granted.get_mut(&id) else { return false };
-        if lease.keys.get(key).is_none() {
+        if !lease.keys.contains(key) {
             // Copy the key, because a slice would keep a whole log entry alive.
-            lease.keys.insert(Bytes::copy_from_slice(key), ());
+            lease.keys.insert(Bytes::copy_from_slice(key));
         }
         true
     }
 
     /// Detaches a key from a lease, if it is attached.
     pub fn detach(&mut self, id: LeaseId, key: &[u8]) {
-        let is_attached = self.granted.get(&id).is_some_and(|lease| lease.keys.get(key).is_some());
+        let is_attached = self.granted.get(&id).is_some_and(|lease| lease.keys.contains(key));
         if is_attached && let Some(lease) = self.granted.get_mut(&id) {
             lease.keys.remove(key);
         }

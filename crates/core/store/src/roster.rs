@@ -18,7 +18,6 @@
 mod downgrade;
 pub mod identity;
 mod json;
-pub mod legacy;
 mod member;
 
 use std::collections::{BTreeMap, BTreeSet};

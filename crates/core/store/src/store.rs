@@ -16,11 +16,11 @@ use crate::entry::Entry;
 use crate::fault::{Fault, WaitForSpace};
 use crate::ids::{Index, Term};
 use crate::revlog::log::is_leased;
-use crate::revlog::{self, BlockedSweep, Installer, Layout, Writer};
 use crate::settings::Settings;
 use crate::snapshot;
 use crate::state::State;
 use crate::stats::Stats;
+use crate::storage::{self, BlockedSweep, Installer, Layout, Writer};
 use crate::view::View;
 
 /// The maximum overhead of a cheap entry in the revision log.
@@ -40,7 +40,7 @@ pub struct Store<D: Disk> {
 impl<D: Disk> Store<D> {
     /// Whether there is a store in the directory.
     pub fn exists(disk: &D, dir: &str) -> Result<bool, Fault> {
-        revlog::exists(disk, dir)
+        storage::exists(disk, dir)
     }
 
     /// Creates an empty store at revision 1, with no entry applied. It is durable when this returns.
@@ -54,7 +54,7 @@ impl<D: Disk> Store<D> {
     /// Opens the store in a directory. A tail torn by a crash is truncated. The store is then at an earlier entry, but
     /// never before the last one that [`Store::sync`] returned.
     pub fn open(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
-        let (writer, mut state) = revlog::open(layout(disk, dir, &settings))?;
+        let (writer, mut state) = storage::open(layout(disk, dir, &settings))?;
         state.sample_link();
         Ok(Store::new(settings, writer, state))
     }
@@ -232,7 +232,7 @@ impl<D: Disk> Store<D> {
 
     /// The space that [`Store::sweep`] cannot reclaim because the disk is too full for a rewrite.
     pub fn blocked_sweep(&self) -> Option<BlockedSweep> {
-        if self.wants_sweep() { None } else { revlog::blocked(&self.writer) }
+        if self.wants_sweep() { None } else { storage::blocked(&self.writer) }
     }
 
     /// The counters and current sizes.

@@ -3,9 +3,8 @@
 //! A view holds its own key tree, segment list, open files and resident frames. Later applies, compactions, sweeps and
 //! installations do not affect it, however long it is kept.
 
-use std::fmt;
-use std::io;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use disk::Disk;
@@ -30,11 +29,11 @@ use crate::refusal::Refusal;
 use crate::reply::{Header, RangePart, RangeReply, TxnReply};
 use crate::revision::Revision;
 use crate::revlog::log::Log;
-use crate::roster::{Roster, legacy};
+use crate::roster::Roster;
 use crate::settings::Settings;
 use crate::snapshot::{self, Metadata};
 use crate::state::State;
-use crate::{admit, range, txn};
+use crate::{admit, legacy, range, txn};
 
 /// A planned image of a view, with a known size. Holds the view.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use super::errors::unusable;
 use super::wal_dir;
-use crate::config::Config;
+use config::Config;
 use disk::{DirectoryLock, Disk, OsDisk};
 use member::boot::dirs;
 use offline::links;

@@ -1,10 +1,10 @@
 //! Error messages of a failed start. Each is one line that names the cause and, where possible, the flag.
 
-use crate::config::Config;
-use crate::run::fail::DISK_FULL_ADVICE;
+use config::Config;
 use disk::SegmentError;
 use member::Fault;
 use member::fault::REPAIR_ADVICE;
+use node::DISK_FULL_ADVICE;
 use std::io::{self, ErrorKind};
 use store::roster::Member;
 

@@ -7,17 +7,17 @@ use super::refusals::{
     PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost, refuse_many_learners,
 };
 use super::{data_dir, import, wal_dir};
-use crate::ask;
-use crate::config::{ClusterState, Config, InitialCluster, Url};
-use crate::dial::Dialer;
+use config::{ClusterState, Config, InitialCluster};
 use futures_util::future::{join_all, try_join_all};
 use member::boot::Start;
 use member::log::Identity;
+use net::Dialer;
 use prost::Message;
 use proto::raftpb;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use store::roster::{self, Member};
+use syntax::Url;
 
 /// The member's identity and start mode, determined before anything is written.
 pub struct Plan {
@@ -101,8 +101,8 @@ fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Memb
 
 async fn plan_new(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     let cluster = config.new_cluster(&resolve).map_err(|reason| with_cluster_hint(config, reason))?;
-    if let Some(note) = cluster.warning() {
-        crate::logging::emit(&note);
+    if let Some(record) = cluster.warning() {
+        telemetry::logging::emit(&record);
     }
     let (cluster_id, members) = members_of(&cluster, &config.initial_cluster_token);
     let me = members
@@ -136,7 +136,7 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
         .flat_map(|(_, urls)| urls)
         .map(Url::to_string)
         .collect();
-    let responses = join_all(others.iter().map(|url| ask::cluster(dialer, url, PEER_TIMEOUT))).await;
+    let responses = join_all(others.iter().map(|url| peer::fetch_cluster(dialer, url, PEER_TIMEOUT))).await;
     let (mut remotes, mut reasons) = (Vec::new(), Vec::new());
     for (url, response) in others.iter().zip(responses) {
         match response {
@@ -163,7 +163,7 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     ))
 }
 
-fn join_plan(config: &Config, cluster: &InitialCluster, remote: &ask::Cluster) -> Result<Plan, String> {
+fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) -> Result<Plan, String> {
     let wanted = &cluster.members[&config.name];
     let mut wanted: Vec<String> = wanted.iter().map(Url::to_string).collect();
     wanted.sort();

@@ -1,26 +1,28 @@
 //! Log messages about flags that contradict the data directory. As in etcd, the directory takes precedence.
 
-use crate::config::{Config, InitialCluster, Resolve, Url};
-use crate::logging::{Level, Note};
+use config::{Config, InitialCluster, Resolve};
 use store::roster::{self, Member};
+use syntax::Url;
+use telemetry::logging::{Level, Record};
 
 /// The log messages about ignored flags, given this member's id and the stored members.
 ///
 /// The cluster token is not stored, but the ids of the initial members are derived from it and from their original peer
 /// URLs. If all of those members were replaced or have new peer URLs, the right token is indistinguishable from a wrong
 /// one. The message covers both cases.
-pub fn notes(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>) -> Vec<Note> {
+pub fn records(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>) -> Vec<Record> {
     // The member may have crashed before applying its first entries.
     if members.is_empty() {
         return Vec::new();
     }
     let is_given = |flag: &str| config.given_for_first_start.contains(&flag);
-    let mut notes = Vec::new();
+    let mut records = Vec::new();
     let token = config.initial_cluster_token.as_str();
     if is_given("initial-cluster-token") && !members.iter().any(|member| is_made_with(token, member)) {
-        let note = note(Level::Warn, config, "initial-cluster-token", token);
-        notes
-            .push(note.with("reason", "the cluster was created with a different token, or its peer URLs have changed"));
+        let record = record(Level::Warn, config, "initial-cluster-token", token);
+        records.push(
+            record.with("reason", "the cluster was created with a different token, or its peer URLs have changed"),
+        );
     }
     if is_given("initial-advertise-peer-urls")
         && let Some(me) = members.iter().find(|member| member.id == me)
@@ -34,19 +36,19 @@ pub fn notes(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>
             sorted(me).join(","),
             me.id
         );
-        notes.push(note(Level::Warn, config, "initial-advertise-peer-urls", &urls).with("reason", reason));
+        records.push(record(Level::Warn, config, "initial-advertise-peer-urls", &urls).with("reason", reason));
     }
     // Membership changes routinely outdate this flag, so this is not a warning.
     if is_given("initial-cluster") && !is_same(&config.initial_cluster, members) {
         let present: Vec<String> = members.iter().flat_map(|member| pairs(member)).collect();
-        let note = note(Level::Info, config, "initial-cluster", &config.initial_cluster);
-        notes.push(note.with("reason", "the cluster has different members").with("members", present.join(",")));
+        let record = record(Level::Info, config, "initial-cluster", &config.initial_cluster);
+        records.push(record.with("reason", "the cluster has different members").with("members", present.join(",")));
     }
-    notes
+    records
 }
 
-fn note(level: Level, config: &Config, flag: &str, value: &str) -> Note {
-    Note::new(level, "flag is ignored: the data directory already contains a member")
+fn record(level: Level, config: &Config, flag: &str, value: &str) -> Record {
+    Record::new(level, "flag is ignored: the data directory already contains a member")
         .with("flag", flag)
         .with("value", value)
         .with("data-dir", config.data_dir.display().to_string())
@@ -80,11 +82,11 @@ fn is_same(flag: &str, members: &[&Member]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::flags::{self, Action};
+    use config::Action;
 
     fn config(line: &str) -> Config {
         let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        match flags::parse(&arguments, &[]) {
+        match config::parse(&arguments, &[]) {
             Ok(Action::Run(config, _)) => *config,
             other => panic!("{line}: {other:?}"),
         }
@@ -98,8 +100,8 @@ mod tests {
 
     fn ignored(line: &str, members: &[Member]) -> Vec<String> {
         let members: Vec<&Member> = members.iter().collect();
-        let flag = |note: Note| note.fields[0].1.as_str().map(str::to_owned);
-        notes(&config(line), members.first().map_or(0, |member| member.id), &members, &|_| None)
+        let flag = |record: Record| record.fields[0].1.as_str().map(str::to_owned);
+        records(&config(line), members.first().map_or(0, |member| member.id), &members, &|_| None)
             .into_iter()
             .filter_map(flag)
             .collect()

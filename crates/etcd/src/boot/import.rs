@@ -2,7 +2,7 @@
 
 use super::data_dir;
 use super::errors::{unreadable, unusable};
-use crate::config::Config;
+use config::Config;
 use disk::OsDisk;
 use member::boot::import::{self, ARCHIVE, DATABASE, Found};
 use member::log::Identity;

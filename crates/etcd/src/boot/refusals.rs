@@ -5,14 +5,14 @@
 use super::errors::{lost_data_message, with_flag};
 use super::tuning::store_settings;
 use super::{data_dir, import, wal_dir};
-use crate::ask;
-use crate::config::{Config, Url};
-use crate::dial::Dialer;
+use config::Config;
 use disk::Overlay;
 use futures_util::future::select_ok;
 use member::log::Identity;
+use net::Dialer;
 use std::time::Duration;
 use store::roster::Member;
+use syntax::Url;
 
 /// The timeout for fetching cluster information from another member (etcd: 1 s).
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
 }
 
 /// Refuses a start without data if the peer at `url` reports that this member has run before.
-pub fn refuse_lost(config: &Config, identity: Identity, remote: &ask::Cluster, url: &str) -> Result<(), String> {
+pub fn refuse_lost(config: &Config, identity: Identity, remote: &peer::Cluster, url: &str) -> Result<(), String> {
     remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data_message(config, me, url)))
 }
 
@@ -60,7 +60,7 @@ pub async fn refuse_bootstrapped(
     identity: Identity,
 ) -> Result<(), String> {
     for url in &other.peer_urls {
-        let Ok(remote) = ask::cluster(dialer, url, PEER_TIMEOUT).await else { continue };
+        let Ok(remote) = peer::fetch_cluster(dialer, url, PEER_TIMEOUT).await else { continue };
         if remote.id == identity.cluster_id {
             refuse_lost(config, identity, &remote, url)?;
         }
@@ -114,11 +114,11 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
 }
 
 /// The URL and the member list of the first peer in `--initial-cluster` that responds for this member's cluster.
-async fn first_peer(config: &Config, dialer: &Dialer, identity: Identity) -> Option<(String, ask::Cluster)> {
+async fn first_peer(config: &Config, dialer: &Dialer, identity: Identity) -> Option<(String, peer::Cluster)> {
     let cluster = config.join_cluster().ok()?;
     let others = cluster.members.iter().filter(|(name, _)| **name != config.name).flat_map(|(_, urls)| urls);
     let request = |url: String| async move {
-        let remote = ask::cluster(dialer, &url, PEER_TIMEOUT).await.ok();
+        let remote = peer::fetch_cluster(dialer, &url, PEER_TIMEOUT).await.ok();
         remote.filter(|remote| remote.id == identity.cluster_id).map(|remote| (url, remote)).ok_or(())
     };
     let requests: Vec<_> = others.map(|url| Box::pin(request(url.to_string()))).collect();

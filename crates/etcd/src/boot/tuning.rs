@@ -1,6 +1,6 @@
 //! Derives the parameters of raft, Core and Store from the flags.
 
-use crate::config::Config;
+use config::Config;
 use member::log::Identity;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ pub const STORE_SEGMENT_BYTES: u64 = 64 << 20;
 pub fn core_config(config: &Config, identity: Identity, request_timeout: Duration, seed: u64) -> member::core::Config {
     let election_ticks = config.election_ticks() as u32;
     let timing = member::core::Timing { tick: config.heartbeat_interval, election_ticks, request_timeout };
-    let (incarnation, catch_up_entries) = (crate::clock::seed(), config.snapshot_catchup_entries);
+    let (incarnation, catch_up_entries) = (crate::seed::seed(), config.snapshot_catchup_entries);
     let mut core = member::core::Config::new(identity.member_id, seed, incarnation, timing, catch_up_entries);
     core.raft.pre_vote = config.pre_vote;
     core.checks_changes = config.strict_reconfig_check;

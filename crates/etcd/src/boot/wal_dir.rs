@@ -8,7 +8,7 @@
 //! only the operator knows the mount layout. `offline::links` keeps a copy of the data directory from using the link.
 
 use super::first_start;
-use crate::config::Config;
+use config::Config;
 use disk::OsDisk;
 use member::boot::{dirs, import};
 use member::fault::LOSS_ADVICE;

@@ -4,7 +4,7 @@
 
 use super::errors::unusable;
 use super::tuning::STORE_SEGMENT_BYTES;
-use crate::config::Config;
+use config::Config;
 use disk::{Disk, OpenMode, OsDisk};
 use member::boot::dirs;
 use member::limits::LOG_SEGMENT_BYTES;

@@ -1,6 +1,6 @@
 //! The certificates of `--tls`: one for all members and one for clients, both signed by a generated CA.
 
-use crate::dial::Dialer;
+use net::Dialer;
 use std::path::{Path, PathBuf};
 use tls::{Authority, Client, ClientSettings, Pair, Trust};
 

@@ -1,12 +1,11 @@
 //! Exports certificate expiry times as metrics, and logs warnings weeks in advance.
 
 use super::TlsContext;
-use crate::logging::timestamp::rfc3339;
-use prometheus::core::Collector;
-use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, Opts};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use prometheus::IntGaugeVec;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};
+use telemetry::logging::timestamp::rfc3339;
+use telemetry::metrics::REGISTRY;
 use tls::Expiry;
 
 /// Warnings begin this long before a certificate expires.
@@ -16,17 +15,16 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often a warning is repeated.
 const WARNING_INTERVAL: Duration = Duration::from_secs(12 * 60 * 60);
 
-/// The certificates of this process, which is one member.
-static EXPIRIES: Mutex<Vec<Expiry>> = Mutex::new(Vec::new());
-
-fn expiries() -> MutexGuard<'static, Vec<Expiry>> {
-    EXPIRIES.lock().unwrap_or_else(PoisonError::into_inner)
-}
+static NOT_AFTER: LazyLock<IntGaugeVec> = LazyLock::new(|| {
+    let help = "When a certificate of the TLS files expires, in seconds since unix epoch.";
+    REGISTRY.gauges("quorate_tls_certificate_not_after_seconds", help, &["file", "subject"])
+});
 
 /// Periodically updates the metrics and warns about certificates that expire soon. Runs until shutdown.
 pub async fn watch(secure: TlsContext) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     let mut warned_at: Option<Instant> = None;
+    let mut exported = Vec::new();
     loop {
         ticks.tick().await;
         let secure = secure.clone();
@@ -36,27 +34,21 @@ pub async fn watch(secure: TlsContext) {
             warned_at = Some(Instant::now());
             found.iter().for_each(|expiry| log_expiry(expiry, SystemTime::now()));
         }
-        *expiries() = found;
+        if found != exported {
+            export(&found);
+            exported = found;
+        }
     }
 }
 
-/// One gauge per certificate. If several in a file have the same subject, the earliest expiry is reported.
-pub fn families() -> Vec<MetricFamily> {
-    let expiries = expiries().clone();
-    if expiries.is_empty() {
-        return Vec::new();
-    }
-    let options = Opts::new(
-        "quorate_tls_certificate_not_after_seconds",
-        "When a certificate of the TLS files expires, in seconds since unix epoch.",
-    );
-    let gauges = GaugeVec::new(options, &["file", "subject"]).expect("the name and the labels are valid");
+/// Sets one gauge per certificate. If several in a file have the same subject, the earliest expiry is reported.
+fn export(expiries: &[Expiry]) {
+    NOT_AFTER.reset();
     // Iterate from the latest expiry, so that the earliest overwrites the others.
     for expiry in expiries.iter().rev() {
         let file = expiry.file.display().to_string();
-        gauges.with_label_values(&[&file, &expiry.subject]).set(expiry.not_after as f64);
+        NOT_AFTER.with_label_values(&[&file, &expiry.subject]).set(expiry.not_after);
     }
-    gauges.collect()
 }
 
 /// Logs a certificate that has expired or expires soon.

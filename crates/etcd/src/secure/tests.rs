@@ -1,6 +1,5 @@
 use super::TlsContext;
-use crate::config::Config;
-use crate::flags::{Action, parse};
+use config::{Action, Config, parse};
 use std::fs;
 use std::path::Path;
 use tls::Authority;

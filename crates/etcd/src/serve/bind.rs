@@ -1,13 +1,12 @@
 //! Binds the member's listeners: TCP ports and Unix sockets.
 
-use crate::config::{Config, Url};
-use crate::listen::{Endpoint, TlsMode};
-use crate::secure::TlsAcceptor;
-use std::fs;
-use std::io;
+use config::Config;
+use net::{Endpoint, TlsAcceptor, TlsMode};
 use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
+use syntax::Url;
 use tls::Listener;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 

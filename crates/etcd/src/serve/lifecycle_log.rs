@@ -1,12 +1,12 @@
 //! Log lines for startup and shutdown. They match etcd's, because tools wait for them.
 
 use super::bind::Bound;
-use crate::config::security::Side;
-use crate::config::{Config, Url, url};
-use crate::handle::{Handle, Settings};
-use crate::listen::Protocols;
-use crate::{logging, version};
+use api::Protocols;
+use config::{Config, Side};
+use node::{Handle, Settings};
 use std::path::PathBuf;
+use syntax::{Url, url, version};
+use telemetry::logging;
 
 /// Logs the member's configuration and identity.
 pub(super) fn starting(config: &Config, settings: &Settings, is_initialized: bool) {

@@ -8,11 +8,8 @@ use super::deprecated::{LOCK_TIMEOUT, print_deprecation};
 use super::endpoint::{CLUSTER, USE_ENDPOINTS, endpoints, open};
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::flag::Flag;
-use crate::go;
-use crate::log;
-use crate::out;
 use crate::spec::CommandSpec;
-use crate::utl;
+use crate::{go, log, out, utl};
 
 /// A flag of etcdctl 3.5, kept for maintenance scripts.
 const DATA_DIR: Flag =

@@ -12,11 +12,9 @@ use proto::etcdserverpb::{AlarmType, MemberListRequest, RangeRequest};
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::flag::Flag;
 use crate::global::Session;
-use crate::go;
-use crate::log;
-use crate::out;
 use crate::print::{Answer, Health};
 use crate::spec::CommandSpec;
+use crate::{go, log, out};
 
 /// Also a flag of `defrag`.
 pub const CLUSTER: Flag = Flag::switch("cluster", "use all endpoints from the cluster member list");

@@ -18,10 +18,9 @@ use tokio::task::JoinSet;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
-use crate::out;
-use crate::password;
 use crate::secure::TlsFlags;
 use crate::spec::{CommandSpec, arguments};
+use crate::{out, password};
 
 const PREFIX: Flag = Flag::text("prefix", "", "Key-value prefix to mirror");
 const REV: Flag = Flag::int("rev", "Specify the kv revision to start to mirror");

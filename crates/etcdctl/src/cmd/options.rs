@@ -3,9 +3,8 @@
 use crate::fail::Result;
 use crate::flag::Flag;
 use crate::global::GLOBAL;
-use crate::help;
-use crate::out;
 use crate::spec::CommandSpec;
+use crate::{help, out};
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec::new("options", "Show the global command-line flags");

@@ -17,11 +17,10 @@ use crate::global::Session;
 use crate::go::number::parse_int;
 use crate::go::quote;
 use crate::go::quote::unquote_prefix;
-use crate::go::words;
 use crate::misread::{self, BYTE_ORDER_MARK};
-use crate::out;
 use crate::print::Answer;
 use crate::spec::{CommandSpec, arguments};
+use crate::{out, words};
 
 const INTERACTIVE: Flag = Flag::switch("interactive", "Input transaction in interactive mode").short('i');
 

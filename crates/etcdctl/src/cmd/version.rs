@@ -3,12 +3,12 @@
 use crate::fail::Result;
 use crate::out;
 use crate::spec::CommandSpec;
-use crate::version::VERSION;
+use syntax::version::SERVER;
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec::new("version", "Prints the version of etcdctl").without_arguments();
 
 /// Runs the command. Environment variables are ignored.
 pub fn run() -> Result<()> {
-    out::write(format!("etcdctl version: {VERSION}\nAPI version: {}\n", client::API_VERSION).as_bytes())
+    out::write(format!("etcdctl version: {SERVER}\nAPI version: {}\n", client::API_VERSION).as_bytes())
 }

@@ -17,11 +17,11 @@ use crate::cli::parse_alone;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::{process, quote, words};
+use crate::go::{process, quote};
 use crate::misread::{self, BYTE_ORDER_MARK};
-use crate::out;
 use crate::print::{Answer, Style};
 use crate::spec::{CommandSpec, Rest, arguments, program};
+use crate::{out, words};
 
 const INTERACTIVE: Flag = Flag::switch("interactive", "Interactive mode").short('i');
 const PREFIX: Flag = Flag::switch("prefix", "Watch on a prefix if prefix is set");

@@ -3,12 +3,12 @@
 use crate::fail::Result;
 use crate::out;
 use crate::spec::CommandSpec;
-use crate::version::VERSION;
+use syntax::version::SERVER;
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec::new("version", "Prints the version of etcdutl").without_arguments();
 
 /// Runs the command.
 pub fn run() -> Result<()> {
-    out::line(&format!("etcdutl version: {VERSION}\nAPI version: {}", client::API_VERSION))
+    out::line(&format!("etcdutl version: {SERVER}\nAPI version: {}", client::API_VERSION))
 }

@@ -8,7 +8,6 @@
 //! The gateway knows nothing about keys or members. It is a gRPC client of the services over an in-memory stream, so
 //! the services handle limits, deadlines and cancellation.
 
-mod allowance;
 mod call;
 mod decode;
 mod encode;
@@ -48,7 +47,6 @@ use tokio::io::DuplexStream;
 use tokio::sync::Mutex;
 use warnings::Warnings;
 
-pub use allowance::{Allowance, Share};
 pub use openapi::document as openapi;
 pub use response::Body;
 pub use warnings::Log;

@@ -1,11 +1,11 @@
 //! Translates the responses of a streaming call to lines of JSON. A long line is produced as the client reads it.
 
-use crate::allowance::{Allowance, Share};
 use crate::encode::{BUFFERED_BYTES_MAX, encode};
 use crate::exchange::Exchange;
 use crate::failure::Failure;
 use crate::incremental::IncrementalEncoder;
 use bytes::Bytes;
+use net::{Allowance, Share};
 use prost_reflect::MessageDescriptor;
 
 const LINE_START: &[u8] = b"{\"result\":";

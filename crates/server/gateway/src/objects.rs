@@ -2,9 +2,9 @@
 //!
 //! Only finds object boundaries; the decoder validates the JSON. Each byte is scanned once.
 
-use crate::allowance::{Allowance, Share};
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
 use bytes::{Buf, Bytes, BytesMut};
+use net::{Allowance, Share};
 
 /// The memory for incomplete objects and WebSocket messages, beyond [`INCOMPLETE_BYTES_MIN`] of each.
 pub(crate) static INCOMPLETE: Allowance = Allowance::new(256 << 20);

@@ -2,9 +2,8 @@
 //! adds an offset that it reads from a file on every call. The monotonic clock is unchanged.
 
 use crate::effect::EffectCounter;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// The file with the offset of the wall clock.
 pub struct Clock {

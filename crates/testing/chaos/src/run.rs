@@ -3,7 +3,6 @@
 mod leaders;
 
 use crate::arguments::Arguments;
-use crate::backup;
 use crate::check::{self, Verdict};
 use crate::faults::Kind;
 use crate::findings::{Findings, TimedOut};
@@ -11,10 +10,9 @@ use crate::history::{History, Outcome};
 use crate::injector::{self, Injected};
 use crate::load::Load;
 use crate::member::Member;
-use crate::prerequisites;
 use crate::quiesce::{self, Checkers};
-use crate::schedule;
 use crate::setup::Setup;
+use crate::{backup, prerequisites, schedule};
 use anyhow::{Context, Result};
 use sim::model::Model;
 use std::collections::BTreeMap;

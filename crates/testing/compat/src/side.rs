@@ -8,8 +8,10 @@ use crate::timeout::{TIMED_OUT, TIMEOUT, with_timeout};
 use crate::watch::{Streams, replay};
 use anyhow::{Context, Result, bail};
 use futures_util::stream;
-use proto::etcdserverpb::{HashKvRequest, LeaseLeasesRequest, LeaseRevokeRequest, RangeRequest, StatusRequest};
-use proto::etcdserverpb::{HashKvResponse, MoveLeaderRequest, MoveLeaderResponse, StatusResponse};
+use proto::etcdserverpb::{
+    HashKvRequest, HashKvResponse, LeaseLeasesRequest, LeaseRevokeRequest, MoveLeaderRequest, MoveLeaderResponse,
+    RangeRequest, StatusRequest, StatusResponse,
+};
 use proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeResponse, RangeResponse, RangeStreamResponse,
 };

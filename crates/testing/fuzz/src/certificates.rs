@@ -161,8 +161,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         join([&pem("X509 CRL", &list)[..], &pem("CERTIFICATE", &root), &leaf, &root, &middle]),
     ];
     for file in [
-        include_str!("../../../etcd/src/auth/jwt/fixtures/p256.crt"),
-        include_str!("../../../etcd/src/auth/jwt/fixtures/rsa.crt"),
+        include_str!("../../../server/auth/src/jwt/fixtures/p256.crt"),
+        include_str!("../../../server/auth/src/jwt/fixtures/rsa.crt"),
     ] {
         let der = CertificateDer::from_pem_slice(file.as_bytes()).expect("the file has a certificate");
         seeds.push(join([&[][..], &der, &der]));

@@ -1,6 +1,6 @@
 //! The configuration file. It is either accepted, or refused with a message that names it.
 
-use etcd::flags::{Action, parse_with};
+use config::{Action, parse_with};
 
 const PATH: &str = "etcd.yml";
 

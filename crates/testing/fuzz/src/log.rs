@@ -1,8 +1,9 @@
 //! The write-ahead log: arbitrary segment bytes, and frames with valid checksums and arbitrary content.
 
 use bytes::Bytes;
-use disk::{Disk, DiskFile, LogKind, OpenMode, SegmentHeader, SegmentWriter, SimDisk, SimFaults};
-use disk::{SegmentPosition, SegmentReader};
+use disk::{
+    Disk, DiskFile, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults,
+};
 use member::log::{Identity, Log};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState};
 

@@ -1,7 +1,7 @@
 //! Peer streams and command-line flags.
 
 use bytes::Bytes;
-use etcd::peer::frame::{StreamKind, read_all};
+use peer::frame::{StreamKind, read_all};
 
 /// The first byte selects the kind of stream and the chunk size.
 pub fn peer(bytes: &[u8]) {
@@ -31,7 +31,7 @@ pub fn flags(bytes: &[u8]) {
     let arguments: Vec<String> = lines.by_ref().take_while(|line| !line.is_empty()).map(str::to_owned).collect();
     let pair = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
     let environment: Vec<(String, String)> = lines.filter_map(pair).collect();
-    if let Err(exit) = etcd::flags::parse(&arguments, &environment) {
+    if let Err(exit) = config::parse(&arguments, &environment) {
         assert!(exit.code != 0, "a refusal has an exit code");
     }
 }

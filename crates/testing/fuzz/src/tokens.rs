@@ -1,7 +1,7 @@
 //! Tokens from clients. Whatever a client sends, it identifies nobody but the user who has logged in.
 
-use etcd::auth::jwt::{Algorithm, KeyFile, Keys};
-use etcd::auth::{Settings, TokenKind, Tokens};
+use auth::jwt::{Algorithm, KeyFile, Keys};
+use auth::{Settings, TokenKind, Tokens};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use store::auth::{AuthChange, Caller};

@@ -9,13 +9,14 @@ pub mod order;
 pub mod queues;
 pub mod raft;
 pub mod reads;
+pub mod record;
 pub mod revocations;
 mod verdict;
 pub mod watch;
 pub mod writes;
 
+use crate::check::record::Record;
 use crate::model::Model;
-use crate::record::Record;
 use auth::Decisions;
 use disk::SimDisk;
 use prost::Message;

@@ -10,10 +10,9 @@ use std::path::Path;
 use std::sync::Once;
 
 /// The cause of an assertion by its path below `crates`. The first match applies.
-const SOURCES: [(&str, Cause); 9] = [
+const SOURCES: [(&str, Cause); 8] = [
     ("testing/sim/src/check", Cause::Checker),
     ("testing/sim/src/check.rs", Cause::Checker),
-    ("testing/sim/src/record.rs", Cause::Checker),
     ("testing/sim/src/world/watch_client.rs", Cause::Checker),
     ("core/disk/src/sim", Cause::Unrelated),
     ("core/disk/src", Cause::Invariant),

@@ -12,8 +12,7 @@
 //!     ├── load     clients: puts, deletes, transactions, ranges, leases, watches, users and roles
 //!     ├── faults   the kinds of faults and their schedule
 //!     ├── ledger   which faults had an effect, and which overlapped
-//!     └── record   committed entries, responses and watch events
-//!            └── check   one file per guarantee, using the record and the model
+//!     └── check    the record of entries, responses and watch events, and one file per guarantee
 //! ```
 //!
 //! `scenario` reproduces known bugs as scripted runs. `mutant` breaks the driver on purpose to test the checkers.
@@ -23,6 +22,7 @@
 //! under load. Then the load ends, and the cluster must quiesce and converge. Finally, the record is checked.
 
 pub mod check;
+pub mod detection;
 pub mod failure;
 pub mod faults;
 pub mod ledger;
@@ -33,7 +33,6 @@ pub mod model;
 pub mod mutant;
 pub mod net;
 pub mod random;
-pub mod record;
 pub mod scenario;
 pub mod time;
 mod totals;

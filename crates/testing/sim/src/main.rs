@@ -1,11 +1,11 @@
 //! The command line of the simulator. `usage` lists the commands.
 
 use sim::check::auth::Decisions;
+use sim::check::record::Counts;
+use sim::detection::{ALL, Detection, Detector};
 use sim::faults::{HEAL, KINDS, NAMES, can_overlap};
 use sim::ledger::FaultStats;
 use sim::load::Mix;
-use sim::mutant::{ALL, Detection, Detector};
-use sim::record::Counts;
 use sim::scenario::Variant;
 use sim::{Settings, Totals, World, run, scenario};
 use std::ops::Range;

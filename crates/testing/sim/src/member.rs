@@ -9,8 +9,8 @@ mod tuning;
 
 use crate::check;
 use crate::check::queues::{Bounds, QueueSizes};
+use crate::check::record::{LimitHits, Record};
 use crate::mutant::Mutant;
-use crate::record::{LimitHits, Record};
 use crate::time::{Micros, TIMING};
 use disk::{Disk as _, SimDisk, SimFile};
 use leases::Leases;

@@ -4,10 +4,6 @@
 //! ARCHITECTURE.md in the simulator's own driver, never in production code. A test requires that a random run or a
 //! specific scenario detects it within a few seeds, through a checker or an assertion of the product.
 
-mod detection;
-
-pub use detection::{ALL, Detection, Detector};
-
 /// One broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {

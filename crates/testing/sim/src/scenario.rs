@@ -62,11 +62,16 @@ pub mod watch_from_minus_one;
 pub mod watches_of_every_kind;
 
 mod setup;
-mod variant;
 
-use crate::world::Outcome;
+// Most scenarios need these.
+use crate::check::guarantee;
+use crate::faults::Fault;
+use crate::load::Mix;
+use crate::time::SECOND;
+use crate::world::{Outcome, World};
+use setup::{await_leader, busy};
 
-pub use variant::Variant;
+pub use crate::world::Variant;
 
 /// A scenario.
 pub type Scenario = fn(Variant) -> Outcome;

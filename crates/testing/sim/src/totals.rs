@@ -1,8 +1,8 @@
 //! Adds up the outcomes of many runs.
 
 use crate::check::queues::QueueSizes;
+use crate::check::record::Counts;
 use crate::ledger::FaultStats;
-use crate::record::Counts;
 use crate::world::Outcome;
 
 /// The totals of runs without violations.

@@ -22,11 +22,15 @@ mod scripted;
 mod sending;
 mod slot;
 mod unlimited_faults;
+mod variant;
 mod watch_client;
 mod watchers;
 
+pub use variant::Variant;
+
 use crate::check;
 use crate::check::queues::QueueSizes;
+use crate::check::record::{Counts, Record};
 use crate::faults::Plan;
 use crate::ledger::{Condition, FaultId, FaultStats, Ledger};
 use crate::link::Link;
@@ -35,7 +39,6 @@ use crate::member::{Content, Image, Member, Tuning};
 use crate::mutant::Mutant;
 use crate::net::{Net, NetProfile};
 use crate::random::Rngs;
-use crate::record::{Counts, Record};
 use crate::time::{Micros, SECOND, TICK};
 use crate::trace::Trace;
 use client_state::Client;

@@ -9,11 +9,10 @@ mod prepare;
 use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, go, real_etcd, shell};
 use anyhow::{Context, Result, bail};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
 use std::time::Instant;
+use std::{fs, thread};
 
 /// A test program: its name, the check for its tools, and the function that fetches and builds it.
 struct ClientProgram {

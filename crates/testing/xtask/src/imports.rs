@@ -1,4 +1,4 @@
-//! Finds import cycles between the source files of a crate.
+//! Finds import cycles between the source files of a crate, and between its top-level modules.
 //!
 //! A file depends on another if it refers to an item that the other defines. Re-exports are followed to the definition
 //! and do not count as dependencies. Code under `#[cfg(test)]` is ignored. Method calls have no path and are not
@@ -84,10 +84,31 @@ fn reachable<'a>(graph: &'a Graph, from: &'a ItemPath) -> BTreeSet<&'a ItemPath>
     seen
 }
 
-/// Describes each strongly connected component, one dependency per line.
+/// Merges each top-level module with the files below it.
+fn top_level(files: &Graph) -> Graph {
+    let top = |module: &ItemPath| ItemPath::from_iter(module.first().cloned());
+    let mut graph = Graph::new();
+    for (module, targets) in files {
+        let edges = graph.entry(top(module)).or_default();
+        for (target, names) in targets.iter().filter(|(target, _)| top(target) != top(module)) {
+            edges.entry(top(target)).or_default().extend(names.iter().cloned());
+        }
+    }
+    graph
+}
+
+/// Describes the cycles between files, and then the other cycles between top-level modules.
 fn cycles(modules: &Modules) -> Vec<String> {
-    let graph = graph(modules);
-    let reach: BTreeMap<_, _> = graph.keys().map(|module| (module, reachable(&graph, module))).collect();
+    let files = graph(modules);
+    let mut cycles = components(&files);
+    let between_modules = components(&top_level(&files)).into_iter().filter(|cycle| !cycles.contains(cycle));
+    cycles.extend(Vec::from_iter(between_modules));
+    cycles
+}
+
+/// Describes each strongly connected component, one dependency per line.
+fn components(graph: &Graph) -> Vec<String> {
+    let reach: BTreeMap<_, _> = graph.keys().map(|module| (module, reachable(graph, module))).collect();
     let components: BTreeSet<Vec<&ItemPath>> = reach
         .iter()
         .map(|(module, others)| others.iter().copied().filter(|other| reach[other].contains(module)).collect())
@@ -134,6 +155,19 @@ mod tests {
         ] {
             assert_eq!(cycles_with(b), [format!("\n    a -> b (B)\n    b -> a ({item})")], "{b}");
         }
+    }
+
+    #[test]
+    fn a_cycle_between_top_level_modules_is_found_although_their_files_have_none() {
+        let files = [
+            ("", "mod a; mod b;"),
+            ("a", "mod low; pub use low::Low; pub struct High(crate::b::B);"),
+            ("a/low", "pub struct Low;"),
+            ("b", "pub struct B(crate::a::Low);"),
+        ];
+        let module = |path: &str| path.split_terminator('/').map(str::to_owned).collect();
+        let modules = files.into_iter().map(|(path, text)| (module(path), Source::parse(text).unwrap())).collect();
+        assert_eq!(cycles(&modules), ["\n    a -> b (B)\n    b -> a (Low)"]);
     }
 
     #[test]

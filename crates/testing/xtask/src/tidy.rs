@@ -9,30 +9,39 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The workspace crates that each crate may depend on.
-const LAYERS: [(&str, &[&str]); 22] = [
-    ("raft", &[]),
-    ("disk", &[]),
-    ("proto", &[]),
-    ("bolt", &[]),
-    ("tls", &[]),
-    ("heap", &[]),
-    ("gateway", &["proto"]),
-    ("store", &["disk", "proto", "bolt"]),
-    ("member", &["raft", "store", "disk", "proto", "bolt"]),
-    ("offline", &["member", "store", "raft", "disk", "proto", "bolt"]),
-    ("sim", &["member", "store", "raft", "disk", "proto"]),
-    ("etcd", &["member", "store", "raft", "disk", "proto", "tls", "gateway", "heap", "etcdctl", "offline"]),
-    ("client", &["proto", "tls"]),
-    ("etcdctl", &["client", "proto", "tls", "offline"]),
-    ("testkit", &["client", "proto", "tls"]),
-    ("e2e", &[]),
-    ("bench", &["client", "proto", "tls", "testkit"]),
-    ("compat", &["client", "proto", "testkit"]),
-    ("chaos", &["client", "proto", "sim", "testkit"]),
-    ("soak", &["client", "proto", "testkit"]),
-    ("fuzz", &["etcd", "member", "store", "raft", "disk", "bolt", "proto", "tls", "gateway"]),
-    ("xtask", &[]),
+/// The workspace crates that each crate may depend on, lowest layer first.
+const LAYERS: [(&str, &str); 31] = [
+    ("os", ""),
+    ("syntax", ""),
+    ("tls", ""),
+    ("raft", ""),
+    ("proto", ""),
+    ("bolt", ""),
+    ("disk", "os"),
+    ("store", "disk proto bolt"),
+    ("member", "raft store disk proto bolt"),
+    ("offline", "member store raft disk proto bolt syntax"),
+    ("telemetry", "os syntax proto"),
+    ("net", "telemetry os tls"),
+    ("auth", "telemetry os tls store"),
+    ("grpc", "net proto"),
+    ("gateway", "net proto"),
+    ("config", "auth telemetry os syntax tls"),
+    ("peer", "grpc net telemetry syntax tls member store raft proto"),
+    ("node", "peer auth net offline telemetry syntax member store raft disk proto"),
+    ("api", "node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
+    ("client", "proto tls"),
+    ("etcdctl", "client offline syntax proto tls"),
+    ("etcd", "api config node peer net telemetry etcdctl offline os syntax tls member store disk proto"),
+    ("sim", "member store raft disk proto"),
+    ("testkit", "client proto tls"),
+    ("e2e", ""),
+    ("bench", "client proto tls testkit"),
+    ("compat", "client proto testkit"),
+    ("chaos", "client proto sim testkit"),
+    ("soak", "client proto testkit"),
+    ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto tls"),
+    ("xtask", ""),
 ];
 
 /// Crates that must be deterministic, and the dependencies that they must not have.
@@ -76,7 +85,7 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
     let metadata: Value =
         serde_json::from_slice(&output.stdout).context("cannot parse the output of cargo metadata")?;
     let layers: BTreeMap<&str, BTreeSet<&str>> =
-        LAYERS.iter().map(|(name, allowed)| (*name, allowed.iter().copied().collect())).collect();
+        LAYERS.iter().map(|(name, allowed)| (*name, allowed.split_whitespace().collect())).collect();
     for package in metadata["packages"].as_array().into_iter().flatten() {
         let name = package["name"].as_str().unwrap_or_default();
         let Some(allowed) = layers.get(name) else {
@@ -105,10 +114,11 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// Each pure crate needs a `clippy.toml` with its forbidden functions.
+/// Each pure crate needs a `clippy.toml` with its forbidden functions, in its own folder or in that of its group.
 fn clippy_files(crates: &BTreeMap<String, PathBuf>, problems: &mut Vec<String>) {
+    let has_file = |directory: &Path| directory.join("clippy.toml").is_file();
     for name in PURE {
-        if !crates.get(name).is_some_and(|directory| directory.join("clippy.toml").is_file()) {
+        if !crates.get(name).is_some_and(|directory| directory.ancestors().take(2).any(has_file)) {
             problems.push(format!("crate {name} has no clippy.toml: the pure crates name what they must not call"));
         }
     }

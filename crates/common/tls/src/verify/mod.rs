@@ -25,11 +25,12 @@ mod roots;
 mod serial;
 mod signature;
 
+pub use crate::unreadable::Unreadable;
 pub use allowed::Allowed;
 pub use chain::{Usage, chain};
 pub use host::host;
 pub use info::CertificateInfo;
-pub use refusal::{Refusal, Unreadable};
+pub use refusal::Refusal;
 pub use revocation::RevocationList;
 pub use roots::Roots;
 pub use signature::handshake_signature;

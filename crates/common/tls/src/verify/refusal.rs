@@ -6,25 +6,7 @@ use std::time::Duration;
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, OtherError};
 
-use super::date;
-
-/// A malformed certificate, PEM file or revocation list.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{cause}")]
-pub struct Unreadable {
-    cause: String,
-}
-
-impl Unreadable {
-    pub(crate) fn new(cause: impl Into<String>) -> Unreadable {
-        Unreadable { cause: cause.into() }
-    }
-
-    /// Prefixes the error with the name of the malformed part.
-    pub(crate) fn within(self, part: &str) -> Unreadable {
-        Unreadable { cause: format!("{part}: {}", self.cause) }
-    }
-}
+use super::{Unreadable, date};
 
 /// Why a certificate is refused.
 ///

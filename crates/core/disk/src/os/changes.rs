@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -156,10 +155,7 @@ fn file_change(at: &At, open: Option<&Sampled>) -> Option<Change> {
 
 /// Checks that `path` still leads to an open directory.
 pub(super) fn directory_change(path: &Path, directory: &File) -> Option<Change> {
-    let now = || {
-        let now = std::fs::read_link(format!("/proc/self/fd/{}", directory.as_raw_fd())).ok();
-        now.filter(|now| matches!(leads_to(&At::path(now), Some(directory)), Lookup::Same))
-    };
+    let now = || os::path_of(directory).filter(|now| matches!(leads_to(&At::path(now), Some(directory)), Lookup::Same));
     match leads_to(&At::path(path), Some(directory)) {
         Lookup::Nothing => Some(Change::DirectoryMoved { path: path.to_owned(), now: now() }),
         Lookup::Other => Some(Change::DirectoryReplaced { path: path.to_owned(), now: now() }),

@@ -29,8 +29,8 @@ use disk::{Disk, DiskFile, OpenMode};
 use prost::Message;
 use proto::{raftpb, snappb, walpb};
 use raft::{Entry, EntryKind, HardState, SnapshotMeta};
-use store::Store;
-use store::snapshot::{Published, Reader};
+use store::snapshot::Reader;
+use store::{Published, Store};
 
 /// etcd's database.
 pub const DATABASE: &str = "member/snap/db";

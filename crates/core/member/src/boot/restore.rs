@@ -1,14 +1,12 @@
 //! Creates a member of a new cluster from a backup.
 
 use super::{dirs, raft_conf_state};
-use crate::Fault;
-use crate::limits;
 use crate::log::{Identity, Log};
+use crate::{Fault, limits};
 use bolt::ReadAt;
 use disk::Disk;
 use raft::{Append, AppendMark, HardState, SnapshotMeta};
-use store::Store;
-use store::snapshot::RestoredCluster;
+use store::{RestoredCluster, Store};
 
 /// Writes the two logs of a member from a backup. The write-ahead log is empty and starts at the store's position, so
 /// members that join later receive a snapshot and not only the later entries.

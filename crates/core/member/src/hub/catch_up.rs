@@ -4,8 +4,7 @@
 use super::long::Span;
 use super::select::{Selected, Selector};
 use super::{Delivered, End, Hub, Response, WatchId, Watcher, WatcherId};
-use crate::Fault;
-use crate::limits;
+use crate::{Fault, limits};
 use disk::Disk;
 use std::collections::BTreeMap;
 use store::Revision;

@@ -2,8 +2,7 @@
 
 use super::select::{Selected, Selector};
 use super::{Hub, LongEvents, Response, StreamId, WatcherId};
-use crate::Fault;
-use crate::limits;
+use crate::{Fault, limits};
 use disk::Disk;
 use std::collections::BTreeMap;
 use store::Events;

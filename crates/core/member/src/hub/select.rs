@@ -6,8 +6,7 @@
 use super::event::{Delivered, previous_of};
 use super::long::Span;
 use super::watch::Watcher;
-use crate::Fault;
-use crate::limits;
+use crate::{Fault, limits};
 use bytes::Bytes;
 use disk::Disk;
 use std::collections::BTreeMap;

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use imbl::OrdMap;
 use prost::Message;
 use proto::authpb::{Role, User};
 use proto::etcdserverpb::InternalRaftRequest;
@@ -14,7 +15,6 @@ use super::caller::ROOT;
 use super::coverage::{self, Access, Coverage, OPEN_END};
 use super::edit::Edit;
 use super::reversed::Trees;
-use crate::ordered::Ordered;
 
 /// The longest name of a user or role. Names are keys in an image. etcd exits when it applies a longer one.
 pub const NAME_BYTES_MAX: usize = bolt::KEY_BYTES_MAX;
@@ -94,8 +94,8 @@ pub struct Auth {
     /// `None` until authentication is first enabled. etcd's database, and so its hash, tells that from `false`.
     enabled: Option<bool>,
     revision: u64,
-    users: Ordered<Bytes, Arc<User>>,
-    roles: Ordered<Bytes, Arc<IndexedRole>>,
+    users: OrdMap<Bytes, Arc<User>>,
+    roles: OrdMap<Bytes, Arc<IndexedRole>>,
     totals: Totals,
     /// Whether the latest change may have revoked a permission. In memory only.
     has_revoked: bool,
@@ -108,8 +108,8 @@ impl Default for Auth {
         Auth {
             enabled: None,
             revision: FIRST_REVISION,
-            users: Ordered::default(),
-            roles: Ordered::default(),
+            users: OrdMap::default(),
+            roles: OrdMap::default(),
             totals: Totals::default(),
             has_revoked: false,
             former: VecDeque::new(),

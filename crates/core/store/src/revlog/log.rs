@@ -103,7 +103,7 @@ impl<F: DiskFile> Log<F> {
         self.sealed.len() + 1
     }
 
-    pub(super) fn segment_of(&self, id: u32) -> Option<&Segment<F>> {
+    pub(crate) fn segment_of(&self, id: u32) -> Option<&Segment<F>> {
         if self.active.id == id {
             return Some(&self.active);
         }

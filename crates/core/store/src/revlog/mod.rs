@@ -14,35 +14,13 @@
 //! revision. Reading the current value is one lookup. Reading an older one costs a step for every later change of that
 //! key. etcd instead indexes every revision of every key in memory.
 //!
-//! This module only stores, finds and verifies records. It must never decide what is applied.
+//! This module encodes, finds and verifies records. `storage` writes them.
 
-mod append_list;
-mod background;
-mod checkpoint;
-mod frame;
-mod install;
+pub(crate) mod append_list;
 pub(crate) mod item;
-mod layout;
-mod ledger;
 pub(crate) mod log;
 mod lookup;
-mod name;
-mod part;
-mod replay;
-mod resident;
-mod rewrite;
-mod roster_item;
-mod segment;
-mod sweep;
+pub(crate) mod resident;
+pub(crate) mod roster_item;
+pub(crate) mod segment;
 pub(crate) mod walk;
-mod writer;
-
-pub(crate) use checkpoint::{put_alarms, put_chain, put_lease, put_lease_revoked};
-pub(crate) use install::Installer;
-pub(crate) use layout::{Layout, exists};
-pub(crate) use replay::open;
-pub(crate) use rewrite::Sweep;
-pub(crate) use roster_item::put_roster;
-pub use sweep::BlockedSweep;
-pub(crate) use sweep::{SweepStart, blocked, seal_if_dirty};
-pub(crate) use writer::Writer;

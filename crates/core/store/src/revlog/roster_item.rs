@@ -21,7 +21,7 @@ pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
     put_bytes(out, &roster::conf_state_to_json(roster.conf_state()));
 }
 
-pub(super) fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
+pub(crate) fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
     let truncated = || "truncated roster".to_owned();
     let message = |malformed: roster::Malformed| malformed.to_string();
     let mut members = Vec::new();

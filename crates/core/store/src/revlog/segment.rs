@@ -84,7 +84,7 @@ impl<F> Segment<F> {
 }
 
 /// See [`Segment::note`].
-pub(super) fn note(
+pub(crate) fn note(
     span: &mut Option<(Revision, Revision)>,
     marks: &mut AppendList<Mark>,
     revision: Revision,

@@ -39,7 +39,7 @@ pub(crate) struct Walk<F> {
 
 impl<F: DiskFile> Walk<F> {
     /// Starts in the segment at this position, at a record at or before `revision`.
-    pub(super) fn new(log: Log<F>, segment: usize, revision: Revision, read_bytes: usize) -> Walk<F> {
+    pub(crate) fn new(log: Log<F>, segment: usize, revision: Revision, read_bytes: usize) -> Walk<F> {
         let (at, frame_end) = match log.segment(segment).and_then(|segment| segment.mark_before(revision)) {
             Some(mark) => (u64::from(mark.at), u64::from(mark.frame_end)),
             None => (HEADER_BYTES, HEADER_BYTES),

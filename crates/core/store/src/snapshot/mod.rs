@@ -28,11 +28,9 @@
 //! This module accesses no file and never decides when to create an image.
 
 mod hash_kv;
-mod import;
 mod metadata;
 mod name;
 mod read;
-mod restore;
 mod write;
 
 use std::sync::Arc;
@@ -43,14 +41,12 @@ use crate::chain::{Chain, SnapshotChain};
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
-use crate::roster::legacy::{self, LegacyChange};
+use crate::legacy::{self, LegacyChange};
 use crate::state::State;
 
 pub use hash_kv::{Position, hash_kv, position};
-pub use import::Published;
 pub use metadata::Metadata;
 pub use read::Reader;
-pub use restore::RestoredCluster;
 pub use write::{Pair, Plan, WriteError, hash, pairs, storage_version};
 
 /// The state of an image, without its keys. `snapshot_data` is the raft snapshot data sent with it.

@@ -78,7 +78,7 @@ impl<S: ReadAt> Reader<S> {
 
     /// Raises the image's revision by `bump` and compacts to the new revision, like `etcdutl snapshot restore
     /// --bump-revision`. This adds one row without a key.
-    pub(super) fn raised_by(self, bump: i64) -> Reader<S> {
+    pub(crate) fn raised_by(self, bump: i64) -> Reader<S> {
         Reader { bump, ..self }
     }
 

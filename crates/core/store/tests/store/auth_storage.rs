@@ -7,8 +7,7 @@ use proto::authpb::permission::Type::{Read, Write};
 use proto::authpb::{Role, User};
 use proto::etcdserverpb::InternalRaftRequest as Request;
 use store::auth::Operation;
-use store::snapshot::RestoredCluster;
-use store::{Refusal, Store};
+use store::{Refusal, RestoredCluster, Store};
 
 fn content(store: &Store<SimDisk>) -> (bool, u64, Vec<User>, Vec<Role>) {
     let view = store.view();

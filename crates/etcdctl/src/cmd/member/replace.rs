@@ -27,11 +27,10 @@ use crate::cmd::cancellation::{Cancellation, Cancelled};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
-use crate::go;
-use crate::out;
 use crate::print::joining::JoinSettings;
 use crate::print::{Answer, Format};
 use crate::spec::{CommandSpec, arguments};
+use crate::{go, out};
 
 const NAME: Flag = Flag::text("name", "", "name of the new member (default: the old member's name, made unique)");
 const TIMEOUT: Flag =

@@ -20,9 +20,8 @@ use crate::cmd::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::global::Session;
 use crate::go::{self, size::si};
-use crate::log;
-use crate::out;
 use crate::spec::{CommandSpec, arguments};
+use crate::{log, out};
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {

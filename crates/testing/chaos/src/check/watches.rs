@@ -4,9 +4,9 @@
 use crate::history::{History, Nanos, WatchRecord};
 use prost::Message;
 use proto::mvccpb::event::EventType;
+use sim::check::record::{Run, WatchEvent as Event, WatchHistory};
 use sim::check::watch::check_run;
 use sim::model::Model;
-use sim::record::{Run, WatchEvent as Event, WatchHistory};
 use std::panic::AssertUnwindSafe;
 
 /// Checks all watches; `last` is the last revision. Previous values may be missing up to the highest revision that may

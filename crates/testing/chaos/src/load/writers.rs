@@ -8,8 +8,9 @@ use client::Client;
 use client::range::prefix_end;
 use fastrand::Rng;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
-use proto::etcdserverpb::{request_op, response_op};
+use proto::etcdserverpb::{
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op, response_op,
+};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;

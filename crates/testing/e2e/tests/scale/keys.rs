@@ -1,9 +1,7 @@
 //! Many keys under one prefix: read page by page, and all at once by clients that do not read the response.
 
-use crate::bulk_load;
-use crate::full_range;
 use crate::memory::{self, MIB};
-use crate::slow;
+use crate::{bulk_load, full_range, slow};
 use client::Client;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;

@@ -4,8 +4,7 @@ use super::entry_point::PeerRequest;
 use super::raft_node;
 use super::stub::{self, CLUSTER, OTHERS, Stub};
 use super::timeout::{TIMEOUT, with_timeout};
-use etcd::ask;
-use etcd::dial::Dialer;
+use net::Dialer;
 use raft::{Message, MessageKind, Snapshot};
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +59,7 @@ pub async fn exchange(request: PeerRequest, bytes: &[u8]) {
                 assert!(reports.len() <= 1, "there is only one peer");
             }
             PeerRequest::Cluster => {
-                if let Ok(cluster) = ask::cluster(&Dialer::default(), &url, TIMEOUT).await {
+                if let Ok(cluster) = peer::fetch_cluster(&Dialer::default(), &url, TIMEOUT).await {
                     let _ = cluster.has_run(stub::ME);
                 }
             }
@@ -79,7 +78,7 @@ pub async fn exchange(request: PeerRequest, bytes: &[u8]) {
     raft_node::deliver(&stub.received().await);
 }
 
-async fn send_snapshot(stub: &Arc<Stub>, peers: &etcd::peer::Peers) {
+async fn send_snapshot(stub: &Arc<Stub>, peers: &peer::Peers) {
     let message = Message { from: stub::ME, term: 3, ..Message::new(MessageKind::Snap, OTHERS[0]) };
     peers.send(std::iter::once(Message { snapshot: Some(Snapshot::default()), ..message }));
     stub.sent.subscribe().wait_for(Option::is_some).await.expect("the sender is alive");

@@ -2,7 +2,7 @@
 
 use super::timeout::with_timeout;
 use bytes::Bytes;
-use etcd::peer::{
+use peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
     Timeouts,
 };
@@ -65,13 +65,8 @@ pub fn peers(stub: &Arc<Stub>, url: Option<&str>, interval: Option<Duration>) ->
         Identity { member_id: ME, cluster_id: CLUSTER, peer_urls: vec!["http://127.0.0.1:23011".to_owned()] };
     let every = interval.unwrap_or(NEVER);
     let timeouts = Timeouts { redial: every, probe: every, ..Timeouts::new(Duration::from_secs(1)) };
-    let peers = Peers::new(
-        identity,
-        timeouts,
-        Arc::new(StubLocal(stub.clone())),
-        Handle::current(),
-        etcd::dial::Dialer::default(),
-    );
+    let peers =
+        Peers::new(identity, timeouts, Arc::new(StubLocal(stub.clone())), Handle::current(), net::Dialer::default());
     let urls: Vec<String> = url.into_iter().map(str::to_owned).collect();
     // Only one peer at `url`, because several would get each other's responses.
     let others = if url.is_some() { &OTHERS[..1] } else { &OTHERS };

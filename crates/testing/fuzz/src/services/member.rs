@@ -3,8 +3,8 @@
 
 use super::call::Client;
 use super::feed;
+use config::Action;
 use etcd::embed::Embedded;
-use etcd::flags::{self, Action};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -82,7 +82,7 @@ fn start(directory: &Path) -> Embedded {
     let data = directory.display().to_string();
     let flags = ["--name", "alone", "--data-dir", &data, "--unsafe-no-fsync", "--initial-cluster-token", &data];
     let flags: Vec<String> = flags.into_iter().chain(["--bcrypt-cost=4"]).map(str::to_owned).collect();
-    let Ok(Action::Run(config, _)) = flags::parse(&flags, &[]) else { panic!("the flags are valid") };
+    let Ok(Action::Run(config, _)) = config::parse(&flags, &[]) else { panic!("the flags are valid") };
     Embedded::start(&config).expect("a member starts")
 }
 

@@ -1,8 +1,8 @@
 //! Checks that all members have the same state, and that it matches the committed log.
 
 use super::auth::accounts_of;
+use crate::check::record::{Held, Record};
 use crate::model::Model;
-use crate::record::{Held, Record};
 use disk::SimDisk;
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};

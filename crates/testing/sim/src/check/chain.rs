@@ -2,7 +2,7 @@
 //! or received it in a snapshot. The chain covers every change of keys, leases, roster, alarms, revision and
 //! compaction.
 
-use crate::record::Record;
+use crate::check::record::Record;
 use store::chain::Link;
 
 /// Records that a member has applied, replayed or installed the entry at `index`.

@@ -1,6 +1,6 @@
 //! Checks that no lease ends early unless a client revokes it.
 
-use crate::record::Record;
+use crate::check::record::Record;
 use crate::time::{Micros, TICK};
 use store::LeaseChange;
 

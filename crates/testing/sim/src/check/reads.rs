@@ -2,8 +2,8 @@
 //! that clients knew when the read was sent.
 
 use super::writes::same_bytes;
+use crate::check::record::{Read, Record};
 use crate::model::Model;
-use crate::record::{Read, Record};
 use std::collections::BTreeMap;
 
 /// Reads waiting for the model to reach their index.

@@ -1,8 +1,8 @@
 //! Checks that a watch receives every matching event from its start up to its reported progress: once, in order, in
 //! whole revisions and with the right values.
 
+use crate::check::record::{Record, Run, WatchEvent, WatchHistory};
 use crate::model::{Change, Model, covers};
-use crate::record::{Record, Run, WatchEvent, WatchHistory};
 use prost::Message;
 use proto::mvccpb::KeyValue;
 

@@ -1,8 +1,8 @@
 //! Checks writes: their order respects real time, their responses match that order, and every response has a committed
 //! entry.
 
+use crate::check::record::{Answer, Record};
 use crate::model::{AuthResponse, ModelResponse};
-use crate::record::{Answer, Record};
 use prost::Message;
 use proto::etcdserverpb::{
     AuthEnableResponse, AuthRoleGetResponse, AuthStatusResponse, AuthUserListResponse, CompactionResponse,

@@ -2,12 +2,8 @@
 //!
 //! Quorate treats member 0 like any other id in an alarm.
 
-use super::Variant;
-use super::setup::busy;
-use crate::check::{guarantee, violated};
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::{Outcome, World};
+use super::{Fault, Outcome, SECOND, Variant, World, busy, guarantee};
+use crate::check::violated;
 
 /// The alarm is raised, survives a power loss on all members, and is cleared.
 pub fn run(variant: Variant) -> Outcome {

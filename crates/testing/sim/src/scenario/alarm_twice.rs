@@ -2,12 +2,7 @@
 //!
 //! In Quorate alarms are a set.
 
-use super::Variant;
-use super::setup::busy;
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::{Outcome, World};
+use super::{Fault, Outcome, SECOND, Variant, World, busy, guarantee};
 
 /// Every alarm is raised three times and cleared once. Writes then succeed again.
 pub fn run(variant: Variant) -> Outcome {

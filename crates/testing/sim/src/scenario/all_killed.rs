@@ -3,11 +3,7 @@
 //!
 //! Quorate responds only after a majority has synced the entry.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// All members lose power repeatedly.
 pub fn run(variant: Variant) -> Outcome {

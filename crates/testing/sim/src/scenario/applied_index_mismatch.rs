@@ -3,11 +3,7 @@
 //!
 //! Quorate stores both in one checksummed frame. The scenario cuts the power at each disk operation in turn.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// Members lose power in turn, each time at a later disk operation.
 pub fn run(variant: Variant) -> Outcome {

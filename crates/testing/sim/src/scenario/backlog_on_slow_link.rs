@@ -1,10 +1,8 @@
 //! The leader repeats its probe, with all its entries, after each heartbeat. On a slow link the copies queue up, and the
 //! entries that follow wait for minutes.
 
-use super::Variant;
 use super::setup::{SLOW, isolated_and_behind};
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Outcome, SECOND, Variant};
 
 /// A follower on a slow link lacks entries that take several seconds to send. The leader still has all of them.
 pub fn run(variant: Variant) -> Outcome {

@@ -2,10 +2,8 @@
 //! next snapshot, and never catches up. The same happens if a late rejection lowers the follower's position during the
 //! transfer.
 
-use super::Variant;
 use super::setup::{SLOW, isolated_and_behind};
-use crate::check::guarantee;
-use crate::world::Outcome;
+use super::{Outcome, Variant, guarantee};
 
 /// A follower returns far behind on a slow link, while writes continue.
 pub fn run(variant: Variant) -> Outcome {

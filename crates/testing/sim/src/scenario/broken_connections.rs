@@ -3,11 +3,7 @@
 //!
 //! An acknowledgement is valid only for messages of its own session.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// A connection with delayed messages is reset every half second.
 pub fn run(variant: Variant) -> Outcome {

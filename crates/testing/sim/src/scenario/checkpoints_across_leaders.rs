@@ -3,13 +3,8 @@
 //!
 //! Quorate confirms a renewal only after the checkpoint is cleared.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 use crate::member::Tuning;
-use crate::time::SECOND;
-use crate::world::Outcome;
 
 /// Leadership rotates while leases are granted, renewed and checkpointed.
 pub fn run(variant: Variant) -> Outcome {

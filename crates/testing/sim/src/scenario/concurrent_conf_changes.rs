@@ -3,11 +3,7 @@
 //! Raft accepts one change at a time. etcd replaces the second with an empty entry, and its client times out. Quorate's
 //! leader queues it until the first is applied.
 
-use super::Variant;
-use super::setup::busy;
-use crate::check::guarantee;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Outcome, SECOND, Variant, busy, guarantee};
 
 /// The number of rounds of requests.
 const ROUNDS: u64 = 12;

@@ -2,11 +2,7 @@
 //!
 //! Quorate verifies every read. The member exits and is replaced.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, await_leader, busy};
 
 /// Bits flip on one member, then the writes of another are misdirected.
 pub fn run(variant: Variant) -> Outcome {

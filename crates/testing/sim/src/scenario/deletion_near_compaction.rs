@@ -2,12 +2,7 @@
 //!
 //! In Quorate a lagging watch reads an immutable View.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Many deletions and compactions, with watches that reconnect after their members are killed.
 pub fn run(variant: Variant) -> Outcome {

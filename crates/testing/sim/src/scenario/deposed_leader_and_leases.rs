@@ -3,12 +3,7 @@
 //!
 //! In Quorate a revocation is bound to its term.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, await_leader, busy};
 
 /// The leader is suspended while its successor renews leases that it considers expired.
 pub fn run(variant: Variant) -> Outcome {

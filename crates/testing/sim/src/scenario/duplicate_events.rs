@@ -3,11 +3,7 @@
 //!
 //! In Quorate each watch has one cursor that only moves forward.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// Watches that read slowly and lose their connections in the middle of a response.
 pub fn run(variant: Variant) -> Outcome {

@@ -1,12 +1,9 @@
 //! A follower that stops during or after its snapshot makes the leader keep its log without limit.
 
-use super::Variant;
 use super::setup::{await_snapshot, isolated_and_behind};
-use crate::check::guarantee;
-use crate::faults::Fault;
+use super::{Fault, Outcome, SECOND, Variant, guarantee};
 use crate::link::Speed;
-use crate::time::{Micros, SECOND};
-use crate::world::Outcome;
+use crate::time::Micros;
 
 /// The limit on retained segments. It covers a snapshot, but only half of the writes while the follower is away.
 const RETAINED_BYTES: u64 = 48 << 10;

@@ -3,12 +3,7 @@
 //!
 //! etcd #3710 and others: members that were removed this way reappeared after a restart.
 
-use super::Variant;
-use super::setup::busy;
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy, guarantee};
 
 /// The survivor is the leader or a follower with all acknowledged writes. None of them may be lost.
 pub fn run(variant: Variant) -> Outcome {

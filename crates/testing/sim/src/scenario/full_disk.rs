@@ -2,13 +2,7 @@
 //!
 //! Quorate retries the write until there is free space.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, await_leader, busy, guarantee};
 
 /// Disks fill up one at a time, then on a member that needs a snapshot, then all at once.
 pub fn run(variant: Variant) -> Outcome {

@@ -4,12 +4,7 @@
 //! Quorate reclaims space by writing a new file and swapping it in, and recovers the revision from frames alone.
 //! Members lose power at successive disk operations while they compact and sweep.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Many compactions, and a power loss at each of many operations.
 pub fn run(variant: Variant) -> Outcome {

@@ -2,11 +2,7 @@
 //!
 //! In Quorate a snapshot atomically replaces the whole state, including the applied index.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// A member that needs a snapshot loses power at successive disk operations.
 pub fn run(variant: Variant) -> Outcome {

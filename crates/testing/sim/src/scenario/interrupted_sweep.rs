@@ -2,12 +2,7 @@
 //!
 //! In Quorate a sweep writes a file with a new name and swaps it in atomically.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Deletions, compactions and leases, and a power loss at many operations.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,12 +3,7 @@
 //!
 //! A response confirms only the reads that arrived before its heartbeat was sent.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, await_leader, busy};
 
 /// Messages to the leader are delayed, then its outgoing links are cut. The delayed messages arrive after a new
 /// election that it has not noticed.

@@ -1,9 +1,7 @@
 //! A new leader lacks the entries that its predecessor kept for a follower, or does not keep its own.
 
-use super::Variant;
 use super::setup::{await_snapshot, isolated_and_behind};
-use crate::faults::Fault;
-use crate::world::Outcome;
+use super::{Fault, Outcome, Variant};
 
 /// The leader changes during or after the transfer of a snapshot. It transfers leadership or loses power.
 pub fn run(variant: Variant) -> Outcome {

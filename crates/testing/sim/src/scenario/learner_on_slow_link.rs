@@ -1,9 +1,7 @@
 //! A new learner receives one snapshot after another while writes continue, and can never be promoted.
 
-use super::Variant;
 use super::setup::{SLOW, steady};
-use crate::check::guarantee;
-use crate::world::Outcome;
+use super::{Outcome, Variant, guarantee};
 
 /// A member on a slow link is replaced by a learner, which is promoted when it has caught up.
 pub fn run(variant: Variant) -> Outcome {

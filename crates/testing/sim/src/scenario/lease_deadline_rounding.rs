@@ -3,11 +3,7 @@
 //!
 //! A lease expires only after the millisecond of its deadline is over.
 
-use super::Variant;
-use super::setup::busy;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Mix, Outcome, SECOND, Variant, busy};
 
 /// Thousands of leases on a single member, which has only one clock and applies its proposals quickly.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,12 +3,7 @@
 //!
 //! In Quorate a new leader gives every lease its full TTL.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Leadership rotates while leases are granted and renewed.
 pub fn run(variant: Variant) -> Outcome {

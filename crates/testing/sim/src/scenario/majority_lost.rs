@@ -3,10 +3,7 @@
 //! The acknowledged writes can no longer be determined. The remaining members must commit nothing, serve only
 //! serializable reads, and give no wrong response.
 
-use super::Variant;
-use super::setup::busy;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Outcome, SECOND, Variant, busy};
 
 /// Two of three, or three of five, lose everything at once.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,11 +3,7 @@
 //!
 //! Quorate has one roster, stored in the same frames as the keys.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// A disk is lost, its member replaced, and then all power is lost.
 pub fn run(variant: Variant) -> Outcome {

@@ -2,13 +2,7 @@
 //!
 //! Quorate treats negative ids like any other, in memory, on disk and in snapshots.
 
-use super::Variant;
-use super::setup::busy;
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy, guarantee};
 
 const IDS: [i64; 4] = [i64::MIN, -1, i64::MAX, -77];
 

@@ -2,11 +2,8 @@
 //!
 //! Quorate identifies the member within a second.
 
-use super::Variant;
 use super::setup::busy_with_catch_up;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::World;
+use super::{Mix, SECOND, Variant, World};
 
 /// Returns the microseconds from the corruption of one byte until all members have the alarm.
 pub fn detection_time(seed: u64, members: usize) -> u64 {

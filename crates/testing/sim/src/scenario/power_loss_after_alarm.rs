@@ -2,11 +2,7 @@
 //!
 //! In Quorate every entry advances the applied index, in the frame that holds its change.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// Alarms are raised and cleared, and all members lose power after each change.
 pub fn run(variant: Variant) -> Outcome {

@@ -1,11 +1,7 @@
 //! A member must never vote for two candidates in one term, even across a power loss.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 use crate::net::NetProfile;
-use crate::time::SECOND;
-use crate::world::Outcome;
 
 /// Leaders fail, messages are delayed, and each voter loses power right after its vote.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,11 +3,7 @@
 //!
 //! In Quorate both use the same queue, and an assertion guards the order of events.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// Many writes and slow watches, while each member's store is slowed in turn.
 pub fn run(variant: Variant) -> Outcome {

@@ -4,12 +4,7 @@
 //! In Quorate a read belongs to a round with a unique number and does not depend on a clock. The checker requires each
 //! read to reflect all writes acknowledged before it.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, await_leader, busy};
 
 /// The leader is suspended while a new one accepts writes. Then clients read from the old leader.
 pub fn run(variant: Variant) -> Outcome {

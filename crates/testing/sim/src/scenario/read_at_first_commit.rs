@@ -3,12 +3,7 @@
 //!
 //! In Quorate read rounds wait for that entry.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, await_leader, busy};
 
 /// Leaders are killed under a read-heavy load.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,11 +3,7 @@
 //!
 //! In Quorate a removed id can never rejoin, and snapshots list the removed ids.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, await_leader, busy};
 
 /// Members are replaced one at a time, with snapshots in between.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,13 +3,8 @@
 //!
 //! Quorate responds only if the read round is at most an election timeout old.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::faults::Fault;
-use crate::load::Mix;
+use super::{Fault, Mix, Outcome, SECOND, Variant, await_leader, busy};
 use crate::net::NetProfile;
-use crate::time::SECOND;
-use crate::world::Outcome;
 
 /// Leaders are suspended for 8 to 60 seconds and replaced while renewals are in flight on slow links.
 pub fn run(variant: Variant) -> Outcome {

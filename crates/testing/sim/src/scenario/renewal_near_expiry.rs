@@ -2,12 +2,7 @@
 //!
 //! Quorate does not renew a lease that has expired or is about to be revoked.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Short leases and many renewals, with slow disks in between.
 pub fn run(variant: Variant) -> Outcome {

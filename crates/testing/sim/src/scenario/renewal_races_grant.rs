@@ -2,12 +2,7 @@
 //!
 //! In Quorate Keeper learns of a grant before its client does.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Only grants and renewals, while each member's store is slowed in turn.
 pub fn run(variant: Variant) -> Outcome {

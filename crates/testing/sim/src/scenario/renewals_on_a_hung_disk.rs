@@ -3,13 +3,8 @@
 //! A leader with a stalled disk applies nothing, and so confirms no renewal. It transfers leadership, and waiting
 //! clients retry at the new leader immediately.
 
-use super::Variant;
-use super::setup::await_leader;
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::{REQUEST_TIMEOUT, SECOND};
-use crate::world::{Outcome, World};
+use super::{Fault, Mix, Outcome, SECOND, Variant, World, await_leader, guarantee};
+use crate::time::REQUEST_TIMEOUT;
 
 /// Clients only renew leases. The leader's disk stalls, and one write blocks on it.
 pub fn run(variant: Variant) -> Outcome {

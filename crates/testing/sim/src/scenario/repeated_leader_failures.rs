@@ -2,13 +2,8 @@
 //!
 //! In etcd such a request is lost with the leader, and its client times out. In Quorate none fails.
 
-use super::Variant;
 use super::setup::busy_with_catch_up;
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::{Outcome, World};
+use super::{Fault, Mix, Outcome, SECOND, Variant, World, guarantee};
 
 /// Enough entries for lagging members that the follower needs no snapshot. A request that arrives in a snapshot gets no
 /// response.

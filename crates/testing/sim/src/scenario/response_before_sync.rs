@@ -2,11 +2,7 @@
 //!
 //! In Quorate, Store receives only durable entries.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// A cluster of one with a slow disk that loses power repeatedly.
 pub fn run(variant: Variant) -> Outcome {

@@ -2,11 +2,7 @@
 //!
 //! A client without a response must treat the outcome as unknown.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// Links to clients break while requests are in flight.
 pub fn run(variant: Variant) -> Outcome {

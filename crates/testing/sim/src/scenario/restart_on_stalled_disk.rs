@@ -3,11 +3,7 @@
 //! It does not know that the write is committed until it has written the first entry of its term. The checker must not
 //! report the write as lost before that, and the write must be present in the end.
 
-use super::Variant;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::{Outcome, World};
+use super::{Fault, Mix, Outcome, SECOND, Variant, World};
 
 /// Runs the scenario.
 pub fn run(variant: Variant) -> Outcome {

@@ -2,12 +2,7 @@
 //!
 //! They are served from the snapshot or a later state, never from an earlier one.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// A member that needs a snapshot receives only reads.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,11 +3,8 @@
 //! The new members have the state of the old cluster at the time of the backup, with leases and history. All guarantees
 //! hold from then on.
 
-use super::Variant;
-use super::setup::{busy, busy_after};
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::setup::busy_after;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// The revision bump for odd seeds.
 const BUMP: i64 = 1_000;

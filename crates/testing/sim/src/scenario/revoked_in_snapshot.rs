@@ -3,12 +3,9 @@
 //!
 //! In Quorate permissions are part of the View. Open watches are checked again when a snapshot replaces it.
 
-use super::Variant;
-use super::setup::{await_leader, busy_after};
-use crate::faults::Fault;
+use super::setup::busy_after;
+use super::{Fault, Outcome, SECOND, Variant, await_leader};
 use crate::load::auth::{ROLES, USERS, grant_role, revoke_role};
-use crate::time::SECOND;
-use crate::world::Outcome;
 
 /// The member that serves all watches.
 const WATCHED: usize = 0;

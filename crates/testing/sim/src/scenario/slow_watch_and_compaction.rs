@@ -2,12 +2,7 @@
 //!
 //! Quorate cancels the watch and reports the compacted revision.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Very slow watches and many compactions.
 pub fn run(variant: Variant) -> Outcome {

@@ -2,12 +2,7 @@
 //!
 //! In Quorate both are jobs of Store and run sequentially.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// A member falls behind repeatedly while all members compact.
 pub fn run(variant: Variant) -> Outcome {

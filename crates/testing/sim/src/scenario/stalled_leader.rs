@@ -2,12 +2,7 @@
 //!
 //! Quorate transfers leadership after an election timeout.
 
-use super::Variant;
-use super::setup::{await_leader, busy};
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, await_leader, busy, guarantee};
 
 /// The disk of each leader stalls for twenty seconds.
 pub fn run(variant: Variant) -> Outcome {

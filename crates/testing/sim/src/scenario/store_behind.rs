@@ -3,14 +3,8 @@
 //! A follower's Store is slow while the others write large values. The follower stops accepting entries and catches up
 //! later.
 
-use super::Variant;
-use super::setup::busy;
-use crate::check::guarantee;
-use crate::faults::Fault;
-use crate::load::Mix;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy, guarantee};
 use crate::member::Tuning;
-use crate::time::SECOND;
-use crate::world::Outcome;
 
 /// Runs the scenario.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,11 +3,7 @@
 //!
 //! In Quorate chained checksums distinguish a torn tail from corruption, and the tail is truncated.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// A single member loses power in the middle of its writes.
 pub fn run(variant: Variant) -> Outcome {

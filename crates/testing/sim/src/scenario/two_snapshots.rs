@@ -3,12 +3,7 @@
 //!
 //! In Quorate an installation is one job in Store's queue and replaces the whole state.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// A member with a slow store is isolated again right after its partition heals.
 pub fn run(variant: Variant) -> Outcome {

@@ -3,12 +3,7 @@
 //!
 //! In Quorate every member validates all operations before the first change.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Mostly transactions, with ranges at past and future revisions.
 pub fn run(variant: Variant) -> Outcome {

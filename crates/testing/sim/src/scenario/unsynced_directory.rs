@@ -2,12 +2,8 @@
 //!
 //! Quorate uses a segment only after its directory entry is durable.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 use crate::member::Tuning;
-use crate::time::SECOND;
-use crate::world::Outcome;
 
 /// Power losses with segments so short that every few writes create one.
 pub fn run(variant: Variant) -> Outcome {

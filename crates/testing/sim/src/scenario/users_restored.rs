@@ -3,11 +3,8 @@
 //!
 //! In Quorate users and roles are stored with the applied index, and are part of snapshots and backups.
 
-use super::Variant;
 use super::setup::busy_after;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant};
 
 /// The share of requests that go to the Auth service.
 const AUTH_PERCENT: u8 = 20;

@@ -3,11 +3,7 @@
 //!
 //! In Quorate each watch has a cursor that only moves forward.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Outcome, SECOND, Variant, busy};
 
 /// The member with all the watches is cut off until it needs a snapshot.
 pub fn run(variant: Variant) -> Outcome {

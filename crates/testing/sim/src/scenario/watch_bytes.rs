@@ -2,11 +2,8 @@
 //!
 //! In Quorate each stream has a byte limit, and a slow reader catches up from history.
 
-use super::Variant;
 use super::setup::busy_after;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Mix, Outcome, SECOND, Variant};
 
 /// Large values, and watchers of all keys that take up to ten seconds to read a response.
 pub fn run(variant: Variant) -> Outcome {

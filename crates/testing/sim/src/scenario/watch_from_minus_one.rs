@@ -2,11 +2,7 @@
 //!
 //! Quorate rejects the watch with etcd's message and sends no events.
 
-use super::Variant;
-use super::setup::busy;
-use crate::check::guarantee;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Outcome, SECOND, Variant, busy, guarantee};
 
 const REASON: &str = "etcdserver: mvcc: required revision has been compacted";
 

@@ -4,12 +4,7 @@
 //!
 //! In Quorate each watch has a cursor, and one function applies its range and filters.
 
-use super::Variant;
-use super::setup::busy;
-use crate::faults::Fault;
-use crate::load::Mix;
-use crate::time::SECOND;
-use crate::world::Outcome;
+use super::{Fault, Mix, Outcome, SECOND, Variant, busy};
 
 /// Forty clients watch during restarts, connection failures and compactions.
 pub fn run(variant: Variant) -> Outcome {

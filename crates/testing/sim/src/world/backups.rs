@@ -5,9 +5,8 @@ use crate::check;
 use crate::model::Model;
 use member::boot;
 use member::log::Identity;
-use store::Settings;
 use store::roster::Member;
-use store::snapshot::RestoredCluster;
+use store::{RestoredCluster, Settings};
 
 /// The first term of a restored cluster.
 const FIRST_TERM: u64 = 1;

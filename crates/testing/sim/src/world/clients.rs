@@ -2,11 +2,11 @@
 
 use super::client_state::{InFlight, Renewing};
 use super::{CLUSTER, Event, World};
+use crate::check::record::{Answer, Read};
 use crate::check::{self, auth::Observation};
 use crate::load::{self, Request};
 use crate::model::LocalRequest;
 use crate::mutant::Mutant;
-use crate::record::{Answer, Read};
 use member::core::Input;
 use member::corruption;
 use store::{Header, ReadError, Refusal, Reply};

@@ -108,7 +108,11 @@ impl World {
                     Ok(())
                 }
                 Effect::Answer(outcomes) => {
-                    check::order::responds(member, &outcomes);
+                    if !outcomes.is_empty() {
+                        let (published, reported) = (member.view().applied(), member.core.status().applied);
+                        let visible = check::order::Visible { published, reported, leases: member.leases.count() };
+                        check::order::responds(&member.current_view(), &visible, &outcomes);
+                    }
                     for (id, outcome) in outcomes {
                         if self.is_killed_at_output(slot) {
                             return;

@@ -1,14 +1,13 @@
 //! The methods with which scenarios control a simulation.
 
-use super::{Outcome, Settings, World};
+use super::{Outcome, Settings, Variant, World};
 use crate::check;
+use crate::check::record::{Counts, Held};
 use crate::faults::Plan;
 use crate::load::Mix;
 use crate::member::Tuning;
 use crate::net::NetProfile;
 use crate::random::Rngs;
-use crate::record::{Counts, Held};
-use crate::scenario::Variant;
 use crate::time::Micros;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
 

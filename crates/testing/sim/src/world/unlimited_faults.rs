@@ -70,7 +70,7 @@ impl World {
 mod tests {
     use super::*;
     use crate::faults::Fault;
-    use crate::scenario::Variant;
+    use crate::world::Variant;
 
     /// If a pause ended without its postponed ticks, the leader would never notice the loss.
     #[test]

@@ -2,9 +2,9 @@
 //! disconnect.
 
 use crate::check::auth::{Observation, WatchPeriod};
+use crate::check::record::{Record, Run, WatchEvent, WatchHistory};
 use crate::load;
 use crate::model::{LocalRequest, ROOT};
-use crate::record::{Record, Run, WatchEvent, WatchHistory};
 use crate::time::Micros;
 use bytes::Bytes;
 use fastrand::Rng;

@@ -1,6 +1,6 @@
 //! Tests the checkers: each mutant must be detected within a few seeds.
 
-use sim::mutant::{ALL, Detection};
+use sim::detection::{ALL, Detection};
 
 /// The mutants are divided among this many tests, which run in parallel.
 const PARTS: usize = 4;

@@ -1,9 +1,10 @@
 //! Tests which panics count as the detection of a mutant.
 
+use sim::check::record::Record;
 use sim::check::{self, guarantee};
+use sim::detection::{Detection, Detector};
 use sim::failure::{Cause, catch};
-use sim::mutant::{Detection, Detector, Mutant};
-use sim::record::Record;
+use sim::mutant::Mutant;
 use sim::scenario::{Scenario, Variant};
 use sim::{Outcome, World};
 use std::hint::black_box;
@@ -22,7 +23,7 @@ fn an_assertion_of_a_checker_is_a_verdict() {
     assert_fails(Cause::Checker, "sim/src/check/lease.rs", || {
         check::lease::renewed(&mut Record::default(), 0, 7, 5, true);
     });
-    assert_fails(Cause::Checker, "sim/src/record.rs", || {
+    assert_fails(Cause::Checker, "sim/src/check/record.rs", || {
         let mut record = Record::default();
         record.leads(2, 1);
         record.leads(2, 3);

@@ -1,8 +1,7 @@
 //! The temporary file of a snapshot download.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use tokio::fs::{File, OpenOptions};
 use tokio::io::AsyncWriteExt;

@@ -3,9 +3,10 @@
 use crate::check::check;
 use crate::history::{ALL, History, Nanos, Op, Outcome, Request, Response, WatchRecord};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use proto::etcdserverpb::{Compare, DeleteRangeRequest, InternalRaftRequest, LeaseGrantResponse};
-use proto::etcdserverpb::{LeaseKeepAliveResponse, LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp};
-use proto::etcdserverpb::{ResponseHeader, TxnRequest, WatchResponse, request_op};
+use proto::etcdserverpb::{
+    Compare, DeleteRangeRequest, InternalRaftRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRevokeRequest,
+    PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, WatchResponse, request_op,
+};
 use proto::mvccpb::event::EventType;
 use proto::mvccpb::{Event, KeyValue};
 use sim::model::{Model, ModelResponse};

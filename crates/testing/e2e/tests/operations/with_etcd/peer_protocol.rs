@@ -1,14 +1,14 @@
 //! Tests the peer transport against a real etcd.
 //!
 //! etcd 3.5 runs as one member of a two-member cluster. This test is the other: a minimal mock of a raft member on top
-//! of `etcd::peer`.
+//! of `peer`.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd::peer::{
+use peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
 };
 use proto::etcdserverpb::Member;
@@ -191,13 +191,8 @@ fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &s
     let our_url = format!("http://{}", listener.local_addr().unwrap());
     let identity = Identity { member_id: id, cluster_id, peer_urls: vec![our_url] };
     let local = Arc::new(MockLocal { events, members });
-    let peers = Peers::new(
-        identity,
-        Duration::from_secs(1),
-        local,
-        tokio::runtime::Handle::current(),
-        etcd::dial::Dialer::default(),
-    );
+    let peers =
+        Peers::new(identity, Duration::from_secs(1), local, tokio::runtime::Handle::current(), net::Dialer::default());
     tokio::spawn(peers.clone().serve(tls::Listener::Tcp(listener), None));
     peers.set_remotes(vec![(real, vec![real_url.to_owned()])]);
     Ours { id, real, peers, events: receiver, log: Vec::new(), stored: None }

@@ -7,7 +7,7 @@ use proto::etcdserverpb::RangeRequest;
 use proto::methods::path;
 use tokio::io::AsyncWriteExt;
 
-use super::heads::answered;
+use super::headers::answered;
 use super::member::start;
 use testkit::http2;
 use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, client_preface, frame, literal};

@@ -15,9 +15,8 @@ use tokio::time::timeout;
 use super::background::BackgroundClient;
 use super::cases::{Case, Form, cases, valid_message};
 use super::member::{IGNORED_PREFIX, delete_users_and_roles, disarm, revoke, start, state};
-use super::refusals;
 use super::schema::{Method, Schema};
-use super::wire;
+use super::{refusals, wire};
 use crate::single::Single;
 use testkit::http2::{Client, Reader, frame};
 

@@ -67,7 +67,7 @@ async fn a_profile_names_functions() {
     let mut profile = Vec::new();
     GzDecoder::new(&taken.body[..]).read_to_end(&mut profile).expect("it is compressed");
     let profile = String::from_utf8_lossy(&profile);
-    assert!(profile.contains("nanoseconds") && profile.contains("etcd::"), "{} bytes", profile.len());
+    assert!(profile.contains("nanoseconds") && profile.contains("api::"), "{} bytes", profile.len());
     // Afterwards another profile can be taken.
     assert!(get(port, "/debug/pprof/profile?seconds=1").await.status.is_success());
 }

@@ -81,7 +81,7 @@ const MANIFESTS: [(&str, &str, &str); 8] = [
     ),
 ];
 
-const TOKEN_KEY: &[u8] = include_bytes!("../../../../../etcd/src/auth/jwt/fixtures/rsa.key");
+const TOKEN_KEY: &[u8] = include_bytes!("../../../../../server/auth/src/jwt/fixtures/rsa.key");
 
 #[tokio::test]
 async fn a_member_starts_with_common_manifests() {

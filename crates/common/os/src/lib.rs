@@ -1,0 +1,23 @@
+//! What differs between operating systems. A port starts here: no other crate of the product makes a call that only
+//! Linux has.
+//!
+//! This crate has the project's only `unsafe` code.
+
+mod heap;
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg_attr(target_os = "linux", expect(dead_code, reason = "compiled so that it is checked"))]
+mod portable;
+mod usage;
+
+#[cfg(target_os = "linux")]
+use linux as system;
+#[cfg(not(target_os = "linux"))]
+use portable as system;
+
+pub use heap::trim_heap_periodically;
+pub use system::{
+    abstract_address, allocate, default_address, ignores_hangup, lock_memory, lower_thread_priority,
+    may_exceed_lock_limit, open_files, path_of, send_as_sealed_file, terminate_with_parent, usage,
+};
+pub use usage::{Usage, open_files_limit};

@@ -1,0 +1,121 @@
+//! The calls and files that only Linux has. `portable.rs` has a fallback for each.
+
+mod routes;
+mod usage;
+
+pub use routes::default_address;
+pub use usage::usage;
+
+use rustix::fs::{FallocateFlags, MemfdFlags, SealFlags, fallocate, fcntl_add_seals, memfd_create};
+use rustix::mm::{MlockAllFlags, mlockall};
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix, sendmsg_addr};
+use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process};
+use rustix::thread::{CapabilitySet, capabilities};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, AsRawFd};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::path::{Path, PathBuf};
+
+/// Reserves disk space for a file that grows from `present` to `len` bytes.
+pub fn allocate(file: &File, present: u64, len: u64) -> io::Result<()> {
+    Ok(fallocate(file, FallocateFlags::empty(), present, len - present)?)
+}
+
+/// The path that an open file or directory has now.
+pub fn path_of(file: &File) -> Option<PathBuf> {
+    fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()
+}
+
+/// The number of open descriptors.
+pub fn open_files() -> Option<usize> {
+    const DIRECTORY: &str = "/proc/self/fd";
+    // Since Linux 6.2, the size of the directory is the number of descriptors.
+    match fs::metadata(DIRECTORY).ok()?.len() {
+        0 => Some(fs::read_dir(DIRECTORY).ok()?.count()),
+        count => usize::try_from(count).ok(),
+    }
+}
+
+/// Whether the process may lock more memory than RLIMIT_MEMLOCK allows.
+pub fn may_exceed_lock_limit() -> bool {
+    capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::IPC_LOCK))
+}
+
+/// Keeps all current and future memory out of swap space.
+pub fn lock_memory() -> io::Result<()> {
+    // Lock pages only when they are touched, because thread stacks are mostly unused.
+    Ok(mlockall(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)?)
+}
+
+/// Gives the calling thread the lowest priority.
+pub fn lower_thread_priority() -> io::Result<()> {
+    const NICE_MAX: i32 = 19;
+    Ok(setpriority_process(None, NICE_MAX)?)
+}
+
+/// Makes this process receive SIGTERM when its parent exits.
+pub fn terminate_with_parent() -> io::Result<()> {
+    Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
+}
+
+/// Whether SIGHUP is ignored, as under `nohup`.
+pub fn ignores_hangup() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = ignored.and_then(|hex| u64::from_str_radix(hex.trim(), 16).ok()).unwrap_or(0);
+    // Bit 0 is signal 1.
+    mask & (1 << (Signal::HUP.as_raw() - 1)) != 0
+}
+
+/// The address of a unix socket in the abstract namespace.
+pub fn abstract_address(name: &[u8]) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(name)
+}
+
+/// Sends bytes that are too long for a datagram to the socket at `to`, as a sealed file in memory.
+pub fn send_as_sealed_file(socket: &UnixDatagram, to: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::from(memfd_create("datagram", MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING)?);
+    file.write_all(bytes)?;
+    fcntl_add_seals(&file, SealFlags::SEAL | SealFlags::SHRINK | SealFlags::GROW | SealFlags::WRITE)?;
+    let files = [file.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    assert!(control.push(SendAncillaryMessage::ScmRights(&files)), "there is space for one file");
+    sendmsg_addr(socket, &SocketAddrUnix::new(to)?, &[], &mut control, SendFlags::NOSIGNAL)?;
+    Ok(())
+}
+
+/// Releases the free pages of all arenas. Does nothing with other C libraries.
+pub(crate) fn trim_heap() {
+    #[cfg(target_env = "gnu")]
+    {
+        // SAFETY: this is the signature in glibc's malloc.h. The function takes no pointer, accepts every value, is
+        // thread-safe, and changes only memory that is free.
+        #[allow(unsafe_code, reason = "neither std nor rustix wraps this function")]
+        unsafe extern "C" {
+            safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
+        }
+        malloc_trim(0);
+    }
+}
+
+#[cfg(all(test, target_env = "gnu"))]
+mod tests {
+    fn resident_pages() -> usize {
+        let counts = std::fs::read_to_string("/proc/self/statm").unwrap();
+        counts.split(' ').nth(1).unwrap().parse().unwrap()
+    }
+
+    #[test]
+    fn free_memory_between_live_blocks_is_returned() {
+        let mut blocks: Vec<(usize, Vec<u8>)> = (0..20_000).map(|number| (number, vec![1; 3_000])).collect();
+        blocks.retain(|(number, _)| number % 1_000 == 999);
+        let before = resident_pages();
+        super::trim_heap();
+        assert!(resident_pages() < before / 2, "{} of {before} pages are left", resident_pages());
+        assert!(blocks.iter().all(|(_, block)| *block == [1; 3_000]));
+    }
+}

@@ -1,0 +1,15 @@
+//! The text forms that the server and the tools share: URLs, versions, ids and Go's literals.
+//!
+//! Everything here is a pure function. Error messages are those of etcd and Go, because scripts depend on them.
+
+pub mod go;
+pub mod url;
+pub mod version;
+
+pub use url::Url;
+pub use version::Version;
+
+/// Formats the id of a member or a cluster as etcd does: lower-case hexadecimal without leading zeros.
+pub fn hex(id: u64) -> String {
+    format!("{id:x}")
+}

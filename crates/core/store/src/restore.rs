@@ -1,0 +1,57 @@
+//! Restores a backup as the initial state of a new cluster.
+//!
+//! Keys, history, leases, alarms, users and roles come from the backup. The identity of the old cluster is discarded:
+//! members, removed ids, raft's configuration and the log position.
+
+use std::sync::Arc;
+
+use bolt::ReadAt;
+use disk::Disk;
+use proto::raftpb::ConfState;
+
+use crate::fault::Fault;
+use crate::ids::{Index, Term};
+use crate::roster::{Member, Roster};
+use crate::snapshot::{Metadata, Reader, chain, state};
+use crate::store::Store;
+
+/// The cluster state that replaces the backup's in a restored store.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoredCluster {
+    /// The initial members, all voters.
+    pub members: Vec<Member>,
+    /// The applied index of the restored store.
+    pub index: Index,
+    /// The term of that index.
+    pub term: Term,
+    /// The amount added to the backup's revision. If it is positive, all earlier revisions are compacted. A watch from
+    /// a revision that the old cluster reached after the backup then gets a compaction error instead of missing
+    /// changes.
+    pub bump: i64,
+}
+
+impl<D: Disk> Store<D> {
+    /// Replaces all state with a backup, for an initial member of a new cluster. The backup may be an image from etcd
+    /// 3.4 or later. Durable when this returns.
+    ///
+    /// # Errors
+    /// [`Fault::Image`] if the image is invalid. The store is then unchanged.
+    pub fn restore<S: ReadAt>(&mut self, image: S, cluster: &RestoredCluster) -> Result<(), Fault> {
+        let reader = Reader::open_backup(image)?.raised_by(cluster.bump);
+        self.replace(reader, |metadata, sum| {
+            let state = state(with_members(metadata, &cluster.members), cluster.index, cluster.term, None, &[]);
+            let chain = chain(&state, sum, &[])?;
+            Ok((state, chain))
+        })
+    }
+}
+
+/// The metadata of a backup, with its members replaced by these.
+fn with_members(metadata: Metadata, members: &[Member]) -> Metadata {
+    let mut voters: Vec<u64> = members.iter().map(|member| member.id).collect();
+    voters.sort_unstable();
+    let conf_state = ConfState { voters, ..ConfState::default() };
+    let version = metadata.roster.cluster_version().map(str::to_owned);
+    let roster = Roster::restore(members.to_vec(), [], version, metadata.roster.downgrade().cloned(), conf_state);
+    Metadata { roster: Arc::new(roster), ..metadata }
+}

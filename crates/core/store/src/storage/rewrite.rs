@@ -1,0 +1,118 @@
+//! A sweep in progress: copies the live records of adjacent segments to a temporary file.
+//!
+//! It never changes the log, so the writer can abort it whenever it needs the disk space. `sweep` chooses the segments,
+//! starts the rewrite and installs the result.
+
+use disk::Disk;
+
+use super::layout::Layout;
+use super::name::Name;
+use super::part::Part;
+use crate::fault::Fault;
+use crate::read_context::ReadContext;
+use crate::records::CompactionFilter;
+use crate::revlog::log::Log;
+use crate::revlog::walk::{Found, Walk};
+use crate::state::State;
+
+/// After a rewrite runs out of space, the next one waits until the log has grown by at least 1/N of a segment.
+const PAUSE_SHARE: u64 = 8;
+
+/// The conditions for retrying after a rewrite ran out of space. Without them, a disk that reports free space but
+/// rejects writes (quota, no inodes) would be filled repeatedly.
+#[derive(Debug)]
+pub(crate) struct Backoff {
+    /// Retry when the log has reached this size.
+    pub(super) size_bytes: u64,
+    /// Also retry when this much space is free.
+    pub(super) free_bytes: Option<u64>,
+    /// Whether the aborted run consisted of dead segments. If not, dead segments may be tried at once.
+    pub(super) was_dead: bool,
+}
+
+/// A rewrite in progress.
+#[derive(Debug)]
+pub(crate) struct Sweep<D: Disk> {
+    /// The run: positions of its first and last segment in the log.
+    pub(super) first: usize,
+    pub(super) last: usize,
+    pub(super) name: Name,
+    /// The names of the segments being replaced.
+    pub(super) replaced: Vec<Name>,
+    pub(super) part: Part<D>,
+    pub(super) walk: Walk<D::File>,
+    pub(super) filter: CompactionFilter,
+    /// The revision that all older segments are cleaned to. Deletions up to it may be dropped.
+    pub(super) droppable: i64,
+    pub(super) compacted: i64,
+    /// A record that has been read but not processed.
+    pub(super) next: Option<Found>,
+    /// Whether all records have been processed.
+    pub(super) is_copied: bool,
+    /// The hash chain contribution of the run.
+    pub(super) sum: u64,
+    pub(super) is_dead: bool,
+}
+
+impl<D: Disk> Sweep<D> {
+    /// Processes about `budget_bytes` more. Returns the number of bytes read, and whether the whole run has been
+    /// copied.
+    pub(crate) fn step(&mut self, log: &Log<D::File>, state: &State, budget_bytes: u64) -> Result<(u64, bool), Fault> {
+        let mut left = budget_bytes;
+        let context =
+            ReadContext { keys: &state.keys, log, batch: None, revision: state.revision, compacted: state.compacted };
+        while !self.is_copied && left > 0 {
+            let found = match self.next.take() {
+                Some(found) => found,
+                None => {
+                    let Some(found) = self.walk.next_change()?.filter(|found| found.segment <= self.last) else {
+                        self.is_copied = true;
+                        break;
+                    };
+                    left = left.saturating_sub(found.record.size_bytes() as u64);
+                    found
+                }
+            };
+            let record = &found.record;
+            let change = record.change();
+            let main = change.revision.main;
+            // Use the compacted revision from the start of the sweep and ignore later compactions. A key may have
+            // changed since, but its state at that revision has not.
+            let Some(survives) = self.filter.survives(&context, record, &mut left)? else {
+                self.next = Some(found);
+                break;
+            };
+            if survives || (change.tombstone && main < self.compacted && main > self.droppable) {
+                self.part.copy(&change, record.item())?;
+            }
+        }
+        self.part.sync_some()?;
+        Ok((budget_bytes - left, self.is_copied))
+    }
+
+    /// Aborts the rewrite and removes its file, best effort. `log_bytes` is the current size of the log.
+    pub(crate) fn abort(self, layout: &Layout<D>, log_bytes: u64) -> Backoff {
+        let (path, is_dead) = (self.part.path().to_owned(), self.is_dead);
+        // Close the file first, because an open file keeps its space.
+        drop(self);
+        abort(layout, log_bytes, &path, is_dead)
+    }
+}
+
+/// Removes the temporary file at `path`. Returns the conditions for a retry.
+pub(super) fn abort<D: Disk>(layout: &Layout<D>, log_bytes: u64, path: &str, was_dead: bool) -> Backoff {
+    let free_before = layout.free_bytes();
+    // A leftover file is removed by the next rewrite, or when the log is opened. The space is free once the removal is
+    // durable.
+    let _ = layout.disk.remove(path).and_then(|()| layout.disk.sync_dir(&layout.dir));
+    let free = layout.free_bytes();
+    // Wait until the log has grown by about as much as the aborted rewrite wrote.
+    let written = free.zip(free_before).map_or(0, |(free, before)| free.saturating_sub(before));
+    let mut pause = written.max(layout.segment_bytes / PAUSE_SHARE);
+    if was_dead && let Some(free) = free {
+        // Retry before the disk fills up, because this rewrite frees more than it needs.
+        pause = pause.min(free / 2);
+    }
+    let free_bytes = free.map(|free| free.saturating_add(pause));
+    Backoff { size_bytes: log_bytes + pause, free_bytes, was_dead }
+}

@@ -1,0 +1,373 @@
+//! Appends to the revision log.
+//!
+//! One batch is one frame. An entry with very many changes takes several frames, which are valid only together. Frames
+//! are staged and written in groups. No request waits for that: acknowledged data is in the write-ahead log, and
+//! readers find the newest frames in memory. A full segment is synced and sealed. Its successor starts with a
+//! checkpoint, which is durable before anything else is appended. Older segments are then needed only for their keys,
+//! and replay needs only one checkpoint.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use disk::segment::FRAME_HEADER_BYTES;
+use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
+
+use super::background::Background;
+use super::checkpoint::encode_state;
+use super::frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_UNFINISHED, append};
+use super::layout::{Layout, clear, remove};
+use super::ledger::Ledger;
+use super::name::Name;
+use crate::batch::{Batch, Bodies};
+use crate::fault::{Fault, WaitForSpace};
+use crate::ids::Index;
+use crate::revlog::append_list::AppendList;
+use crate::revlog::item::{PRELUDE_BYTES, Prelude, bind_items};
+use crate::revlog::log::Log;
+use crate::revlog::resident::Resident;
+use crate::revlog::segment::Segment;
+use crate::state::State;
+
+/// The size of an arena, a buffer that many bodies share.
+const ARENA_BYTES: usize = 1 << 20;
+/// An arena with less free capacity than this is replaced.
+const ARENA_FREE_BYTES_MIN: usize = 16 << 10;
+/// Staged bytes beyond which a batch is written at once.
+const STAGED_BYTES_MAX: u64 = 256 << 10;
+/// While there is no space for its successor, a segment may grow to this multiple of its size. Then applying blocks.
+const GROWTH_FACTOR_MAX: u64 = 16;
+/// The absolute limit of that growth. Offsets end at 4 GiB, and the largest batch must still fit below that.
+const GROWTH_BYTES_MAX: u64 = 1 << 30;
+/// A segment is sealed early after this many bytes of users and roles, unless its checkpoint is large.
+const AUTH_BYTES_MAX: u64 = 2 << 20;
+/// The approximate size of a lease in a checkpoint.
+const LEASE_BYTES: usize = 24;
+
+/// The write side of the log. It has a single owner.
+#[derive(Debug)]
+pub(crate) struct Writer<D: Disk> {
+    pub(crate) layout: Layout<D>,
+    pub(super) segment: SegmentWriter<D::File>,
+    /// Names of the sealed segments, parallel to `log.sealed`, and of the active one.
+    pub(super) names: Vec<Name>,
+    pub(super) active: Name,
+    /// The first valid segment.
+    pub(super) base: u64,
+    pub(super) log: Log<D::File>,
+    /// The id of the next segment.
+    pub(super) next_id: u32,
+    pub(super) ledger: Ledger,
+    pub(super) arena: BytesMut,
+    /// The size of the users and roles that this process has appended to the active segment.
+    pub(super) auth_bytes: u64,
+    /// The last entry in the log, staged or written.
+    pub(super) written: Index,
+    /// The last entry that is durable.
+    pub(super) durable: Index,
+    pub(crate) on_full: FullDiskPolicy,
+    pub(crate) background: Background<D>,
+}
+
+/// What to do when the disk is full: by default nothing, and the write fails.
+#[derive(Default)]
+pub(crate) struct FullDiskPolicy {
+    pub(crate) wait: Option<WaitForSpace>,
+}
+
+impl FullDiskPolicy {
+    /// Waits for free space. Returns whether to retry.
+    fn wait(&mut self, fault: &Fault) -> bool {
+        self.wait.as_mut().is_some_and(|wait| wait(fault))
+    }
+}
+
+impl std::fmt::Debug for FullDiskPolicy {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "FullDiskPolicy {{ wait: {} }}", self.wait.is_some())
+    }
+}
+
+impl<D: Disk> Writer<D> {
+    /// Creates a log, which is durable when this returns.
+    pub(crate) fn create(layout: Layout<D>, state: &State) -> Result<Writer<D>, Fault> {
+        layout.disk.create_dir(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
+        clear(&layout)?;
+        Writer::after_sealed(layout, 1, 1, 0, 0, Vec::new(), Vec::new(), state)
+    }
+
+    /// Starts a new segment with a checkpoint after these sealed segments. It is durable when this returns.
+    #[allow(clippy::too_many_arguments, reason = "the parts of a log, put together in one place")]
+    pub(super) fn after_sealed(
+        layout: Layout<D>,
+        base: u64,
+        sequence: u64,
+        chain_seed: u32,
+        id: u32,
+        names: Vec<Name>,
+        sealed: Vec<Arc<Segment<D::File>>>,
+        state: &State,
+    ) -> Result<Writer<D>, Fault> {
+        let active = Name::of(sequence);
+        let (segment, reader) = begin_segment(&layout, active, id, chain_seed, state, base)?;
+        Ok(Writer {
+            layout,
+            segment,
+            names,
+            active,
+            base,
+            ledger: Ledger::new(BTreeMap::new(), &sealed),
+            log: Log { sealed: Arc::new(sealed), active: reader, resident: Resident::new() },
+            next_id: id + 1,
+            arena: BytesMut::new(),
+            auth_bytes: 0,
+            written: state.applied,
+            durable: state.applied,
+            on_full: FullDiskPolicy::default(),
+            background: Background::default(),
+        })
+    }
+
+    /// Removes all files of this log. Existing readers can still read them.
+    pub(super) fn remove_files(&self) -> Result<(), Fault> {
+        for name in self.names.iter().chain([&self.active]) {
+            remove(&self.layout, &name.file())?;
+        }
+        Ok(())
+    }
+
+    /// The current read side of the log.
+    pub(crate) fn log(&self) -> &Log<D::File> {
+        &self.log
+    }
+
+    /// Begins a batch.
+    pub(crate) fn begin(&mut self) -> Batch {
+        let mut buffer = std::mem::take(&mut self.arena);
+        if buffer.capacity() < ARENA_FREE_BYTES_MIN {
+            buffer = BytesMut::with_capacity(ARENA_BYTES);
+        }
+        let active = &self.log.active;
+        let offset = self.segment.len() + FRAME_HEADER_BYTES;
+        Batch::new(buffer, (active.id, active.salt), offset, self.layout.frame_bytes)
+    }
+
+    /// Stages the batch, and flushes if the staging limit is exceeded. Returns the bodies of its frames.
+    pub(crate) fn write(&mut self, batch: &mut Batch, state: &State) -> Result<Bodies, Fault> {
+        let (bodies, rest) = batch.seal(prelude_of(state));
+        self.arena = rest;
+        let last = bodies.len() - 1;
+        for number in 0..=last {
+            let body = bodies.get(number);
+            let kind = if number < last { FRAME_UNFINISHED } else { FRAME_CHANGES };
+            let offset = self.segment.stage(&[(kind, &[body])])[0];
+            assert_eq!(offset, batch.offset(number), "a frame is at the offset that its batch assumed");
+            let active = &mut self.log.active;
+            active.len = self.segment.len();
+            for (revision, at, size) in batch.revisions(number) {
+                active.note(revision, at, size, active.len);
+            }
+            if last > 0 {
+                // A batch of several frames is written at once and is not cached, to bound memory use.
+                self.flush()?;
+            } else {
+                self.log.resident.push(active.id, offset, body.clone(), self.layout.resident_bytes);
+            }
+        }
+        self.log.active.sum = self.log.active.sum.wrapping_add(batch.sum());
+        self.auth_bytes += batch.auth_bytes();
+        self.written = state.applied;
+        if self.exceeds_staging_limit(0) {
+            self.flush()?;
+        }
+        Ok(bodies)
+    }
+
+    /// Whether staging `more` bytes would trigger a flush.
+    pub(crate) fn exceeds_staging_limit(&self, more: u64) -> bool {
+        // Staged frames must stay resident, because readers cannot find them in the file.
+        let bound = STAGED_BYTES_MAX.min(self.layout.resident_bytes as u64 / 2);
+        self.segment.len() - self.segment.written() + more > bound
+    }
+
+    /// Writes the staged frames.
+    pub(crate) fn flush(&mut self) -> Result<(), Fault> {
+        loop {
+            match self.try_flush() {
+                // Memory is already ahead of the disk, so the frames must be written. The failed attempt wrote nothing.
+                Err(fault) if fault.is_full() && (self.abort_background() || self.on_full.wait(&fault)) => {}
+                done => return done,
+            }
+        }
+    }
+
+    /// Aborts background work to free its disk space. Returns false if there was none.
+    pub(crate) fn abort_background(&mut self) -> bool {
+        let had_hashes = self.background.hashes.abort();
+        let Some(sweep) = self.background.sweep.take() else { return had_hashes };
+        let backoff = sweep.abort(&self.layout, self.size_bytes());
+        self.background.note_aborted(backoff);
+        true
+    }
+
+    /// Writes the staged frames without waiting for free space.
+    pub(super) fn try_flush(&mut self) -> Result<(), Fault> {
+        self.segment.flush().map_err(|error| Fault::disk(&self.log.active.path, error))?;
+        self.log.active.written = self.segment.written();
+        Ok(())
+    }
+
+    /// Whether the next batch begins another segment. The users and roles in its checkpoint must not fill a segment.
+    pub(crate) fn wants_rotation(&self, state: &State) -> bool {
+        self.segment.len() >= self.layout.segment_bytes.max(2 * state.auth.size_bytes() as u64)
+            || self.exceeds_auth_limit(state)
+    }
+
+    /// Whether the active segment has many replaced versions of users and roles. Each change writes a whole user or
+    /// role, and only sealing the segment makes the old versions reclaimable.
+    fn exceeds_auth_limit(&self, state: &State) -> bool {
+        self.auth_bytes >= AUTH_BYTES_MAX
+            && self.auth_bytes >= 2 * (state.auth.size_bytes() + state.leases.len() * LEASE_BYTES) as u64
+    }
+
+    /// Seals the active segment if it is long enough.
+    pub(crate) fn rotate(&mut self, state: &State) -> Result<(), Fault> {
+        if self.wants_rotation(state) { self.seal(state) } else { Ok(()) }
+    }
+
+    /// Seals the active segment, unless there is no space for its successor.
+    pub(super) fn seal(&mut self, state: &State) -> Result<(), Fault> {
+        self.sync()?;
+        let name = Name::of(self.active.last + 1);
+        let chain = self.segment.chain();
+        let size_limit = (self.layout.segment_bytes * GROWTH_FACTOR_MAX).min(GROWTH_BYTES_MAX);
+        let (segment, reader) = loop {
+            match begin_segment(&self.layout, name, self.next_id, chain, state, self.base) {
+                Err(fault) if fault.is_full() => {
+                    let path = name.path(&self.layout.dir);
+                    // Even creating the empty file may have failed.
+                    self.layout.disk.remove_if_exists(&path).map_err(|error| Fault::disk(&path, error))?;
+                    // Keep appending to the active segment until there is space for the next one.
+                    if self.segment.len() < size_limit {
+                        return Ok(());
+                    }
+                    if !self.abort_background() && !self.on_full.wait(&fault) {
+                        return Err(fault);
+                    }
+                }
+                begun => break begun?,
+            }
+        };
+        self.next_id += 1;
+        if self.exceeds_auth_limit(state) {
+            // Nothing reads those versions, but they share their buffers with records. All records are on disk now.
+            self.log.resident = Resident::new();
+        }
+        self.auth_bytes = 0;
+        let mut sealed = std::mem::replace(&mut self.log.active, reader);
+        sealed.chain = chain;
+        self.ledger.seal(&sealed);
+        Arc::make_mut(&mut self.log.sealed).push(Arc::new(sealed));
+        self.names.push(self.active);
+        self.active = name;
+        self.segment = segment;
+        Ok(())
+    }
+
+    /// Makes everything written durable. Returns the last durable entry.
+    pub(crate) fn sync(&mut self) -> Result<Index, Fault> {
+        self.flush()?;
+        self.segment.sync().map_err(|error| Fault::disk(&self.log.active.path, error))?;
+        self.durable = self.written;
+        Ok(self.durable)
+    }
+
+    /// Flushes, to prepare a sync on another thread. Returns the file to sync, the last entry in it, and its length.
+    pub(crate) fn begin_sync(&mut self) -> Result<(Arc<D::File>, Index, u64), Fault> {
+        self.flush()?;
+        Ok((self.segment.file(), self.written, self.segment.written()))
+    }
+
+    /// Records that a sync on another thread has made `len` bytes of `file`, and the entries up to `index`, durable.
+    pub(crate) fn note_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
+        assert!(index <= self.written, "durable, but not written");
+        if Arc::ptr_eq(file, &self.segment.file()) {
+            self.segment.note_synced(len);
+        }
+        // A file that is no longer the last one was synced as a whole before it got a successor.
+        self.durable = self.durable.max(index);
+    }
+
+    /// Whether the free space is at or below the reserve for client writes.
+    pub(crate) fn is_low_on_space(&self) -> bool {
+        self.layout.free_bytes().is_some_and(|free| free <= self.layout.sweep_reserve_bytes)
+    }
+
+    /// The last entry known durable.
+    pub(crate) fn durable(&self) -> Index {
+        self.durable
+    }
+
+    /// Bytes of all segments.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.ledger.sealed_bytes() + self.log.active.len
+    }
+
+    /// Counts `bytes` of a segment as dead.
+    pub(crate) fn note_dead(&mut self, segment: u32, bytes: u64) {
+        self.ledger.note_dead(segment, bytes);
+    }
+
+    /// The size of the log without reclaimable bytes.
+    pub(crate) fn size_in_use_bytes(&self) -> u64 {
+        self.size_bytes().saturating_sub(self.ledger.reclaimable_bytes())
+    }
+}
+
+/// The prelude with the store's current position.
+pub(super) fn prelude_of(state: &State) -> Prelude {
+    let State { applied, term, revision, compacted, .. } = *state;
+    Prelude { applied, term, revision, compacted }
+}
+
+/// The write side and the read side of a new segment.
+type NewSegment<F> = (SegmentWriter<F>, Segment<F>);
+
+/// Creates a segment that begins with a checkpoint. It is durable when this returns.
+fn begin_segment<D: Disk>(
+    layout: &Layout<D>,
+    name: Name,
+    id: u32,
+    chain_seed: u32,
+    state: &State,
+    base: u64,
+) -> Result<NewSegment<D::File>, Fault> {
+    let path = name.path(&layout.dir);
+    let disk_fault = |error| Fault::disk(&path, error);
+    let header = SegmentHeader { kind: LogKind::REVISIONS, sequence: name.last, chain_seed };
+    let mut segment = SegmentWriter::create(&layout.disk, &path, header).map_err(disk_fault)?;
+    let mut body = BytesMut::new();
+    body.resize(PRELUDE_BYTES, 0);
+    encode_state(&mut body, state, base);
+    let prelude = prelude_of(state).encode(body.len());
+    body[..PRELUDE_BYTES].copy_from_slice(&prelude);
+    bind_items(&mut body, header.salt(), segment.len() + FRAME_HEADER_BYTES);
+    append(&mut segment, &path, FRAME_CHECKPOINT, &body)?;
+    segment.sync().map_err(disk_fault)?;
+    let reader = Segment {
+        id,
+        path: path.into(),
+        file: segment.file(),
+        salt: header.salt(),
+        len: segment.len(),
+        written: segment.written(),
+        span: None,
+        marks: AppendList::new(),
+        record_bytes: 0,
+        sum: 0,
+        chain_seed,
+        chain: 0,
+        cleaned: crate::state::NEVER_COMPACTED,
+    };
+    Ok((segment, reader))
+}

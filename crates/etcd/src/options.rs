@@ -1,0 +1,58 @@
+//! Derives the settings of the crate `node` from the configuration.
+
+use crate::seed::seed;
+use config::Config;
+use member::ids::MemberId;
+use net::Dialer;
+use node::tasks::Retention;
+use node::{Options, Settings};
+use syntax::url;
+
+/// The settings of the member with these ids.
+pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settings {
+    Settings {
+        member_id,
+        cluster_id,
+        name: config.name.clone(),
+        max_request_bytes: config.max_request_bytes,
+        max_txn_ops: config.max_txn_ops,
+        max_concurrent_streams: config.max_concurrent_streams,
+        keepalive: config.keepalive,
+        cors: config.cors.clone(),
+        host_whitelist: config.host_whitelist.clone(),
+        enable_grpc_gateway: config.enable_grpc_gateway,
+        client_cert_auth: config.security.clients.needs_certificate,
+        enable_pprof: config.enable_pprof,
+        warning_unary_request_duration: config.warning_unary_request_duration,
+        warning_apply_duration: config.warning_apply_duration,
+        quota_bytes: config.quota_bytes,
+        hash_check_log_interval: config.hash_check_log_interval,
+        election_timeout: config.election_timeout,
+        heartbeat_interval: config.heartbeat_interval,
+        strict_reconfig_check: config.strict_reconfig_check,
+        raft_timeouts: config.raft_timeouts,
+        request_timeout: member::limits::request_timeout(config.election_timeout),
+    }
+}
+
+/// The options for running a member.
+pub fn run_options(config: &Config, settings: Settings, dialer: Dialer) -> Options {
+    Options {
+        settings,
+        dialer,
+        peer_urls: url::to_strings(&config.initial_advertise_peer_urls),
+        snapshot_count: config.snapshot_count,
+        watch_progress_interval: config.watch_progress_notify_interval,
+        lease_checkpoint_interval: config.lease_checkpoint_interval,
+        auth: config.auth.clone(),
+        id_seed: seed(),
+    }
+}
+
+/// The history that automatic compaction keeps, if it is enabled.
+pub fn retention(config: &Config) -> Option<Retention> {
+    Some(match config.retention? {
+        config::Retention::Period(period) => Retention::Period(period),
+        config::Retention::Revisions(count) => Retention::Revisions(count),
+    })
+}

@@ -1,0 +1,190 @@
+//! HTTP on the client port: the JSON gateway below `/v3/`, and pages such as `/health`, `/version`, `/metrics`,
+//! `/livez` and `/readyz`.
+//!
+//! HTTP/1 requests and HTTP/2 requests that are not gRPC get the same responses. The pages read no body and change no
+//! state.
+
+mod cors;
+mod debug;
+mod health;
+mod hosts;
+mod page;
+mod paths;
+mod probes;
+mod query;
+mod services;
+
+use crate::client::Client;
+use crate::metrics;
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures_util::future::BoxFuture;
+use gateway::Gateway;
+use grpc::HttpBody;
+use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
+use http::request::Parts;
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full};
+use node::Handle;
+use page::{error, json, method_not_allowed, not_found, redirect};
+use std::io::Write;
+use syntax::version;
+
+/// The OpenAPI document of the gateway. etcd serves none.
+const OPENAPI: &str = "/openapi.json";
+
+/// etcd's refusal of a gateway client whose certificate has a common name.
+const COMMON_NAME_IGNORED: &str =
+    "CommonName of client sending a request against gateway will be ignored and not used as expected";
+
+/// Which paths a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Listener {
+    /// `--listen-client-urls`
+    Client,
+    /// `--listen-metrics-urls`: no `/version`.
+    Metrics,
+}
+
+/// Handles the HTTP requests of one connection.
+pub struct Site {
+    listener: Listener,
+    handle: Handle,
+    is_tls: bool,
+    /// Whether the client's certificate would name a user in a gRPC call.
+    has_common_name: bool,
+    /// `None` if the gateway is disabled (`--enable-grpc-gateway=false`).
+    gateway: Option<Gateway>,
+}
+
+impl Site {
+    /// `is_tls` is whether the connection uses TLS.
+    pub fn new(listener: Listener, handle: Handle, client: &Client, is_tls: bool) -> Site {
+        let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
+        let gateway = has_gateway.then(|| services::gateway(&handle, client, serve_non_grpc));
+        let has_common_name = client.common_name.as_ref().is_some_and(|name| !name.is_empty());
+        Site { listener, handle, is_tls, has_common_name, gateway }
+    }
+
+    /// Handles one request.
+    pub async fn answer(&self, request: Request<HttpBody>) -> Response<HttpBody> {
+        let (mut head, body) = request.into_parts();
+        if self.listener == Listener::Metrics {
+            return match paths::cleaned(&head.uri) {
+                Some(clean) => redirect(&clean).map(full_body),
+                None => page(self.listener, &self.handle, &head).await.map(full_body),
+            };
+        }
+        let settings = self.handle.settings();
+        if !self.is_tls
+            && let Some(refusal) = hosts::refuse(&settings.host_whitelist, &head)
+        {
+            return refusal.map(full_body);
+        }
+        let origin = cors::allowed(&settings.cors, &head.headers);
+        paths::rewrite_beta(&mut head.uri);
+        let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
+        if is_for_gateway && self.has_common_name && self.handle.is_auth_enabled() {
+            return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(full_body);
+        }
+        let mut response = match (&self.gateway, paths::cleaned(&head.uri)) {
+            _ if head.method == Method::OPTIONS => Response::new(full_body(Bytes::new())),
+            (_, Some(clean)) => redirect(&clean).map(full_body),
+            (Some(gateway), _) if is_for_gateway => gateway.answer(Request::from_parts(head, body)).await,
+            (Some(_), _) if head.uri.path() == OPENAPI && head.method == Method::GET => {
+                json(gateway::openapi(version::SERVER)).map(full_body)
+            }
+            _ => page(self.listener, &self.handle, &head).await.map(full_body),
+        };
+        if let Some(origin) = origin {
+            cors::add_headers(origin, response.headers_mut());
+        }
+        response
+    }
+}
+
+/// Handles a request that arrives on a gRPC connection but is not gRPC. Only TLS connections allow such requests.
+pub(crate) fn serve_non_grpc(
+    handle: Handle,
+    client: Client,
+    request: Request<HttpBody>,
+) -> BoxFuture<'static, Response<HttpBody>> {
+    Box::pin(async move { Site::new(Listener::Client, handle, &client, true).answer(request).await })
+}
+
+fn full_body(bytes: Bytes) -> HttpBody {
+    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
+}
+
+async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Bytes> {
+    let path = head.uri.path();
+    if path == "/metrics" {
+        return metrics_page(handle, head);
+    }
+    if listener == Listener::Client
+        && let Some(response) = debug::answer(handle, head).await
+    {
+        return response;
+    }
+    let is_probe = |path: &str| {
+        path == "/livez" || path == "/readyz" || path.starts_with("/livez/") || path.starts_with("/readyz/")
+    };
+    let is_known = path == "/health" || is_probe(path) || (path == "/version" && listener == Listener::Client);
+    if !is_known {
+        return not_found();
+    }
+    if head.method != Method::GET {
+        return method_not_allowed();
+    }
+    match path {
+        "/version" => json(version::json(handle.view().roster().cluster_version())),
+        "/health" => health::answer(handle, head.uri.query().unwrap_or_default()).await,
+        path => probes::answer(handle, path, head.uri.query().unwrap_or_default()).await,
+    }
+}
+
+fn metrics_page(handle: &Handle, head: &Parts) -> Response<Bytes> {
+    let text = metrics::render(handle);
+    let compressed = if accepts_gzip(head) { gzip(&text) } else { None };
+    let is_compressed = compressed.is_some();
+    let mut response = Response::new(Bytes::from(compressed.unwrap_or(text)));
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(telemetry::metrics::TEXT));
+    headers.insert(VARY, HeaderValue::from_static("Accept-Encoding"));
+    if is_compressed {
+        headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    }
+    response
+}
+
+fn accepts_gzip(head: &Parts) -> bool {
+    let accepted = head.headers.get_all(ACCEPT_ENCODING);
+    let mut names = accepted.iter().filter_map(|value| value.to_str().ok()).flat_map(|value| value.split(','));
+    names.any(|name| {
+        let mut parts = name.split(';').map(str::trim);
+        parts.next() == Some("gzip") && parts.all(|part| part != "q=0")
+    })
+}
+
+fn gzip(text: &[u8]) -> Option<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::with_capacity(text.len() / 8), Compression::fast());
+    encoder.write_all(text).ok()?;
+    encoder.finish().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gzip_depends_on_accept_encoding() {
+        let accepts = |value: &str| {
+            accepts_gzip(&Request::get("/metrics").header("accept-encoding", value).body(()).unwrap().into_parts().0)
+        };
+        assert!(accepts("gzip"));
+        assert!(accepts("deflate, gzip;q=1.0, *;q=0.5"));
+        assert!(!accepts("gzip;q=0"));
+        assert!(!accepts("identity"));
+    }
+}

@@ -1,0 +1,20 @@
+//! etcd's API for clients: its gRPC services with their permission check, its JSON gateway and its HTTP pages.
+//!
+//! ```text
+//!   listen ─┬─ gRPC ─────────────────────▶ rpc ─▶ node
+//!           └─ HTTP ─▶ http ─▶ gateway ─────┘
+//! ```
+//!
+//! A front end translates a request and calls the same services as the same caller. No service knows of a front end.
+
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod client;
+mod http;
+mod limits;
+mod listen;
+mod metrics;
+mod rpc;
+
+pub use listen::{Protocols, serve, serve_http};
+pub use metrics::configure_metrics;

@@ -1,0 +1,148 @@
+//! Serves an HTTP connection that is not gRPC.
+
+use crate::client::Client;
+use crate::http::{Listener, Site};
+use ::http::Request;
+use bytes::Bytes;
+use grpc::{HEAD_BYTES_MAX, Limits};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::server::conn::http2;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use net::connections::Slot;
+use net::http1::{self, HalfClose};
+use net::{Accepted, shutdown_signal};
+use node::Handle;
+use std::convert::Infallible;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tls::Stream;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::watch;
+
+/// HTTP/1 clients reuse idle connections. If one is closed just as it is reused, the request fails, and a POST is not
+/// retried. The timeout is therefore long enough to close only connections that are probably abandoned. hyper uses the
+/// same timeout for incomplete request headers.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+
+/// Serves requests until the client disconnects or the member stops.
+pub(super) async fn serve(
+    accepted: Accepted,
+    slot: Slot,
+    listener: Listener,
+    handle: Handle,
+    stopped: watch::Receiver<bool>,
+) {
+    let Accepted { stream, first, is_http2 } = accepted;
+    // As with Go's server, HTTP/2 needs TLS.
+    let is_http2 = is_http2 && stream.is_tls();
+    let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&stream, &handle), stream.is_tls()));
+    let stream = Prefixed { first, stream, slot };
+    let half_close = HalfClose::default();
+    let answer = service_fn(|request: Request<Incoming>| {
+        // As in etcd, a half-close cancels a call of the gateway. This includes the paths below `/v3beta/`.
+        half_close.allow(!request.uri().path().starts_with("/v3"));
+        let site = site.clone();
+        async move {
+            let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
+            Ok::<_, Infallible>(site.answer(request).await)
+        }
+    });
+    let limits = Limits::default();
+    // Disconnects and protocol errors are not logged.
+    if is_http2 {
+        let connection = http2::Builder::new(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .max_header_list_size(HEAD_BYTES_MAX)
+            .keep_alive_interval(limits.keepalive_interval)
+            .keep_alive_timeout(limits.keepalive_timeout)
+            .serve_connection(TokioIo::new(stream), answer);
+        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), &half_close, stopped).await;
+    } else {
+        let head_timeout = if listener == Listener::Client { IDLE_TIMEOUT } else { limits.handshake_timeout };
+        let connection = http1::builder(head_timeout)
+            .title_case_headers(true)
+            .serve_connection(TokioIo::new(half_close.stream(stream)), answer)
+            .with_upgrades();
+        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), &half_close, stopped).await;
+    }
+}
+
+/// Runs a connection until it closes. At shutdown, requests in flight are still answered.
+async fn until_stopped<C: Future<Output = hyper::Result<()>>>(
+    connection: C,
+    shut_down: impl Fn(Pin<&mut C>) + Copy,
+    half_close: &HalfClose,
+    stopped: watch::Receiver<bool>,
+) -> hyper::Result<()> {
+    let mut connection = pin!(connection);
+    tokio::select! {
+        ended = half_close.run(connection.as_mut(), shut_down) => ended,
+        () = shutdown_signal(stopped) => {
+            shut_down(connection.as_mut());
+            tokio::time::timeout(Limits::default().stop_timeout, connection).await.unwrap_or(Ok(()))
+        }
+    }
+}
+
+/// A stream with a prefix that was already read from it. It owns the slot, because a WebSocket outlives [`serve`].
+struct Prefixed {
+    first: Bytes,
+    stream: Stream,
+    slot: Slot,
+}
+
+impl Prefixed {
+    /// The stream, or an error once the connection is evicted.
+    fn stream(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut Stream>> {
+        match self.slot.poll_evicted(context) {
+            Poll::Ready(()) => Err(io::ErrorKind::ConnectionAborted.into()),
+            Poll::Pending => Ok(Pin::new(&mut self.stream)),
+        }
+    }
+}
+
+impl AsyncRead for Prefixed {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if !self.first.is_empty() {
+            let count = self.first.len().min(buffer.remaining());
+            buffer.put_slice(&self.first.split_to(count));
+            return Poll::Ready(Ok(()));
+        }
+        self.stream(context)?.poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for Prefixed {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.stream(context)?.poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream(context)?.poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream(context)?.poll_shutdown(context)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.stream(context)?.poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+}

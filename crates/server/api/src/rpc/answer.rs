@@ -1,0 +1,136 @@
+//! Helpers for all services: decoding, proposing, converting errors, and moving slow work off the edge's threads.
+
+use bytes::Bytes;
+use grpc::{Code, Status};
+use node::{Error, Handle, Unavailable};
+use prost::{DecodeError, Message};
+use proto::etcdserverpb::{InternalRaftRequest, ResponseHeader, TxnRequest};
+use std::borrow::Cow;
+use std::future::Future;
+use store::auth::Caller;
+use store::{Fault, Header, ReadError, Refusal, Reply, nested};
+
+pub(super) use net::blocking;
+
+/// Decodes a request.
+pub(super) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
+    M::decode(message).map_err(decode_error)
+}
+
+/// Decodes a txn, which may be deeply nested.
+pub(super) fn decode_txn(message: Bytes) -> Result<TxnRequest, Status> {
+    nested::decode(message).map_err(decode_error)
+}
+
+fn decode_error(error: DecodeError) -> Status {
+    Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
+}
+
+/// Encodes a response that is not a [`Reply`] of the store.
+pub(super) fn encoded(message: &impl Message) -> Bytes {
+    message.encode_to_vec().into()
+}
+
+/// Converts a header to its protobuf message.
+pub(super) fn wire_header(header: &Header) -> ResponseHeader {
+    ResponseHeader {
+        cluster_id: header.cluster_id,
+        member_id: header.member_id,
+        revision: header.revision,
+        raft_term: header.raft_term,
+    }
+}
+
+/// Proposes a client's command and returns the encoded response.
+pub(super) fn propose<'a>(
+    handle: &'a Handle,
+    caller: &Caller,
+    request: InternalRaftRequest,
+) -> impl Future<Output = Result<Bytes, Status>> + Send + use<'a> {
+    let proposed = propose_reply(handle, caller, request);
+    async move {
+        let reply = proposed.await.map_err(|error| status_of(&error))?;
+        // A reply that has its own revision keeps it. Membership replies get 0, and all others the current revision.
+        let header = handle.header(match &reply {
+            Reply::Members(_) | Reply::MemberAdd(_) => 0,
+            _ => handle.view().revision(),
+        });
+        Ok(reply.encode(&header).into())
+    }
+}
+
+/// Proposes a client's command and returns its outcome. The command is refused if the disk stays full.
+pub(super) fn propose_reply<'a>(
+    handle: &'a Handle,
+    caller: &Caller,
+    request: InternalRaftRequest,
+) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+    let waiting_bytes = handle.would_wait(&request).then(|| request.encoded_len());
+    let proposed = propose_raw(handle, caller, request);
+    async move {
+        if let Some(bytes) = waiting_bytes {
+            Box::pin(handle.wait_for_space(bytes)).await?;
+        }
+        proposed.await
+    }
+}
+
+/// Proposes a command in the name of `caller` and returns its outcome. The future is boxed, because its size would
+/// otherwise be added to every enclosing future.
+pub(super) fn propose_raw<'a>(
+    handle: &'a Handle,
+    caller: &Caller,
+    mut request: InternalRaftRequest,
+) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+    request.header = Some(caller.header());
+    Box::pin(handle.propose(request))
+}
+
+/// Waits until the View contains all writes committed before this call.
+pub(super) async fn linearizable(handle: &Handle) -> Result<(), Status> {
+    Box::pin(handle.linearizable()).await.map_err(|error| status_of(&error))
+}
+
+/// Converts an error to a gRPC status.
+pub(super) fn status_of(error: &Error) -> Status {
+    let message = match error.message() {
+        Cow::Borrowed(text) => text.to_owned(),
+        Cow::Owned(text) => text,
+    };
+    Status::new(Code::from_number(error.code()), message)
+}
+
+/// Converts an error for the lock and election services. etcd builds them on its own client, which keeps the message
+/// but turns the code into Unknown. The code is kept for a stopping member or a full disk, so that the client fails
+/// over.
+pub(super) fn without_code(error: &Error) -> Status {
+    match error {
+        Error::Unavailable(Unavailable::Stopped | Unavailable::DiskFull) => status_of(error),
+        _ => Status::new(Code::Unknown, error.message().into_owned()),
+    }
+}
+
+/// Converts a refusal to a gRPC status.
+pub(super) fn refused(refusal: Refusal) -> Status {
+    Status::new(Code::from_number(refusal.code()), refusal.message())
+}
+
+/// Converts a read error to a gRPC status. A fault exits the process.
+pub(super) fn read_error(error: ReadError) -> Status {
+    match error {
+        ReadError::Refusal(refusal) => refused(refusal),
+        ReadError::Fault(fault) => exit_on_fault(&fault),
+    }
+}
+
+/// Logs that the data on disk is corrupt, and panics, which exits the process. A restart recovers from the write-ahead
+/// log.
+pub(super) fn exit_on_fault(fault: &Fault) -> ! {
+    tracing::error!(error = %fault, "a read found corrupt data; this member is exiting");
+    panic!("a read found corrupt data: {fault}");
+}
+
+/// Runs `work` through [`blocking`] if `is_long`, and inline otherwise.
+pub(super) async fn blocking_if<T: Send + 'static>(is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
+    if is_long { blocking(work).await } else { work() }
+}

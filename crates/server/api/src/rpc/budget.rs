@@ -1,0 +1,191 @@
+//! Bounds the memory of responses. Large responses are built in pieces where possible, and otherwise wait for memory.
+//!
+//! A response up to [`INLINE_BYTES_MAX`] is built at once and buffered in its connection. A larger range is measured
+//! and then written in pieces of [`PIECE_BYTES`] ([`StreamedRange`]). The result of a txn, the previous values of a
+//! deletion or put, and lists of leases or their keys exist as a whole ([`BufferedResponse`]).
+//!
+//! Both kinds reserve their peak memory from [`BUDGET_BYTES`], wait while it is exhausted, and release what they no
+//! longer need. A client that stops reading delays the large responses of others until it times out. It never delays
+//! small ones.
+
+use super::answer::{blocking, exit_on_fault, status_of};
+use super::gate::Permit;
+use bytes::Bytes;
+use disk::OsDisk;
+use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
+use node::budget::{BUDGET_BYTES, Reservation};
+use node::{Handle, metrics};
+use proto::etcdserverpb::RangeRequest;
+use std::time::Instant;
+use store::auth::Operation;
+use store::{Header, LongRange};
+
+/// A response up to this size is built at once.
+pub const INLINE_BYTES_MAX: usize = 1 << 20;
+/// When clients have this many unread bytes in total, [`INLINE_BYTES_MIN`] applies instead.
+pub const UNREAD_BYTES_MAX: usize = 64 << 20;
+/// A response up to this size is built at once even under memory pressure.
+pub const INLINE_BYTES_MIN: usize = 4 << 10;
+/// The size of the pieces of a large response. Two are in memory at a time, and a single value may exceed this size.
+pub const PIECE_BYTES: usize = 256 << 10;
+/// The response size limit of a txn, deletion or put. A request that would exceed it is refused before it is proposed.
+pub const WHOLE_BYTES_MAX: usize = BUDGET_BYTES / 2;
+
+/// The current size limit for a response that is built at once.
+pub(super) fn inline_bytes_max() -> usize {
+    if total_unsent_bytes() < UNREAD_BYTES_MAX { INLINE_BYTES_MAX } else { INLINE_BYTES_MIN }
+}
+
+/// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
+/// each key.
+pub(super) async fn long_range(permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    let (range, reservation) = measured(permit, request).await?;
+    let header = handle.header(range.summary().revision);
+    let size_bytes = range.encoded_len(&header);
+    let _reading = metrics::InFlight::reading();
+    Ok(Answer::Long(Box::new(StreamedRange {
+        range: Some(range),
+        header,
+        size_bytes,
+        _reservation: reservation,
+        _reading,
+    })))
+}
+
+/// Measures a range, and reserves memory for two pieces and for sorting.
+pub(super) async fn measured(
+    mut permit: Permit<'_>,
+    request: RangeRequest,
+) -> Result<(LongRange<OsDisk>, Reservation), Status> {
+    let handle = permit.handle();
+    let sorted = handle.view().sorted_bytes(&request);
+    let mut reservation = handle.budget().reserve(2 * PIECE_BYTES + sorted).await;
+    // Take the View after waiting for memory, because a View pins its data.
+    let view = permit
+        .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .await
+        .map_err(|error| status_of(&error))?;
+    let measured = blocking(move || {
+        let started = Instant::now();
+        let range = view.long_range(&request);
+        metrics::range_read(started.elapsed(), range.is_ok());
+        range
+    });
+    let range = measured.await.map_err(super::answer::read_error)?;
+    reservation.shrink(2 * PIECE_BYTES + range.held_bytes());
+    Ok((range, reservation))
+}
+
+/// A range response that is encoded as the client reads it.
+struct StreamedRange {
+    /// `None` while a piece is being encoded.
+    range: Option<LongRange<OsDisk>>,
+    header: Header,
+    size_bytes: usize,
+    _reservation: Reservation,
+    _reading: metrics::InFlight,
+}
+
+impl LongMessage for StreamedRange {
+    fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    fn next(&mut self) -> Piece<'_> {
+        Box::pin(async {
+            let mut range = self.range.take().expect("pieces are encoded one at a time");
+            let header = self.header;
+            let (range, piece) = blocking(move || {
+                let piece = range.next_piece(&header, PIECE_BYTES);
+                (range, piece)
+            })
+            .await;
+            self.range = Some(range);
+            piece.map_err(|fault| -> Status { exit_on_fault(&fault) })
+        })
+    }
+}
+
+/// Reserves temporary memory, unless the amount is small.
+pub(super) async fn reserve_temporary(handle: &Handle, bytes: usize) -> Option<Reservation> {
+    if is_small(bytes) { None } else { Some(handle.budget().reserve(bytes).await) }
+}
+
+/// Reserves memory for a response that is built as a whole, unless it is small. The reservation is twice its size,
+/// because the decoded and encoded forms briefly coexist.
+pub(super) async fn reserve_response(handle: &Handle, bytes: usize) -> Result<Option<Reservation>, Status> {
+    if bytes > WHOLE_BYTES_MAX {
+        let text = format!(
+            "etcdserver: the response would have {bytes} bytes, which exceeds the limit of {WHOLE_BYTES_MAX} for a txn, put or delete; \
+             request less data, or use a separate range request"
+        );
+        return Err(Status::new(Code::ResourceExhausted, text));
+    }
+    Ok(if is_small(bytes) { None } else { Some(handle.budget().reserve(2 * bytes).await) })
+}
+
+fn is_small(bytes: usize) -> bool {
+    bytes <= INLINE_BYTES_MIN || (bytes <= INLINE_BYTES_MAX / 8 && inline_bytes_max() == INLINE_BYTES_MAX)
+}
+
+/// Attaches a reservation to an encoded response.
+pub(super) fn with_reservation(message: Bytes, reservation: Option<Reservation>) -> Answer {
+    match reservation {
+        None => Answer::Whole(message),
+        Some(mut reservation) => {
+            reservation.shrink(message.len());
+            Answer::Long(Box::new(BufferedResponse { size_bytes: message.len(), message, _reservation: reservation }))
+        }
+    }
+}
+
+/// A fully encoded response. It is sent in pieces, so that its reservation lasts until the client has read it.
+struct BufferedResponse {
+    size_bytes: usize,
+    message: Bytes,
+    _reservation: Reservation,
+}
+
+impl LongMessage for BufferedResponse {
+    fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    fn next(&mut self) -> Piece<'_> {
+        let piece = self.message.split_to(self.message.len().min(PIECE_BYTES));
+        Box::pin(std::future::ready(Ok((!piece.is_empty()).then_some(piece))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use node::budget::{Budget, UNIT_BYTES};
+
+    #[tokio::test]
+    async fn unread_response_reserves_only_its_encoded_size() {
+        let budget = Budget::default();
+        let free = || budget.free_bytes();
+        let reservation = budget.reserve(BUDGET_BYTES).await;
+        assert_eq!(free(), 0, "the peak size is reserved");
+        let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation));
+        assert_eq!(free(), BUDGET_BYTES - PIECE_BYTES - UNIT_BYTES, "only the encoded size is reserved");
+        let Answer::Long(message) = &mut answer else { panic!("the response has a reservation") };
+        let mut pieces = Vec::new();
+        while let Some(piece) = message.next().await.unwrap() {
+            pieces.push(piece.len());
+        }
+        assert_eq!(pieces, [PIECE_BYTES, 1]);
+        drop(answer);
+        assert_eq!(free(), BUDGET_BYTES, "the reservation is released");
+
+        let mut reservation = budget.reserve(10 * UNIT_BYTES).await;
+        reservation.shrink(20 * UNIT_BYTES);
+        assert_eq!(free(), BUDGET_BYTES - 10 * UNIT_BYTES, "a reservation never grows");
+        let whole = budget.reserve(usize::MAX);
+        drop(reservation);
+        drop(whole.await);
+        assert_eq!(free(), BUDGET_BYTES);
+    }
+}

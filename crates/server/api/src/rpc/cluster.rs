@@ -1,0 +1,61 @@
+//! `etcdserverpb.Cluster`: listing and changing members.
+
+use super::answer::{linearizable, refused, status_of};
+use super::gate::Permit;
+use bytes::Bytes;
+use grpc::Status;
+use node::{Error, Handle};
+use proto::etcdserverpb::{
+    Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
+};
+use store::auth::Operation;
+use store::{MembersReply, Refusal};
+use syntax::url::{self, Url};
+
+pub(super) async fn member_list(mut permit: Permit<'_>, request: MemberListRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    if request.linearizable {
+        linearizable(handle).await?;
+    }
+    let view = permit.view(Operation::Authenticated).await.map_err(|error| status_of(&error))?;
+    members(handle, Ok(view.roster().to_wire()))
+}
+
+pub(super) async fn member_add(permit: Permit<'_>, request: MemberAddRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    let urls = peer_urls(&request.peer_urls)?;
+    let added = handle.add_member(urls, request.is_learner).await.map_err(|error| status_of(&error))?;
+    Ok(added.encode(&handle.header(0)).into())
+}
+
+pub(super) async fn member_remove(permit: Permit<'_>, request: MemberRemoveRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    members(handle, handle.remove_member(request.id).await)
+}
+
+pub(super) async fn member_update(permit: Permit<'_>, request: MemberUpdateRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    // etcd does not validate these URLs, so "member not found" takes precedence over invalid URLs.
+    let is_known = handle.view().roster().get(request.id).is_some();
+    let not_found = |status| if is_known { status } else { refused(Refusal::MemberNotFound) };
+    let urls = peer_urls(&request.peer_urls).map_err(not_found)?;
+    members(handle, handle.update_member(request.id, urls).await)
+}
+
+pub(super) async fn member_promote(permit: Permit<'_>, request: MemberPromoteRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    members(handle, handle.promote(request.id, permit.token()).await)
+}
+
+fn members(handle: &Handle, members: Result<Vec<Member>, Error>) -> Result<Bytes, Status> {
+    let members = members.map_err(|error| status_of(&error))?;
+    Ok(MembersReply { members }.encode(&handle.header(0)).into())
+}
+
+/// Validates and sorts peer URLs.
+pub(super) fn peer_urls(texts: &[String]) -> Result<Vec<String>, Status> {
+    let urls: Result<Vec<Url>, String> = texts.iter().map(|text| Url::parse(text)).collect();
+    let mut urls = urls.ok().filter(|urls| !urls.is_empty()).ok_or_else(|| refused(Refusal::MemberBadUrls))?;
+    urls.sort();
+    Ok(url::to_strings(&urls))
+}

@@ -1,0 +1,245 @@
+//! The only way from a request to its handler.
+//!
+//! A [`Gate`] passes a request on after its [`Rule`] is met, together with a [`Permit`]. No other module can create a
+//! permit.
+
+use super::answer::{status_of, without_code};
+use super::need::{ErrorStyle, Need, Rule};
+use super::streams::{Messages, Requests, Responses};
+use bytes::Bytes;
+use grpc::{Answer, Code, Status};
+use node::access::{Access, Credentials, Freshness, lasting};
+use node::{Error, Handle, View};
+use prost::Message;
+use proto::etcdserverpb::InternalRaftRequest;
+use std::net::IpAddr;
+use std::pin::Pin;
+use store::auth::{Caller, Operation};
+use store::{AlarmKind, Refusal, check};
+
+/// The boxed future of a call. Each is boxed separately, because a combined future would be as large as that of the
+/// largest method.
+pub(super) type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> + Send + 'a>>;
+
+/// A call whose caller has not been checked.
+#[derive(Clone, Copy)]
+pub(super) struct Gate<'a> {
+    access: Access<'a>,
+    address: &'a Option<IpAddr>,
+}
+
+impl<'a> Gate<'a> {
+    pub(super) fn new(access: Access<'a>, address: &'a Option<IpAddr>) -> Gate<'a> {
+        Gate { access, address }
+    }
+
+    /// Serves a call with one request and one response.
+    pub(super) fn unary<M, A, F>(
+        self,
+        request: Result<M, Status>,
+        rule: Rule<M>,
+        handler: impl FnOnce(Permit<'a>, M) -> F + Send + 'a,
+    ) -> Pending<'a, Answer>
+    where
+        M: Send + Sync + 'static,
+        A: Into<Answer>,
+        F: Future<Output = Result<A, Status>> + Send,
+    {
+        Box::pin(async move {
+            let request = request?;
+            let permit = {
+                let need = rule(&request, self.access.handle.settings())?;
+                self.admit(&need).await.map_err(|error| status(need.style, &error))?
+            };
+            handler(permit, request).await.map(Into::into)
+        })
+    }
+
+    /// Serves a call with one request and many responses.
+    pub(super) fn stream<M, F>(
+        self,
+        messages: Messages<'a>,
+        rule: Rule<M>,
+        handler: impl FnOnce(Permit<'a>, M, Responses<'a>) -> F + Send + 'a,
+    ) -> Pending<'a, ()>
+    where
+        M: Message + Default + 'static,
+        F: Future<Output = Result<(), Status>> + Send,
+    {
+        let Messages { mut inbound, outbound } = messages;
+        Box::pin(async move {
+            let request = inbound.next().await?.ok_or_else(|| Status::new(Code::Unknown, "EOF"))?;
+            let permit = {
+                let need = rule(&request, self.access.handle.settings())?;
+                match self.admit(&need).await {
+                    Ok(permit) => permit,
+                    Err(Error::Refused(_)) if need.style == ErrorStyle::Silent => return Ok(()),
+                    Err(error) => return Err(status(need.style, &error)),
+                }
+            };
+            handler(permit, request, outbound).await
+        })
+    }
+
+    /// Serves a call with many requests. Each one is checked separately.
+    pub(super) fn duplex<M, F>(
+        self,
+        messages: Messages<'a>,
+        rule: fn(&M) -> Need<'_>,
+        handler: impl FnOnce(Guarded<'a, M>, Responses<'a>) -> F,
+    ) -> Pending<'a, ()>
+    where
+        F: Future<Output = Result<(), Status>> + Send + 'a,
+    {
+        Box::pin(handler(Guarded { gate: self, rule, inbound: messages.inbound }, messages.outbound))
+    }
+
+    async fn admit(self, need: &Need<'_>) -> Result<Permit<'a>, Error> {
+        let Some(operation) = need.operation().filter(|_| !self.access.is_unrestricted(need.freshness)) else {
+            return Ok(Permit { gate: self, caller: Caller::default() });
+        };
+        match Box::pin(self.access.authorize(operation, need.freshness)).await {
+            Ok((caller, _)) => Ok(Permit { gate: self, caller }),
+            Err(Error::Refused(refusal)) if refusal != Refusal::InvalidAuthToken => {
+                Err(earlier_refusal(self.access.handle, operation).unwrap_or(refusal).into())
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn status(style: ErrorStyle, error: &Error) -> Status {
+    match style {
+        ErrorStyle::Coded => status_of(error),
+        ErrorStyle::Uncoded | ErrorStyle::Silent => without_code(error),
+    }
+}
+
+/// The refusal of a write that takes precedence over a missing permission. etcd checks the permission only when it
+/// applies the entry, after its size and the alarms.
+fn earlier_refusal(handle: &Handle, operation: Operation<'_>) -> Option<Refusal> {
+    let mut command = InternalRaftRequest::default();
+    match operation {
+        Operation::Put(put) => command.put = Some(put.clone()),
+        Operation::DeleteRange(delete) => command.delete_range = Some(delete.clone()),
+        Operation::Txn(txn) if !check::is_read_only(txn) => command.txn = Some(txn.clone()),
+        _ => return None,
+    }
+    let view = handle.view();
+    if command.encoded_len() > handle.settings().max_request_bytes {
+        Some(Refusal::RequestTooLarge)
+    } else if view.alarms().any(AlarmKind::CORRUPT) {
+        Some(Refusal::Corrupt)
+    } else if view.alarms().any(AlarmKind::NO_SPACE) && store::request_cost_bytes(&command) > 0 {
+        Some(Refusal::NoSpace)
+    } else {
+        None
+    }
+}
+
+/// The proof that a request has met its rule.
+pub(super) struct Permit<'a> {
+    gate: Gate<'a>,
+    caller: Caller,
+}
+
+impl<'a> Permit<'a> {
+    pub(super) fn handle(&self) -> &'a Handle {
+        self.gate.access.handle
+    }
+
+    /// The client's address, or `None` on a unix socket.
+    pub(super) fn address(&self) -> Option<IpAddr> {
+        *self.gate.address
+    }
+
+    /// The token of the request, to forward it to the leader.
+    pub(super) fn token(&self) -> Option<Bytes> {
+        match self.gate.access.credentials {
+            Credentials::Token(token) => Some(token.clone()),
+            _ => None,
+        }
+    }
+
+    /// The caller for the header of an entry. It is nobody while authentication is off.
+    pub(super) fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// The caller for work that may outlast the token, such as a watch. A certificate names its user even while
+    /// authentication is off, so that the work continues when it is enabled.
+    pub(super) fn lasting_caller(&self) -> Caller {
+        match self.gate.access.credentials {
+            Credentials::CommonName(name) => lasting(name),
+            _ if self.caller == Caller::default() => Caller::default(),
+            _ => lasting(&self.caller.user),
+        }
+    }
+
+    /// The View to read from. The operation is allowed in this very View.
+    pub(super) async fn view(&mut self, operation: Operation<'_>) -> Result<View, Error> {
+        let view = self.handle().view();
+        if view.may(&self.caller, operation).is_ok() {
+            return Ok(view);
+        }
+        // Users or roles have changed since the permit was issued.
+        let (caller, view) = Box::pin(self.gate.access.authorize(operation, Freshness::Local)).await?;
+        self.caller = caller;
+        Ok(view)
+    }
+
+    /// Like [`Permit::view`], for the calls that are ranges or read-only txns in etcd. These also refuse a JWT with an
+    /// auth revision that the cluster has not reached, such as one from before a restore.
+    pub(super) async fn range_view(&mut self, operation: Operation<'_>) -> Result<View, Error> {
+        let view = self.handle().view();
+        if !self.is_ahead_of(&view) && view.may(&self.caller, operation).is_ok() {
+            return Ok(view);
+        }
+        drop(view);
+        Box::pin(async {
+            // The token may be valid and this member behind. Only a read round shows the difference.
+            let is_current = self.is_ahead_of(&self.handle().view()) && self.gate.access.catch_up().await;
+            let view = self.view(operation).await?;
+            if is_current && self.is_ahead_of(&view) { Err(Refusal::AuthOldRevision.into()) } else { Ok(view) }
+        })
+        .await
+    }
+
+    fn is_ahead_of(&self, view: &View) -> bool {
+        self.caller.revision > view.auth().revision() && view.auth().is_enabled()
+    }
+}
+
+/// The requests of a stream.
+pub(super) struct Guarded<'a, M> {
+    gate: Gate<'a>,
+    rule: fn(&M) -> Need<'_>,
+    inbound: Requests<'a>,
+}
+
+impl<'a, M: Message + Default> Guarded<'a, M> {
+    /// The member and the credentials of the stream.
+    pub(super) fn access(&self) -> Access<'a> {
+        self.gate.access
+    }
+
+    /// The next request, or `None` after the last. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Unchecked<'a, M>>, Status> {
+        let request = self.inbound.next().await?;
+        Ok(request.map(|request| Unchecked { gate: self.gate, rule: self.rule, request }))
+    }
+}
+
+/// A request of a stream. It can be read only after its check.
+pub(super) struct Unchecked<'a, M> {
+    gate: Gate<'a>,
+    rule: fn(&M) -> Need<'_>,
+    request: M,
+}
+
+impl<'a, M> Unchecked<'a, M> {
+    pub(super) async fn check(self) -> Result<(Permit<'a>, M), Error> {
+        let permit = self.gate.admit(&(self.rule)(&self.request)).await?;
+        Ok((permit, self.request))
+    }
+}

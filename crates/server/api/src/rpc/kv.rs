@@ -1,0 +1,211 @@
+//! `etcdserverpb.KV`: keys and values.
+
+use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, propose, read_error, refused, status_of};
+use super::budget::{inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation};
+use super::gate::Permit;
+use bytes::Bytes;
+use grpc::{Answer, Status};
+use node::{Handle, View, metrics};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{
+    CompactionRequest, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest,
+};
+use std::time::Instant;
+use store::auth::Operation;
+use store::keys::KeyRange;
+use store::{RangeReply, ReadError, Refusal, check};
+
+/// A range that may return more than this many keys is read on the blocking pool, so that it does not stall the edge
+/// thread.
+pub(super) const KEYS_INLINE_MAX: usize = 1000;
+
+/// The fast path for a small serializable range while authentication is off. Returns `None` in any other case.
+pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
+    if !request.serializable {
+        return None;
+    }
+    let started = Instant::now();
+    let view = handle.view();
+    if view.auth().is_enabled() || is_long(&view, request) {
+        return None;
+    }
+    let answer = check::range(request).map_err(refused).and_then(|()| read(handle, &view, request)).transpose()?;
+    metrics::read(metrics::Read::Range, started, answer.is_ok());
+    Some(answer)
+}
+
+/// Serves any range.
+pub(super) async fn range(mut permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
+    let timed = metrics::ReadTimer::begin(metrics::Read::Range);
+    let answer = match small_range(&mut permit, &request).await.transpose() {
+        Some(message) => message.map(Answer::Whole),
+        None => Box::pin(long_range(permit, request)).await,
+    };
+    timed.end(answer.is_ok());
+    answer
+}
+
+/// Returns the encoded response, or `None` if it is large.
+async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<Option<Bytes>, Status> {
+    let handle = permit.handle();
+    if !request.serializable {
+        linearizable(handle).await?;
+    }
+    let view = permit
+        .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .await
+        .map_err(|error| status_of(&error))?;
+    if !is_long(&view, request) {
+        return read(handle, &view, request);
+    }
+    let (handle, request) = (handle.clone(), Box::new(request.clone()));
+    blocking(move || read(&handle, &view, &request)).await
+}
+
+/// Reads a range from a View, for other services.
+pub(super) async fn read_range(view: View, request: RangeRequest) -> Result<RangeReply, ReadError> {
+    blocking_if(is_long(&view, &request), move || view.range(&request)).await
+}
+
+/// Returns the encoded response if it is small. A large one is read again, and is counted in the metrics then.
+fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<Bytes>, Status> {
+    let started = Instant::now();
+    let reply = view.range_within(request, inline_bytes_max());
+    if !matches!(reply, Ok(None)) {
+        metrics::range_read(started.elapsed(), reply.is_ok());
+    }
+    let reply = reply.map_err(read_error)?;
+    Ok(reply.map(|reply| reply.encode(&handle.header(reply.revision)).into()))
+}
+
+pub(super) fn put(permit: Permit<'_>, request: PutRequest) -> impl Future<Output = Result<Answer, Status>> + Send {
+    let handle = permit.handle();
+    let bytes = if request.prev_kv { handle.view().replaced_bytes(&request) } else { 0 };
+    let command = InternalRaftRequest { put: Some(request), ..Default::default() };
+    propose_with_budget(&permit, command, bytes)
+}
+
+pub(super) async fn delete_range(permit: Permit<'_>, request: DeleteRangeRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    let (bytes, request) = if request.prev_kv { deleted_bytes(handle, request).await } else { (0, request) };
+    let command = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
+    propose_with_budget(&permit, command, bytes).await
+}
+
+pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    if check::is_read_only(&request) {
+        let timed = metrics::ReadTimer::begin(metrics::Read::Txn);
+        let answer = read_only_txn(permit, request).await;
+        timed.end(answer.is_ok());
+        return answer;
+    }
+    if handle.view().would_diverge(&request) {
+        // The alarm may have been disarmed through another member.
+        linearizable(handle).await?;
+        if handle.view().would_diverge(&request) {
+            return Err(refused(Refusal::NoSpace));
+        }
+    }
+    let (bytes, request) = txn_bytes(handle, request).await;
+    propose_with_budget(&permit, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
+}
+
+/// Proposes a command whose response has an estimated size of `bytes`.
+///
+/// The command is encoded before the future is created, because it is large and would be copied with the future.
+fn propose_with_budget<'a>(
+    permit: &Permit<'a>,
+    command: InternalRaftRequest,
+    bytes: usize,
+) -> impl Future<Output = Result<Answer, Status>> + Send + use<'a> {
+    let handle = permit.handle();
+    let proposed = propose(handle, permit.caller(), command);
+    async move {
+        if bytes == 0 {
+            return Ok(Answer::Whole(proposed.await?));
+        }
+        let reservation = Box::pin(reserve_response(handle, bytes)).await?;
+        Ok(with_reservation(proposed.await?, reservation))
+    }
+}
+
+/// Estimates the response size of a deletion, and passes the request back.
+async fn deleted_bytes(handle: &Handle, request: DeleteRangeRequest) -> (usize, DeleteRangeRequest) {
+    let view = handle.view();
+    let is_long = view.count(KeyRange::from_wire(&request.key, &request.range_end)) > KEYS_INLINE_MAX;
+    blocking_if(is_long, move || (view.deleted_bytes(&request), request)).await
+}
+
+/// Estimates the response size of a txn, and passes the request back.
+async fn txn_bytes(handle: &Handle, request: TxnRequest) -> (usize, TxnRequest) {
+    // The estimate may need memory for sorting.
+    let sorted = handle.view().txn_sorted_bytes(&request);
+    let _reservation = Box::pin(reserve_temporary(handle, sorted)).await;
+    let view = handle.view();
+    let is_long = has_long(&view, &request);
+    let (bytes, request) = blocking_if(is_long, move || (view.txn_response_bytes(&request), request)).await;
+    (bytes.unwrap_or_else(|fault| exit_on_fault(&fault)), request)
+}
+
+/// Whether any range or deletion in a txn scans many keys.
+fn has_long(view: &View, request: &TxnRequest) -> bool {
+    request.success.iter().chain(&request.failure).any(|operation| match &operation.request {
+        Some(Request::RequestRange(range)) => is_long(view, range),
+        Some(Request::RequestDeleteRange(delete)) => {
+            delete.prev_kv && view.count(KeyRange::from_wire(&delete.key, &delete.range_end)) > KEYS_INLINE_MAX
+        }
+        Some(Request::RequestTxn(nested)) => has_long(view, nested),
+        Some(Request::RequestPut(_)) | None => false,
+    })
+}
+
+async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    if !check::is_serializable(&request) {
+        linearizable(handle).await?;
+        // The size of the response is not revealed to a caller who has lost the permission.
+        permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
+    }
+    let (bytes, request) = txn_bytes(handle, request).await;
+    let reservation = Box::pin(reserve_response(handle, bytes)).await?;
+    let view = permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
+    let is_long = has_long(&view, &request);
+    let handle = handle.clone();
+    let read = move || {
+        let reply = view.txn(&request).map_err(read_error)?;
+        metrics::txn_read(request.compare.len() + reply.responses.len());
+        Ok(Bytes::from(reply.encode(&handle.header(reply.revision))))
+    };
+    Ok(with_reservation(blocking_if(is_long, read).await?, reservation))
+}
+
+pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    let command = InternalRaftRequest { compaction: Some(request), ..Default::default() };
+    let answer = propose(handle, permit.caller(), command).await?;
+    if request.physical {
+        handle.await_compaction(request.revision).await.map_err(|error| status_of(&error))?;
+    }
+    Ok(answer)
+}
+
+/// Whether a range may be slow because it returns, sorts or filters many keys.
+fn is_long(view: &View, request: &RangeRequest) -> bool {
+    let keys = KeyRange::from_wire(&request.key, &request.range_end);
+    if matches!(keys, KeyRange::One(_)) {
+        return false;
+    }
+    let is_plain = request.sort_order == 0
+        && request.sort_target == 0
+        && request.min_mod_revision == 0
+        && request.max_mod_revision == 0
+        && request.min_create_revision == 0
+        && request.max_create_revision == 0;
+    let is_latest = request.revision <= 0;
+    if is_plain && is_latest && (request.count_only || (1..=KEYS_INLINE_MAX as i64).contains(&request.limit)) {
+        return false;
+    }
+    // An earlier revision may have had more keys than the current one.
+    !is_latest || view.count(keys) > KEYS_INLINE_MAX
+}

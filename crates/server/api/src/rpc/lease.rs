@@ -1,0 +1,117 @@
+//! `etcdserverpb.Lease`.
+
+use super::answer::{encoded, propose, status_of, wire_header};
+use super::budget::{reserve_temporary, with_reservation};
+use super::gate::{Guarded, Permit, Unchecked};
+use super::streams::Responses;
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
+use grpc::{Answer, Status};
+use node::Error;
+use proto::etcdserverpb::{
+    InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
+    LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+};
+use store::Lease;
+use store::auth::Operation;
+
+/// The limit on concurrent renewals per stream.
+const RENEWALS_MAX: usize = 64;
+/// The peak memory per element of a list of leases or keys, without the key itself.
+const ELEMENT_BYTES: usize = 48;
+
+pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    if request.id == 0 {
+        request.id = handle.next_lease_id();
+    }
+    propose(handle, permit.caller(), InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
+}
+
+pub(super) async fn revoke(permit: Permit<'_>, request: LeaseRevokeRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    propose(handle, permit.caller(), InternalRaftRequest { lease_revoke: Some(request), ..Default::default() }).await
+}
+
+/// Sends one response per request, in order. An unknown lease gets TTL 0 and does not end the stream. Requests that
+/// arrive together share a read round.
+pub(super) async fn keep_alive(
+    mut inbound: Guarded<'_, LeaseKeepAliveRequest>,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    let handle = inbound.access().handle;
+    let mut renewals = FuturesOrdered::new();
+    // The final status of the stream, set when no more requests can be read.
+    let mut end = None;
+    loop {
+        // On a follower, each forwarded renewal occupies a connection to the leader.
+        let concurrency = if handle.leads() { RENEWALS_MAX } else { 1 };
+        tokio::select! {
+            biased;
+            request = inbound.next(), if end.is_none() && renewals.len() < concurrency => match request {
+                Ok(Some(request)) => renewals.push_back(renew(request)),
+                Ok(None) => end = Some(Ok(())),
+                Err(status) => end = Some(Err(status)),
+            },
+            Some(answer) = renewals.next() => {
+                let answer = answer?;
+                outbound.ready().await?;
+                outbound.send(encoded(&answer))?;
+            }
+            else => return end.unwrap_or(Ok(())),
+        }
+    }
+}
+
+async fn renew(request: Unchecked<'_, LeaseKeepAliveRequest>) -> Result<LeaseKeepAliveResponse, Status> {
+    let (permit, LeaseKeepAliveRequest { id }) = request.check().await.map_err(|error| status_of(&error))?;
+    let handle = permit.handle();
+    // As in etcd, the header has the revision from before the renewal.
+    let header = handle.header(handle.view().revision());
+    let ttl = handle.keep_alive(id).await.map_err(|error| status_of(&error))?;
+    Ok(LeaseKeepAliveResponse { header: Some(wire_header(&header)), id, ttl })
+}
+
+pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiveRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    // A follower holds each key twice: in the leader's response and in its own.
+    let of_keys = |lease: &Lease| lease.keys().map(|key| 2 * key.len() + ELEMENT_BYTES).sum();
+    let bytes = if request.keys { handle.view().lease(request.id).map_or(0, of_keys) } else { 0 };
+    let reservation = reserve_temporary(handle, bytes).await;
+    let found = handle.time_to_live(request.id, request.keys).await.map_err(|error| status_of(&error))?;
+    check_keys(&mut permit, &found.keys).await.map_err(|error| status_of(&error))?;
+    let header = handle.header(handle.view().revision());
+    let response = encoded(&LeaseTimeToLiveResponse {
+        header: Some(wire_header(&header)),
+        id: request.id,
+        ttl: found.ttl,
+        granted_ttl: found.granted_ttl,
+        keys: found.keys,
+    });
+    Ok(with_reservation(response, reservation))
+}
+
+/// Checks the keys that the leader has reported. Some may have been attached after the permit was issued.
+async fn check_keys(permit: &mut Permit<'_>, keys: &[Bytes]) -> Result<(), Error> {
+    if permit.handle().view().may(permit.caller(), Operation::Admin).is_ok() {
+        return Ok(());
+    }
+    for key in keys {
+        permit.view(Operation::Read { key, range_end: &[] }).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<Answer, Status> {
+    let handle = permit.handle();
+    let bytes = handle.view().leases().count() * ELEMENT_BYTES;
+    let reservation = reserve_temporary(handle, bytes).await;
+    let leases = handle.leases().await.map_err(|error| status_of(&error))?;
+    let header = handle.header(handle.view().revision());
+    let response = encoded(&LeaseLeasesResponse {
+        header: Some(wire_header(&header)),
+        leases: leases.into_iter().map(|id| LeaseStatus { id }).collect(),
+    });
+    Ok(with_reservation(response, reservation))
+}

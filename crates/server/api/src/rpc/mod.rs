@@ -1,0 +1,224 @@
+//! The gRPC services.
+//!
+//! [`Router`] is the entry point. It asks `admission` whether this member serves the call, finds the RPC's row in
+//! `table`, and records metrics. The row's rule validates the request, and `gate` checks the caller. The handler then
+//! calls the [`Handle`] and encodes the response. Each service has one file.
+//!
+//! This module must not depend on HTTP/2, sockets or the transport of a message. All decisions about keys are left to
+//! Store.
+
+mod actor;
+mod admission;
+mod answer;
+mod auth;
+mod budget;
+mod cluster;
+mod election;
+mod gate;
+mod health;
+mod kv;
+mod lease;
+mod lock;
+mod login;
+mod maintenance;
+mod need;
+mod queue;
+mod range_stream;
+mod reflection;
+mod rules;
+mod snapshot;
+mod streams;
+mod table;
+mod timer;
+mod watch;
+mod watch_long;
+mod watch_wire;
+
+#[cfg(test)]
+mod tests;
+
+use crate::client::Client;
+use crate::metrics::CallMetrics;
+use admission::Admission;
+use answer::{decode, status_of};
+use bytes::Bytes;
+use gate::{Gate, Pending};
+use grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
+use node::Handle;
+use node::access::{Access, Credentials};
+use proto::methods::{METHODS, path};
+use std::pin::Pin;
+use store::Refusal;
+use streams::Messages;
+use table::{Row, StartUnary};
+use timer::Timer;
+
+/// How often a request is served if users or roles keep changing between its check and its entry.
+const ATTEMPTS_MAX: usize = 8;
+
+/// All services of one member, for one connection.
+pub struct Router {
+    handle: Handle,
+    admission: Admission,
+    client: Client,
+    http: HttpHandler,
+}
+
+/// Handles the requests of a gRPC connection that are not gRPC.
+pub type HttpHandler =
+    fn(Handle, Client, ::http::Request<HttpBody>) -> Pin<Box<dyn Future<Output = ::http::Response<HttpBody>> + Send>>;
+
+/// A unary call that has been admitted.
+enum Started<'a> {
+    Answered(Bytes),
+    Pending(Pending<'a, Answer>),
+}
+
+impl Router {
+    /// The services of the member behind `handle`.
+    pub fn new(handle: Handle, client: Client, http: HttpHandler) -> Router {
+        Router { admission: Admission::new(handle.clone()), handle, client, http }
+    }
+
+    fn gate<'a>(&'a self, metadata: &'a Metadata) -> Gate<'a> {
+        let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
+        Gate::new(access, &self.client.address)
+    }
+
+    /// Admits a unary call and starts it. This is not `async`, to keep the request out of the future of every call.
+    fn start<'a>(&'a self, path: &'static str, metadata: &'a Metadata, message: Bytes) -> Result<Started<'a>, Status> {
+        self.admission.check_api_version(metadata, false)?;
+        self.admission.check_not_corrupt(path)?;
+        let pending = match table::row(path) {
+            Some(Row::Range(start)) => {
+                let request = decode(message)?;
+                self.admission.check_range(metadata, &request)?;
+                if let Some(answer) = kv::range_now(&self.handle, &request) {
+                    return answer.map(Started::Answered);
+                }
+                start(self.gate(metadata), request)
+            }
+            Some(Row::Unary(start)) => {
+                self.admission.check(metadata, path == path::STATUS)?;
+                match credentials(metadata, &self.client) {
+                    Credentials::None if self.client.may_list_members && path == path::MEMBER_LIST => {
+                        let access = Access { handle: &self.handle, credentials: Credentials::MemberListCertificate };
+                        start(Gate::new(access, &self.client.address), message)
+                    }
+                    Credentials::None => start(self.gate(metadata), message),
+                    // A login has no caller, and must not keep its message while it waits.
+                    _ if path == path::AUTHENTICATE => start(self.gate(metadata), message),
+                    _ => Box::pin(self.with_retries(start, metadata, message)),
+                }
+            }
+            Some(Row::Stream(_)) | None => return Err(unknown(path)),
+        };
+        Ok(Started::Pending(pending))
+    }
+
+    /// Serves a request again if its entry was refused because the caller in its header was out of date. Such an entry
+    /// has no effect, and this member has caught up by applying it.
+    async fn with_retries(&self, start: StartUnary, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
+        let state = || self.handle.with_auth(|auth| (auth.is_enabled(), auth.revision()));
+        for _ in 1..ATTEMPTS_MAX {
+            let before = state();
+            match start(self.gate(metadata), message.clone()).await {
+                Err(status) if is_outdated_caller(&status) && state() != before => {}
+                answer => return answer,
+            }
+        }
+        start(self.gate(metadata), message).await
+    }
+
+    async fn serve_stream(
+        &self,
+        path: &'static str,
+        metadata: &Metadata,
+        messages: Messages<'_>,
+    ) -> Result<(), Status> {
+        let handle = &self.handle;
+        self.admission.check_api_version(metadata, true)?;
+        self.admission.check(metadata, path == path::SNAPSHOT)?;
+        self.admission.check_not_corrupt(path)?;
+        let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
+        let served = start(self.gate(metadata), messages);
+        tokio::select! {
+            ended = served => ended,
+            status = self.admission.until_corrupt(path) => Err(status),
+            reason = handle.stream_ends(metadata.require_leader) => Err(status_of(&reason.into())),
+        }
+    }
+}
+
+/// The credentials of a call. The certificate of a gateway does not identify the gateway's clients.
+fn credentials<'a>(metadata: &'a Metadata, client: &'a Client) -> Credentials<'a> {
+    match (&metadata.token, &client.common_name) {
+        (Some(token), _) => Credentials::Token(token),
+        (None, Some(name)) if !metadata.is_from_gateway => Credentials::CommonName(name),
+        (None, _) => Credentials::None,
+    }
+}
+
+/// Compares the message, because locks and elections replace the code.
+fn is_outdated_caller(status: &Status) -> bool {
+    [Refusal::UserEmpty, Refusal::AuthOldRevision].iter().any(|refusal| refusal.message() == status.message())
+}
+
+/// grpc-go's error for an unknown path.
+fn unknown(path: &str) -> Status {
+    let Some((service, method)) = path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) else {
+        return Status::new(Code::Unimplemented, format!("malformed method name: {path:?}"));
+    };
+    let text = match METHODS.iter().any(|known| known.service == service) {
+        true => format!("unknown method {method} for service {service}"),
+        false => format!("unknown service {service}"),
+    };
+    Status::new(Code::Unimplemented, text)
+}
+
+impl Service for Router {
+    fn find(&self, path: &str) -> Result<Method, Status> {
+        match METHODS.iter().position(|method| method.path == path) {
+            Some(index) => {
+                let method = METHODS[index];
+                Ok(Method { index, streaming: method.client_streaming || method.server_streaming })
+            }
+            None => Err(unknown(path)),
+        }
+    }
+
+    async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
+        let counted = CallMetrics::begin(method.index, metadata.deadline);
+        counted.received(message.len());
+        let call = Timer::begin(&self.handle, method.index, &message);
+        let answer = match self.start(METHODS[method.index].path, metadata, message) {
+            Ok(Started::Answered(message)) => Ok(Answer::Whole(message)),
+            Ok(Started::Pending(pending)) => pending.await,
+            Err(status) => Err(status),
+        };
+        if let Ok(answer) = &answer {
+            counted.sent(answer.size_bytes());
+        }
+        counted.end(answer.as_ref().err());
+        call.end(&answer);
+        answer
+    }
+
+    async fn stream(
+        &self,
+        method: Method,
+        metadata: Metadata,
+        inbound: &mut Inbound,
+        outbound: Outbound,
+    ) -> Result<(), Status> {
+        let counted = CallMetrics::begin(method.index, metadata.deadline);
+        let messages = Messages::new(inbound, outbound, &counted);
+        let ended = self.serve_stream(METHODS[method.index].path, &metadata, messages).await;
+        counted.end(ended.as_ref().err());
+        ended
+    }
+
+    async fn plain(&self, request: ::http::Request<HttpBody>) -> ::http::Response<HttpBody> {
+        (self.http)(self.handle.clone(), self.client.clone(), request).await
+    }
+}

@@ -1,0 +1,159 @@
+//! `etcdserverpb.KV.RangeStream` (3.7): a range response in parts of bounded size.
+//!
+//! All parts come from one View, so a concurrent compaction does not affect them. Parts are read at the pace of the
+//! client, so a stream buffers one part regardless of the size of the range. Only the last part has a header, `more`
+//! and `count`. Merging the parts gives the response of a Range.
+
+use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, read_error, refused, status_of};
+use super::budget::measured;
+use super::gate::Permit;
+use super::kv::read_range;
+use super::streams::Responses;
+use super::watch_wire::{delimited_len, put_delimited};
+use bytes::{BufMut, Bytes};
+use grpc::{Code, Limits, Status};
+use proto::etcdserverpb::RangeRequest;
+use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use store::auth::Operation;
+use store::{RangePart, RangeReply, check};
+use tokio::time::timeout;
+
+/// A part ends when it reaches this size. Even with a last value of the default `--max-request-bytes`, it stays below
+/// the default limit of gRPC clients, 4 MiB.
+const PART_BYTES: usize = 512 * 1024;
+/// As in etcd, the first part has few keys, so that it arrives quickly.
+const FIRST_PART_KEYS: usize = 10;
+
+pub(super) async fn range_stream(
+    mut permit: Permit<'_>,
+    request: RangeRequest,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    let handle = permit.handle();
+    if !request.serializable {
+        linearizable(handle).await?;
+    }
+    if request.sort_target() != SortTarget::Key && !request.count_only {
+        return Box::pin(sorted(permit, request, outbound)).await;
+    }
+    let view = permit
+        .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
+        .await
+        .map_err(|error| status_of(&error))?;
+    let limit = usize::try_from(request.limit).ok().filter(|&limit| limit > 0);
+    let mut left = limit.unwrap_or(usize::MAX);
+    let mut from = request.key.clone();
+    let mut keys_max = FIRST_PART_KEYS;
+    // Validate the revision and count the keys before sending the first part.
+    let counted =
+        read_range(view.clone(), RangeRequest { count_only: true, ..request.clone() }).await.map_err(read_error)?;
+    loop {
+        let RangePart { kvs, rest } = if request.count_only {
+            RangePart::default()
+        } else {
+            let (view, request, keys_max) = (view.clone(), request.clone(), keys_max.min(left));
+            let is_short = keys_max <= FIRST_PART_KEYS && request.revision <= 0;
+            let read = move || view.range_part(&request, &from, keys_max, PART_BYTES);
+            blocking_if(!is_short, read).await.map_err(read_error)?
+        };
+        left -= kvs.len();
+        outbound.ready().await?;
+        match rest.filter(|_| left > 0) {
+            Some(rest) => {
+                outbound.send(part(&kvs))?;
+                from = rest;
+                keys_max = usize::MAX;
+            }
+            None => {
+                let more = !request.count_only && limit.is_some_and(|limit| counted.count > limit as i64);
+                let reply = RangeReply { kvs, more, ..counted };
+                return outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));
+            }
+        }
+    }
+}
+
+/// Streams a range that is not in key order. The whole range is sorted, whereas etcd sorts each part.
+async fn sorted(permit: Permit<'_>, request: RangeRequest, outbound: Responses<'_>) -> Result<(), Status> {
+    let handle = permit.handle();
+    let (mut range, _reservation) = measured(permit, request).await?;
+    let _reading = node::metrics::InFlight::reading();
+    loop {
+        let kvs;
+        (range, kvs) = blocking(move || {
+            let kvs = range.next_sorted(PART_BYTES);
+            (range, kvs)
+        })
+        .await;
+        let kvs = kvs.unwrap_or_else(|fault| exit_on_fault(&fault));
+        // The sorted keys are not kept for a client that has stopped reading.
+        let ready = timeout(Limits::default().stall_timeout, outbound.ready()).await;
+        ready.map_err(|_| Status::canceled())??;
+        if range.held_bytes() == 0 {
+            let reply = RangeReply { kvs, ..range.summary() };
+            return outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));
+        }
+        outbound.send(part(&kvs))?;
+    }
+}
+
+/// Validates the request as a Range, then refuses the options that etcd does not stream, with etcd's messages.
+pub(super) fn check_stream(request: &RangeRequest) -> Result<(), Status> {
+    check::range(request).map_err(refused)?;
+    let by_key = request.sort_target() == SortTarget::Key && request.sort_order() == SortOrder::Ascend;
+    if request.sort_order() != SortOrder::None && !by_key {
+        return Err(Status::new(Code::Unimplemented, "RangeStream does not support custom sort orders"));
+    }
+    let RangeRequest { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision, .. } = request;
+    if [min_mod_revision, max_mod_revision, min_create_revision, max_create_revision].iter().any(|&&filter| filter != 0)
+    {
+        return Err(Status::new(Code::Unimplemented, "RangeStream does not support revision filters"));
+    }
+    Ok(())
+}
+
+/// `RangeStreamResponse.range_response`, and `RangeResponse.kvs` in it.
+const RANGE_RESPONSE: u32 = 1;
+const KVS: u32 = 2;
+
+/// Encodes a part other than the last. It contains only key-values.
+fn part(kvs: &[Bytes]) -> Bytes {
+    let length = kvs.iter().map(|kv| delimited_len(kv.len())).sum();
+    let mut out = Vec::with_capacity(delimited_len(length));
+    put_delimited(RANGE_RESPONSE, length, &mut out);
+    for kv in kvs {
+        put_delimited(KVS, kv.len(), &mut out);
+        out.put_slice(kv);
+    }
+    out.into()
+}
+
+fn wrapped(response: &[u8]) -> Bytes {
+    let mut out = Vec::with_capacity(delimited_len(response.len()));
+    put_delimited(RANGE_RESPONSE, response.len(), &mut out);
+    out.put_slice(response);
+    out.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use prost::Message;
+    use proto::etcdserverpb::{RangeResponse, RangeStreamResponse};
+    use proto::mvccpb::KeyValue;
+    use store::Header;
+
+    #[test]
+    fn encoding_matches_protobuf() {
+        let kv = |key: &'static str| KeyValue { key: key.into(), mod_revision: 5, ..Default::default() };
+        let kvs: Vec<Bytes> = ["a", "", "c"].into_iter().map(|key| kv(key).encode_to_vec().into()).collect();
+        let response = RangeResponse { kvs: vec![kv("a"), kv(""), kv("c")], ..Default::default() };
+        let message = RangeStreamResponse { range_response: Some(response) };
+        assert_eq!(part(&kvs), message.encode_to_vec());
+        assert_eq!(part(&[]), RangeStreamResponse { range_response: Some(RangeResponse::default()) }.encode_to_vec());
+        let reply = RangeReply { revision: 300, kvs, more: true, count: 7 };
+        let decoded = RangeStreamResponse::decode(wrapped(&reply.encode(&Header::default()))).unwrap();
+        let response = decoded.range_response.unwrap();
+        assert_eq!((response.kvs.len(), response.more, response.count), (3, true, 7));
+    }
+}

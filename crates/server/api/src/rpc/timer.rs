@@ -1,0 +1,79 @@
+//! Times every unary call. For a fast one that costs two reads of the clock and a copy of its first bytes.
+
+use grpc::{Answer, Status};
+use node::Handle;
+use proto::methods::METHODS;
+use std::time::{Duration, Instant};
+use telemetry::logging::level;
+use telemetry::slow::{Call, Keys, Outcome};
+
+/// The length of the request prefix that is kept for logging until the call ends.
+const HEAD_BYTES: usize = 256;
+
+/// The timer of one call. It is dropped without a response if the client disconnects or the deadline passes.
+pub(super) struct Timer<'a> {
+    handle: &'a Handle,
+    started: Instant,
+    /// The beginning of the request.
+    head: Box<[u8]>,
+    /// The integer types are narrow, because every call carries this struct.
+    size_bytes: u32,
+    /// The method's index in [`METHODS`].
+    index: u16,
+    is_answered: bool,
+}
+
+impl Timer<'_> {
+    pub fn begin<'a>(handle: &'a Handle, index: usize, message: &[u8]) -> Timer<'a> {
+        let head = message[..message.len().min(HEAD_BYTES)].into();
+        let size_bytes = u32::try_from(message.len()).unwrap_or(u32::MAX);
+        let index = u16::try_from(index).expect("there are few methods");
+        Timer { handle, started: Instant::now(), head, size_bytes, index, is_answered: false }
+    }
+
+    /// Ends the call, and logs it if it was slow.
+    pub fn end(mut self, answer: &Result<Answer, Status>) {
+        self.is_answered = true;
+        self.check_duration(Some(answer));
+    }
+
+    fn check_duration(&self, answer: Option<&Result<Answer, Status>>) {
+        let took = self.started.elapsed();
+        let settings = self.handle.settings();
+        let threshold = settings.warning_unary_request_duration.min(settings.warning_apply_duration);
+        if took > threshold || level::is_debug() {
+            self.report(took, answer);
+        }
+    }
+
+    #[cold]
+    fn report(&self, took: Duration, answer: Option<&Result<Answer, Status>>) {
+        let &Timer { handle, started, .. } = self;
+        let outcome = match answer {
+            Some(Ok(Answer::Whole(message))) => Outcome::Response(message, message.len()),
+            Some(Ok(long)) => Outcome::Response(&[], long.size_bytes()),
+            Some(Err(status)) => Outcome::Error(status.code().name(), status.message()),
+            None => Outcome::Canceled,
+        };
+        let causes = [
+            (!handle.has_leader()).then_some("there is no leader"),
+            handle.elected_since(started).then_some("a leader was elected"),
+            handle.is_full().then_some("the disk is full"),
+        ];
+        let (method, settings) = (METHODS[usize::from(self.index)].path, handle.settings());
+        Call { method, started, took, head: &self.head, size_bytes: self.size_bytes as usize, outcome }.report(
+            settings.warning_unary_request_duration,
+            settings.warning_apply_duration,
+            Keys::hidden_if(handle.is_auth_enabled()),
+            &Vec::from_iter(causes.into_iter().flatten()),
+        );
+    }
+}
+
+impl Drop for Timer<'_> {
+    fn drop(&mut self) {
+        if !self.is_answered {
+            self.check_duration(None);
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! `etcdserverpb.Watch`: one stream, many watchers.
+//!
+//! Hub decides the responses and their order. This module encodes them one at a time, when flow control allows it. Hub
+//! gets no credit for unread responses, so the watchers of a slow client fall behind there. While too many responses
+//! are queued, the client's next request is not read.
+
+use super::answer::status_of;
+use super::gate::{Guarded, Unchecked};
+use super::streams::Responses;
+use super::watch_long;
+use super::watch_wire::encode;
+use grpc::Status;
+use member::hub::Response;
+use node::access::Credentials;
+use node::{Error, Unavailable, WatchStream, metrics};
+use proto::etcdserverpb::WatchRequest;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use std::time::Instant;
+
+/// Reading requests pauses while this many responses are queued.
+const QUEUED_RESPONSES_MAX: usize = 64;
+/// At most this many requests of a stream wait for Hub.
+const QUEUED_REQUESTS_MAX: usize = 64;
+
+enum Step<'a> {
+    Request(Option<Unchecked<'a, WatchRequest>>),
+    Writable,
+    Response(Option<Response>),
+}
+
+pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Responses<'_>) -> Result<(), Status> {
+    let access = inbound.access();
+    let handle = access.handle;
+    // A token suggests that this member lags. A watch without a user would be cancelled when it catches up.
+    if matches!(access.credentials, Credentials::Token(_)) && !handle.is_auth_enabled() {
+        Box::pin(access.catch_up()).await;
+    }
+    let mut watching = handle.watch();
+    // A client that has closed its sending side still receives events.
+    let mut is_inbound_open = true;
+    let mut is_writable = false;
+    let mut requests = 0;
+    loop {
+        let step = tokio::select! {
+            // Backpressure for a client that does not read its responses.
+            request = inbound.next(), if is_inbound_open && watching.waiting() < QUEUED_RESPONSES_MAX => Step::Request(request?),
+            ready = outbound.ready(), if !is_writable => { ready?; Step::Writable }
+            response = watching.next(), if is_writable => Step::Response(response),
+        };
+        match step {
+            Step::Request(None) => is_inbound_open = false,
+            Step::Request(Some(request)) => {
+                submit(&watching, request).await?;
+                requests = (requests + 1) % QUEUED_REQUESTS_MAX;
+                if requests == 0 {
+                    watching.flush().await;
+                }
+            }
+            Step::Writable => is_writable = true,
+            Step::Response(Some(mut response)) => {
+                is_writable = false;
+                if let Some(events) = response.long.take() {
+                    Box::pin(watch_long::send(handle, &watching.views, &outbound, response, *events)).await?;
+                    continue;
+                }
+                let started = Instant::now();
+                outbound.send(encode(&handle.header(response.revision), &response))?;
+                metrics::watch_response_sent(started, &response);
+            }
+            Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
+        }
+    }
+}
+
+/// Passes a request to Hub. A refused watch does not end the stream.
+async fn submit(watching: &WatchStream, request: Unchecked<'_, WatchRequest>) -> Result<(), Status> {
+    match request.check().await {
+        Ok((permit, request)) => match request.request_union {
+            Some(RequestUnion::CreateRequest(create)) => watching.create(permit.lasting_caller(), create),
+            Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
+            Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
+            // etcd ignores unknown requests.
+            None => {}
+        },
+        Err(Error::Refused(refusal)) => watching.refuse(refusal),
+        Err(error) => return Err(status_of(&error)),
+    }
+    Ok(())
+}

@@ -1,0 +1,122 @@
+//! Sends the watch responses that Hub has not built in memory, as fast as the client reads them.
+//!
+//! A gRPC message starts with its length, so its events are read twice: to measure them, and to encode them in pieces.
+//! A stream that waits for its client holds one piece and no shared budget, so it delays nobody.
+
+use super::answer::{blocking, exit_on_fault};
+use super::streams::Responses;
+use super::watch_wire::{encode, field_len, put_event};
+use grpc::{Code, Status};
+use member::hub::{Delivered, LongEvents, Response, Stop};
+use node::{Handle, StreamViews, WatchStream, metrics};
+use std::time::Instant;
+use tokio::sync::Semaphore;
+
+/// The size of a piece. A single event may exceed it.
+const PIECE_BYTES: usize = 64 << 10;
+/// The bytes that one step measures.
+const MEASURED_BYTES: usize = 1 << 20;
+
+/// Limits the threads that read pieces. The streams take turns.
+static READERS: Semaphore = Semaphore::const_new(4);
+
+/// Sends `events` with the other fields of `head`, as one message or as fragments.
+pub(super) async fn send(
+    handle: &Handle,
+    views: &StreamViews,
+    outbound: &Responses<'_>,
+    mut head: Response,
+    mut events: LongEvents,
+) -> Result<(), Status> {
+    let (started, header) = (Instant::now(), handle.header(head.revision));
+    let mut count = 0;
+    loop {
+        let (mut ahead, mut missing) = (events.clone(), 0);
+        let end = loop {
+            let measure = |(bytes, count): &mut (usize, usize), event: Delivered| {
+                *bytes += field_len(&event);
+                *count += 1;
+            };
+            let ((bytes, more), stop) = read(views, &mut ahead, MEASURED_BYTES, measure).await?;
+            missing += bytes;
+            count += more;
+            if stop != Stop::Piece {
+                break stop;
+            }
+        };
+        head.fragment = end == Stop::Fragment;
+        let fields = encode(&header, &head);
+        outbound.ready().await?;
+        outbound.send_piece(Some(fields.len() + missing), fields)?;
+        while missing > 0 {
+            outbound.ready().await?;
+            let (piece, stop) = read(views, &mut events, PIECE_BYTES, |piece, event| put_event(&event, piece)).await?;
+            missing =
+                missing.checked_sub(piece.len()).filter(|&left| left == 0 || stop == Stop::Piece).ok_or_else(lost)?;
+            if !piece.is_empty() {
+                outbound.send_piece(None, piece.into_boxed_slice().into())?;
+            }
+        }
+        if end == Stop::End {
+            views.pop();
+            metrics::watch_events_sent(started, count);
+            return Ok(());
+        }
+        events = ahead;
+    }
+}
+
+/// Reads the next events, about `bytes` of them, and adds each to the result.
+async fn read<T: Default + Send + 'static>(
+    views: &StreamViews,
+    events: &mut LongEvents,
+    bytes: usize,
+    add: fn(&mut T, Delivered),
+) -> Result<(T, Stop), Status> {
+    let turn = READERS.acquire().await.expect("the semaphore is never closed");
+    let view = views.current().ok_or_else(lost)?;
+    let mut rest = events.clone();
+    let (rest, result, stop) = blocking(move || {
+        let mut result = T::default();
+        let stop = rest.read(&view, bytes, |event| add(&mut result, event));
+        drop(turn);
+        (rest, result, stop)
+    })
+    .await;
+    *events = rest;
+    Ok((result, stop.unwrap_or_else(|fault| exit_on_fault(&fault))))
+}
+
+fn lost() -> Status {
+    Status::new(Code::Unavailable, "etcdserver: unread watch events have been compacted; create the watch again")
+}
+
+/// A watch stream for the member's own services. They need no whole revisions, so each piece is a response.
+pub(super) struct Pieces {
+    pub stream: WatchStream,
+    /// The rest of a long response.
+    rest: Option<Response>,
+}
+
+impl Pieces {
+    pub fn open(handle: &Handle) -> Pieces {
+        Pieces { stream: handle.watch(), rest: None }
+    }
+
+    /// The next response, which may have no events; `None` when the member stops. Not cancel safe.
+    pub async fn next(&mut self) -> Option<Response> {
+        let mut response = match self.rest.take() {
+            Some(rest) => rest,
+            None => self.stream.next().await?,
+        };
+        let Some(mut long) = response.long.take() else { return Some(response) };
+        let Ok((events, stop)) = Box::pin(read(&self.stream.views, &mut long, PIECE_BYTES, Vec::push)).await else {
+            return Some(Response { canceled: true, ..response });
+        };
+        match stop {
+            Stop::End => self.stream.views.pop(),
+            Stop::Piece | Stop::Fragment => self.rest = Some(Response { long: Some(long), ..response.clone() }),
+        }
+        Some(Response { events, ..response })
+    }
+}

@@ -1,0 +1,197 @@
+//! Hashes and checks passwords without delaying other requests.
+//!
+//! The few threads limit the rate of guesses, and the answers to repeated wrong passwords are delayed. Failures never
+//! cause a correct password to be refused, so a guesser cannot lock a user out.
+
+use std::fmt;
+use std::hash::{BuildHasher, RandomState};
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+
+use super::failures::Failures;
+use super::fair_queue::Flow;
+use super::password_hash::{PASSWORD_BYTES_MAX, Password, PasswordHash};
+use super::pool::Pool;
+use super::{Error, Settings, low_priority, random};
+use telemetry::logging::throttle::Throttle;
+
+/// The highest cost that is checked, unless `--bcrypt-cost` is higher. It takes seconds. Cost 31 would occupy a thread
+/// for more than a day.
+const CHECKED_COST_MAX: u32 = 16;
+/// About four times the duration of a round of bcrypt. On a busy machine, a thread thus computes at normal priority for
+/// a fifth of the time.
+const ROUND_TIMEOUT: Duration = Duration::from_micros(250);
+/// New passwords have their own turn, so that logins do not delay an administrator.
+const NEW_PASSWORDS: Flow = 0;
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The password checks of a member.
+pub struct Passwords {
+    cost: u32,
+    pool: Pool,
+    /// Keyed, so that a client can choose neither its place in a round nor its counter of failures.
+    hasher: RandomState,
+    failures: Arc<Mutex<Failures>>,
+    warnings: Mutex<Throttle>,
+}
+
+impl Passwords {
+    /// Starts no thread before the first password.
+    pub fn new(settings: &Settings) -> Passwords {
+        Passwords {
+            cost: settings.bcrypt_cost,
+            pool: Pool::new("passwords"),
+            hasher: RandomState::new(),
+            failures: Arc::default(),
+            warnings: Mutex::new(Throttle::new(WARNING_INTERVAL)),
+        }
+    }
+
+    /// The hash of a new password in base64, for the field `hashed_password`.
+    ///
+    /// # Errors
+    /// If the password is longer than 72 bytes, or the queue is full.
+    pub async fn hash(&self, password: String) -> Result<String, Error> {
+        if password.len() > PASSWORD_BYTES_MAX {
+            return Err(Error::Failed("bcrypt: password length exceeds 72 bytes".to_owned()));
+        }
+        let (password, cost) = (Password::new(password), self.cost);
+        let work = move || {
+            let salt = random::bytes();
+            low_priority::run(timeout(cost), move || password.hash(cost, salt))
+        };
+        Ok(STANDARD.encode(self.pool.run(NEW_PASSWORDS, work).await?))
+    }
+
+    /// Whether `password` matches the stored `hash`. An unknown user has no hash, and takes as long as a known one.
+    ///
+    /// # Errors
+    /// If the queue is full, and `source` has the largest share of it.
+    pub async fn verify(
+        &self,
+        source: Option<IpAddr>,
+        user: &str,
+        password: String,
+        hash: Option<Bytes>,
+    ) -> Result<bool, Error> {
+        let (password, hash) = (Password::new(password), self.hash_to_check(user, hash.as_deref()));
+        let (flow, key) = self.classify(source, user, Instant::now());
+        let failures = self.failures.clone();
+        let work = move || {
+            let matches = low_priority::run(timeout(hash.cost), move || hash.matches(&password));
+            // The failure counts even if the client no longer waits.
+            (matches, if matches { Duration::ZERO } else { lock(&failures).record(key, Instant::now()) })
+        };
+        let (matches, delay) = self.pool.run(flow, work).await?;
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
+        Ok(matches)
+    }
+
+    /// The flow of a login, and its key in [`Failures`]. Guesses are queued apart from other logins of their source.
+    fn classify(&self, source: Option<IpAddr>, user: &str, now: Instant) -> (Flow, u64) {
+        let source = source.map(network);
+        let key = self.hasher.hash_one((source, user));
+        (self.hasher.hash_one((source, lock(&self.failures).is_guessing(key, now))), key)
+    }
+
+    fn hash_to_check(&self, user: &str, stored: Option<&[u8]>) -> PasswordHash {
+        match stored.and_then(PasswordHash::parse) {
+            Some(hash) if hash.cost <= self.cost.max(CHECKED_COST_MAX) => return hash,
+            Some(hash) if lock(&self.warnings).due(user, Instant::now()).is_some() => tracing::warn!(
+                "user-name" = user,
+                cost = hash.cost,
+                "the cost of a password hash is too high to check; set a new password or raise --bcrypt-cost"
+            ),
+            _ => {}
+        }
+        PasswordHash::unmatchable(self.cost)
+    }
+}
+
+impl fmt::Debug for Passwords {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Passwords").field("cost", &self.cost).finish_non_exhaustive()
+    }
+}
+
+/// How long a hash may take at the lowest priority.
+fn timeout(cost: u32) -> Duration {
+    ROUND_TIMEOUT * (1 << cost)
+}
+
+/// An IPv6 host can use any address of its /64 network, so the network counts as one source.
+fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
+        address => address,
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn passwords(bcrypt_cost: u32) -> Passwords {
+        Passwords::new(&Settings { bcrypt_cost, ..Settings::default() })
+    }
+
+    async fn stored(passwords: &Passwords, password: &str) -> Bytes {
+        STANDARD.decode(passwords.hash(password.into()).await.unwrap()).unwrap().into()
+    }
+
+    #[tokio::test]
+    async fn new_passwords_are_salted_and_at_most_72_bytes_long() {
+        let (passwords, longest) = (passwords(4), "ä".repeat(36));
+        let hash = stored(&passwords, &longest).await;
+        assert!(hash.starts_with(b"$2a$04$"));
+        assert_ne!(hash, stored(&passwords, &longest).await);
+        let error = passwords.hash(longest + "x").await.unwrap_err();
+        assert_eq!(error.to_string(), "bcrypt: password length exceeds 72 bytes");
+    }
+
+    #[tokio::test]
+    async fn guesses_are_queued_apart_and_do_not_lock_the_user_out() {
+        let (passwords, start) = (passwords(4), Instant::now());
+        let hash = stored(&passwords, "secret").await;
+        let (usual_flow, _) = passwords.classify(None, "ann", start);
+        for guess in 0..11 {
+            assert_eq!(passwords.verify(None, "ann", guess.to_string(), Some(hash.clone())).await, Ok(false));
+        }
+        assert_eq!(passwords.verify(None, "ann", "secret".into(), Some(hash)).await, Ok(true));
+        assert_ne!(passwords.classify(None, "ann", start).0, usual_flow);
+    }
+
+    #[tokio::test]
+    async fn missing_and_unusable_hashes_have_the_usual_cost_and_never_match() {
+        let passwords = passwords(5);
+        let absurd = format!("$2a$31${}", ".".repeat(53));
+        for hash in [None, Some(Bytes::new()), Some("plain text".into()), Some(absurd.into())] {
+            assert_eq!(passwords.hash_to_check("ann", hash.as_deref()).cost, 5);
+            assert_eq!(passwords.verify(None, "ann", String::new(), hash).await, Ok(false));
+        }
+    }
+
+    #[test]
+    fn the_flag_raises_the_highest_checked_cost() {
+        let hash = format!("$2a$17${}", ".".repeat(53));
+        assert_eq!([4, 18].map(|cost| passwords(cost).hash_to_check("ann", Some(hash.as_bytes())).cost), [4, 17]);
+    }
+
+    #[test]
+    fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
+        let network = |address: &str| network(address.parse().unwrap()).to_string();
+        assert_eq!(network("::ffff:192.0.2.1"), "192.0.2.1");
+        assert_eq!(network("2001:db8:1:2:3:4:5:6"), "2001:db8:1:2::");
+    }
+}

@@ -1,0 +1,134 @@
+//! Issues and resolves tokens of the configured kind. This file reads the clocks for all kinds.
+
+use std::fmt;
+use std::sync::{PoisonError, RwLock};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use store::Index;
+use store::auth::{AuthChange, Caller};
+
+use super::jwt::Jwt;
+use super::{Error, Settings, TokenKind, simple};
+
+/// The tokens of a member.
+pub struct Tokens(Provider);
+
+enum Provider {
+    Simple {
+        table: RwLock<simple::Table>,
+        start: Instant,
+    },
+    Jwt(Jwt),
+    /// No token is valid, and logins fail with this error.
+    None(Error),
+}
+
+impl Tokens {
+    /// Starts no thread and reads no file.
+    pub fn new(settings: &Settings) -> Tokens {
+        Tokens(match &settings.tokens {
+            TokenKind::Simple { ttl } => {
+                Provider::Simple { table: RwLock::new(simple::Table::new(*ttl)), start: Instant::now() }
+            }
+            TokenKind::Jwt { keys, ttl } => Provider::Jwt(Jwt::new(keys.clone(), *ttl)),
+            // etcd's message for a key on the wrong curve.
+            TokenKind::UnsupportedKey => Provider::None(Error::Failed("key is invalid".to_owned())),
+            TokenKind::None => Provider::None(Error::NoTokens),
+        })
+    }
+
+    /// The value of `InternalAuthenticateRequest::simple_token`. It is random for every kind of token, because another
+    /// member may be configured to make a simple token of it.
+    pub fn new_prefix(&self) -> String {
+        simple::new_prefix()
+    }
+
+    /// Adds and revokes simple tokens. The changes must be in log order.
+    pub fn apply(&self, changes: &[AuthChange]) {
+        let Provider::Simple { table, start } = &self.0 else { return };
+        for change in changes {
+            table.write().unwrap_or_else(PoisonError::into_inner).apply(change, start.elapsed());
+        }
+    }
+
+    /// Revokes all simple tokens. An installed snapshot may replace entries that revoked some of them.
+    pub fn clear(&self) {
+        if let Provider::Simple { table, .. } = &self.0 {
+            table.write().unwrap_or_else(PoisonError::into_inner).clear();
+        }
+    }
+
+    /// The token for the login that was applied as entry `index`.
+    ///
+    /// # Errors
+    /// If this member cannot issue tokens, or too many wait to be signed.
+    pub async fn issue(&self, user: &str, prefix: &str, index: Index, auth_revision: u64) -> Result<String, Error> {
+        match &self.0 {
+            Provider::Simple { .. } => Ok(simple::format(prefix, index)),
+            Provider::Jwt(jwt) => {
+                jwt.issue(Caller { user: user.to_owned(), revision: auth_revision }, unix_time()).await
+            }
+            Provider::None(error) => Err(error.clone()),
+        }
+    }
+
+    /// The entry that must be applied before a simple token is known. For a forged token it may never exist.
+    pub fn index_of(&self, token: &str) -> Option<Index> {
+        let Provider::Simple { .. } = self.0 else { return None };
+        simple::parse(token).map(|(_, index)| index)
+    }
+
+    /// The caller that a valid token identifies. A simple token gets `auth_revision`; a JWT contains its own revision.
+    ///
+    /// The future is ready at once, except for a JWT that is not in the cache.
+    pub async fn resolve(&self, token: &str, auth_revision: u64) -> Option<Caller> {
+        match &self.0 {
+            Provider::Simple { table, start } => {
+                let table = table.read().unwrap_or_else(PoisonError::into_inner);
+                Some(Caller { user: table.resolve(token, start.elapsed())?.to_owned(), revision: auth_revision })
+            }
+            Provider::Jwt(jwt) => jwt.resolve(token, unix_time()).await,
+            Provider::None(_) => None,
+        }
+    }
+}
+
+impl fmt::Debug for Tokens {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Tokens").finish_non_exhaustive()
+    }
+}
+
+fn unix_time() -> Duration {
+    UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_simple_token_is_valid_from_its_entry_until_a_snapshot() {
+        let tokens = Tokens::new(&Settings::default());
+        let prefix = tokens.new_prefix();
+        assert!(prefix.bytes().all(|byte| byte.is_ascii_alphabetic()));
+        assert_ne!(prefix, tokens.new_prefix());
+        let token = tokens.issue("ann", &prefix, 12, 3).await.unwrap();
+        assert_eq!(tokens.index_of(&token), Some(12));
+        assert_eq!(tokens.resolve(&token, 5).await, None);
+        tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix, index: 12 }]);
+        assert_eq!(tokens.resolve(&token, 5).await, Some(Caller { user: "ann".into(), revision: 5 }));
+        tokens.clear();
+        assert_eq!(tokens.resolve(&token, 5).await, None);
+    }
+
+    #[tokio::test]
+    async fn a_member_without_tokens_issues_and_accepts_none() {
+        let tokens = Tokens::new(&Settings { tokens: TokenKind::None, ..Settings::default() });
+        let prefix = tokens.new_prefix();
+        tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix.clone(), index: 12 }]);
+        assert_eq!(tokens.issue("ann", &prefix, 12, 3).await, Err(Error::NoTokens));
+        let token = simple::format(&prefix, 12);
+        assert_eq!((tokens.index_of(&token), tokens.resolve(&token, 3).await), (None, None));
+    }
+}

@@ -1,0 +1,16 @@
+//! Turns flags, the environment and the configuration file into one validated [`Config`].
+//!
+//! [`parse_with`] takes the arguments, the environment and a file reader, and returns an [`Action`]. It never prints or
+//! exits. Only the program `etcd` uses this crate; the crates below it take small settings of their own.
+
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod banner;
+mod flags;
+mod gates;
+mod parse;
+mod settings;
+
+pub use flags::file::read;
+pub use parse::{Action, Exit, parse, parse_with};
+pub use settings::{ClusterState, Config, InitialCluster, Resolve, Retention, Security, Side};

@@ -1,0 +1,157 @@
+//! `--initial-cluster`: parses the initial members and checks that this member is one of them.
+//!
+//! The flag is read only when the member has no data. Otherwise the membership in the store is authoritative.
+//! [`Config`] therefore keeps the raw text, and `boot` parses it on demand.
+
+use std::collections::BTreeMap;
+
+use super::Config;
+use syntax::Url;
+use telemetry::logging::{Level, Record};
+
+/// The members a new cluster starts with, or the ones a joining member expects to find.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InitialCluster {
+    /// Peer URLs by member name. Each list is sorted and not empty.
+    pub members: BTreeMap<String, Vec<Url>>,
+}
+
+impl InitialCluster {
+    /// Parses `name=url,name=url`. A repeated name adds a URL. An item without `=` is a name with an empty URL.
+    pub fn parse(text: &str) -> Result<InitialCluster, String> {
+        let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
+        for part in text.split(',').filter(|part| !part.is_empty()) {
+            let (name, url) = part.split_once('=').unwrap_or((part, ""));
+            let url = Url::parse(url).map_err(|reason| format!("error setting up initial cluster: {reason}"))?;
+            members.entry(name.trim().to_owned()).or_default().push(url);
+        }
+        members.values_mut().for_each(|urls| urls.sort());
+        Ok(InitialCluster { members })
+    }
+
+    /// Returns a warning if the number of members is even.
+    pub fn warning(&self) -> Option<Record> {
+        let count = self.members.len();
+        if count == 0 || !count.is_multiple_of(2) {
+            return None;
+        }
+        let message = "initial cluster has an even number of members: it tolerates no more failures than with one member \
+                       fewer, and loses its quorum if half of them fail";
+        let record = Record::new(Level::Warn, message);
+        Some(record.with("members", count as u64).with("tolerated-failures", (count as u64 - 1) / 2))
+    }
+
+    fn has_duplicate_url(&self) -> bool {
+        let mut all: Vec<&Url> = self.members.values().flatten().collect();
+        all.sort();
+        all.windows(2).any(|pair| pair[0] == pair[1])
+    }
+}
+
+impl std::fmt::Display for InitialCluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let pairs = self.members.iter().flat_map(|(name, urls)| urls.iter().map(move |url| format!("{name}={url}")));
+        f.write_str(&pairs.collect::<Vec<_>>().join(","))
+    }
+}
+
+/// Resolves `host:port`, so that a host name and its IP address compare equal. Returns `None` on failure.
+pub type Resolve<'a> = &'a dyn Fn(&str) -> Option<std::net::SocketAddr>;
+
+impl Config {
+    /// Returns the members of a new cluster. This member must be listed with the URLs it advertises.
+    pub fn new_cluster(&self, resolve: Resolve<'_>) -> Result<InitialCluster, String> {
+        let cluster = self.join_cluster()?;
+        self.check_advertised(&cluster, resolve)?;
+        Ok(cluster)
+    }
+
+    /// The members this member expects to find when joining. Its URLs were announced by `member add`, not by its flags.
+    pub fn join_cluster(&self) -> Result<InitialCluster, String> {
+        let cluster = InitialCluster::parse(&self.initial_cluster)?;
+        if !cluster.members.contains_key(&self.name) {
+            return Err(format!("couldn't find local name {:?} in the initial cluster configuration", self.name));
+        }
+        if cluster.has_duplicate_url() && !self.has_only_own_duplicates(&cluster) {
+            return Err(format!("initial cluster {cluster} has duplicate url"));
+        }
+        Ok(cluster)
+    }
+
+    /// Whether these peer URLs equal the advertised ones, or resolve to the same addresses.
+    pub fn is_advertised(&self, peer_urls: &[String], resolve: Resolve<'_>) -> bool {
+        let Ok(mut urls) = peer_urls.iter().map(|url| Url::parse(url)).collect::<Result<Vec<Url>, _>>() else {
+            return false;
+        };
+        urls.sort();
+        check_same_addresses(&self.initial_advertise_peer_urls, &urls, resolve).is_ok()
+    }
+
+    /// Whether all duplicate URLs belong to this member. `check_advertised` reports those in more detail.
+    fn has_only_own_duplicates(&self, cluster: &InitialCluster) -> bool {
+        let mut once = cluster.clone();
+        once.members.entry(self.name.clone()).or_default().dedup();
+        !once.has_duplicate_url()
+    }
+
+    fn check_advertised(&self, cluster: &InitialCluster, resolve: Resolve<'_>) -> Result<(), String> {
+        let listed = &cluster.members[&self.name];
+        let advertised = &self.initial_advertise_peer_urls;
+        let show = |urls: &[Url]| urls.iter().map(Url::to_string).collect::<Vec<_>>();
+        let Err(difference) = check_same_addresses(advertised, listed, resolve) else {
+            return Ok(());
+        };
+        let name = &self.name;
+        let pairs = |urls: &[Url]| show(urls).iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",");
+        let missing: Vec<Url> = listed.iter().filter(|url| !advertised.contains(url)).cloned().collect();
+        if !missing.is_empty() {
+            let twice = match listed.len() {
+                0 | 1 => String::new(),
+                urls => format!("; {name} is listed {urls} times: is one of them another member?"),
+            };
+            return Err(format!(
+                "--initial-cluster has {} but missing from --initial-advertise-peer-urls={} ({difference}{twice})",
+                pairs(&missing),
+                show(advertised).join(",")
+            ));
+        }
+        let missing: Vec<Url> = advertised.iter().filter(|url| !listed.contains(url)).cloned().collect();
+        if !missing.is_empty() {
+            return Err(format!(
+                "--initial-advertise-peer-urls has {} but missing from --initial-cluster={}",
+                show(&missing).join(","),
+                pairs(listed)
+            ));
+        }
+        Err(format!(
+            "failed to resolve {} to match --initial-cluster={} ({difference})",
+            show(advertised).join(","),
+            pairs(advertised)
+        ))
+    }
+}
+
+/// Checks that two sorted lists contain the same URLs after name resolution.
+fn check_same_addresses(left: &[Url], right: &[Url], resolve: Resolve<'_>) -> Result<(), String> {
+    if left.len() != right.len() {
+        let show = |urls: &[Url]| urls.iter().map(|url| format!("\"{url}\"")).collect::<Vec<_>>().join(" ");
+        return Err(format!("len([{}]) != len([{}])", show(left), show(right)));
+    }
+    let resolved = |url: &Url| match resolve(url.authority()) {
+        Some(address) if !url.is_unix() => format!("{}://{address}", url.scheme()),
+        _ => url.to_string(),
+    };
+    let sorted = |urls: &[Url]| {
+        let mut pairs: Vec<(String, String)> = urls.iter().map(|url| (resolved(url), url.to_string())).collect();
+        pairs.sort();
+        pairs
+    };
+    for ((resolved, text), (other_resolved, other_text)) in sorted(left).into_iter().zip(sorted(right)) {
+        if resolved != other_resolved {
+            return Err(format!(
+                "\"{resolved}\"(resolved from \"{text}\") != \"{other_resolved}\"(resolved from \"{other_text}\")"
+            ));
+        }
+    }
+    Ok(())
+}

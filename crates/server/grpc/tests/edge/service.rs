@@ -1,0 +1,202 @@
+//! A test service with one method for each call behaviour.
+
+use std::future::{Future, pending, poll_fn};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use grpc::{
+    Answer, Code, HttpBody, Inbound, Limits, LongMessage, Metadata, Method, Outbound, Piece, Service, Status,
+    serve_connection,
+};
+use http_body_util::{BodyExt, Full};
+use testkit::in_time;
+use tokio::io::DuplexStream;
+use tokio::sync::{Notify, mpsc};
+
+/// Paths of the test service, by index.
+pub const PATHS: [&str; 7] = [
+    "/test.Echo/Unary",
+    "/test.Echo/Fail",
+    "/test.Echo/Hang",
+    "/test.Echo/Bidi",
+    "/test.Echo/Flood",
+    "/test.Echo/Token",
+    "/test.Echo/Long",
+];
+
+/// The size of each message of the Flood method.
+pub const FLOOD_BYTES: usize = 16 * 1024;
+
+/// The bytes that a connection buffers in each direction.
+const BUFFER_BYTES: usize = 256 * 1024;
+
+pub struct Echo {
+    /// Receives `true` when a hanging call begins, `false` when it is dropped.
+    pub hanging: mpsc::UnboundedSender<bool>,
+    /// Messages the flood has sent.
+    pub flooded: AtomicUsize,
+    /// Notified when the Flood method blocks on its client.
+    pub flood_waits: Notify,
+    /// The number of pieces of long responses produced so far.
+    pub pieces: Arc<AtomicUsize>,
+    /// Notified when a long response is dropped.
+    pub long_ended: Arc<Notify>,
+}
+
+/// A response in pieces of [`FLOOD_BYTES`].
+struct Long {
+    left: usize,
+    size_bytes: usize,
+    pieces: Arc<AtomicUsize>,
+    ended: Arc<Notify>,
+}
+
+impl LongMessage for Long {
+    fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    fn next(&mut self) -> Piece<'_> {
+        Box::pin(async {
+            // Yield, as if another thread produced the piece.
+            tokio::task::yield_now().await;
+            let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
+            self.left = left;
+            self.pieces.fetch_add(1, Ordering::SeqCst);
+            Ok(Some(Bytes::from(vec![left as u8; FLOOD_BYTES])))
+        })
+    }
+}
+
+impl Drop for Long {
+    fn drop(&mut self) {
+        self.ended.notify_one();
+    }
+}
+
+impl Service for Echo {
+    fn find(&self, path: &str) -> Result<Method, Status> {
+        let index = PATHS.iter().position(|known| *known == path);
+        let index = index.ok_or_else(|| Status::new(Code::Unimplemented, "unknown service x"))?;
+        Ok(Method { index, streaming: index == 3 || index == 4 })
+    }
+
+    async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
+        match PATHS[method.index] {
+            "/test.Echo/Unary" => Ok(message.into()),
+            "/test.Echo/Fail" => Err(Status::new(Code::DataLoss, "100% lost\n")),
+            "/test.Echo/Token" => {
+                assert!(metadata.require_leader);
+                Ok(metadata.token.clone().unwrap_or_default().into())
+            }
+            "/test.Echo/Long" => {
+                let left = message.len();
+                let (pieces, ended) = (self.pieces.clone(), self.long_ended.clone());
+                Ok(Answer::Long(Box::new(Long { left, size_bytes: left * FLOOD_BYTES, pieces, ended })))
+            }
+            _ => {
+                let _hanging = Hanging::begin(&self.hanging);
+                pending().await
+            }
+        }
+    }
+
+    async fn stream(
+        &self,
+        method: Method,
+        _: Metadata,
+        inbound: &mut Inbound,
+        outbound: Outbound,
+    ) -> Result<(), Status> {
+        let _hanging = Hanging::begin(&self.hanging);
+        if method.index == 3 {
+            while let Some(message) = inbound.next().await? {
+                outbound.ready().await?;
+                outbound.send(message)?;
+            }
+            return Err(Status::new(Code::Aborted, "that was all"));
+        }
+        loop {
+            {
+                let mut ready = pin!(outbound.ready());
+                poll_fn(|context| {
+                    let polled = ready.as_mut().poll(context);
+                    if polled.is_pending() {
+                        self.flood_waits.notify_one();
+                    }
+                    polled
+                })
+                .await?;
+            }
+            outbound.send(Bytes::from(vec![7; FLOOD_BYTES]))?;
+            self.flooded.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+
+    /// Echoes the body of a PUT. For other methods, returns the path without reading the body.
+    async fn plain(&self, request: http::Request<HttpBody>) -> http::Response<HttpBody> {
+        if request.method() == http::Method::PUT {
+            return http::Response::new(request.into_body());
+        }
+        let body = Full::new(Bytes::from(format!("plain {}", request.uri().path())));
+        http::Response::new(body.map_err(|never| match never {}).boxed_unsync())
+    }
+}
+
+struct Hanging(mpsc::UnboundedSender<bool>);
+
+impl Hanging {
+    fn begin(events: &mpsc::UnboundedSender<bool>) -> Hanging {
+        // The test may have ended already.
+        let _ = events.send(true);
+        Hanging(events.clone())
+    }
+}
+
+impl Drop for Hanging {
+    fn drop(&mut self) {
+        let _ = self.0.send(false);
+    }
+}
+
+pub struct Server {
+    pub service: Arc<Echo>,
+    pub hanging: mpsc::UnboundedReceiver<bool>,
+    pub stop: Arc<Notify>,
+    limits: Limits,
+}
+
+impl Server {
+    pub fn new(limits: Limits) -> Server {
+        let (events, hanging) = mpsc::unbounded_channel();
+        let service = Echo {
+            hanging: events,
+            flooded: AtomicUsize::new(0),
+            flood_waits: Notify::new(),
+            pieces: Arc::default(),
+            long_ended: Arc::default(),
+        };
+        let stop = Arc::new(Notify::new());
+        Server { service: Arc::new(service), hanging, stop, limits }
+    }
+
+    /// Waits until a hanging call begins (`true`) or is dropped (`false`).
+    pub async fn hangs(&mut self) -> bool {
+        in_time("a hanging call that begins or ends", self.hanging.recv()).await.expect("the service is there")
+    }
+
+    /// Serves a new connection and returns the client's end.
+    pub fn connect(&self) -> DuplexStream {
+        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+        let stop = self.stop.clone();
+        let service = self.service.clone();
+        let limits = self.limits;
+        tokio::spawn(async move {
+            let stopped = async { stop.notified().await };
+            serve_connection(far, Bytes::new(), service, limits, stopped).await;
+        });
+        near
+    }
+}

@@ -1,0 +1,99 @@
+//! The accept loop. Each connection moves to an edge thread, which detects its protocol.
+//!
+//! The loop never reads from a client. A connection whose protocol is still unknown is closed after a timeout, or
+//! earlier if many new connections arrive.
+
+use super::protocol::{Accepted, TlsMode, detect};
+use super::rejected::Rejections;
+use super::shutdown::shutdown_signal;
+use crate::connections::{Pool, Slot};
+use crate::edge::Edge;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use telemetry::logging::throttle::Throttle;
+use tokio::sync::watch;
+
+/// The maximum number of connections whose protocol is still unknown. One more evicts the oldest. With TLS, each
+/// can buffer 64 KiB of an incomplete message.
+const UNDECIDED_MAX: usize = 4096;
+const UNDECIDED_TLS_MAX: usize = 1024;
+/// The minimum interval between identical warnings.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// The pause after `accept` fails, for example for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// A listening socket and its TLS mode.
+#[derive(Debug)]
+pub struct Endpoint {
+    /// A port or a unix socket.
+    pub listener: tls::Listener,
+    /// With TLS or without.
+    pub tls_mode: TlsMode,
+}
+
+/// Accepts until `stopped` is true or its sender is dropped. `handshake_timeout` bounds protocol detection.
+/// `serve` must keep the slot as long as the socket.
+pub async fn accept<F, S>(
+    endpoint: Endpoint,
+    pool: &'static Pool,
+    edge: &Edge,
+    handshake_timeout: Duration,
+    stopped: watch::Receiver<bool>,
+    serve: impl Fn(Accepted, Slot, watch::Receiver<bool>) -> F + Clone + Send + 'static,
+) where
+    F: Future<Output = S> + Send,
+    S: Send,
+{
+    let (listener, tls_mode) = (endpoint.listener, endpoint.tls_mode);
+    let limit = if matches!(tls_mode, TlsMode::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
+    let shared = Arc::new((tls_mode, Rejections::for_clients()));
+    let mut throttle = Throttle::new(WARNING_INTERVAL);
+    let mut end = pin!(shutdown_signal(stopped.clone()));
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            () = &mut end => return,
+        };
+        let socket = match accepted {
+            Ok(socket) => socket,
+            Err(error) => {
+                if let Some(suppressed) = throttle.due(&error.to_string(), Instant::now()) {
+                    tracing::warn!(
+                        %error,
+                        "suppressed-lines" = suppressed,
+                        "cannot accept a client's connection; is the limit of open files (ulimit -n) high enough?"
+                    );
+                }
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        // While this connection waits, further ones stay in the accept queue.
+        let mut slot = tokio::select! {
+            slot = pool.admit(limit) => slot,
+            () = &mut end => return,
+        };
+        let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());
+        let dispatched = edge.serve(socket, move |socket| async move {
+            let (tls_mode, rejections): &(TlsMode, Rejections) = &shared;
+            let detected = {
+                let detecting = pin!(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections)));
+                slot.unless_evicted(detecting).await
+            };
+            match detected {
+                Some(Ok(Ok(accepted))) => {
+                    // Shutdown waits until this receiver is dropped, and thus for the connection's last response.
+                    let _open = stopped.clone();
+                    serve(accepted, slot, stopped).await;
+                }
+                Some(Ok(Err(rejected))) => rejections.log(&rejected),
+                // The connection timed out or was evicted.
+                Some(Err(_)) | None => {}
+            }
+        });
+        if let Err(error) = dispatched {
+            tracing::warn!(%error, "cannot move a client connection to an edge thread");
+        }
+    }
+}

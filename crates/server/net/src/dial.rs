@@ -1,0 +1,143 @@
+//! Outgoing connections to members, over TCP or a unix socket, with TLS if the URL's scheme requires it.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use std::{fmt, io};
+use tls::{Client, Expiry, Handshakes, Socket, Stream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
+
+/// The timeout of incoming and outgoing TLS handshakes (etcd's value).
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Opens connections. Clones share the TLS configuration.
+#[derive(Clone, Debug, Default)]
+pub struct Dialer {
+    /// `None` allows only plaintext connections.
+    tls: Option<Arc<LazyTls>>,
+    /// The local address of TCP connections. With `None`, the system chooses it.
+    from: Option<IpAddr>,
+}
+
+/// The state for outgoing TLS connections. It is initialized on first use.
+struct LazyTls {
+    init: Box<dyn Fn() -> Result<Client, String> + Send + Sync>,
+    state: OnceLock<Result<(Handshakes, Arc<Client>), String>>,
+}
+
+impl LazyTls {
+    /// The first call reads the certificate files.
+    fn get(&self) -> &Result<(Handshakes, Arc<Client>), String> {
+        self.state.get_or_init(|| {
+            let client = (self.init)()?;
+            let handshakes = Handshakes::start().map_err(|error| format!("cannot start threads for TLS: {error}"))?;
+            Ok((handshakes, Arc::new(client)))
+        })
+    }
+}
+
+impl fmt::Debug for LazyTls {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("LazyTls").field("state", &self.state).finish_non_exhaustive()
+    }
+}
+
+impl Dialer {
+    /// `init` is called when the first URL requires TLS. Handshakes run on dedicated threads.
+    pub fn new(init: impl Fn() -> Result<Client, String> + Send + Sync + 'static) -> Dialer {
+        Dialer { tls: Some(Arc::new(LazyTls { init: Box::new(init), state: OnceLock::new() })), from: None }
+    }
+
+    /// Sets the local address of TCP connections.
+    pub fn from(self, address: Option<IpAddr>) -> Dialer {
+        Dialer { from: address, ..self }
+    }
+
+    /// Reads the certificate files now instead of at the first connection.
+    ///
+    /// # Errors
+    /// When a file is unreadable or invalid.
+    pub fn prepare(&self) -> Result<(), String> {
+        match self.tls.as_ref().map(|tls| tls.get()) {
+            Some(Err(reason)) => Err(reason.clone()),
+            Some(Ok(_)) | None => Ok(()),
+        }
+    }
+
+    /// The expiry times of the certificates in use.
+    pub fn expiries(&self) -> Vec<Expiry> {
+        match self.tls.as_ref().and_then(|tls| tls.state.get()) {
+            Some(Ok((_, client))) => client.expiries(),
+            Some(Err(_)) | None => Vec::new(),
+        }
+    }
+
+    /// Connects to `scheme://host:port` or `unix://path`. The caller must apply a timeout.
+    ///
+    /// # Errors
+    /// When the connection or the handshake fails. The error does not include the URL.
+    pub async fn dial(&self, url: &str) -> io::Result<Stream> {
+        let (scheme, authority) = url.split_once("://").unwrap_or(("http", url));
+        let authority = authority.trim_end_matches('/');
+        let is_unix = scheme.starts_with("unix");
+        let socket = if is_unix {
+            Socket::Unix(UnixStream::connect(Path::new(authority)).await?)
+        } else {
+            Socket::Tcp(match self.from {
+                Some(address) => connect_from(address, authority).await?,
+                None => TcpStream::connect(authority).await?,
+            })
+        };
+        socket.set_nodelay()?;
+        if !matches!(scheme, "https" | "unixs") {
+            return Ok(Stream::Plain(socket));
+        }
+        // For a unix socket, the certificate names the socket file without its directory.
+        let host = match authority.rsplit_once(if is_unix { '/' } else { ':' }) {
+            Some((_, file)) if is_unix => file,
+            Some((host, _)) => host,
+            None => authority,
+        };
+        let tls =
+            self.tls.clone().ok_or_else(|| io::Error::new(io::ErrorKind::Unsupported, "TLS is not configured"))?;
+        if tls.state.get().is_none() {
+            let tls = tls.clone();
+            tokio::task::spawn_blocking(move || _ = tls.get()).await?;
+        }
+        let (handshakes, client) = tls.get().as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
+        handshakes.connect(client.clone(), socket, host, HANDSHAKE_TIMEOUT).await.map_err(io::Error::other)
+    }
+}
+
+/// Connects from `address` to the first reachable address of `authority` in the same address family.
+async fn connect_from(address: IpAddr, authority: &str) -> io::Result<TcpStream> {
+    let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no address is reachable from {address}"));
+    for target in lookup_host(authority).await?.filter(|target| target.is_ipv4() == address.is_ipv4()) {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+        socket.bind((address, 0).into())?;
+        match socket.connect(target).await {
+            Ok(stream) => return Ok(stream),
+            Err(error) => last = error,
+        }
+    }
+    Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_uses_the_configured_local_address() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        for from in ["127.0.0.1", "127.0.0.2"] {
+            let dialer = Dialer::default().from(from.parse().ok());
+            let _stream = dialer.dial(&url).await.unwrap();
+            assert_eq!(listener.accept().await.unwrap().1.ip().to_string(), from);
+        }
+        let error = Dialer::default().from("::1".parse().ok()).dial(&url).await.map(|_| ()).unwrap_err();
+        assert_eq!(error.to_string(), "no address is reachable from ::1");
+    }
+}

@@ -1,0 +1,35 @@
+//! Connections, below any protocol of etcd: accepting and dialling, their limits, their threads, and HTTP/1.
+//!
+//! ```text
+//!   accept ─▶ a slot of `connections` ─▶ an edge thread ─▶ TLS, protocol ─▶ the caller's server
+//! ```
+//!
+//! This crate knows no service and no member.
+
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod accept;
+mod acceptor;
+mod allowance;
+pub mod connections;
+pub mod descriptors;
+mod dial;
+mod edge;
+pub mod http1;
+pub mod http_client;
+pub mod inline_poll;
+mod origin;
+mod protocol;
+mod rejected;
+mod shutdown;
+mod write_timeout;
+
+pub use accept::{Endpoint, accept};
+pub use acceptor::TlsAcceptor;
+pub use allowance::{Allowance, Share};
+pub use dial::Dialer;
+pub use edge::{Edge, blocking};
+pub use protocol::{Accepted, TlsMode, open_stream};
+pub use rejected::Rejections;
+pub use shutdown::shutdown_signal;
+pub use write_timeout::WriteTimeout;

@@ -1,0 +1,126 @@
+//! Finds the caller of a request from its credentials, and asks a View whether the caller may proceed.
+//!
+//! Store decides about permissions (`View::may`). This module only chooses the View, because this member may lag behind
+//! the cluster (`docs/decisions/011-permissions.md`). It must never log a token.
+
+use crate::handle::{Error, Handle, View};
+use bytes::Bytes;
+use store::Refusal;
+use store::auth::{Caller, Operation, ROOT};
+
+/// How a request identifies its caller.
+#[derive(Clone, Copy)]
+pub enum Credentials<'a> {
+    /// Not at all.
+    None,
+    /// A token. It takes precedence over a certificate, even if it is invalid.
+    Token(&'a Bytes),
+    /// The common name of a verified certificate.
+    CommonName(&'a str),
+    /// A verified certificate that names no user, in a request for the member list through the gateway.
+    MemberListCertificate,
+}
+
+/// How recent the users and roles must be that decide about a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// The request is served without a quorum. A refusal is confirmed by a read round if that is possible.
+    Local,
+    /// The request is checked again when its entry is applied, or in the View that it reads. Only a refusal needs a
+    /// read round.
+    Rechecked,
+    /// No later check would notice that this member lags. A read round comes first.
+    Confirmed,
+}
+
+/// The credentials of a request at this member.
+#[derive(Clone, Copy)]
+pub struct Access<'a> {
+    /// This member.
+    pub handle: &'a Handle,
+    /// What the request carries.
+    pub credentials: Credentials<'a>,
+}
+
+impl Access<'_> {
+    /// Whether [`Access::authorize`] would allow everything at once.
+    ///
+    /// Once the user root exists, the entry that enables authentication may be committed and not applied here yet.
+    pub fn is_unrestricted(self, freshness: Freshness) -> bool {
+        self.handle.with_auth(|auth| match freshness {
+            Freshness::Confirmed => !auth.is_enabled() && auth.user(ROOT).is_none(),
+            Freshness::Local | Freshness::Rechecked => !auth.is_enabled(),
+        })
+    }
+
+    /// Returns the caller and the View that allows the operation. The caller is nobody while authentication is off.
+    ///
+    /// # Errors
+    /// If the token is invalid, the operation is not allowed, or a required read round fails.
+    pub async fn authorize(self, operation: Operation<'_>, freshness: Freshness) -> Result<(Caller, View), Error> {
+        if (freshness != Freshness::Confirmed || self.is_unrestricted(freshness))
+            && let Ok(allowed) = self.decide(operation).await
+        {
+            return Ok(allowed);
+        }
+        match freshness {
+            Freshness::Local => _ = self.catch_up().await,
+            Freshness::Rechecked | Freshness::Confirmed => self.handle.linearizable().await?,
+        }
+        Ok(self.decide(operation).await?)
+    }
+
+    /// Tries to apply all committed entries, for at most the request timeout. Without a leader, only a token from a
+    /// login that this member has not applied yet is worth the wait. Returns whether it has caught up.
+    pub async fn catch_up(self) -> bool {
+        let handle = self.handle;
+        let login = self.token().and_then(|token| handle.tokens().index_of(token));
+        let leader = handle.status().leader;
+        // After a failure the local state decides.
+        if login.is_some_and(|index| index > handle.view().applied()) {
+            handle.linearizable().await.is_ok()
+        } else {
+            leader != 0 && matches!(handle.unless_leader_changes(leader, handle.linearizable()).await, Some(Ok(_)))
+        }
+    }
+
+    /// The token, if there is one and it is text.
+    fn token(&self) -> Option<&str> {
+        match self.credentials {
+            Credentials::Token(token) => std::str::from_utf8(token).ok(),
+            _ => None,
+        }
+    }
+
+    /// Decides in the current View.
+    async fn decide(self, operation: Operation<'_>) -> Result<(Caller, View), Refusal> {
+        // Tokens are revoked before the View is published, so a revoked token never gets that View's revision.
+        let view = self.handle.view();
+        if !view.auth().is_enabled() {
+            return Ok((Caller::default(), view));
+        }
+        let revision = view.auth().revision();
+        let caller = match self.credentials {
+            Credentials::MemberListCertificate if matches!(operation, Operation::Authenticated) => {
+                return Ok((Caller::default(), view));
+            }
+            Credentials::None | Credentials::MemberListCertificate => Caller::default(),
+            Credentials::CommonName(name) => Caller { user: name.to_owned(), revision },
+            Credentials::Token(_) => {
+                let token = self.token().ok_or(Refusal::InvalidAuthToken)?;
+                self.handle.tokens().resolve(token, revision).await.ok_or(Refusal::InvalidAuthToken)?
+            }
+        };
+        // A lease without keys needs no permission, but it does need a user.
+        if matches!(operation, Operation::WriteLease(_) | Operation::ReadLease(_)) {
+            view.may(&caller, Operation::Authenticated)?;
+        }
+        view.may(&caller, operation)?;
+        Ok((caller, view))
+    }
+}
+
+/// A caller whose auth revision never becomes old. It has whatever permissions `user` has at the time of a check.
+pub fn lasting(user: &str) -> Caller {
+    Caller { user: user.to_owned(), revision: u64::MAX }
+}

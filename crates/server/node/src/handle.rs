@@ -1,0 +1,548 @@
+//! The interface through which the edge uses the member.
+//!
+//! It assigns request ids, registers waiters, enforces the request timeout and maps failures to etcd's errors. All
+//! decisions about keys are left to Store.
+
+mod auth;
+pub mod budget;
+mod error;
+mod lease;
+mod maintenance;
+mod members;
+mod retry_buffer;
+
+pub use error::{Error, Unavailable};
+pub use retry_buffer::RetryBuffer;
+
+use crate::metrics;
+use crate::run::fail::Fatal;
+use crate::run::hub_loop::WatchStream;
+use crate::run::hub_queue::HubQueue;
+use crate::run::inbox::{Full, Inbox};
+use crate::run::keeper_loop::KeeperInput;
+use crate::run::store_executor::StoreExecutor;
+use crate::run::waiters::{AllWaiters, ProposalAnswer, Ticket};
+use crate::settings::Settings;
+use ::auth::{Passwords, Tokens};
+use arc_swap::ArcSwap;
+use budget::Budget;
+use disk::OsDisk;
+use member::core::{Input, Proposal, Rejection, Status};
+use member::corruption;
+use member::ids::{IdGenerator, MemberId, ReadId, RequestId};
+use peer::Peers;
+use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, Instant};
+use store::{Alarm, AlarmKind, Header, Refusal, Reply};
+use tokio::sync::watch;
+use tokio::time::error::Elapsed;
+
+/// How long a request waits on a full disk. This exceeds the latency of a healthy cluster, and is below the timeouts of
+/// clients and probes.
+const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// An immutable snapshot of this member's store.
+pub type View = store::View<OsDisk>;
+
+/// A handle to a running member. Cheap to clone.
+#[derive(Clone)]
+pub struct Handle(Arc<Parts>);
+
+/// The state behind a handle. Most of it is shared with the member's threads.
+pub struct Parts {
+    pub settings: Settings,
+    pub inbox: Arc<Inbox>,
+    pub waiters: Arc<AllWaiters>,
+    pub view: Arc<ArcSwap<View>>,
+    pub latest_status: Arc<ArcSwap<Status>>,
+    pub status: watch::Receiver<Arc<Status>>,
+    pub roster_changes: watch::Receiver<u64>,
+    pub peers: Peers,
+    /// Dropped after the fields that hold a View, so that the hub thread frees the keys and shutdown need not wait.
+    pub hub: HubQueue,
+    pub keeper: Sender<KeeperInput>,
+    pub ids: Arc<Mutex<IdGenerator>>,
+    pub stream_ids: Arc<AtomicU64>,
+    pub fatal: Fatal,
+    pub store: Arc<StoreExecutor>,
+    pub stopping: Arc<AtomicBool>,
+    /// When this member last observed the election of a leader.
+    pub leader_elected: Arc<Mutex<Option<Instant>>>,
+    /// Held by the request that raises the NOSPACE alarm.
+    pub raising_alarm: tokio::sync::Mutex<()>,
+    /// See [`Handle::disarm_threshold`]. Zero stands for `None`.
+    pub disarm_threshold: AtomicU64,
+    /// The memory budget for large responses.
+    pub budget: Budget,
+    /// Accounts for the proposals that are retained for a retry.
+    pub retry_buffer: RetryBuffer,
+    /// Shared with Store's worker, which reports logins and revocations.
+    pub tokens: Arc<Tokens>,
+    pub passwords: Passwords,
+}
+
+/// A reference that does not keep the member's state alive. The peer transport uses it, because the handle owns the
+/// transport.
+#[derive(Clone, Default)]
+pub struct WeakHandle(Weak<Parts>);
+
+impl WeakHandle {
+    /// Returns the handle.
+    ///
+    /// # Errors
+    /// If the member has stopped and all handles are dropped.
+    pub fn upgrade(&self) -> Result<Handle, Error> {
+        self.0.upgrade().map(Handle).ok_or_else(|| Unavailable::Stopped.into())
+    }
+}
+
+impl Handle {
+    /// Creates a handle from parts that may refer back to it.
+    pub(crate) fn new(parts: impl FnOnce(WeakHandle) -> Parts) -> Handle {
+        Handle(Arc::new_cyclic(|weak| parts(WeakHandle(weak.clone()))))
+    }
+
+    /// The member's settings.
+    pub fn settings(&self) -> &Settings {
+        &self.0.settings
+    }
+
+    /// The latest published View.
+    pub fn view(&self) -> View {
+        View::clone(&self.0.view.load())
+    }
+
+    /// A response header at `revision`.
+    pub fn header(&self, revision: i64) -> Header {
+        Header {
+            cluster_id: self.0.settings.cluster_id,
+            member_id: self.0.settings.member_id,
+            revision,
+            raft_term: self.status().term,
+        }
+    }
+
+    /// Whether a CORRUPT alarm is active that names this member or no specific member.
+    pub fn is_corrupt(&self) -> bool {
+        let view = self.0.view.load();
+        let me = self.0.settings.member_id;
+        corruption::is_marked_corrupt(view.alarms(), me)
+    }
+
+    /// Waits until [`Handle::is_corrupt`] is true.
+    pub async fn until_corrupt(&self) {
+        let mut changes = self.roster_changes();
+        while !self.is_corrupt() {
+            if changes.changed().await.is_err() {
+                // The member is stopping, which [`Handle::stream_ends`] reports.
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Whether the disk is full.
+    pub fn is_full(&self) -> bool {
+        self.0.fatal.is_full()
+    }
+
+    /// Core's latest status.
+    pub fn status(&self) -> Arc<Status> {
+        self.0.latest_status.load_full()
+    }
+
+    /// Raft's full status, or `None` after shutdown. The call may block on the disk.
+    pub fn raft_status(&self) -> Option<raft::Status> {
+        self.0.inbox.raft_status()
+    }
+
+    /// A receiver that is notified when the leader, the role or the term changes.
+    pub(crate) fn status_changes(&self) -> watch::Receiver<Arc<Status>> {
+        self.0.status.clone()
+    }
+
+    /// Whether this member is the leader, according to its latest status.
+    pub fn leads(&self) -> bool {
+        self.status().leader == self.0.settings.member_id
+    }
+
+    /// Whether there is a known leader.
+    pub fn has_leader(&self) -> bool {
+        self.status().leader != 0
+    }
+
+    /// Whether this member has observed the election of a leader after `instant`.
+    pub fn elected_since(&self, instant: Instant) -> bool {
+        self.0
+            .leader_elected
+            .lock()
+            .expect("the timestamp lock is not poisoned")
+            .is_some_and(|elected| elected > instant)
+    }
+
+    /// Counts changes of the roster and of the cluster's version.
+    pub fn roster_changes(&self) -> watch::Receiver<u64> {
+        self.0.roster_changes.clone()
+    }
+
+    /// The memory budget for large responses.
+    pub fn budget(&self) -> &Budget {
+        &self.0.budget
+    }
+
+    /// The links to other members.
+    pub fn peers(&self) -> &Peers {
+        &self.0.peers
+    }
+
+    /// Sets the metrics that mirror the member's state. Calls must not be concurrent, because each would add the same
+    /// increase to a counter.
+    pub fn refresh_metrics(&self) {
+        let view = self.view();
+        metrics::refresh(&self.status(), &view, self.settings());
+        self.peers().refresh_metrics(view.roster().members().map(|member| member.id));
+    }
+
+    /// Whether the member is stopping.
+    pub fn is_stopping(&self) -> bool {
+        self.0.stopping.load(Ordering::Relaxed)
+    }
+
+    /// A request id that this member has never used before.
+    pub(crate) fn next_id(&self) -> RequestId {
+        self.0.ids.lock().expect("the id lock is not poisoned").next_id()
+    }
+
+    /// A positive id for a lease whose client did not specify one.
+    pub fn next_lease_id(&self) -> i64 {
+        (self.next_id() & i64::MAX as u64) as i64
+    }
+
+    /// Proposes a command and waits until this member has applied it.
+    ///
+    /// The command is encoded before the future is created. `InternalRaftRequest` has a field for every kind of
+    /// request, and would make the future expensive to move.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the command is refused. [`Error::Unavailable`] on a temporary failure; the command may
+    /// then still take effect later.
+    pub fn propose(&self, request: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
+        let cost = store::request_cost_bytes(&request);
+        let prepared = self.prepare(request);
+        async move {
+            let prepared = prepared?;
+            if cost > 0 {
+                self.check_space(cost, prepared.data.len()).await?;
+            }
+            let pending = metrics::Pending::begin(&prepared.data);
+            let outcome = self.wait_for(prepared).await;
+            match outcome {
+                // A request that Store refuses is still a successful proposal.
+                Ok(_) | Err(Error::Refused(_)) => pending.applied(),
+                Err(Error::Unavailable(Unavailable::TooManyRequests | Unavailable::Stopped)) => pending.withdrawn(),
+                Err(Error::Unavailable(_) | Error::Other(_)) => drop(pending),
+            }
+            if let (Err(Error::Refused(Refusal::NoSpace)), Some(quota)) = (&outcome, self.0.settings.quota_bytes) {
+                // Either an alarm is active, or the quota was reached after the check above.
+                let view = self.view();
+                if !view.alarms().any(AlarmKind::NO_SPACE) && view.size_in_use_bytes() + cost >= quota {
+                    Box::pin(self.raise_no_space(quota, cost)).await?;
+                }
+            }
+            outcome
+        }
+    }
+
+    /// Whether the caller should use [`Handle::wait_for_space`] before proposing a client's request. This applies to
+    /// requests without a quota cost, such as deletions, which still have to be written. Other requests wait in
+    /// [`Handle::propose`].
+    pub fn would_wait(&self, request: &InternalRaftRequest) -> bool {
+        self.is_full() && store::request_cost_bytes(request) == 0
+    }
+
+    /// Waits up to a second for disk space, then refuses the command. `bytes` is its encoded size. It does not refuse
+    /// immediately, because space may become free soon and etcd's client retries without a pause. Internal requests
+    /// without a quota cost skip this check and wait for the disk.
+    ///
+    /// # Errors
+    /// If the disk stays full. Fails immediately if the waiting commands exceed their size limit.
+    pub async fn wait_for_space(&self, bytes: usize) -> Result<(), Error> {
+        let _queued = self.0.fatal.queue(bytes).ok_or(Unavailable::DiskFull)?;
+        let space = tokio::time::timeout(DISK_FULL_TIMEOUT, self.0.fatal.until_space());
+        space.await.map_err(|_| Unavailable::DiskFull.into())
+    }
+
+    fn prepare(&self, request: InternalRaftRequest) -> Result<Proposal, Error> {
+        let proposal = Proposal::new(self.next_id(), request, None);
+        if proposal.data.len() > self.0.settings.max_request_bytes {
+            return Err(Refusal::RequestTooLarge.into());
+        }
+        Ok(proposal)
+    }
+
+    async fn wait_for(&self, proposal: Proposal) -> Result<Reply, Error> {
+        let retained = self.0.retry_buffer.retain(&proposal);
+        let retry = || retained.as_ref().map(|retained| Input::Propose(retained.proposal.clone()));
+        self.submit_and_wait(proposal.id, Input::Propose(proposal), retry).await
+    }
+
+    /// Submits a proposal with this id to Core and waits for its outcome. If it was [lost in a leader
+    /// change](Rejection::Superseded), the input from `retry` is submitted, if there is one. The proposal takes effect
+    /// at most once.
+    async fn submit_and_wait(
+        &self,
+        id: RequestId,
+        first: Input,
+        retry: impl Fn() -> Option<Input>,
+    ) -> Result<Reply, Error> {
+        let started = Instant::now();
+        let mut input = first;
+        loop {
+            let ticket = self.submit(id, input)?;
+            let left = self.0.settings.request_timeout.saturating_sub(started.elapsed());
+            let answer = tokio::time::timeout(left, ticket.answer()).await;
+            if !matches!(answer, Ok(Some(Err(Rejection::Superseded)))) {
+                return self.outcome(answer, started);
+            }
+            input = retry().ok_or(Unavailable::TimeoutLeaderFailed)?;
+        }
+    }
+
+    /// Registers a waiter for `id` and submits the input to Core.
+    fn submit(&self, id: RequestId, input: Input) -> Result<Ticket<ProposalAnswer>, Error> {
+        if self.is_stopping() {
+            return Err(Unavailable::Stopped.into());
+        }
+        let ticket = self.0.waiters.proposals.register(id);
+        self.0.inbox.request(input).map_err(|Full| Unavailable::TooManyRequests)?;
+        Ok(ticket)
+    }
+
+    /// Converts a waiter's result or timeout into the result for the client.
+    fn outcome(&self, answer: Result<Option<ProposalAnswer>, Elapsed>, started: Instant) -> Result<Reply, Error> {
+        match answer {
+            Ok(Some(Ok(outcome))) => Ok(outcome?),
+            Ok(Some(Err(Rejection::TooMany))) => Err(Unavailable::TooManyRequests.into()),
+            Ok(Some(Err(Rejection::NotLeader | Rejection::Superseded))) => Err(Unavailable::NotLeader.into()),
+            Ok(Some(Err(Rejection::NoSuchMember))) => Err(Refusal::MemberNotFound.into()),
+            Ok(Some(Err(Rejection::LearnerNotReady))) => Err(Unavailable::LearnerNotReady.into()),
+            Ok(Some(Err(Rejection::TooFewStarted))) => Err(Refusal::MemberNotEnoughStarted.into()),
+            Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
+            Ok(None) => Err(Unavailable::Stopped.into()),
+        }
+    }
+
+    /// Waits until the View contains every write that was committed in the cluster before this call.
+    ///
+    /// # Errors
+    /// If no quorum confirms the leader in time.
+    pub async fn linearizable(&self) -> Result<(), Error> {
+        self.read_round(Inbox::read).await
+    }
+
+    /// Like [`Handle::linearizable`], and also confirms that this member is the leader.
+    ///
+    /// # Errors
+    /// Also fails as soon as this member is not the leader.
+    pub(crate) async fn linearizable_as_leader(&self) -> Result<(), Error> {
+        self.read_round(Inbox::read_as_leader).await
+    }
+
+    async fn read_round(&self, submit: fn(&Inbox, ReadId) -> Result<(), Full>) -> Result<(), Error> {
+        let id = self.next_id();
+        let started = Instant::now();
+        let ticket = self.0.waiters.reads.register(id);
+        submit(&self.0.inbox, id).map_err(|Full| Unavailable::TooManyRequests)?;
+        let mut answer = std::pin::pin!(ticket.answer());
+        let request_timeout = self.0.settings.request_timeout;
+        // Fail early if a full disk blocks the read, so that the client can try another member.
+        let timeout = if self.is_full() { DISK_FULL_TIMEOUT.min(request_timeout) } else { request_timeout };
+        let mut result = tokio::time::timeout(timeout, &mut answer).await;
+        if result.is_err() && !self.is_blocked_by_disk() {
+            result = tokio::time::timeout(request_timeout.saturating_sub(started.elapsed()), answer).await;
+        }
+        match result {
+            Ok(Some(Ok(()))) => Ok(()),
+            Ok(Some(Err(Rejection::NotLeader))) => Err(Unavailable::NotLeader.into()),
+            Ok(Some(Err(Rejection::NotApplied))) | Err(_) if self.is_blocked_by_disk() => {
+                Err(Unavailable::DiskFull.into())
+            }
+            Ok(Some(Err(Rejection::NotApplied))) => Err(Unavailable::TimeoutWaitApplied.into()),
+            Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
+            Ok(None) => Err(Unavailable::Stopped.into()),
+        }
+    }
+
+    /// If there is a leader and the disk is full, a slow read is attributed to the disk.
+    fn is_blocked_by_disk(&self) -> bool {
+        self.is_full() && self.has_leader()
+    }
+
+    /// Transfers leadership to `to` and waits until the transfer is complete.
+    ///
+    /// # Errors
+    /// If this member is not the leader, `to` is not a voter, or the transfer times out.
+    pub async fn move_leader(&self, to: MemberId) -> Result<(), Error> {
+        let status = self.status();
+        if status.leader != self.0.settings.member_id {
+            return Err(Unavailable::NotLeader.into());
+        }
+        if !self.view().conf_state().voters.contains(&to) {
+            return Err(Unavailable::BadLeaderTransferee.into());
+        }
+        if to == status.leader {
+            return Ok(());
+        }
+        self.0.inbox.request(Input::Transfer(to)).map_err(|_| Unavailable::TooManyRequests)?;
+        let mut changes = self.status_changes();
+        let moved = async { changes.wait_for(|status| status.leader == to).await.is_ok() };
+        match tokio::time::timeout(self.0.settings.request_timeout, moved).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(Unavailable::Stopped.into()),
+            Err(_) => Err(Unavailable::TransferTimeout.into()),
+        }
+    }
+
+    /// Runs `work`, then runs Core on all input that it has submitted, as one batch.
+    pub fn gather<R>(&self, work: impl FnOnce() -> R) -> R {
+        self.0.inbox.gather(work)
+    }
+
+    /// A new watch stream.
+    pub fn watch(&self) -> WatchStream {
+        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids)
+    }
+
+    /// Resolves with the reason when a stream must end: the member stops, or `require_leader` is set and there has been
+    /// no leader for three election timeouts.
+    pub async fn stream_ends(&self, require_leader: bool) -> Unavailable {
+        stream_end_reason(self.status_changes(), 3 * self.0.settings.election_timeout, require_leader).await
+    }
+
+    /// Refuses a write that grows the database if it exceeds the quota or the disk is full. A full disk affects only
+    /// this member, so clients can fail over to another one.
+    async fn check_space(&self, cost: u64, bytes: usize) -> Result<(), Error> {
+        if self.is_full() {
+            self.wait_for_space(bytes).await?;
+        }
+        let Some(quota) = self.0.settings.quota_bytes else { return Ok(()) };
+        let view = self.0.view.load_full();
+        if view.size_in_use_bytes() + cost < quota {
+            return Ok(());
+        }
+        // Raise the alarm again if it was disarmed while the quota is still exceeded.
+        let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
+        if !view.alarms().iter().any(|raised| raised == alarm) {
+            Box::pin(self.raise_no_space(quota, cost)).await?;
+        }
+        Err(Refusal::NoSpace.into())
+    }
+
+    /// Raises this member's NOSPACE alarm, unless another request is already doing so.
+    async fn raise_no_space(&self, quota: u64, cost: u64) -> Result<(), Error> {
+        if let Ok(_raising) = self.0.raising_alarm.try_lock() {
+            let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id, alarm: 1 };
+            let raise = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
+            self.record_over_quota(cost);
+            tracing::warn!(quota_size_bytes = quota, "message exceeded backend quota; raising alarm");
+            // The client is refused even if raising the alarm fails.
+            match self.wait_for(self.prepare(raise)?).await {
+                Ok(_) => tracing::warn!(
+                    "quota-bytes" = quota,
+                    "the database has reached its quota; raised the NOSPACE alarm"
+                ),
+                Err(error) => tracing::warn!("quota-bytes" = quota, %error, "cannot raise the NOSPACE alarm"),
+            }
+        }
+        Ok(())
+    }
+
+    fn timed_out(&self, started: Instant) -> Unavailable {
+        let elected = *self.0.leader_elected.lock().expect("the timestamp lock is not poisoned");
+        let window = 2 * self.0.settings.election_timeout;
+        timeout_reason(started, elected, window, self.was_connected(started))
+    }
+
+    /// Whether this member has been connected since `started` to the leader or, as the leader, to a quorum. Returns
+    /// true if there is no leader.
+    fn was_connected(&self, started: Instant) -> bool {
+        let me = self.0.settings.member_id;
+        let linked = |id| self.0.peers.active_since(id).is_some_and(|since| since < started);
+        match self.status().leader {
+            0 => true,
+            leader if leader != me => linked(leader),
+            _ => {
+                let view = self.view();
+                let voters = &view.conf_state().voters;
+                voters.iter().filter(|&&id| id == me || linked(id)).count() > voters.len() / 2
+            }
+        }
+    }
+}
+
+/// Chooses among etcd's three timeout errors. An election within `window` after `started` is taken as the cause.
+fn timeout_reason(started: Instant, elected: Option<Instant>, window: Duration, was_connected: bool) -> Unavailable {
+    match elected {
+        Some(elected) if started < elected && started + window > elected => Unavailable::TimeoutLeaderFailed,
+        _ if !was_connected => Unavailable::TimeoutConnectionLost,
+        _ => Unavailable::Timeout,
+    }
+}
+
+/// See [`Handle::stream_ends`].
+async fn stream_end_reason(
+    mut changes: watch::Receiver<Arc<Status>>,
+    timeout: Duration,
+    require_leader: bool,
+) -> Unavailable {
+    // Core drops the sender at shutdown. The last value remains readable after that.
+    while changes.wait_for(|status| require_leader && status.leader == 0).await.is_ok() {
+        let back = changes.wait_for(|status| status.leader != 0);
+        match tokio::time::timeout(timeout, back).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(_)) => return Unavailable::Stopped,
+            Err(_) => return Unavailable::NoLeader,
+        }
+    }
+    Unavailable::Stopped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeout_errors_match_etcd() {
+        let (started, window) = (Instant::now(), Duration::from_secs(2));
+        let after = |seconds| Some(started + Duration::from_secs(seconds));
+        let reason = |elected, was_connected| timeout_reason(started, elected, window, was_connected);
+        assert_eq!(reason(after(1), false), Unavailable::TimeoutLeaderFailed);
+        assert_eq!(reason(after(3), false), Unavailable::TimeoutConnectionLost);
+        assert_eq!(
+            reason(after(0), false),
+            Unavailable::TimeoutConnectionLost,
+            "the leader was elected before the request"
+        );
+        assert_eq!(reason(None, true), Unavailable::Timeout);
+    }
+
+    #[tokio::test]
+    async fn streams_end_at_shutdown_with_or_without_a_leader() {
+        for leader in [0, 1] {
+            for require_leader in [false, true] {
+                let (sender, changes) = watch::channel(Arc::new(Status { leader, ..Status::default() }));
+                let mut end = std::pin::pin!(stream_end_reason(changes, Duration::from_secs(60), require_leader));
+                tokio::select! {
+                    biased;
+                    early = &mut end => panic!("{early:?}"),
+                    () = std::future::ready(()) => drop(sender),
+                }
+                assert_eq!(end.await, Unavailable::Stopped);
+            }
+        }
+        let (_sender, changes) = watch::channel(Arc::new(Status::default()));
+        assert_eq!(stream_end_reason(changes, Duration::ZERO, true).await, Unavailable::NoLeader);
+    }
+}

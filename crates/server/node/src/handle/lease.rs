@@ -1,0 +1,212 @@
+//! Lease requests. Only the leader knows the deadlines, so followers forward these requests to it.
+
+use super::{Error, Handle, Unavailable};
+use crate::run::keeper_loop::KeeperInput;
+use bytes::Bytes;
+use member::keeper::{NotLeading, Remaining};
+use net::descriptors::FORWARDS;
+use std::time::{Duration, Instant};
+use tokio::sync::{oneshot, watch};
+
+/// The result of `LeaseTimeToLive`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TimeToLive {
+    /// Whole seconds left; −1 for a lease that does not exist.
+    pub ttl: i64,
+    /// The granted TTL in seconds.
+    pub granted_ttl: i64,
+    /// The attached keys in key order, if requested.
+    pub keys: Vec<Bytes>,
+}
+
+/// The interval between attempts to reach a leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long the leader may take to apply what it has committed (etcd: 1 s).
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Handle {
+    /// Renews a lease and returns its TTL, or 0 if the lease does not exist.
+    ///
+    /// # Errors
+    /// If no leader responds in time.
+    pub async fn keep_alive(&self, id: i64) -> Result<i64, Error> {
+        let deadline = Instant::now() + self.0.settings.request_timeout;
+        loop {
+            let leader = self.status().leader;
+            if leader == self.0.settings.member_id {
+                match self.keep_alive_as_leader(id).await {
+                    Ok(ttl) => return Ok(ttl),
+                    Err(Error::Unavailable(Unavailable::NotLeader)) => {}
+                    Err(error) => return Err(error),
+                }
+            } else if leader != 0 {
+                // Boxed, so that the leader's renewals do not carry the large future of a request to a peer.
+                let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
+                if let Some((sent, Ok(ttl))) = Box::pin(self.forward(leader, deadline, renewal)).await
+                    && self.is_fresh(sent)
+                {
+                    return Ok(ttl);
+                }
+            }
+            self.wait_before_retry(leader, deadline).await?;
+        }
+    }
+
+    /// Renews a lease as the leader. Also serves renewals that followers forward.
+    ///
+    /// # Errors
+    /// If this member is not the leader.
+    pub(crate) async fn keep_alive_as_leader(&self, id: i64) -> Result<i64, Error> {
+        let deadline = Instant::now() + self.0.settings.request_timeout;
+        loop {
+            let started = Instant::now();
+            // The read round, shared with concurrent reads, confirms that this member is still the leader and has
+            // applied all committed entries. A stalled disk blocks it only until another leader is elected; the caller
+            // then retries there.
+            self.linearizable_as_leader().await?;
+            let (reply, receiver) = oneshot::channel();
+            self.send_to_keeper(KeeperInput::KeepAlive(id, reply))?;
+            let renewed = receiver.await.map_err(|_| Unavailable::Stopped)?;
+            if self.is_fresh(started) {
+                return renewed.map(|ttl| ttl.unwrap_or(0)).map_err(|NotLeading| Unavailable::NotLeader.into());
+            }
+            self.wait_before_retry(self.0.settings.member_id, deadline).await?;
+        }
+    }
+
+    /// Whether the result of a renewal may still be returned. It is valid for one election timeout. After that, this
+    /// process may have been paused, and another leader may be expiring leases (`docs/decisions/007-renewals.md`).
+    fn is_fresh(&self, started: Instant) -> bool {
+        started.elapsed() <= self.0.settings.election_timeout
+    }
+
+    /// The remaining time of a lease.
+    ///
+    /// # Errors
+    /// If no leader responds in time.
+    pub async fn time_to_live(&self, id: i64, keys: bool) -> Result<TimeToLive, Error> {
+        let deadline = Instant::now() + self.0.settings.request_timeout;
+        loop {
+            let leader = self.status().leader;
+            if leader == self.0.settings.member_id {
+                match self.time_to_live_as_leader(id, keys).await {
+                    Err(Error::Unavailable(Unavailable::NotLeader)) => {}
+                    reply => return reply,
+                }
+            } else if leader != 0
+                && let Some(Ok(left)) =
+                    self.forward(leader, deadline, self.0.peers.lease_time_to_live(leader, id, keys)).await
+            {
+                return Ok(TimeToLive { ttl: left.ttl, granted_ttl: left.granted_ttl, keys: left.keys });
+            }
+            self.wait_before_retry(leader, deadline).await?;
+        }
+    }
+
+    /// The remaining time of a lease, read from this member as the leader.
+    ///
+    /// # Errors
+    /// If this member is not the leader.
+    pub(crate) async fn time_to_live_as_leader(&self, id: i64, keys: bool) -> Result<TimeToLive, Error> {
+        self.wait_applied().await?;
+        let (reply, receiver) = oneshot::channel();
+        self.send_to_keeper(KeeperInput::Remaining(id, reply))?;
+        match receiver.await.map_err(|_| Unavailable::Stopped)? {
+            Err(NotLeading) => Err(Unavailable::NotLeader.into()),
+            Ok(None) => Ok(TimeToLive { ttl: -1, granted_ttl: 0, keys: Vec::new() }),
+            Ok(Some(Remaining { granted_seconds, left_seconds })) => {
+                let keys = if keys { self.view().lease_keys(id) } else { Vec::new() };
+                Ok(TimeToLive { ttl: left_seconds, granted_ttl: granted_seconds, keys })
+            }
+        }
+    }
+
+    /// All leases, ordered by expiry.
+    ///
+    /// # Errors
+    /// When the member stops.
+    pub async fn leases(&self) -> Result<Vec<i64>, Error> {
+        let (reply, receiver) = oneshot::channel();
+        self.send_to_keeper(KeeperInput::List(reply))?;
+        Ok(receiver.await.map_err(|_| Unavailable::Stopped)?)
+    }
+
+    fn send_to_keeper(&self, input: KeeperInput) -> Result<(), Error> {
+        self.0.keeper.send(input).map_err(|_| Unavailable::Stopped.into())
+    }
+
+    /// Waits until this member has applied all currently committed entries.
+    pub(super) async fn wait_applied(&self) -> Result<(), Error> {
+        if self.view().applied() >= self.status().commit {
+            return Ok(());
+        }
+        // A read round completes when all committed entries are applied.
+        match tokio::time::timeout(APPLY_TIMEOUT, self.linearizable_as_leader()).await {
+            Ok(applied) => applied,
+            Err(_) => Err(Unavailable::TimeoutWaitApplied.into()),
+        }
+    }
+
+    /// Begins a request to `leader` when a connection is available. Returns `None` if there is none before the deadline,
+    /// or if the leader changes.
+    async fn forward<T>(&self, leader: u64, deadline: Instant, request: impl Future<Output = T>) -> Option<T> {
+        let reply = async {
+            let _permit = tokio::time::timeout_at(deadline.into(), FORWARDS.acquire()).await.ok()?;
+            Some(request.await)
+        };
+        self.unless_leader_changes(leader, reply).await?
+    }
+
+    /// Waits for a response from `leader`. Returns `None` if the leader changes first, because a paused process may not
+    /// respond for a long time.
+    pub(crate) async fn unless_leader_changes<T>(&self, leader: u64, reply: impl Future<Output = T>) -> Option<T> {
+        let mut changes = self.status_changes();
+        let leader_changed = async {
+            // The channel closes at shutdown, which is reported to the client separately.
+            while self.status().leader == leader && changes.changed().await.is_ok() {}
+        };
+        tokio::select! {
+            reply = reply => Some(reply),
+            () = leader_changed => None,
+        }
+    }
+
+    /// Pauses after a failed request to the leader `tried`, which is 0 if there was no leader.
+    pub(super) async fn wait_before_retry(&self, tried: u64, deadline: Instant) -> Result<(), Error> {
+        if Instant::now() + RETRY_INTERVAL > deadline {
+            let reason = if self.has_leader() { Unavailable::Timeout } else { Unavailable::NoLeader };
+            return Err(reason.into());
+        }
+        // Retry immediately if the leader changes.
+        let _ =
+            tokio::time::timeout(RETRY_INTERVAL, until(self.status_changes(), |status| status.leader != tried)).await;
+        Ok(())
+    }
+}
+
+/// Waits until the value meets `condition`. Other changes do not end the wait, and neither does a closed channel.
+async fn until<T>(mut changes: watch::Receiver<T>, condition: impl Fn(&T) -> bool) {
+    if changes.wait_for(condition).await.is_err() {
+        // The sender is gone, so the value never changes again.
+        std::future::pending().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::pin::pin;
+
+    #[test]
+    fn only_a_new_leader_ends_the_pause_before_a_retry() {
+        let (leader, changes) = watch::channel(1);
+        leader.send_replace(0);
+        let mut change = pin!(until(changes, |leader| *leader != 0));
+        assert_eq!(change.as_mut().now_or_never(), None, "the leader was lost before the pause");
+        leader.send_replace(0);
+        assert_eq!(change.as_mut().now_or_never(), None, "there is still no leader");
+        leader.send_replace(2);
+        assert_eq!(change.now_or_never(), Some(()));
+    }
+}

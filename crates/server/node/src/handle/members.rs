@@ -1,0 +1,247 @@
+//! Membership changes: adding, removing, updating and promoting members.
+
+use super::{Error, Handle, Unavailable};
+use crate::metrics;
+use bytes::Bytes;
+use member::core::{Input, Promotion};
+use member::ids::{MemberId, RequestId};
+use peer::PromoteError;
+use prost::Message;
+use proto::etcdserverpb;
+use proto::raftpb::{self, ConfChangeType as Kind};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use store::roster::{self, Member};
+use store::{MemberAddReply, Refusal, Reply};
+
+/// A member counts as healthy after it has been connected for this long, as in etcd.
+const HEALTHY_AFTER: Duration = Duration::from_secs(5);
+
+impl Handle {
+    /// Adds a member with these peer URLs. Returns it and the new member list.
+    ///
+    /// # Errors
+    /// If the quorum would be at risk (`--strict-reconfig-check`), a URL belongs to another member, or the learner
+    /// limit is reached.
+    pub async fn add_member(&self, peer_urls: Vec<String>, is_learner: bool) -> Result<MemberAddReply, Error> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+        let id = roster::identity::member_id(&peer_urls, "", Some(now.cast_signed()));
+        let member = Member { id, peer_urls, is_learner, ..Member::default() };
+        self.check_addition(&member)?;
+        let kind = if is_learner { Kind::ConfChangeAddLearnerNode } else { Kind::ConfChangeAddNode };
+        match self.change(kind, id, roster::member_to_json(&member)).await? {
+            Reply::MemberAdd(reply) => Ok(reply),
+            other => Err(unexpected("adding a member", &other)),
+        }
+    }
+
+    /// Removes a member permanently. Returns the new member list.
+    ///
+    /// # Errors
+    /// If there is no such member, or the quorum would be at risk (`--strict-reconfig-check`).
+    pub async fn remove_member(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
+        self.check_removal(id)?;
+        self.change_members(Kind::ConfChangeRemoveNode, id, Vec::new()).await
+    }
+
+    /// Changes the peer URLs of a member. Returns the new member list.
+    ///
+    /// # Errors
+    /// When there is no such member, or a URL belongs to another one.
+    pub async fn update_member(
+        &self,
+        id: MemberId,
+        peer_urls: Vec<String>,
+    ) -> Result<Vec<etcdserverpb::Member>, Error> {
+        let member = Member { id, peer_urls, ..Member::default() };
+        self.change_members(Kind::ConfChangeUpdateNode, id, roster::member_to_json(&member)).await
+    }
+
+    async fn change_members(
+        &self,
+        kind: Kind,
+        id: MemberId,
+        context: Vec<u8>,
+    ) -> Result<Vec<etcdserverpb::Member>, Error> {
+        match self.change(kind, id, context).await? {
+            Reply::Members(reply) => Ok(reply.members),
+            other => Err(unexpected("a membership change", &other)),
+        }
+    }
+
+    /// Proposes a configuration change and waits until this member has applied it.
+    async fn change(&self, kind: Kind, id: MemberId, context: Vec<u8>) -> Result<Reply, Error> {
+        let request = self.next_id();
+        let change = encoded_change(request, kind, id, context);
+        let input = || Input::ProposeChange(request, raft::EntryKind::ConfChange, change.clone());
+        self.submit_and_wait(request, input(), || Some(input())).await
+    }
+
+    /// A new voter counts towards the quorum size, but cannot vote until it has started.
+    fn check_addition(&self, new: &Member) -> Result<(), Error> {
+        if !self.0.settings.strict_reconfig_check {
+            return Ok(());
+        }
+        let view = self.view();
+        let reason = if !new.is_learner && !view.roster().can_add_voter() {
+            Error::from(Refusal::MemberNotEnoughStarted)
+        } else {
+            let (healthy, voters) = self.healthy_voters();
+            if voters == 1 || healthy > voters.div_ceil(2) {
+                return Ok(());
+            }
+            Unavailable::Unhealthy.into()
+        };
+        tracing::warn!("requested-member-add" = ?new.peer_urls, error = %reason, "rejecting member add request");
+        Err(reason)
+    }
+
+    fn check_removal(&self, id: MemberId) -> Result<(), Error> {
+        let view = self.view();
+        let is_learner = view.roster().get(id).is_some_and(|member| member.is_learner);
+        if !self.0.settings.strict_reconfig_check || is_learner {
+            return Ok(());
+        }
+        let reason = if !view.roster().can_remove_voter(id) {
+            Error::from(Refusal::MemberNotEnoughStarted)
+        } else {
+            let is_down = id != self.0.settings.member_id && self.0.peers.active_since(id).is_none();
+            let (healthy, voters) = self.healthy_voters();
+            if is_down || healthy > 1 + voters.saturating_sub(1) / 2 {
+                return Ok(());
+            }
+            Unavailable::Unhealthy.into()
+        };
+        let member = format!("{id:x}");
+        tracing::warn!("requested-member-remove-id" = member, error = %reason, "rejecting member remove request");
+        Err(reason)
+    }
+
+    /// Returns the number of healthy voters, including this member, and the number of all voters.
+    fn healthy_voters(&self) -> (usize, usize) {
+        let view = self.view();
+        let voters: Vec<MemberId> = view.roster().members().filter(|it| !it.is_learner).map(|it| it.id).collect();
+        (voters.iter().filter(|id| self.is_healthy(**id)).count(), voters.len())
+    }
+
+    fn is_healthy(&self, id: MemberId) -> bool {
+        let since = self.0.peers.active_since(id);
+        id == self.0.settings.member_id || since.is_some_and(|since| since.elapsed() > HEALTHY_AFTER)
+    }
+
+    /// Promotes a learner and returns the new member list. A follower forwards the request, because only the leader
+    /// knows the learner's progress. The leader checks the caller again, by `token`.
+    ///
+    /// # Errors
+    /// If the learner does not exist or is too far behind, too few voters have started, or no leader responds in time.
+    pub async fn promote(&self, id: MemberId, token: Option<Bytes>) -> Result<Vec<etcdserverpb::Member>, Error> {
+        let deadline = Instant::now() + self.0.settings.request_timeout;
+        // A leader that did not respond may still have promoted the learner.
+        let mut may_be_promoted = false;
+        loop {
+            let leader = self.status().leader;
+            let answer = if leader == self.0.settings.member_id {
+                self.promote_as_leader(id).await
+            } else if token.is_none() && leader != 0 && self.is_auth_enabled() {
+                // A client's certificate cannot be forwarded.
+                return Err(Unavailable::NotLeader.into());
+            } else {
+                self.promote_at(leader, id, token.clone()).await
+            };
+            match answer {
+                Err(Error::Unavailable(Unavailable::NotLeader)) => {}
+                Err(Error::Refused(Refusal::MemberNotLearner)) if may_be_promoted => {
+                    self.linearizable().await?;
+                    return Ok(self.view().roster().to_wire());
+                }
+                answer => return answer,
+            }
+            may_be_promoted |= leader != 0;
+            self.wait_before_retry(leader, deadline).await?;
+        }
+    }
+
+    /// Forwards the promotion to the leader. Returns `NotLeader` if it does not respond.
+    async fn promote_at(
+        &self,
+        leader: MemberId,
+        id: MemberId,
+        token: Option<Bytes>,
+    ) -> Result<Vec<etcdserverpb::Member>, Error> {
+        let forwarded = async { if leader == 0 { None } else { Some(self.0.peers.promote(leader, id, token).await) } };
+        Err(match self.unless_leader_changes(leader, forwarded).await.flatten() {
+            None => Unavailable::NotLeader.into(),
+            Some(Ok(members)) => return Ok(members),
+            Some(Err(PromoteError::NotFound)) => Refusal::MemberNotFound.into(),
+            Some(Err(PromoteError::NotLearner)) => Refusal::MemberNotLearner.into(),
+            Some(Err(PromoteError::NotReady)) => Unavailable::LearnerNotReady.into(),
+            Some(Err(PromoteError::Other(reason))) => {
+                let leader = format!("{leader:x}");
+                tracing::debug!("remote-peer-id" = leader, reason, "the leader has not promoted the learner");
+                Unavailable::NotLeader.into()
+            }
+        })
+    }
+
+    /// Promotes a learner that has caught up and is healthy. Returns false if it is not ready.
+    ///
+    /// # Errors
+    /// If this member is not the leader, and in the same cases as [`Handle::promote`].
+    pub(crate) async fn promote_if_ready(&self, id: MemberId) -> Result<bool, Error> {
+        if !self.is_healthy(id) {
+            return Ok(false);
+        }
+        match self.try_promotion(id).await {
+            Ok(_) => {
+                metrics::promoted(None);
+                Ok(true)
+            }
+            Err(Error::Unavailable(Unavailable::LearnerNotReady)) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Promotes a learner as the leader. The metrics count every attempt, including forwarded ones.
+    async fn promote_as_leader(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
+        let outcome = self.try_promotion(id).await;
+        match &outcome {
+            Err(Error::Unavailable(Unavailable::NotLeader)) => {}
+            outcome => metrics::promoted(outcome.as_ref().err().map(|error| PromoteError::from(error).to_string())),
+        }
+        outcome
+    }
+
+    async fn try_promotion(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
+        self.wait_applied().await?;
+        let request = self.next_id();
+        let is_allowed = !self.0.settings.strict_reconfig_check || self.view().roster().can_promote_learner();
+        let change =
+            is_allowed.then(|| encoded_change(request, Kind::ConfChangeAddNode, id, roster::promotion_to_json(id)));
+        let started = Instant::now();
+        let ticket = self.submit(request, Input::Promote(Promotion { request, member: id, change }))?;
+        let answer = tokio::time::timeout(self.0.settings.request_timeout, ticket.answer()).await;
+        match self.outcome(answer, started)? {
+            Reply::Members(reply) => Ok(reply.members),
+            other => Err(unexpected("a promotion", &other)),
+        }
+    }
+}
+
+fn encoded_change(request: RequestId, kind: Kind, id: MemberId, context: Vec<u8>) -> Bytes {
+    let change = raftpb::ConfChange { id: request, r#type: kind.into(), node_id: id, context: context.into() };
+    change.encode_to_vec().into()
+}
+
+fn unexpected(operation: &str, reply: &Reply) -> Error {
+    Error::Other(format!("unexpected reply to {operation}: {reply:?}"))
+}
+
+impl From<&Error> for PromoteError {
+    fn from(error: &Error) -> PromoteError {
+        match error {
+            Error::Refused(Refusal::MemberNotFound) => PromoteError::NotFound,
+            Error::Refused(Refusal::MemberNotLearner) => PromoteError::NotLearner,
+            Error::Unavailable(Unavailable::LearnerNotReady) => PromoteError::NotReady,
+            other => PromoteError::Other(other.to_string()),
+        }
+    }
+}

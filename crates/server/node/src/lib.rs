@@ -1,0 +1,29 @@
+//! A running member: the threads around the crate `member`, and the [`Handle`] through which front ends use them.
+//!
+//! ```text
+//!   start ─▶ tasks ─▶ handle ─▶ run ─▶ metrics
+//! ```
+//!
+//! This crate serves no client and reads no flag. All decisions about keys are left to the crate `store`.
+
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+pub mod access;
+mod exit;
+pub mod first_start;
+mod handle;
+pub mod metrics;
+mod run;
+#[cfg(test)]
+mod scratch;
+mod settings;
+mod start;
+pub mod tasks;
+
+pub use exit::{exit_by_signal, is_pid_1};
+pub use handle::{Error, Handle, Unavailable, View, budget};
+pub use run::fail::{DISK_FULL_ADVICE, FULL};
+pub use run::hub_loop::WatchStream;
+pub use run::hub_views::StreamViews;
+pub use settings::Settings;
+pub use start::{Options, Running, start};

@@ -1,0 +1,64 @@
+//! The metrics that mirror the member's current state.
+
+use super::table::TABLE;
+use crate::settings::Settings;
+use disk::OsDisk;
+use member::core::Status;
+use prometheus::IntGaugeVec;
+use store::View;
+use syntax::{hex, version};
+use telemetry::metrics::{raise, saturating_i64};
+
+/// Sets them for a scrape.
+pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings) {
+    let table = &*TABLE;
+    let me = hex(settings.member_id);
+
+    table.has_leader.set(i64::from(status.leader != 0));
+    table.is_leader.set(i64::from(status.leader == status.id));
+    table.is_learner.set(i64::from(status.is_learner));
+    raise(&table.leader_changes, status.leader_changes);
+    raise(&table.reads_failed, status.lost_rounds);
+    table.proposals_applied.set(saturating_i64(status.applied));
+    table.proposals_committed.set(saturating_i64(status.commit));
+    table.quota.set(settings.quota_bytes.map_or(0, saturating_i64));
+    set_info(&table.server_id, &[&me]);
+    set_info(&table.server_version, &[version::SERVER]);
+    if let Some(version) = view.roster().cluster_version() {
+        set_info(&table.cluster_version, &[major_minor(version)]);
+    }
+
+    table.size.set(saturating_i64(view.size_bytes()));
+    table.size_in_use.set(saturating_i64(view.size_in_use_bytes()));
+    table.current_revision.set(view.revision());
+    table.compact_revision.set(view.compacted());
+    table.auth_revision.set(saturating_i64(view.auth().revision()));
+    raise(&table.ranges, table.ranges_applied.get() + table.ranges_read.get());
+    raise(&table.txns, table.txns_applied.get() + table.txns_read.get());
+    table.alarms.reset();
+    for alarm in view.alarms().iter() {
+        table.alarms.with_label_values(&[hex(alarm.member), alarm.kind.to_string()]).set(1);
+    }
+}
+
+/// Sets a single row to 1. Its labels carry the information.
+fn set_info(gauges: &IntGaugeVec, labels: &[&str]) {
+    gauges.reset();
+    gauges.with_label_values(labels).set(1);
+}
+
+/// `3.7.0` → `3.7`.
+fn major_minor(version: &str) -> &str {
+    version.rsplit_once('.').map_or(version, |(major_minor, _)| major_minor)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::major_minor;
+
+    #[test]
+    fn the_version_label_has_major_and_minor() {
+        assert_eq!(major_minor("3.7.0"), "3.7");
+        assert_eq!(major_minor("odd"), "odd");
+    }
+}

@@ -1,0 +1,206 @@
+//! Runs Core one round at a time, and ticks it from the core thread. `member/src/core/dispatch.rs` defines the order in
+//! which Core's outputs are dispatched.
+
+use super::deferred_commits::DeferredCommits;
+use super::inbox::{Batch, Consumer, Inbox, Wakeup};
+use super::keeper_loop::KeeperInput;
+use super::log_executor::{LogExecutor, LogJob};
+use super::raft_log::{self, RaftLogger};
+use super::store_executor::StoreExecutor;
+use super::store_worker::StoreJob;
+use super::waiters::AllWaiters;
+use arc_swap::ArcSwap;
+use member::core::{Apply, Core, Executor, Input, InvalidMessage, Outputs, Rejection, Status};
+use member::ids::{Index, ReadId, RequestId};
+use member::log::Release;
+use peer::Peers;
+use raft::{Append, Fetch, Message};
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::time::{Duration, Instant};
+use std::vec::Drain;
+use tokio::sync::watch;
+
+/// The destinations of Core's outputs. Dropping this shuts down Log and Store.
+pub struct Downstream {
+    pub log: Arc<LogExecutor>,
+    pub log_reader: Sender<Fetch>,
+    pub store: Arc<StoreExecutor>,
+    pub keeper: Sender<KeeperInput>,
+    pub peers: Peers,
+    pub waiters: Arc<AllWaiters>,
+    /// Tracks a commit index that followers have not received yet. The store thread polls it.
+    pub deferred_commits: Arc<DeferredCommits>,
+    /// Updated on every change of Core's status.
+    pub latest_status: Arc<ArcSwap<Status>>,
+    /// Updated only when the leader, its liveness, the role or the term changes, because each update wakes all
+    /// receivers.
+    pub status: watch::Sender<Arc<Status>>,
+}
+
+impl Drop for Downstream {
+    fn drop(&mut self) {
+        self.log.close();
+        // This fails only if Store has already stopped.
+        let _ = self.store.put(StoreJob::End);
+    }
+}
+
+/// Core and the state that a round needs. The inbox ensures that only one thread at a time runs it.
+pub struct Driver {
+    core: Core,
+    downstream: Downstream,
+    /// The input of the next round.
+    batch: Batch,
+    outputs: Outputs,
+    published: Arc<Status>,
+    raft_log: RaftLogger,
+}
+
+impl Driver {
+    /// Publishes Core's initial status.
+    pub fn new(core: Core, downstream: Downstream) -> Driver {
+        let published = Arc::new(core.status());
+        downstream.latest_status.store(published.clone());
+        downstream.status.send_replace(published.clone());
+        Driver {
+            core,
+            downstream,
+            batch: Batch::default(),
+            outputs: Outputs::default(),
+            published,
+            raft_log: RaftLogger::default(),
+        }
+    }
+
+    /// Dispatches Core's outputs. Returns false if Log or Store has stopped.
+    fn dispatch_outputs(&mut self) -> bool {
+        let Driver { outputs, downstream, raft_log, .. } = self;
+        crate::metrics::sending(&outputs.messages);
+        crate::metrics::reads_failed(&outputs.failed_reads);
+        let mut dispatcher = Dispatcher { downstream, raft_log, is_running: true };
+        outputs.dispatch(&mut dispatcher);
+        dispatcher.is_running
+    }
+
+    fn publish_status(&mut self) {
+        let status = self.core.status();
+        if status == *self.published {
+            return;
+        }
+        if status.leader_term() != self.published.leader_term() {
+            // Keeper expires leases only while this member is the leader.
+            let _ = self.downstream.keeper.send(KeeperInput::Leads(status.leader_term()));
+        }
+        let leadership = |status: &Status| (status.leader, status.leader_is_silent, status.term, status.role);
+        let leadership_changed = leadership(&status) != leadership(&self.published);
+        let before = std::mem::replace(&mut self.published, Arc::new(status));
+        self.downstream.latest_status.store(self.published.clone());
+        if leadership_changed {
+            self.downstream.status.send_replace(self.published.clone());
+        }
+        // Logging comes last because it may be slow.
+        raft_log::on_leader(before.leader, &self.published);
+    }
+}
+
+impl Consumer for Driver {
+    fn batch(&mut self) -> &mut Batch {
+        &mut self.batch
+    }
+
+    fn round(&mut self) -> bool {
+        let Driver { core, batch, outputs, .. } = self;
+        batch.reports.drain(..).for_each(|input| core.step(input));
+        batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
+        batch.requests.drain(..).for_each(|input| core.step(input));
+        (batch.message_bytes, batch.request_bytes) = (0, 0);
+        core.take(outputs);
+        self.downstream.deferred_commits.set_pending(core.has_unsent_commits());
+        self.publish_status();
+        self.dispatch_outputs()
+    }
+
+    fn waits_for_applied(&self) -> bool {
+        self.core.waits_for_applied()
+    }
+
+    fn raft_status(&self) -> raft::Status {
+        self.core.raft_status()
+    }
+}
+
+/// Routes Core's outputs to the other components.
+struct Dispatcher<'a> {
+    downstream: &'a Downstream,
+    raft_log: &'a mut RaftLogger,
+    /// False once Log or Store has stopped.
+    is_running: bool,
+}
+
+impl Executor for Dispatcher<'_> {
+    fn send(&mut self, messages: Drain<'_, Message>) {
+        self.downstream.peers.send(messages);
+    }
+
+    fn append(&mut self, appends: Vec<Append>) {
+        self.is_running &= self.downstream.log.put(LogJob::Append(appends)).is_ok();
+    }
+
+    /// Cheap entries are applied inline, on this thread.
+    fn apply(&mut self, apply: Apply) {
+        self.is_running &= self.downstream.store.run_or_put(StoreJob::Apply(apply)).is_ok();
+    }
+
+    fn discard_snapshot(&mut self, index: Index) {
+        self.downstream.peers.discard_snapshot(index);
+    }
+
+    fn fetch(&mut self, fetch: Fetch) {
+        self.is_running &= self.downstream.log_reader.send(fetch).is_ok();
+    }
+
+    fn release(&mut self, release: Release) {
+        self.is_running &= self.downstream.log.put(LogJob::Release(release)).is_ok();
+    }
+
+    fn read(&mut self, id: ReadId, result: Result<(), Rejection>) {
+        self.downstream.waiters.read(id, result);
+    }
+
+    fn rejected(&mut self, id: RequestId, reason: Rejection) {
+        if !self.downstream.waiters.proposals.answer(id, Err(reason)) {
+            let _ = self.downstream.keeper.send(KeeperInput::Rejected(id));
+        }
+    }
+
+    fn superseded(&mut self, id: RequestId) {
+        // Usually the proposal has been applied and has no waiter any more.
+        self.downstream.waiters.proposals.answer(id, Err(Rejection::Superseded));
+    }
+
+    fn invalid_message(&mut self, invalid_message: InvalidMessage) {
+        self.raft_log.on_invalid_message(&invalid_message, Instant::now());
+    }
+}
+
+/// The core thread: ticks Core and continues work that other threads hand over. Runs until the inbox is closed.
+pub fn drive(inbox: &Inbox, tick: Duration) {
+    let mut next_tick = Instant::now() + tick;
+    loop {
+        let wakeup = inbox.wait(next_tick);
+        let now = Instant::now();
+        if now >= next_tick {
+            // Missed ticks are skipped. A paused process cannot tell whether its peers sent anything in the meantime.
+            let is_late = now - next_tick > tick;
+            next_tick = if is_late { now + tick } else { next_tick + tick };
+            crate::metrics::ticked(is_late);
+            inbox.report(Input::Tick);
+        }
+        match wakeup {
+            Wakeup::HandedOver => inbox.run(),
+            Wakeup::Deadline => {}
+            Wakeup::Closed => return inbox.shut_down(),
+        }
+    }
+}

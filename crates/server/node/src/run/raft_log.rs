@@ -1,0 +1,69 @@
+//! Log lines about raft: leader changes and invalid messages.
+//!
+//! A faulty peer may send thousands of invalid messages. They are logged once per second, with a count of the
+//! suppressed lines.
+
+use member::core::{InvalidMessage, Status};
+use std::time::{Duration, Instant};
+use telemetry::logging::throttle::Throttle;
+
+/// The minimum interval between lines about invalid messages.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A rate-limited logger for invalid messages.
+#[derive(Debug)]
+pub struct RaftLogger(Throttle);
+
+impl Default for RaftLogger {
+    fn default() -> RaftLogger {
+        RaftLogger(Throttle::new(LOG_INTERVAL))
+    }
+}
+
+impl RaftLogger {
+    /// Logs a refused message, unless the rate limit suppresses it.
+    pub fn on_invalid_message(&mut self, InvalidMessage { from, kind, why }: &InvalidMessage, now: Instant) {
+        let Some(suppressed) = self.0.due("invalid-message", now) else { return };
+        let from = syntax::hex(*from);
+        tracing::warn!("remote-peer-id" = %from, ?kind, reason = %why, "suppressed-lines" = suppressed, "refused a Raft message");
+    }
+}
+
+/// Logs a change from the leader `before` (0: none). The lines match etcd's, because operators search for them.
+pub fn on_leader(before: u64, status: &Status) {
+    let Some(message) = leader_message(status.id, (before, status.leader), status.term) else { return };
+    let (me, term) = (status.id, status.term);
+    match status.leader {
+        leader if leader == me => tracing::info!(logger = "raft", "{me:x} became leader at term {term}"),
+        0 if before != me => {}
+        _ => tracing::info!(logger = "raft", "{me:x} became follower at term {term}"),
+    }
+    match status.leader {
+        0 => tracing::warn!(logger = "raft", "{message}"),
+        _ => tracing::info!(logger = "raft", "{message}"),
+    }
+}
+
+fn leader_message(me: u64, (before, after): (u64, u64), term: u64) -> Option<String> {
+    match (before, after) {
+        _ if before == after => None,
+        (0, _) => Some(format!("raft.node: {me:x} elected leader {after:x} at term {term}")),
+        (_, 0) => Some(format!("raft.node: {me:x} lost leader {before:x} at term {term}")),
+        _ => Some(format!("raft.node: {me:x} changed leader from {before:x} to {after:x} at term {term}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leader_changes_are_logged_once_with_etcds_messages() {
+        let message = |before, after| leader_message(0xa1, (before, after), 7);
+        assert_eq!(message(0, 0xb2).as_deref(), Some("raft.node: a1 elected leader b2 at term 7"));
+        assert_eq!(message(0xb2, 0xa1).as_deref(), Some("raft.node: a1 changed leader from b2 to a1 at term 7"));
+        assert_eq!(message(0xa1, 0).as_deref(), Some("raft.node: a1 lost leader a1 at term 7"));
+        assert_eq!(message(5, 5), None);
+        assert_eq!(message(0, 0), None);
+    }
+}

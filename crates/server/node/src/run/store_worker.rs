@@ -1,0 +1,335 @@
+//! Runs Store's jobs and executes the resulting effects. `member/src/store_driver.rs` decides the effects and their
+//! order.
+
+use super::auth_log;
+use super::fail::{Fatal, LogKind};
+use super::hub_queue::HubQueue;
+use super::inbox::Inbox;
+use super::keeper_loop::KeeperInput;
+use super::reclaim::Reclaim;
+use super::waiters::AllWaiters;
+use arc_swap::ArcSwap;
+use auth::Tokens;
+use disk::{OsDisk, OsFile};
+use member::core::{Apply, Input};
+use member::corruption::Adoption;
+use member::store_driver::{Effect, StoreDriver, Sync};
+use member::{Fault, boot, limits};
+use net::inline_poll;
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::time::{Duration, Instant};
+use store::View;
+use store::auth::AuthChange;
+use tokio::sync::oneshot;
+
+/// Work for Store.
+pub enum StoreJob {
+    /// Committed entries or a snapshot from Core.
+    Apply(Apply),
+    /// A sync of the revision log has completed.
+    Synced(Sync<OsFile>),
+    /// Adopt the hash chain of another member.
+    Adopt(Adoption),
+    /// Reclaim as much disk space as possible, then notify the sender.
+    Defragment(oneshot::Sender<()>),
+    /// Notify the sender when the applied compaction to this revision has finished.
+    AwaitCompaction(i64, oneshot::Sender<()>),
+    /// Core has stopped. This is the last job.
+    End,
+}
+
+/// The dependencies and settings of the worker.
+pub struct Context {
+    pub disk: OsDisk,
+    pub view: Arc<ArcSwap<View<OsDisk>>>,
+    pub waiters: Arc<AllWaiters>,
+    pub hub: HubQueue,
+    pub keeper: Sender<KeeperInput>,
+    pub inbox: Arc<Inbox>,
+    pub roster_changed: tokio::sync::watch::Sender<u64>,
+    pub fatal: Fatal,
+    pub tokens: Arc<Tokens>,
+    pub syncs: Sender<Sync<OsFile>>,
+    /// The threshold for logging a slow apply (`--warning-apply-duration`).
+    pub slow_threshold: Duration,
+}
+
+/// The pause between sweep steps while Store is idle.
+const SWEEP_PAUSE: Duration = Duration::from_millis(2);
+/// The pause while jobs keep Store busy and no request waits for the sweeps.
+const BUSY_SWEEP_PAUSE: Duration = Duration::from_millis(50);
+/// The interval at which buffered frames are written. A full buffer is written immediately.
+pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_INTERVAL_MS);
+
+/// Store and its context. The executor ensures that only one thread at a time runs it.
+pub struct Worker {
+    driver: StoreDriver<OsDisk>,
+    context: Context,
+    reclaim: Reclaim,
+    /// Whether the current job has changed users or roles.
+    has_changed_auth: bool,
+}
+
+impl Worker {
+    pub fn new(mut driver: StoreDriver<OsDisk>, context: Context) -> Worker {
+        let full = context.fatal.clone();
+        driver.store_mut().wait_when_full(Box::new(move |fault| {
+            full.wait(LogKind::Revisions, fault.io_error());
+            true
+        }));
+        let reclaim = Reclaim::new(context.disk.clone(), driver.store());
+        Worker { driver, context, reclaim, has_changed_auth: false }
+    }
+
+    /// Runs the job if it is cheap and cannot block. Otherwise returns it.
+    pub fn try_inline(&mut self, job: StoreJob) -> Option<StoreJob> {
+        match &job {
+            StoreJob::Apply(Apply::Entries(entries)) if self.driver.is_cheap(entries) => {
+                self.work(job);
+                None
+            }
+            _ => Some(job),
+        }
+    }
+
+    /// Runs a job. A fault exits the process.
+    pub fn work(&mut self, job: StoreJob) {
+        let result = match job {
+            StoreJob::Apply(Apply::Entries(entries)) => self.apply(&entries),
+            StoreJob::Apply(Apply::Restore(meta)) => self.restore(&meta),
+            StoreJob::Synced(sync) => {
+                self.driver.synced(&sync);
+                tracing::info!(snapshot_index = sync.1, "saved snapshot to disk");
+                Ok(())
+            }
+            StoreJob::Adopt(Adoption { base, index, link }) => {
+                if self.driver.store_mut().adopt_chain(base, index, link) {
+                    tracing::info!(index, base = %format!("{base:x}"), "adopted the hash chain of the other members");
+                    self.context.view.store(Arc::new(self.driver.store().view()));
+                }
+                Ok(())
+            }
+            StoreJob::Defragment(done) => {
+                self.driver.store_mut().begin_defragmentation();
+                self.reclaim.begin_defragmentation(self.driver.store(), done);
+                Ok(())
+            }
+            StoreJob::AwaitCompaction(revision, done) => {
+                self.reclaim.await_compaction(revision, done);
+                Ok(())
+            }
+            StoreJob::End => Ok(()),
+        };
+        if let Err(fault) = result.and_then(|()| self.execute()) {
+            self.context.fatal.stop(&fault);
+        } else if std::mem::take(&mut self.has_changed_auth) {
+            // Each such change leaves a whole user or role to reclaim, and many of them keep Store from being idle.
+            self.sweep();
+        }
+    }
+
+    fn execute(&mut self) -> Result<(), Fault> {
+        while let Some(effect) = self.driver.next_effect()? {
+            self.context.execute(effect);
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, entries: &[store::Entry]) -> Result<(), Fault> {
+        let started = Instant::now();
+        let slow_threshold = self.context.slow_threshold;
+        let (catches_up, compacted) = (self.driver.is_replaying(), self.driver.store().compacted());
+        self.driver.apply(entries, |applied, store| {
+            let took = started.elapsed();
+            self.has_changed_auth |= applied.auth.contains(&AuthChange::Changed);
+            crate::metrics::applied(took, entries, applied, &store.stats());
+            // Log replay at startup uses large batches, which are expected to be slow.
+            if took > slow_threshold && !catches_up {
+                let is_protected = self.context.view.load().auth().is_enabled() || store.view().auth().is_enabled();
+                let entries = entries.iter().map(|entry| &entry.data[..]);
+                telemetry::slow::applied(took, slow_threshold, entries, telemetry::slow::Keys::hidden_if(is_protected));
+            }
+        })?;
+        if self.driver.store().compacted() != compacted {
+            self.reclaim.begin_compaction(self.driver.store());
+        }
+        self.context.fatal.written(LogKind::Revisions);
+        Ok(())
+    }
+
+    fn restore(&mut self, meta: &raft::SnapshotMeta) -> Result<(), Fault> {
+        tracing::info!(index = meta.index, term = meta.term, "applying snapshot");
+        let _applying = crate::metrics::InFlight::applying_snapshot();
+        let Worker { driver, context, .. } = self;
+        let install = || boot::install(&context.disk, driver.store_mut(), meta);
+        context.fatal.retry_while_full(LogKind::Revisions, install)?;
+        driver.replaced(meta.index);
+        tracing::info!(index = meta.index, "applied snapshot");
+        Ok(())
+    }
+
+    /// Writes the buffered frames.
+    pub fn flush(&mut self) {
+        let started = Instant::now();
+        let flushed = self.driver.store_mut().flush();
+        crate::metrics::disk::flushed(started, &self.driver.store().stats());
+        match flushed {
+            Ok(()) => self.context.fatal.written(LogKind::Revisions),
+            Err(fault) => self.context.fatal.stop(&fault.into()),
+        }
+    }
+
+    /// Runs one step of reclaiming disk space, and reports the work that has finished.
+    pub fn sweep(&mut self) {
+        if self.driver.store().wants_sweep() {
+            let started = Instant::now();
+            match self.driver.sweep(&self.context.view.load_full()) {
+                Ok(Some(view)) => self.context.view.store(Arc::new(view)),
+                Ok(None) => {}
+                Err(fault) => return self.context.fatal.stop(&fault),
+            }
+            crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
+        }
+        self.reclaim.finish_compactions(self.driver.store());
+        self.reclaim.finish_defragmentation(self.driver.store());
+        if !self.driver.store().wants_sweep() {
+            self.context.fatal.warn_if_unreclaimable(self.driver.store().blocked_sweep());
+        }
+    }
+
+    /// Makes all applied entries durable, and drops Store.
+    pub fn shut_down(mut self) {
+        if let Err(fault) = self.driver.store_mut().sync() {
+            self.context.fatal.stop(&fault.into());
+        }
+    }
+
+    /// The minimum time between sweep steps. It leaves CPU time for other threads, and for further jobs if Store is
+    /// busy.
+    pub fn sweep_pause(&self, is_busy: bool) -> Duration {
+        match (self.reclaim.is_awaited(), is_busy) {
+            (true, false) => Duration::ZERO,
+            (true, true) | (false, false) => SWEEP_PAUSE,
+            (false, true) => BUSY_SWEEP_PAUSE,
+        }
+    }
+
+    /// How long the store thread may wait for a job.
+    pub fn idle_timeout(&self) -> Duration {
+        if self.driver.store().wants_sweep() { self.sweep_pause(false) } else { FLUSH_EVERY }
+    }
+}
+
+impl Context {
+    /// Logs how the users and roles of `next` differ from the published ones.
+    fn report_auth(&self, next: &View<OsDisk>) {
+        let published = self.view.load();
+        let (before, after) = (published.auth(), next.auth());
+        if before.revision() != after.revision() || before.is_enabled() != after.is_enabled() {
+            auth_log::log_changes(before, after);
+        }
+        if after.is_enabled() && !before.is_enabled() {
+            telemetry::slow::forget_keys();
+        }
+    }
+
+    fn execute(&self, effect: Effect<OsDisk>) {
+        match effect {
+            Effect::Auth(changes) => self.tokens.apply(&changes),
+            Effect::Publish(view, events) => {
+                self.report_auth(&view);
+                self.hub.publish(&self.view, view, events);
+            }
+            Effect::Replace(view) => {
+                // The snapshot may hide entries that revoke tokens.
+                self.tokens.clear();
+                self.report_auth(&view);
+                self.hub.replace(&self.view, view);
+            }
+            Effect::Leases(changes) => drop(self.keeper.send(KeeperInput::Leases(changes))),
+            Effect::ReplaceLeases(view) => drop(self.keeper.send(KeeperInput::Reset(view))),
+            Effect::Answer(outcomes) => {
+                let is_single = outcomes.len() == 1;
+                let answer = || {
+                    for (id, outcome) in outcomes {
+                        self.waiters.outcome(id, outcome);
+                    }
+                };
+                if is_single { inline_poll::defer_poll(answer) } else { answer() }
+            }
+            Effect::Applied(applied) => self.inbox.applied(applied),
+            Effect::Notify => self.roster_changed.send_modify(|count| *count += 1),
+            Effect::Durable(index) => self.inbox.report_without_running(Input::Synced(index)),
+            // The sync thread outlives the worker.
+            Effect::Sync(sync) => drop(self.syncs.send(sync)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::hub_queue;
+    use crate::scratch::scratch_disk;
+    use member::store_driver::SyncRule;
+    use prost::Message;
+    use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest, PutRequest};
+    use std::sync::mpsc;
+    use store::Store;
+
+    fn worker(disk: &OsDisk, settings: store::Settings) -> Worker {
+        let store = Store::create(disk.clone(), boot::dirs::STORE, settings).unwrap();
+        let context = Context {
+            disk: disk.clone(),
+            view: Arc::new(ArcSwap::from_pointee(store.view())),
+            waiters: Arc::default(),
+            hub: hub_queue::new().0,
+            keeper: mpsc::channel().0,
+            inbox: Arc::default(),
+            roster_changed: tokio::sync::watch::channel(0).0,
+            fatal: Fatal::default(),
+            tokens: Arc::new(Tokens::new(&auth::Settings::default())),
+            syncs: mpsc::channel().0,
+            slow_threshold: Duration::MAX,
+        };
+        Worker::new(StoreDriver::new(store, 1, 0, SyncRule::after(10_000)), context)
+    }
+
+    /// A job that applies one put at the next index.
+    fn put(worker: &Worker) -> StoreJob {
+        let put = PutRequest { key: "k".into(), value: vec![7; 1_000].into(), ..Default::default() };
+        next(worker, InternalRaftRequest { put: Some(put), ..Default::default() })
+    }
+
+    /// A job that applies `request` at the next index.
+    fn next(worker: &Worker, request: InternalRaftRequest) -> StoreJob {
+        let (applied, _) = worker.driver.store().applied();
+        let data = request.encode_to_vec().into();
+        let entry = store::Entry { index: applied + 1, term: 1, kind: store::EntryKind::Normal, data };
+        StoreJob::Apply(Apply::Entries(vec![entry]))
+    }
+
+    #[test]
+    fn reclaimed_space_is_published_without_a_write() {
+        let (_directory, disk) = &scratch_disk("store-loop-sweep");
+        let settings = store::Settings { segment_bytes: 4_096, ..store::Settings::default() };
+        let mut worker = worker(disk, settings);
+        for _ in 0..40 {
+            let job = put(&worker);
+            worker.work(job);
+        }
+        let compaction = CompactionRequest { revision: 41, physical: false };
+        let job = next(&worker, InternalRaftRequest { compaction: Some(compaction), ..Default::default() });
+        worker.work(job);
+        let before = worker.context.view.load_full();
+        while worker.driver.store().wants_sweep() {
+            worker.sweep();
+        }
+        let after = worker.context.view.load_full();
+        assert!(after.size_in_use_bytes() < before.size_in_use_bytes() / 10, "one of forty values is live");
+        assert!(after.size_bytes() < before.size_bytes() / 2, "segments are gone");
+        assert_eq!(after.size_bytes(), worker.driver.store().stats().size_bytes);
+        assert_eq!(after.applied(), before.applied());
+    }
+}

@@ -1,0 +1,51 @@
+//! The settings of a running member.
+
+use member::ids::MemberId;
+use std::time::Duration;
+
+/// The immutable settings that the edge needs.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// This member.
+    pub member_id: MemberId,
+    /// Its cluster.
+    pub cluster_id: u64,
+    /// `--name`
+    pub name: String,
+    /// `--max-request-bytes`
+    pub max_request_bytes: usize,
+    /// `--max-txn-ops`
+    pub max_txn_ops: usize,
+    /// `--max-concurrent-streams`
+    pub max_concurrent_streams: u32,
+    /// `--grpc-keepalive-interval` and `--grpc-keepalive-timeout`
+    pub keepalive: (Duration, Duration),
+    /// `--cors`: origins whose scripts may read responses. Empty allows all.
+    pub cors: Vec<String>,
+    /// `--host-whitelist`: host names allowed in HTTP requests without TLS. Empty allows all.
+    pub host_whitelist: Vec<String>,
+    /// `--enable-grpc-gateway`
+    pub enable_grpc_gateway: bool,
+    /// `--client-cert-auth`: the common name of a client's certificate is a user name.
+    pub client_cert_auth: bool,
+    /// `--enable-pprof`
+    pub enable_pprof: bool,
+    /// `--warning-unary-request-duration`
+    pub warning_unary_request_duration: Duration,
+    /// `--warning-apply-duration`
+    pub warning_apply_duration: Duration,
+    /// The database size at which writes are refused. `None` means no limit.
+    pub quota_bytes: Option<u64>,
+    /// The interval at which the leader logs its comparison of hashes, if the gate `CompactHashCheck` is on.
+    pub hash_check_log_interval: Option<Duration>,
+    /// The election timeout.
+    pub election_timeout: Duration,
+    /// The heartbeat interval.
+    pub heartbeat_interval: Duration,
+    /// `--strict-reconfig-check`: refuses membership changes that put the quorum at risk.
+    pub strict_reconfig_check: bool,
+    /// `--raft-read-timeout` and `--raft-write-timeout`
+    pub raft_timeouts: (Duration, Duration),
+    /// How long a proposal or a read round may take (etcd: 5 s + 2 elections).
+    pub request_timeout: Duration,
+}

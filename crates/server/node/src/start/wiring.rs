@@ -1,0 +1,282 @@
+//! The steps of starting a member. Each one builds a part from the shared state and the parts that it sends to.
+
+use super::local::LocalMember;
+use crate::handle::budget::Budget;
+use crate::handle::{Parts, RetryBuffer, View, WeakHandle};
+use crate::run::deferred_commits::DeferredCommits;
+use crate::run::fail::Fatal;
+use crate::run::hub_queue::{self, HubQueue};
+use crate::run::inbox::Inbox;
+use crate::run::keeper_loop::{self, KeeperInput};
+use crate::run::log_executor::LogExecutor;
+use crate::run::store_executor::{self, StoreExecutor};
+use crate::run::waiters::AllWaiters;
+use crate::run::{core_loop, hub_loop, store_worker};
+use crate::settings::Settings;
+use arc_swap::ArcSwap;
+use auth::{self, Passwords, Tokens};
+use disk::OsDisk;
+use member::core::{Core, Status};
+use member::hub;
+use member::ids::{IdGenerator, Index};
+use member::log::{Log, LogReader};
+use member::store_driver::{StoreDriver, SyncRule};
+use net::Dialer;
+use peer::{Identity, Peers, Runtimes, Timeouts};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+use store::Store;
+use store::roster::Member;
+use tokio::runtime;
+use tokio::sync::{oneshot, watch};
+
+/// The configuration of a running member.
+pub struct Options {
+    /// The settings that are shared with the edge.
+    pub settings: Settings,
+    /// Connects to other members.
+    pub dialer: Dialer,
+    /// The advertised peer URLs.
+    pub peer_urls: Vec<String>,
+    /// `--snapshot-count`
+    pub snapshot_count: u64,
+    /// `--watch-progress-notify-interval`
+    pub watch_progress_interval: Duration,
+    /// The interval between checkpoints of a lease, if the feature gate `LeaseCheckpoint` is enabled.
+    pub lease_checkpoint_interval: Option<Duration>,
+    /// The settings of tokens and passwords.
+    pub auth: auth::Settings,
+    /// The seed of request ids. It must differ at each start.
+    pub id_seed: u64,
+}
+
+/// The state that the parts of a member share.
+///
+/// Drop it after startup: it holds senders of watch channels, which must close when Core and Store stop.
+pub struct Wiring {
+    pub inbox: Arc<Inbox>,
+    pub waiters: Arc<AllWaiters>,
+    pub stopping: Arc<AtomicBool>,
+    pub roster_changes: watch::Receiver<u64>,
+    pub removed: watch::Sender<std::collections::BTreeSet<u64>>,
+    pub has_run: watch::Sender<Option<(String, Member)>>,
+    options: Options,
+    disk: OsDisk,
+    fatal: Fatal,
+    tokens: Arc<Tokens>,
+    view: Arc<ArcSwap<View>>,
+    ids: Arc<Mutex<IdGenerator>>,
+    latest_status: Arc<ArcSwap<Status>>,
+    status: watch::Sender<Arc<Status>>,
+    roster_changed: watch::Sender<u64>,
+    deferred_commits: Arc<DeferredCommits>,
+}
+
+/// The queues of the components downstream of Core.
+pub struct Queues {
+    pub log: Arc<LogExecutor>,
+    pub store: Arc<StoreExecutor>,
+    pub hub: HubQueue,
+    pub keeper: Sender<KeeperInput>,
+}
+
+impl Wiring {
+    /// Creates the shared state from the recovered state of Core and Store.
+    pub fn new(options: Options, disk: OsDisk, core: &Core, view: View) -> Wiring {
+        let stopping = Arc::new(AtomicBool::new(false));
+        let (roster_changed, roster_changes) = watch::channel(0);
+        Wiring {
+            inbox: Arc::default(),
+            waiters: Arc::default(),
+            removed: watch::Sender::default(),
+            has_run: watch::Sender::new(None),
+            fatal: Fatal::new(disk.root(), stopping.clone()).with_disk(disk.clone()),
+            view: Arc::new(ArcSwap::from_pointee(view)),
+            ids: Arc::new(Mutex::new(IdGenerator::new(options.settings.member_id, options.id_seed))),
+            latest_status: Arc::new(ArcSwap::from_pointee(core.status())),
+            status: watch::Sender::new(Arc::new(core.status())),
+            deferred_commits: Arc::default(),
+            tokens: Arc::new(Tokens::new(&options.auth)),
+            stopping,
+            roster_changed,
+            roster_changes,
+            options,
+            disk,
+        }
+    }
+
+    /// Starts the thread that checks the member's files.
+    pub fn start_file_check(&self) {
+        let fatal = self.fatal.clone();
+        spawn("file-check", move || fatal.check_files());
+    }
+
+    /// Starts the keeper thread with the leases in `view`.
+    pub fn start_keeper(&self, view: View) -> Sender<KeeperInput> {
+        let ids = self.ids.clone();
+        let context = keeper_loop::Context {
+            inbox: self.inbox.clone(),
+            next_id: Arc::new(move || ids.lock().expect("the id lock is not poisoned").next_id()),
+            election_timeout: self.options.settings.election_timeout,
+            retry: self.options.settings.request_timeout,
+            checkpoint_interval: self.options.lease_checkpoint_interval,
+        };
+        let (sender, inputs) = mpsc::channel();
+        spawn("keeper", move || keeper_loop::drive(view, inputs, context));
+        sender
+    }
+
+    /// Starts the hub thread.
+    pub fn start_hub(&self) -> HubQueue {
+        let progress_interval_ms = self.options.watch_progress_interval.as_millis() as u64;
+        let settings = hub::Settings::new(
+            progress_interval_ms,
+            self.options.settings.max_request_bytes + member::limits::GRPC_OVERHEAD_BYTES,
+        );
+        let (view, fatal) = (self.view.clone(), self.fatal.clone());
+        let (queue, receiver) = hub_queue::new();
+        spawn("hub", move || hub_loop::drive(settings, view, receiver, fatal));
+        queue
+    }
+
+    /// Starts the store and sync threads. `committed` is the recovered commit index.
+    pub fn start_store(
+        &self,
+        store: Store<OsDisk>,
+        committed: Index,
+        hub: &HubQueue,
+        keeper: &Sender<KeeperInput>,
+    ) -> (Arc<StoreExecutor>, JoinHandle<()>) {
+        let (syncs, sync_jobs) = mpsc::channel();
+        let context = store_worker::Context {
+            disk: self.disk.clone(),
+            view: self.view.clone(),
+            waiters: self.waiters.clone(),
+            hub: hub.clone(),
+            keeper: keeper.clone(),
+            inbox: self.inbox.clone(),
+            roster_changed: self.roster_changed.clone(),
+            fatal: self.fatal.clone(),
+            tokens: self.tokens.clone(),
+            syncs,
+            slow_threshold: self.options.settings.warning_apply_duration,
+        };
+        let rule = SyncRule::after(self.options.snapshot_count);
+        let driver = StoreDriver::new(store, self.options.settings.member_id, committed, rule);
+        let worker = store_worker::Worker::new(driver, context);
+        let executor = Arc::new(StoreExecutor::new(worker, self.deferred_commits.clone()));
+        let (for_syncs, fatal, inbox) = (executor.clone(), self.fatal.clone(), self.inbox.clone());
+        spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs, &fatal));
+        (executor.clone(), spawn("store", move || executor.drive(&inbox)))
+    }
+
+    /// Starts the log thread.
+    pub fn start_log(&self, log: Log<OsDisk>) -> (Arc<LogExecutor>, JoinHandle<()>) {
+        let executor = Arc::new(LogExecutor::new(log, self.inbox.clone(), self.fatal.clone()));
+        (executor.clone(), spawn("log", move || executor.drive()))
+    }
+
+    /// Creates the peer transport, without any links yet.
+    pub fn peers(&self, queues: &Queues, runtimes: Runtimes, handle: WeakHandle) -> Peers {
+        let local = LocalMember {
+            inbox: self.inbox.clone(),
+            log: queues.log.clone(),
+            view: self.view.clone(),
+            disk: self.disk.clone(),
+            removed: self.removed.clone(),
+            has_run: self.has_run.clone(),
+            parts: AtomicU64::new(0),
+            received: Arc::default(),
+            handle,
+        };
+        let Settings { member_id, cluster_id, election_timeout, raft_timeouts: (read, write), .. } =
+            self.options.settings;
+        let identity = Identity { member_id, cluster_id, peer_urls: self.options.peer_urls.clone() };
+        let timeouts = Timeouts { read, write, ..Timeouts::new(election_timeout) };
+        Peers::new(identity, timeouts, Arc::new(local), runtimes, self.options.dialer.clone())
+    }
+
+    /// Assembles the state of the handle, and spawns the task that records elections for it.
+    pub fn handle_parts(&self, queues: &Queues, peers: Peers, runtime: &runtime::Handle) -> Parts {
+        let leader_elected = Arc::new(Mutex::new(None));
+        runtime.spawn(record_elections(self.status.subscribe(), leader_elected.clone()));
+        Parts {
+            settings: self.options.settings.clone(),
+            inbox: self.inbox.clone(),
+            waiters: self.waiters.clone(),
+            view: self.view.clone(),
+            latest_status: self.latest_status.clone(),
+            status: self.status.subscribe(),
+            roster_changes: self.roster_changes.clone(),
+            hub: queues.hub.clone(),
+            keeper: queues.keeper.clone(),
+            peers,
+            ids: self.ids.clone(),
+            stream_ids: Arc::new(AtomicU64::new(1)),
+            fatal: self.fatal.clone(),
+            store: queues.store.clone(),
+            stopping: self.stopping.clone(),
+            leader_elected,
+            raising_alarm: tokio::sync::Mutex::default(),
+            disarm_threshold: AtomicU64::default(),
+            budget: Budget::default(),
+            retry_buffer: RetryBuffer::default(),
+            tokens: self.tokens.clone(),
+            passwords: Passwords::new(&self.options.auth),
+        }
+    }
+
+    /// Opens the inbox and starts the core thread and the log's reader.
+    pub fn start_core(&self, core: Core, queues: &Queues, peers: Peers) -> JoinHandle<()> {
+        let (log_reader, fetches) = mpsc::channel();
+        let (reader, inbox) = (LogReader::new(self.disk.clone(), member::boot::dirs::LOG), self.inbox.clone());
+        spawn("log-reader", move || crate::run::log_reader::drive(reader, &fetches, &inbox));
+        let downstream = core_loop::Downstream {
+            log_reader,
+            log: queues.log.clone(),
+            store: queues.store.clone(),
+            keeper: queues.keeper.clone(),
+            peers,
+            waiters: self.waiters.clone(),
+            deferred_commits: self.deferred_commits.clone(),
+            latest_status: self.latest_status.clone(),
+            status: self.status.clone(),
+        };
+        self.inbox.open(Box::new(core_loop::Driver::new(core, downstream)));
+        let (inbox, tick) = (self.inbox.clone(), self.options.settings.heartbeat_interval);
+        spawn("core", move || core_loop::drive(&inbox, tick))
+    }
+}
+
+/// Starts a single-threaded runtime on a new thread. The thread exits when the returned sender is dropped.
+pub fn start_runtime(name: &str) -> (runtime::Handle, oneshot::Sender<()>) {
+    let runtime = runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.expect("a runtime can be created at startup");
+    let handle = runtime.handle().clone();
+    let (stop, stopped) = oneshot::channel();
+    spawn(name, move || {
+        let _ = runtime.block_on(stopped);
+    });
+    (handle, stop)
+}
+
+fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(body).expect("a thread can be created at startup")
+}
+
+/// Records the time of the latest election, which determines the error for a request that times out.
+async fn record_elections(mut status: watch::Receiver<Arc<Status>>, at: Arc<Mutex<Option<Instant>>>) {
+    let mut leader = status.borrow().leader;
+    while status.changed().await.is_ok() {
+        let now = status.borrow().leader;
+        if now != leader {
+            leader = now;
+            if leader != 0 {
+                *at.lock().expect("the timestamp lock is not poisoned") = Some(Instant::now());
+            }
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! The background tasks of a member. They use it through its [`Handle`](crate::Handle), as a client does.
+
+pub(crate) mod chain;
+mod cluster;
+mod cluster_version;
+mod compactor;
+mod leaderless;
+mod upkeep;
+
+pub use cluster::{await_version, complete_first_start, create_initial_links, follow_roster, publish, removed};
+pub use cluster_version::maintain_version;
+pub use compactor::{Retention, auto_compact};
+pub use leaderless::report_missing_leader;
+pub use upkeep::{auto_disarm_nospace, promote_learners};

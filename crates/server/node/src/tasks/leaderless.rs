@@ -1,0 +1,109 @@
+//! Periodically logs which members are unreachable, and why, while there is no leader or the leader is unresponsive.
+//!
+//! A member that is waiting for its first quorum serves no requests, so its log is the only source of diagnostics. This
+//! module changes no state.
+
+use crate::handle::Handle;
+use member::core::Status;
+use std::time::{Duration, Instant};
+use syntax::hex;
+
+/// The number of election timeouts without a leader before the first log line.
+const GRACE_TIMEOUTS: u32 = 3;
+/// The pause between log lines doubles up to this limit.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// Runs until the member stops. `peer_urls` are its advertised peer URLs.
+pub async fn report_missing_leader(handle: Handle, peer_urls: Vec<String>) {
+    let mut changes = handle.status_changes();
+    loop {
+        if changes.wait_for(|status| !has_live_leader(status)).await.is_err() {
+            return;
+        }
+        let started = Instant::now();
+        for pause in pauses(handle.settings().election_timeout) {
+            match tokio::time::timeout(pause, changes.wait_for(|status| has_live_leader(status))).await {
+                Ok(Ok(_)) => break,
+                Ok(Err(_)) => return,
+                Err(_) => log_unreachable(&handle, &peer_urls, started.elapsed()),
+            }
+        }
+    }
+}
+
+fn has_live_leader(status: &Status) -> bool {
+    status.leader != 0 && !status.leader_is_silent
+}
+
+/// The pause before each log line.
+fn pauses(election_timeout: Duration) -> impl Iterator<Item = Duration> {
+    let first = (election_timeout * GRACE_TIMEOUTS).min(PAUSE_MAX);
+    std::iter::successors(Some(first), |pause| Some((*pause * 2).min(PAUSE_MAX)))
+}
+
+fn log_unreachable(handle: &Handle, peer_urls: &[String], waited: Duration) {
+    let waited = Duration::from_secs(waited.as_secs());
+    let leader = handle.status().leader;
+    let view = handle.view();
+    let voters = &view.conf_state().voters;
+    // A joining member has no configuration until a leader sends one. It knows only the members that it fetched at
+    // startup.
+    if voters.is_empty() {
+        let others = handle.peers().members();
+        let unreachable = unreachable_members(handle, &others);
+        match leader {
+            0 => {
+                tracing::warn!(?waited, "peer-urls" = ?peer_urls, lacking = ?unreachable, "no leader has reached this member yet")
+            }
+            _ => {
+                tracing::warn!(?waited, leader = hex(leader), "peer-urls" = ?peer_urls, lacking = ?unreachable, "the leader reached this member but has been unresponsive since");
+            }
+        }
+        return;
+    }
+    let needed = voters.len() / 2 + 1;
+    let unreachable = unreachable_members(handle, voters);
+    let reachable = voters.len() - unreachable.len();
+    let problem = match leader {
+        0 => "no leader",
+        _ => "the leader is unresponsive",
+    };
+    let message = match reachable >= needed {
+        true => format!("{problem}, although enough members are reachable for a quorum"),
+        false => format!("{problem}: too few members are reachable for a quorum"),
+    };
+    let leader = (leader != 0).then(|| name_of(handle, leader));
+    tracing::warn!(?waited, leader, voters = voters.len(), needed, answer = reachable, lacking = ?unreachable, "{message}");
+}
+
+/// The name of each unreachable member in `among`, with the reason.
+fn unreachable_members(handle: &Handle, among: &[u64]) -> Vec<String> {
+    let me = handle.settings().member_id;
+    let peers = handle.peers();
+    let reason = |id| match peers.active_since(id) {
+        Some(_) => peers.first_start_error(id),
+        None => Some(peers.last_error(id).unwrap_or_else(|| "has not answered yet".to_owned())),
+    };
+    let others = among.iter().copied().filter(|&id| id != me);
+    others.filter_map(|id| reason(id).map(|reason| format!("{}: {reason}", name_of(handle, id)))).collect()
+}
+
+/// A member's name, or its id while it has none.
+fn name_of(handle: &Handle, id: u64) -> String {
+    let view = handle.view();
+    let member = view.roster().members().find(|member| member.id == id);
+    member.map(|member| member.name.clone()).filter(|name| !name.is_empty()).unwrap_or_else(|| hex(id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn log_interval_backs_off() {
+        let seconds =
+            |timeout| pauses(Duration::from_secs(timeout)).take(7).map(|pause| pause.as_secs()).collect::<Vec<_>>();
+        assert_eq!(seconds(1), [3, 6, 12, 24, 48, 60, 60]);
+        assert_eq!(seconds(50), [60; 7]);
+    }
+}

@@ -1,0 +1,205 @@
+//! Admission of peers: the checks before a stream is opened or a message is read.
+//!
+//! Refusals have etcd's status codes and texts, from which etcd members decide whether to retry, give up or exit. A
+//! refused peer retries ten times a second, so the log lines with its id, address and the reason are rate-limited.
+
+use super::frame::StreamKind;
+use super::headers::{BOUND_TERM_HEADER, header, lacks_auth, set};
+use super::outbox::StreamBody;
+use super::refusals::{CLUSTER_MISMATCH, wrong_member};
+use super::reply::{Reply, text};
+use super::transport::Transport;
+use super::{links, remote};
+use http::{HeaderMap, Request, Response, StatusCode};
+use http_body_util::Either;
+use hyper::body::Incoming;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+use syntax::hex;
+use syntax::version::{self, Version};
+
+/// The remote address of a request, stored in its extensions.
+#[derive(Clone, Copy)]
+pub(super) struct RemoteAddr(pub Option<SocketAddr>);
+
+/// Why a request is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Refusal {
+    Version,
+    Cluster,
+    Path,
+    Sender,
+    Removed,
+    Unknown,
+    Diverged,
+    Receiver,
+}
+
+impl Refusal {
+    /// etcd's status code and error text.
+    fn status_and_text(self) -> (StatusCode, &'static str) {
+        match self {
+            Refusal::Version => (StatusCode::PRECONDITION_FAILED, "incompatible version"),
+            Refusal::Cluster => (StatusCode::PRECONDITION_FAILED, CLUSTER_MISMATCH),
+            Refusal::Path => (StatusCode::NOT_FOUND, "invalid path"),
+            Refusal::Sender => (StatusCode::NOT_FOUND, "invalid from"),
+            Refusal::Removed => (StatusCode::GONE, "removed member"),
+            Refusal::Unknown | Refusal::Diverged => (StatusCode::NOT_FOUND, "error sender not found"),
+            Refusal::Receiver => (StatusCode::PRECONDITION_FAILED, "to field mismatch"),
+        }
+    }
+
+    /// An explanation for this member's log.
+    fn reason(self, transport: &Transport, headers: &HeaderMap) -> String {
+        let peer_header = |name| header(headers, name).filter(|value| !value.is_empty()).unwrap_or("unknown");
+        let (me, cluster) = (hex(transport.identity.member_id), hex(transport.identity.cluster_id));
+        match self {
+            Refusal::Version => format!(
+                "incompatible versions: the peer has {} (minimum {}), this member has {} (minimum {})",
+                peer_header("x-server-version"),
+                peer_header("x-min-cluster-version"),
+                version::SERVER,
+                version::MIN_CLUSTER
+            ),
+            Refusal::Cluster => format!(
+                "peer is in cluster {}, this member in {cluster}: one was started with another --initial-cluster or \
+                 --initial-cluster-token, or on the --data-dir of another cluster",
+                peer_header("x-etcd-cluster-id")
+            ),
+            Refusal::Path | Refusal::Sender => "the stream path or the sender id is invalid".to_owned(),
+            Refusal::Removed => "the peer has been removed from the cluster".to_owned(),
+            Refusal::Unknown => "the peer is unknown: this member has not applied its addition yet, or it is not a \
+                                 member (etcdctl member list)"
+                .to_owned(),
+            Refusal::Diverged => "this member is the only voter of its cluster, but an unknown peer has the same cluster id: \
+                                  they serve separate data. If this member was wiped by mistake, stop it and replace it \
+                                  (docs/guides/repair.md, \"A member has lost its data\"). If it was restored, stop the peer"
+                .to_owned(),
+            Refusal::Receiver => wrong_member(peer_header("x-raft-to"), &me),
+        }
+    }
+}
+
+/// Handles a peer's request for a stream, on which this member then sends messages to it.
+pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
+    let mut response = match open_stream(transport, path, request.headers()) {
+        Ok(body) => Response::new(Either::Right(body)),
+        Err(refusal) => refused(transport, request, refusal),
+    };
+    set(response.headers_mut(), "x-server-version", version::SERVER);
+    response
+}
+
+fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> Result<StreamBody, Refusal> {
+    compatible(transport, headers)?;
+    let (prefix, from) = path.rsplit_once('/').unwrap_or((path, ""));
+    let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == prefix).ok_or(Refusal::Path)?;
+    let from = u64::from_str_radix(from, 16).map_err(|_| Refusal::Sender)?;
+    if transport.local.is_removed(from) {
+        return Err(Refusal::Removed);
+    }
+    let Some(remote) = transport.member(from) else {
+        links::add_unlisted(transport, from, peer_urls(headers));
+        return Err(Refusal::Unknown);
+    };
+    if header(headers, "x-raft-to") != Some(&hex(transport.identity.member_id)) {
+        return Err(Refusal::Receiver);
+    }
+    remote.set_lacks_auth(lacks_auth(headers));
+    let (outbox, inbox) = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
+    remote.activate();
+    tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %hex(from), "established TCP streaming connection with remote peer");
+    let on_end = remote::on_stream_end(remote.clone(), transport.local.clone(), kind, outbox);
+    let sent_bytes = remote.counters.sent_bytes.clone();
+    Ok(StreamBody::new(kind, inbox, transport.shared.clone(), transport.timeouts.heartbeat(), sent_bytes, on_end))
+}
+
+/// Whether `from` is unknown to a member that is the only voter. That member has committed every addition, so the peer
+/// belongs to another history with the same ids. A first member gets its old ids again if it is wiped or restored.
+fn has_diverged(transport: &Transport, from: u64) -> bool {
+    if transport.member(from).is_some() || transport.local.is_removed(from) {
+        return false;
+    }
+    let members = transport.local.members();
+    let voters = members.iter().filter(|member| !member.is_learner).map(|member| member.id);
+    voters.eq([transport.identity.member_id]) && members.iter().all(|member| member.id != from)
+}
+
+/// Like [`check_cluster`], and also records the URLs of an unknown sender so that messages can be sent to it.
+pub(super) fn admit(transport: &Arc<Transport>, request: &Request<Incoming>) -> Option<Reply> {
+    let refusal = check_cluster(transport, request);
+    if refusal.is_none()
+        && let Some(from) = sender(request.headers())
+    {
+        links::add_unlisted(transport, from, peer_urls(request.headers()));
+    }
+    refusal
+}
+
+/// Like [`check_cluster`], and also refuses a removed member. After `--force-new-cluster`, removed members may still
+/// run as a cluster with the same id and other data.
+pub(super) fn check_member(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
+    let is_removed = sender(request.headers()).is_some_and(|from| transport.local.is_removed(from));
+    check_cluster(transport, request).or_else(|| is_removed.then(|| refused(transport, request, Refusal::Removed)))
+}
+
+fn sender(headers: &HeaderMap) -> Option<u64> {
+    u64::from_str_radix(header(headers, "x-server-from")?, 16).ok()
+}
+
+/// Returns a refusal if the sender is in another cluster or history, or has an incompatible version.
+fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
+    let diverged =
+        || sender(request.headers()).filter(|from| has_diverged(transport, *from)).map(|_| Refusal::Diverged);
+    compatible(transport, request.headers()).err().or_else(diverged).map(|refusal| refused(transport, request, refusal))
+}
+
+fn compatible(transport: &Transport, headers: &HeaderMap) -> Result<(), Refusal> {
+    // Members before 2.1 sent no versions.
+    let read = |name| Version::parse(header(headers, name).unwrap_or("2.0.0"));
+    match (read("x-server-version"), read("x-min-cluster-version")) {
+        (Some(server), Some(min_cluster)) if version::peers_compatible(server, min_cluster) => {}
+        _ => return Err(Refusal::Version),
+    }
+    match transport.is_same_cluster(headers) {
+        Some(true) => Ok(()),
+        _ => Err(Refusal::Cluster),
+    }
+}
+
+fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal) -> Reply {
+    let headers = request.headers();
+    let (status, message) = refusal.status_and_text();
+    let from = header(headers, "x-server-from").unwrap_or("unknown");
+    let kind = format!("{from} {refusal:?}");
+    if let Some(suppressed) = remote::lock(&transport.refusals).due(&kind, Instant::now()) {
+        let address = request
+            .extensions()
+            .get::<RemoteAddr>()
+            .and_then(|from| from.0)
+            .map(|from| from.to_string())
+            .unwrap_or_default();
+        // Bitnami's start script deletes the data of a member that logs `"error":"cluster ID mismatch"`. Here the
+        // sender may be the misconfigured side.
+        let error = if matches!(refusal, Refusal::Cluster) { "request cluster ID mismatch" } else { message };
+        tracing::warn!(
+            "local-member-id" = %hex(transport.identity.member_id),
+            "remote-peer-id" = from,
+            "remote-addr" = address,
+            "remote-peer-urls" = ?peer_urls(headers),
+            path = request.uri().path(),
+            status = status.as_u16(),
+            error,
+            reason = refusal.reason(transport, headers),
+            "suppressed-lines" = suppressed,
+            "refused a member at the peer port"
+        );
+    }
+    text(status, message)
+}
+
+fn peer_urls(headers: &HeaderMap) -> Vec<String> {
+    let list = header(headers, "x-peerurls").unwrap_or("");
+    list.split(',').filter(|url| !url.is_empty()).map(str::to_owned).collect()
+}

@@ -1,0 +1,67 @@
+//! Fetches the hash chains of the other members, through a path on the peer port that only Quorate has.
+//!
+//! An etcd member responds with 404, and is then skipped for a while.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use http::{Method, StatusCode};
+use store::chain::Report;
+use tokio::task::JoinSet;
+
+use super::remote::{Remote, lock};
+use super::transport::Transport;
+use net::http_client::{self, Connection, RequestError};
+use syntax::hex;
+
+/// The response body is [`Report::encode`].
+pub(super) const PATH: &str = "/quorate/chain";
+
+/// How long a member without this path is skipped. It may be replaced by Quorate in the meantime.
+const UNSUPPORTED_BACKOFF: Duration = Duration::from_secs(30);
+
+/// Queries all members concurrently.
+pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> BTreeMap<u64, Report> {
+    let mut requests = JoinSet::new();
+    for remote in transport.remotes.load().members.values() {
+        let (transport, remote) = (transport.clone(), remote.clone());
+        requests.spawn(async move { (remote.id, tokio::time::timeout(timeout, fetch(&transport, &remote)).await) });
+    }
+    let mut reports = BTreeMap::new();
+    while let Some(joined) = requests.join_next().await {
+        match joined {
+            Ok((id, Ok(Ok(Some(report))))) => {
+                reports.insert(id, report);
+            }
+            Ok((id, Ok(Err(error)))) => {
+                tracing::debug!("remote-peer-id" = %hex(id), error = %error, "failed to fetch the hash chain of a member");
+            }
+            // The member has no chain, or the request timed out.
+            Ok((_, Ok(Ok(None)) | Err(_))) | Err(_) => {}
+        }
+    }
+    reports
+}
+
+/// Returns `None` if the member has no chain that can be compared.
+async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>, RequestError> {
+    if lock(&remote.no_chain_until).is_some_and(|until| Instant::now() < until) {
+        return Ok(None);
+    }
+    let Some(url) = remote.url() else { return Ok(None) };
+    let mut connection = match remote.take_connection(&url) {
+        Some(idle) => idle,
+        None => Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?,
+    };
+    let mut request = http_client::request(Method::GET, &url, PATH, http_client::no_body());
+    transport.add_identity(request.headers_mut(), Some(remote.id));
+    let response = connection.request(request).await?;
+    let (status, _, body) = http_client::read_response(&url, response).await?;
+    remote.keep_connection(connection);
+    if status != StatusCode::OK {
+        *lock(&remote.no_chain_until) = Some(Instant::now() + UNSUPPORTED_BACKOFF);
+        return Ok(None);
+    }
+    Ok(Report::decode(&body))
+}

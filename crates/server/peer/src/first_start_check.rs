@@ -1,0 +1,53 @@
+//! During its first start, a member asks each peer whether this member has run before, and ignores the peer until it
+//! responds.
+//!
+//! The same check before startup may have reached no peer. After a power cut all members start at once, and one may
+//! find an empty directory because its volume is not mounted. It would start empty, and could vote for a candidate that
+//! lacks entries which it once acknowledged.
+//!
+//! Raft messages from a peer are therefore dropped until the peer's member list has been fetched. If the list shows
+//! that this member has run, the member exits, and does so at every later start (`boot/first_start.rs`). The check ends
+//! when there is a leader, because that leader has been checked. It must end before this member publishes its client
+//! URLs, since the lists then show that it has run.
+
+use super::remote::Remote;
+use super::transport::Transport;
+use std::sync::{Arc, Weak};
+
+pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
+    if !transport.sender_filter.accepts(remote.id) {
+        transport.spawn(remote, run(Arc::downgrade(transport), remote.clone()));
+    }
+}
+
+/// Retries until the peer responds or the check has ended.
+async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
+    loop {
+        let Some(transport) = transport.upgrade() else { return };
+        if transport.sender_filter.accepts(remote.id) {
+            return;
+        }
+        if let Some(url) = remote.url() {
+            match crate::membership::fetch_cluster(&transport.dialer, &url, transport.timeouts.dial).await {
+                // The check has ended meanwhile, so the list may already reflect the current run.
+                _ if transport.sender_filter.accepts(remote.id) => return,
+                Ok(cluster) if cluster.id == transport.identity.cluster_id => {
+                    match cluster.has_run(transport.identity.member_id) {
+                        None => transport.sender_filter.accept(remote.id),
+                        Some(me) => transport.local.has_run(&url, me.clone()),
+                    }
+                    return;
+                }
+                // The peer belongs to another cluster, and its messages are refused anyway.
+                Ok(_) => remote.mark_url_failed(&url),
+                Err(error) => {
+                    transport.sender_filter.record_failure(remote.id, &url, &error);
+                    remote.mark_url_failed(&url);
+                }
+            }
+        }
+        let pause = transport.timeouts.redial;
+        drop(transport);
+        tokio::time::sleep(pause).await;
+    }
+}

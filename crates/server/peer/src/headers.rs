@@ -1,0 +1,41 @@
+//! HTTP headers of requests and responses between members.
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+/// Sent by members that append a bound proposal only in its term ([`raft::Raft::binding_term`]). Other members would
+/// append it in any term, so they are not sent such proposals.
+pub(super) const BOUND_TERM_HEADER: &str = "x-quorate-binds";
+
+/// Sent by members that apply entries about users and roles.
+pub(super) const AUTH_HEADER: &str = "x-quorate-auth";
+
+/// Whether the sender is a version of Quorate without authentication. etcd sends neither header.
+pub(super) fn lacks_auth(headers: &HeaderMap) -> bool {
+    headers.contains_key(BOUND_TERM_HEADER) && !headers.contains_key(AUTH_HEADER)
+}
+
+pub(super) fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// Sets a header. An invalid value is skipped.
+pub(super) fn set(headers: &mut HeaderMap, name: &'static str, value: &str) {
+    if let Ok(value) = HeaderValue::from_str(value) {
+        headers.insert(HeaderName::from_static(name), value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_quorate_without_the_header_lacks_authentication() {
+        let mut headers = HeaderMap::new();
+        assert!(!lacks_auth(&headers), "etcd has authentication");
+        set(&mut headers, BOUND_TERM_HEADER, "1");
+        assert!(lacks_auth(&headers));
+        set(&mut headers, AUTH_HEADER, "1");
+        assert!(!lacks_auth(&headers));
+    }
+}

@@ -1,0 +1,123 @@
+//! Forwards lease requests from a follower to the leader, which tracks the deadlines.
+
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use prost::Message as _;
+use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
+use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+
+use super::headers::set;
+use super::local::RemainingLease;
+use super::remote::Remote;
+use super::transport::Transport;
+use net::http_client::{self, Connection, RequestError};
+use syntax::hex;
+
+/// Why a forwarded lease request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ForwardError {
+    /// The leader timed out while applying committed entries.
+    #[error("waiting for node to catch up its applied index has timed out")]
+    ApplyTimeout,
+    /// The target member is unknown or no longer the leader.
+    #[error("not a primary lessor")]
+    NotPrimary,
+    /// The HTTP request failed.
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    /// The response was unexpected.
+    #[error("lease: unknown error({0})")]
+    Unexpected(String),
+    /// The request timed out.
+    #[error("lease request to the leader timed out")]
+    Timeout,
+}
+
+/// Renews a lease. Returns its TTL in seconds, or 0 if it does not exist.
+pub(super) async fn keep_alive(transport: &Transport, leader: u64, id: i64) -> Result<i64, ForwardError> {
+    let request = LeaseKeepAliveRequest { id };
+    let Some(body) = post(transport, leader, "/leases", request.encode_to_vec().into()).await? else { return Ok(0) };
+    let response = LeaseKeepAliveResponse::decode(body).map_err(|error| ForwardError::Unexpected(error.to_string()))?;
+    if response.id != id {
+        return Err(ForwardError::Unexpected(format!("renewed lease {:x} instead of {id:x}", response.id)));
+    }
+    Ok(response.ttl)
+}
+
+/// Returns the remaining time of a lease. The TTL is -1 if it does not exist.
+pub(super) async fn time_to_live(
+    transport: &Transport,
+    leader: u64,
+    id: i64,
+    keys: bool,
+) -> Result<RemainingLease, ForwardError> {
+    let query = LeaseTimeToLiveRequest { id, keys };
+    let request = LeaseInternalRequest { lease_time_to_live_request: Some(query) };
+    let Some(body) = post(transport, leader, "/leases/internal", request.encode_to_vec().into()).await? else {
+        return Ok(RemainingLease { ttl: -1, ..RemainingLease::default() });
+    };
+    let response = LeaseInternalResponse::decode(body).map_err(|error| ForwardError::Unexpected(error.to_string()))?;
+    match response.lease_time_to_live_response {
+        Some(response) if response.id == id => {
+            Ok(RemainingLease { ttl: response.ttl, granted_ttl: response.granted_ttl, keys: response.keys })
+        }
+        _ => Err(ForwardError::Unexpected("the response is for another lease".to_owned())),
+    }
+}
+
+/// Sends one POST, on an idle connection if there is one. Returns `None` if the lease does not exist.
+async fn post(transport: &Transport, leader: u64, path: &str, body: Bytes) -> Result<Option<Bytes>, ForwardError> {
+    let remote = transport.member(leader).ok_or(ForwardError::NotPrimary)?;
+    let timeout = transport.timeouts.dial + transport.timeouts.read;
+    let attempt = attempt(transport, &remote, path, body);
+    let (status, text) = tokio::time::timeout(timeout, attempt).await.map_err(|_| ForwardError::Timeout)??;
+    match status {
+        StatusCode::OK => Ok(Some(text)),
+        StatusCode::REQUEST_TIMEOUT => Err(ForwardError::ApplyTimeout),
+        StatusCode::NOT_FOUND => Ok(None),
+        _ => {
+            let text = String::from_utf8_lossy(&text).trim().to_owned();
+            if text.contains("not a primary lessor") {
+                Err(ForwardError::NotPrimary)
+            } else {
+                Err(ForwardError::Unexpected(text))
+            }
+        }
+    }
+}
+
+async fn attempt(
+    transport: &Transport,
+    remote: &Remote,
+    path: &str,
+    body: Bytes,
+) -> Result<(StatusCode, Bytes), ForwardError> {
+    let url = remote.url().ok_or(ForwardError::NotPrimary)?;
+    let build = || {
+        let mut request = http_client::request(Method::POST, &url, path, http_client::full_body(body.clone()));
+        set(request.headers_mut(), "content-type", "application/protobuf");
+        set(request.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
+        request
+    };
+    // Lease requests are safe to repeat, so a failure on an idle connection is retried on a new one.
+    let reused = match remote.take_connection(&url) {
+        Some(mut connection) => connection.request(build()).await.ok().map(|response| (connection, response)),
+        None => None,
+    };
+    let (connection, response) = match reused {
+        Some(both) => both,
+        None => {
+            let mut connection =
+                Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?;
+            let response = connection.request(build()).await?;
+            (connection, response)
+        }
+    };
+    let (status, headers, text) = http_client::read_response(&url, response).await?;
+    // Another cluster at the leader's URL would report the lease as expired.
+    if transport.is_same_cluster(&headers) == Some(false) {
+        return Err(ForwardError::NotPrimary);
+    }
+    remote.keep_connection(connection);
+    Ok((status, text))
+}

@@ -1,0 +1,276 @@
+//! The transport between members: client and server of etcd's rafthttp protocol.
+//!
+//! Every member opens two streams to each peer, as HTTP responses that never end. It receives appends on the `msgapp`
+//! stream and all other messages on the `message` stream. A member therefore *sends* on the streams that its peers have
+//! opened. Without a stream, a message is sent as a POST request (the pipeline). Each snapshot is a separate POST
+//! request. The wire format is compatible with etcd 3.5 and later.
+//!
+//! The transport must never:
+//!
+//! - block Core. Queues are bounded; on overflow the message is dropped and the peer is reported as unreachable.
+//! - let appends delay heartbeats. They use separate streams.
+//! - allocate memory for a declared length before the bytes arrive.
+//! - decode an appended entry.
+//!
+//! Modules:
+//!
+//! - encoding: `wire`, [`frame`]
+//! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
+//! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
+//! - other requests: `snapshot`, `lease`, `promotion`, `chain`, `membership`
+//! - the peer listener: `server`, `admission`
+
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod admission;
+mod chain;
+mod chunks;
+mod first_start_check;
+pub mod frame;
+mod headers;
+mod lease;
+mod links;
+mod local;
+mod membership;
+mod metrics;
+mod outbox;
+mod pipeline;
+mod probe;
+mod promotion;
+mod reader;
+mod refusals;
+mod remote;
+mod reply;
+mod sender_filter;
+mod server;
+mod settings;
+mod snapshot;
+mod transport;
+mod wire;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use raft::{Message, MessageKind};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+pub use lease::ForwardError;
+pub use local::{
+    BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink, SnapshotWriter,
+};
+pub use membership::{Cluster, fetch_cluster};
+pub use outbox::{STREAM_QUEUE_BYTES_MAX, STREAM_QUEUE_MAX};
+pub use remote::PIPELINE_QUEUE_MAX;
+pub use settings::{Identity, Runtimes, Timeouts};
+
+use net::inline_poll::{self, InlineConnection};
+use net::{Dialer, TlsAcceptor, WriteTimeout};
+use remote::{REFUSAL_LOG_INTERVAL, Sent};
+use sender_filter::SenderFilter;
+use syntax::hex;
+use telemetry::logging::throttle::Throttle;
+use transport::{Remotes, Transport};
+
+/// A handle to this member's links to all peers. Clones share the links.
+#[derive(Clone)]
+pub struct Peers {
+    transport: Arc<Transport>,
+}
+
+impl Peers {
+    /// Creates a transport without links; [`Peers::set_remotes`] adds them. `timeouts` may be an election timeout.
+    pub fn new(
+        identity: Identity,
+        timeouts: impl Into<Timeouts>,
+        local: Arc<dyn Local>,
+        runtimes: impl Into<Runtimes>,
+        dialer: Dialer,
+    ) -> Peers {
+        let transport = Transport {
+            identity,
+            timeouts: timeouts.into(),
+            local,
+            runtimes: runtimes.into(),
+            dialer,
+            shared: Arc::default(),
+            remotes: ArcSwap::default(),
+            changing: std::sync::Mutex::default(),
+            sender_filter: SenderFilter::default(),
+            refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
+            receiving: std::sync::Mutex::default(),
+        };
+        Peers { transport: Arc::new(transport) }
+    }
+
+    /// Drops each peer's messages until its member list shows that this member has not run before. Must be called
+    /// before the first link is added.
+    pub fn begin_first_start_check(&self) {
+        self.transport.sender_filter.begin();
+    }
+
+    /// Whether the first-start check is in progress.
+    pub fn is_checking_first_start(&self) -> bool {
+        self.transport.sender_filter.is_enabled()
+    }
+
+    /// Accepts the messages of all peers from now on. Called once a checked member is the leader.
+    pub fn end_first_start_check(&self) {
+        self.transport.sender_filter.end();
+    }
+
+    /// Why the first-start check drops the messages of a peer, which may otherwise be reachable.
+    pub fn first_start_error(&self, id: u64) -> Option<String> {
+        self.transport.sender_filter.drop_reason(id)
+    }
+
+    /// Applies a new member list: starts links to new members, stops those to removed members and updates URLs.
+    pub fn set_remotes(&self, roster: Vec<(u64, Vec<String>)>) {
+        let _changing = remote::lock(&self.transport.changing);
+        let before = self.transport.remotes.load_full();
+        let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone() };
+        for (id, urls) in roster {
+            if id == self.transport.identity.member_id {
+                continue;
+            }
+            after.unlisted.extract_if(.., |sender| sender.id == id).for_each(|sender| sender.stop());
+            let remote = match before.members.get(&id) {
+                Some(known) => {
+                    known.set_urls(urls);
+                    known.clone()
+                }
+                None => {
+                    tracing::info!("remote-peer-id" = %hex(id), "remote-peer-urls" = ?urls, "started remote peer");
+                    links::start(&self.transport, id, urls, true)
+                }
+            };
+            after.members.insert(id, remote);
+        }
+        for (id, removed) in &before.members {
+            if !after.members.contains_key(id) {
+                removed.stop();
+                tracing::info!("remote-peer-id" = %hex(*id), "stopped remote peer");
+            }
+        }
+        self.transport.remotes.store(Arc::new(after));
+    }
+
+    /// Sends Core's messages without blocking. If a queue is full, the message is dropped and the peer is reported as
+    /// unreachable.
+    pub fn send(&self, messages: impl ExactSizeIterator<Item = Message>) {
+        if messages.len() == 0 {
+            return;
+        }
+        let remotes = self.transport.remotes.load();
+        let ((), woken) = inline_poll::woken_by(|| self.queue(&remotes, messages));
+        woken.iter().for_each(InlineConnection::poll_inline);
+    }
+
+    fn queue(&self, remotes: &Remotes, messages: impl Iterator<Item = Message>) {
+        for message in messages {
+            let to = message.to;
+            let Some(remote) = remotes.get(to) else {
+                tracing::debug!(to = %hex(to), kind = ?message.kind, "ignored message send request; unknown remote peer target");
+                if message.kind == MessageKind::Snap {
+                    self.transport.local.snapshot_sent(to, false);
+                }
+                continue;
+            };
+            if message.kind == MessageKind::Snap {
+                snapshot::start(&self.transport, remote.clone(), message);
+            } else if remote.send(message) == Sent::Lost {
+                self.transport.local.unreachable(to);
+            }
+        }
+    }
+
+    /// Deletes, in the background, the files of a received snapshot that raft has not accepted.
+    pub fn discard_snapshot(&self, index: u64) {
+        self.transport.discard_snapshot(index);
+    }
+
+    /// The ids of the other members.
+    pub fn members(&self) -> Vec<u64> {
+        self.transport.remotes.load().members.keys().copied().collect()
+    }
+
+    /// The time at which a member became reachable. `None` if it is unreachable or unknown.
+    pub fn active_since(&self, id: u64) -> Option<Instant> {
+        self.transport.remotes.load().members.get(&id)?.active_since()
+    }
+
+    /// A member that last connected as a version of Quorate that cannot apply entries about users and roles.
+    pub fn member_without_auth(&self) -> Option<u64> {
+        self.transport.remotes.load().members.values().find(|remote| remote.lacks_auth()).map(|remote| remote.id)
+    }
+
+    /// The last error of an unreachable member, if any.
+    pub fn last_error(&self, id: u64) -> Option<String> {
+        self.transport.remotes.load().members.get(&id)?.last_error()
+    }
+
+    /// Sets the metrics of the links for a scrape. `members` are all members of the cluster.
+    pub fn refresh_metrics(&self, members: impl Iterator<Item = u64>) {
+        let local = self.transport.identity.member_id;
+        metrics::set_members(local, members);
+        for (&id, remote) in &self.transport.remotes.load().members {
+            metrics::set_link(local, id, self.active_since(id).is_some(), &remote.counters);
+        }
+    }
+
+    /// The dialer for connections to members.
+    pub fn dialer(&self) -> &Dialer {
+        &self.transport.dialer
+    }
+
+    /// Serves peers until the future is dropped, which closes every connection. If `tls` is set, TLS is required.
+    pub async fn serve(self, listener: tls::Listener, tls: Option<TlsAcceptor>) {
+        server::serve(self.transport, listener, tls).await;
+    }
+
+    /// Serves one connection until it closes. `address` is used in log lines.
+    pub async fn serve_connection<S>(&self, stream: S, address: SocketAddr)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let stream = WriteTimeout::over(stream, self.transport.timeouts.write);
+        server::serve_connection(self.transport.clone(), stream, Some(address), None).await;
+    }
+
+    /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.
+    pub async fn chains(&self, timeout: Duration) -> BTreeMap<u64, store::chain::Report> {
+        chain::fetch_all(&self.transport, timeout).await
+    }
+
+    /// Renews a lease on the leader. Returns the TTL in seconds, or 0 if the lease does not exist.
+    pub async fn lease_keep_alive(&self, leader: u64, id: i64) -> Result<i64, ForwardError> {
+        lease::keep_alive(&self.transport, leader, id).await
+    }
+
+    /// Fetches a lease's remaining time from the leader. The TTL is -1 if the lease does not exist.
+    pub async fn lease_time_to_live(&self, leader: u64, id: i64, keys: bool) -> Result<RemainingLease, ForwardError> {
+        lease::time_to_live(&self.transport, leader, id, keys).await
+    }
+
+    /// Asks the leader to promote a learner. Returns the new member list.
+    pub async fn promote(
+        &self,
+        leader: u64,
+        id: u64,
+        token: Option<bytes::Bytes>,
+    ) -> Result<Vec<proto::etcdserverpb::Member>, PromoteError> {
+        promotion::forward(&self.transport, leader, id, token).await
+    }
+
+    /// Stops all links and drops queued messages. Without this call, the tasks that read streams keep running.
+    pub fn stop(&self) {
+        let _changing = remote::lock(&self.transport.changing);
+        let before = self.transport.remotes.swap(Arc::default());
+        before.members.values().chain(&before.unlisted).for_each(|remote| remote.stop());
+    }
+}
+
+#[cfg(test)]
+mod tests;

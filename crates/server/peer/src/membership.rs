@@ -1,0 +1,36 @@
+//! Fetches the member list of a cluster from one of its members.
+
+use net::{Dialer, http_client};
+use std::time::Duration;
+use store::roster::{self, Member};
+
+/// A cluster as one of its members reports it.
+#[derive(Debug)]
+pub struct Cluster {
+    /// The cluster id.
+    pub id: u64,
+    /// The member list, which may be out of date.
+    pub members: Vec<Member>,
+}
+
+impl Cluster {
+    /// The member with this id, if it has run before. A member publishes its client URLs when it first serves.
+    pub fn has_run(&self, id: u64) -> Option<&Member> {
+        self.members.iter().find(|member| member.id == id && !member.client_urls.is_empty())
+    }
+}
+
+/// Fetches the cluster id and the member list from a peer URL.
+///
+/// # Errors
+/// The reason as text. It does not include the URL.
+pub async fn fetch_cluster(dialer: &Dialer, url: &str, timeout: Duration) -> Result<Cluster, String> {
+    let response = http_client::get(dialer, url, "/members", timeout).await?;
+    let id = response.headers().get("X-Etcd-Cluster-ID").and_then(|value| value.to_str().ok());
+    let id = id.and_then(|hex| u64::from_str_radix(hex, 16).ok()).ok_or("the response has no cluster id")?;
+    let list: Vec<&serde_json::value::RawValue> =
+        serde_json::from_slice(response.body()).map_err(|error| format!("cannot parse the member list: {error}"))?;
+    let members: Result<Vec<Member>, _> =
+        list.iter().map(|one| roster::member_from_json(one.get().as_bytes())).collect();
+    Ok(Cluster { id, members: members.map_err(|error| error.to_string())? })
+}

@@ -1,0 +1,64 @@
+//! Probes each member periodically to measure the round-trip time.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use http::{Method, StatusCode};
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::remote::Remote;
+use super::transport::Transport;
+use net::http_client::{self, Connection, RequestError};
+use syntax::hex;
+
+/// The response to a probe, `{"OK":true,"Now":"<time>"}`.
+#[derive(serde::Deserialize)]
+struct Health {
+    #[serde(rename = "OK")]
+    ok: bool,
+}
+
+pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
+    transport.spawn(remote, run(Arc::downgrade(transport), remote.clone(), transport.timeouts.probe));
+}
+
+async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration) {
+    let mut ticks = tokio::time::interval(interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut connection: Option<Connection> = None;
+    loop {
+        ticks.tick().await;
+        let Some(transport) = transport.upgrade() else { return };
+        let Some(url) = remote.url() else { continue };
+        let begin = Instant::now();
+        let probe = probe(&transport, &mut connection, &url);
+        match tokio::time::timeout(transport.timeouts.dial + transport.timeouts.read, probe).await {
+            Ok(Ok(())) => {
+                crate::metrics::round_trip(remote.id, begin.elapsed());
+            }
+            failed => {
+                connection = None;
+                let reason = match failed {
+                    Ok(Err(error)) => error.to_string(),
+                    _ => "timed out waiting for the response".to_owned(),
+                };
+                tracing::debug!("remote-peer-id" = %hex(remote.id), error = %reason, "prober detected unhealthy status");
+            }
+        }
+    }
+}
+
+async fn probe(transport: &Transport, connection: &mut Option<Connection>, url: &str) -> Result<(), RequestError> {
+    let connection = match connection {
+        Some(open) if open.is_open() && open.url() == url => open,
+        _ => connection
+            .insert(Connection::open(&transport.dialer, url, transport.timeouts.dial, transport.timeouts.write).await?),
+    };
+    let response =
+        connection.request(http_client::request(Method::GET, url, "/raft/probing", http_client::no_body())).await?;
+    let (status, _, body) = http_client::read_response(url, response).await?;
+    match serde_json::from_slice::<Health>(&body) {
+        Ok(health) if health.ok && status == StatusCode::OK => Ok(()),
+        _ => Err(RequestError::failed(url, format!("status {status}"))),
+    }
+}

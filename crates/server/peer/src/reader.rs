@@ -1,0 +1,156 @@
+//! Reads the streams that this member opens, with one task per peer and stream kind.
+//!
+//! A task connects, reads until the stream fails, waits for the redial interval and connects again. It runs until the
+//! peer leaves the member list. Only the first of consecutive failures is logged as a warning.
+
+use std::sync::Arc;
+
+use http::{Method, StatusCode};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use tokio::time::Instant;
+
+use super::frame::{Decoder, FrameError, Received, StreamKind};
+use super::refusals;
+use super::remote::{Remote, count};
+use super::transport::Transport;
+use net::http_client::{self, Connection, RequestError};
+use syntax::hex;
+
+/// Why a stream was not opened, or ended.
+#[derive(Debug, thiserror::Error)]
+enum StreamError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error("the member has been permanently removed from the cluster")]
+    Removed,
+    #[error("peer {0} failed to find local member {1}")]
+    NotFound(String, String),
+    #[error("{0}")]
+    Precondition(String),
+    #[error("unhandled http status {0}")]
+    Status(StatusCode),
+    #[error("no data received for {0:?}")]
+    Timeout(std::time::Duration),
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("the peer ended the stream")]
+    End,
+    #[error("no URL is known")]
+    NoUrl,
+}
+
+pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
+    for kind in StreamKind::ALL {
+        let task = run(Arc::downgrade(transport), remote.clone(), kind);
+        match kind {
+            StreamKind::MsgApp => transport.spawn_appends(remote, task),
+            StreamKind::Message => transport.spawn(remote, task),
+        }
+    }
+}
+
+async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: StreamKind) {
+    loop {
+        let Some(transport) = transport.upgrade() else { return };
+        let attempt = Instant::now();
+        let failure = match open(&transport, &remote, kind).await {
+            Ok(body) => {
+                remote.activate();
+                let (title, id) = (kind.title(), hex(remote.id));
+                tracing::info!("stream-reader-type" = title, "remote-peer-id" = %id, "established TCP streaming connection with remote peer");
+                let failure = read(&transport, &remote, kind, body).await;
+                tracing::warn!("stream-reader-type" = title, "remote-peer-id" = %id, error = %failure, "lost TCP streaming connection with remote peer");
+                if matches!(failure, StreamError::Frame(_)) {
+                    count(&remote.counters.received_failures, 1);
+                }
+                failure
+            }
+            Err(failure) => failure,
+        };
+        match failure {
+            // A peer that closes the stream cleanly may be restarting. The next attempt shows whether it is down.
+            StreamError::End => {}
+            StreamError::Removed => {
+                transport.local.removed(remote.id);
+                remote.deactivate("dial", &failure.to_string());
+            }
+            _ => remote.deactivate(kind.title(), &failure.to_string()),
+        }
+        let due = attempt + transport.timeouts.redial;
+        drop(transport);
+        tokio::time::sleep_until(due).await;
+    }
+}
+
+/// Opens the stream. After a failure, the next attempt uses the peer's next URL.
+async fn open(transport: &Transport, remote: &Remote, kind: StreamKind) -> Result<Incoming, StreamError> {
+    let url = remote.url().ok_or(StreamError::NoUrl)?;
+    let opened = dial(transport, remote, kind, &url).await;
+    if opened.is_err() {
+        remote.mark_url_failed(&url);
+    }
+    opened
+}
+
+async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &str) -> Result<Incoming, StreamError> {
+    let mut connection =
+        Connection::open(&transport.dialer, url, transport.timeouts.dial, transport.timeouts.write).await?;
+    let path = format!("{}/{}", kind.path(), hex(transport.identity.member_id));
+    let mut request = http_client::request(Method::GET, url, &path, http_client::no_body());
+    transport.add_identity(request.headers_mut(), Some(remote.id));
+    let response = match tokio::time::timeout(transport.timeouts.read, connection.request(request)).await {
+        Ok(response) => response?,
+        Err(_) => return Err(StreamError::Timeout(transport.timeouts.read)),
+    };
+    match response.status() {
+        StatusCode::OK => Ok(response.into_body()),
+        // A proxy or another server at the peer's URL may use this status too.
+        StatusCode::GONE if transport.is_same_cluster(response.headers()) == Some(true) => Err(StreamError::Removed),
+        StatusCode::NOT_FOUND => Err(StreamError::NotFound(hex(remote.id), hex(transport.identity.member_id))),
+        StatusCode::PRECONDITION_FAILED => {
+            let (_, headers, body) = http_client::read_response(url, response).await?;
+            let reason = String::from_utf8_lossy(&body).trim().to_owned();
+            if remote.log_refusal(&reason) && reason == refusals::CLUSTER_MISMATCH {
+                refusals::log_other_cluster(transport, remote.id, &headers);
+            }
+            Err(StreamError::Precondition(format!("{url} refuses this member: {}", refusals::explain(&reason))))
+        }
+        other => Err(StreamError::Status(other)),
+    }
+}
+
+/// Reads the stream until it ends or fails.
+async fn read(transport: &Transport, remote: &Remote, kind: StreamKind, mut body: Incoming) -> StreamError {
+    let mut decoder = Decoder::new(kind, transport.identity.member_id, remote.id);
+    loop {
+        let chunk = match tokio::time::timeout(transport.timeouts.read, body.frame()).await {
+            Err(_) => return StreamError::Timeout(transport.timeouts.read),
+            Ok(None) => return StreamError::End,
+            Ok(Some(Err(error))) => return RequestError::failed(&hex(remote.id), error).into(),
+            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
+        };
+        count(&remote.counters.received_bytes, chunk.len());
+        decoder.push(chunk);
+        let mut read = Ok(());
+        let mut deliver = || read = deliver_all(transport, remote, &mut decoder);
+        match kind {
+            StreamKind::MsgApp => transport.local.gather_appends(&mut deliver),
+            StreamKind::Message => transport.local.gather(&mut deliver),
+        }
+        if let Err(error) = read {
+            return error.into();
+        }
+    }
+}
+
+/// Delivers all complete messages in the decoder.
+fn deliver_all(transport: &Transport, remote: &Remote, decoder: &mut Decoder) -> Result<(), FrameError> {
+    while let Some(received) = decoder.next()? {
+        let Received::Message(message) = received else { continue };
+        if let Err(rejected) = transport.deliver(message) {
+            refusals::log_rejected(transport, remote.id, &rejected);
+        }
+    }
+    Ok(())
+}

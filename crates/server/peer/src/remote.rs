@@ -1,0 +1,321 @@
+//! The state for one peer: its URLs, its reachability and its send queues.
+//!
+//! ```text
+//!            ┌── msgapp  queue ──▶ stream it dialled ─┐
+//!   send ────┼── message queue ──▶ stream it dialled ─┼──▶ remote
+//!            ├── pipeline queue ─▶ 4 POST workers ────┤
+//!            └── snapshot ───────▶ one POST at a time ┘
+//! ```
+//!
+//! Sending never blocks. Without a stream, a message uses the pipeline. If its queue is full, it is dropped and raft is
+//! notified.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use raft::{Message, MessageKind};
+use tokio::task::AbortHandle;
+
+use super::frame::StreamKind;
+use super::local::Local;
+use super::outbox::{Inbox, Outbox, Refused, STREAM_QUEUE_MAX, queue};
+use net::http_client::Connection;
+use syntax::hex;
+use telemetry::logging::throttle::Throttle;
+
+/// The capacity of the pipeline's queue in messages (etcd's value).
+pub const PIPELINE_QUEUE_MAX: usize = 64;
+
+/// The minimum time between two log lines about refusals with the same peer and reason.
+pub(super) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The limit on idle connections to one peer.
+const IDLE_CONNECTIONS_MAX: usize = 8;
+
+/// The counters of one peer, for metrics.
+#[derive(Debug, Default)]
+pub struct Counters {
+    /// Bytes of messages sent.
+    pub sent_bytes: Arc<AtomicU64>,
+    /// Bytes received on streams.
+    pub received_bytes: AtomicU64,
+    /// Messages or snapshots that could not be sent.
+    pub sent_failures: AtomicU64,
+    /// Streams that were closed because of invalid data.
+    pub received_failures: AtomicU64,
+    /// The number of times the peer has become unreachable.
+    pub disconnects: AtomicU64,
+}
+
+/// Another member, or an unknown sender that has provided its URLs.
+pub(super) struct Remote {
+    pub id: u64,
+    urls: Mutex<Urls>,
+    /// Queues of the streams that the remote has dialled.
+    msgapp: Mutex<Option<Outbox>>,
+    message: Mutex<Option<Outbox>>,
+    pipeline: Outbox,
+    active: Mutex<Active>,
+    /// Rate-limits the log lines about requests that the peer has refused.
+    refusals: Mutex<Throttle>,
+    /// A snapshot is being sent to the peer.
+    pub is_sending_snapshot: AtomicBool,
+    /// The peer's hash chain is not requested before this time.
+    pub no_chain_until: Mutex<Option<Instant>>,
+    /// Idle connections for requests.
+    pub idle_connections: Mutex<Vec<Connection>>,
+    pub counters: Counters,
+    lacks_auth: AtomicBool,
+    stopped: AtomicBool,
+    tasks: Mutex<Vec<AbortHandle>>,
+}
+
+struct Urls {
+    all: Vec<String>,
+    next: usize,
+}
+
+#[derive(Default)]
+struct Active {
+    since: Option<Instant>,
+    /// The error of the last attempt, while the peer is unreachable.
+    last_error: Option<String>,
+}
+
+/// The result of sending a message.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Sent {
+    Queued,
+    /// The message was dropped, and raft must be notified.
+    Lost,
+}
+
+impl Remote {
+    /// The remote and the receiving end of its pipeline.
+    pub fn new(id: u64, urls: Vec<String>) -> (Remote, Inbox) {
+        let (pipeline, inbox) = queue(PIPELINE_QUEUE_MAX);
+        let remote = Remote {
+            id,
+            urls: Mutex::new(Urls { all: urls, next: 0 }),
+            msgapp: Mutex::new(None),
+            message: Mutex::new(None),
+            pipeline,
+            active: Mutex::new(Active::default()),
+            refusals: Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
+            is_sending_snapshot: AtomicBool::new(false),
+            no_chain_until: Mutex::new(None),
+            idle_connections: Mutex::new(Vec::new()),
+            counters: Counters::default(),
+            lacks_auth: AtomicBool::new(false),
+            stopped: AtomicBool::new(false),
+            tasks: Mutex::new(Vec::new()),
+        };
+        (remote, inbox)
+    }
+
+    /// Whether the peer last connected as a version of Quorate without authentication.
+    pub fn lacks_auth(&self) -> bool {
+        self.lacks_auth.load(Ordering::Relaxed)
+    }
+
+    pub fn set_lacks_auth(&self, lacks_auth: bool) {
+        self.lacks_auth.store(lacks_auth, Ordering::Relaxed);
+    }
+
+    /// The current URL, as `http://host:port`. `None` if the peer has no URL.
+    pub fn url(&self) -> Option<String> {
+        let urls = lock(&self.urls);
+        urls.all.get(urls.next % urls.all.len().max(1)).cloned()
+    }
+
+    /// Switches to the next URL, if the failed `url` is still the current one.
+    pub fn mark_url_failed(&self, url: &str) {
+        let mut urls = lock(&self.urls);
+        let count = urls.all.len().max(1);
+        if urls.all.get(urls.next % count).is_some_and(|current| current == url) {
+            urls.next = (urls.next + 1) % count;
+        }
+    }
+
+    pub fn set_urls(&self, all: Vec<String>) {
+        let mut urls = lock(&self.urls);
+        if urls.all != all {
+            *urls = Urls { all, next: 0 };
+            lock(&self.idle_connections).clear();
+        }
+    }
+
+    /// Takes an idle connection to `url` out of the pool. If the request is cancelled, the connection is dropped with
+    /// it and never reused.
+    pub fn take_connection(&self, url: &str) -> Option<Connection> {
+        let mut idle_connections = lock(&self.idle_connections);
+        idle_connections.retain(|connection| connection.is_open() && connection.url() == url);
+        idle_connections.pop()
+    }
+
+    /// Returns a connection to the pool after its response was read.
+    pub fn keep_connection(&self, connection: Connection) {
+        let mut idle_connections = lock(&self.idle_connections);
+        if idle_connections.len() < IDLE_CONNECTIONS_MAX {
+            idle_connections.push(connection);
+        }
+    }
+
+    /// Creates the queue of a stream that the peer has just opened, replacing that of an earlier stream of this kind.
+    /// `respects_bound_term` says whether the peer respects the term of [bound](is_bound) proposals.
+    pub fn attach(&self, kind: StreamKind, respects_bound_term: bool) -> (Outbox, Inbox) {
+        let (mut outbox, inbox) = queue(STREAM_QUEUE_MAX);
+        outbox.respects_bound_term = respects_bound_term;
+        *lock(self.slot(kind)) = Some(outbox.clone());
+        (outbox, inbox)
+    }
+
+    /// Removes the queue of a stream that has ended, unless a newer stream has replaced it.
+    pub fn detach(&self, kind: StreamKind, ended: &Outbox) {
+        let mut slot = lock(self.slot(kind));
+        if slot.as_ref().is_some_and(|current| current.is_same(ended)) {
+            *slot = None;
+        }
+    }
+
+    /// Whether the remote has dialled this stream.
+    #[cfg(test)]
+    pub fn has_stream(&self, kind: StreamKind) -> bool {
+        lock(self.slot(kind)).as_ref().is_some_and(|outbox| !outbox.is_closed())
+    }
+
+    fn slot(&self, kind: StreamKind) -> &Mutex<Option<Outbox>> {
+        match kind {
+            StreamKind::MsgApp => &self.msgapp,
+            StreamKind::Message => &self.message,
+        }
+    }
+
+    /// Queues a message other than a snapshot, on a stream if possible and otherwise on the pipeline.
+    pub fn send(&self, message: Message) -> Sent {
+        assert_ne!(message.kind, MessageKind::Snap, "snapshots are sent separately");
+        let order: &[StreamKind] = match message.kind {
+            MessageKind::App => &StreamKind::ALL,
+            _ => &[StreamKind::Message],
+        };
+        let is_bound = is_bound(&message);
+        let mut message = message;
+        for kind in order {
+            let outbox = lock(self.slot(*kind)).clone();
+            let Some(outbox) = outbox.filter(|outbox| !outbox.is_closed()) else { continue };
+            if is_bound && !outbox.respects_bound_term {
+                // The leader's process was replaced by one that would also append the proposal in a later term.
+                return self.lost();
+            }
+            match outbox.send(message) {
+                Ok(()) => return Sent::Queued,
+                Err(Refused::Full) => return self.lost(),
+                Err(Refused::Closed(back)) => message = *back,
+            }
+        }
+        match self.pipeline.send(message) {
+            Ok(()) => Sent::Queued,
+            Err(_) => self.lost(),
+        }
+    }
+
+    fn lost(&self) -> Sent {
+        self.counters.sent_failures.fetch_add(1, Ordering::Relaxed);
+        Sent::Lost
+    }
+
+    /// Marks the peer as reachable.
+    pub fn activate(&self) {
+        let mut active = lock(&self.active);
+        if active.since.is_none() {
+            *active = Active { since: Some(Instant::now()), last_error: None };
+            tracing::info!("peer-id" = %hex(self.id), "peer became active");
+        }
+    }
+
+    /// Marks the peer as unreachable. Logs a warning only if it was reachable before.
+    pub fn deactivate(&self, action: &str, reason: &str) {
+        let failed = Active { since: None, last_error: Some(reason.to_owned()) };
+        let was_active = std::mem::replace(&mut *lock(&self.active), failed).since.is_some();
+        let id = hex(self.id);
+        if was_active {
+            count(&self.counters.disconnects, 1);
+            tracing::warn!("peer-id" = %id, action, error = reason, "peer became inactive (message send to peer failed)");
+        } else {
+            tracing::debug!("peer-id" = %id, action, error = reason, "peer deactivated again");
+        }
+    }
+
+    /// Logs that the peer has refused this member. Rate-limited, because the request is retried ten times a second.
+    /// Returns whether a line was written.
+    pub fn log_refusal(&self, reason: &str) -> bool {
+        let Some(suppressed) = lock(&self.refusals).due(reason, Instant::now()) else { return false };
+        let id = hex(self.id);
+        tracing::warn!("remote-peer-id" = %id, error = reason, "suppressed-lines" = suppressed, "request sent was ignored by remote peer");
+        true
+    }
+
+    pub fn active_since(&self) -> Option<Instant> {
+        lock(&self.active).since
+    }
+
+    /// The error of the last attempt, while the peer is unreachable.
+    pub fn last_error(&self) -> Option<String> {
+        lock(&self.active).last_error.clone()
+    }
+
+    pub fn add_task(&self, task: AbortHandle) {
+        lock(&self.tasks).push(task);
+    }
+
+    /// Aborts the peer's tasks and detaches its streams. Queued messages may be lost.
+    pub fn stop(&self) {
+        self.stopped.store(true, Ordering::Relaxed);
+        for task in lock(&self.tasks).drain(..) {
+            task.abort();
+        }
+        for kind in StreamKind::ALL {
+            *lock(self.slot(kind)) = None;
+        }
+        lock(&self.idle_connections).clear();
+    }
+}
+
+/// Whether this is a proposal that only the leader of one term may append.
+pub(super) fn is_bound(message: &Message) -> bool {
+    message.kind == MessageKind::Prop && message.log_term != 0
+}
+
+/// Returns the callback that detaches a stream when the connection drops its body.
+pub(super) fn on_stream_end(
+    remote: Arc<Remote>,
+    local: Arc<dyn Local>,
+    kind: StreamKind,
+    outbox: Outbox,
+) -> Box<dyn FnOnce() + Send + Sync> {
+    Box::new(move || {
+        remote.detach(kind, &outbox);
+        let id = hex(remote.id);
+        match remote.stopped.load(Ordering::Relaxed) {
+            // This member is shutting down or has removed the peer.
+            true => {
+                tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %id, "stopped TCP streaming connection with remote peer");
+            }
+            false => {
+                tracing::warn!("stream-writer-type" = kind.title(), "remote-peer-id" = %id, "closed TCP streaming connection with remote peer");
+            }
+        }
+        // Queued and in-flight messages may be lost, so raft must probe the peer again.
+        local.unreachable(remote.id);
+    })
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Increments a counter.
+pub(super) fn count(counter: &AtomicU64, by: usize) {
+    counter.fetch_add(by as u64, Ordering::Relaxed);
+}

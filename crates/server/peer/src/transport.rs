@@ -1,0 +1,176 @@
+//! The state that all tasks of the peer transport share, and the delivery of received messages to raft.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+use arc_swap::ArcSwap;
+use http::HeaderMap;
+use raft::{Message, MessageKind};
+
+use super::frame::SharedAppends;
+use super::headers::{AUTH_HEADER, BOUND_TERM_HEADER, header, set};
+use super::local::Local;
+use super::remote::Remote;
+use super::sender_filter::SenderFilter;
+use super::settings::{Identity, Runtimes, Timeouts};
+use net::Dialer;
+use syntax::hex;
+use telemetry::logging::throttle::Throttle;
+
+/// The state behind `Peers`.
+pub(super) struct Transport {
+    pub identity: Identity,
+    pub timeouts: Timeouts,
+    pub local: Arc<dyn Local>,
+    pub runtimes: Runtimes,
+    pub dialer: Dialer,
+    pub shared: Arc<SharedAppends>,
+    pub remotes: ArcSwap<Remotes>,
+    /// Held while `remotes` is replaced.
+    pub changing: Mutex<()>,
+    /// Drops the messages of unchecked peers during a first start.
+    pub sender_filter: SenderFilter,
+    /// Rate-limits the log lines about refused peers.
+    pub refusals: Mutex<Throttle>,
+    /// The senders of the snapshots that are being received.
+    pub receiving: Mutex<BTreeSet<Sender>>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Remotes {
+    /// The peers in the member list.
+    pub members: BTreeMap<u64, Arc<Remote>>,
+    /// Senders that are not in the member list, because they are new or this member lags. Messages to them use only the
+    /// pipeline. The oldest comes first.
+    pub unlisted: Vec<Arc<Remote>>,
+}
+
+impl Remotes {
+    pub fn get(&self, id: u64) -> Option<&Arc<Remote>> {
+        self.members.get(&id).or_else(|| self.unlisted.iter().find(|sender| sender.id == id))
+    }
+}
+
+/// The sender of a snapshot. All senders outside the member list count as one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Sender {
+    Member(u64),
+    Unlisted,
+}
+
+impl Transport {
+    pub fn member(&self, id: u64) -> Option<Arc<Remote>> {
+        self.remotes.load().members.get(&id).cloned()
+    }
+
+    /// Spawns a task that is aborted when `remote` is stopped.
+    pub fn spawn(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
+        remote.add_task(self.runtimes.links.spawn(task).abort_handle());
+    }
+
+    /// The same, on the runtime that may block on the disk.
+    pub fn spawn_appends(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
+        remote.add_task(self.runtimes.appends.spawn(task).abort_handle());
+    }
+
+    /// Adds the headers that identify this member to a request.
+    pub fn add_identity(&self, headers: &mut HeaderMap, to: Option<u64>) {
+        set(headers, "x-server-from", &hex(self.identity.member_id));
+        set(headers, "x-server-version", syntax::version::SERVER);
+        set(headers, "x-min-cluster-version", syntax::version::MIN_CLUSTER);
+        set(headers, "x-etcd-cluster-id", &hex(self.identity.cluster_id));
+        set(headers, "x-peerurls", &self.identity.peer_urls.join(","));
+        set(headers, BOUND_TERM_HEADER, "1");
+        set(headers, AUTH_HEADER, "1");
+        if let Some(to) = to {
+            set(headers, "x-raft-to", &hex(to));
+        }
+    }
+
+    /// Whether the headers of a request or response carry the id of this cluster. `None` if they carry no id.
+    pub fn is_same_cluster(&self, headers: &HeaderMap) -> Option<bool> {
+        header(headers, "x-etcd-cluster-id").map(|id| id == hex(self.identity.cluster_id))
+    }
+
+    /// Validates a received message and delivers it to raft.
+    pub fn deliver(&self, message: Message) -> Result<(), Rejected> {
+        if message.kind.is_local() {
+            return Err(Rejected::Local);
+        }
+        // A snapshot message is valid only with its body. Otherwise raft would advance to a position that Store can
+        // never reach.
+        if message.kind == MessageKind::Snap {
+            return Err(Rejected::MissingSnapshotBody);
+        }
+        self.deliver_checked(message)
+    }
+
+    /// Delivers the message of a snapshot whose file is durable.
+    pub fn deliver_snapshot(&self, message: Message) -> Result<(), Rejected> {
+        assert!(message.kind == MessageKind::Snap, "only a snapshot comes with a file");
+        self.deliver_checked(message)
+    }
+
+    fn deliver_checked(&self, mut message: Message) -> Result<(), Rejected> {
+        self.check(&message)?;
+        if !self.sender_filter.accepts(message.from) {
+            // Raft tolerates lost messages.
+            return Ok(());
+        }
+        // Appended entries must be accepted, but unsupported proposals can still be kept out of the log. The other
+        // entries of the message come from other clients and are kept.
+        if message.kind == MessageKind::Prop {
+            let mut refused = None;
+            let mut is_understood =
+                |entry: &_| member::core::check_supported(entry).map_err(|why| refused = Some(why)).is_ok();
+            message.entries.retain(&mut is_understood);
+            match refused.map(Rejected::Proposal) {
+                Some(refused) if message.entries.is_empty() => return Err(refused),
+                Some(refused) => tracing::warn!("remote-peer-id" = %hex(message.from), "{refused}"),
+                None => {}
+            }
+        }
+        self.local.deliver(message);
+        Ok(())
+    }
+
+    /// Checks that the sender has not been removed and that this member is the recipient.
+    pub fn check(&self, message: &Message) -> Result<(), Rejected> {
+        if self.local.is_removed(message.from) {
+            return Err(Rejected::Removed);
+        }
+        if message.to != self.identity.member_id {
+            return Err(Rejected::Mismatch(message.to));
+        }
+        Ok(())
+    }
+
+    /// Deletes the files of a received snapshot in the background.
+    pub fn discard_snapshot(&self, index: u64) {
+        let local = self.local.clone();
+        self.runtimes.links.spawn_blocking(move || local.discard_snapshot(index));
+    }
+}
+
+/// Why a received message is not delivered to raft.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Rejected {
+    #[error("cannot process a snapshot without its body")]
+    MissingSnapshotBody,
+    #[error("cannot process message from removed member")]
+    Removed,
+    /// The message is addressed to the member with this id.
+    #[error("cannot process message to mismatch member")]
+    Mismatch(u64),
+    #[error("error processing raft message")]
+    Local,
+    #[error("refused a proposal that this version cannot apply: {0}")]
+    Proposal(String),
+}
+
+impl Drop for Transport {
+    fn drop(&mut self) {
+        let remotes = self.remotes.load();
+        remotes.members.values().chain(&remotes.unlisted).for_each(|remote| remote.stop());
+    }
+}
