@@ -41,7 +41,7 @@ fn server() {
     match config::parse_with(&arguments[1..], &environment, &config::read) {
         Ok(Action::Run(config, records)) => {
             if let Err(message) = logging::outputs::open(&config.log_targets) {
-                Exit::refused(records, message).report_and_exit();
+                report_and_exit(&Exit::refused(records, message));
             }
             logging::install(config.log);
             records.iter().for_each(logging::emit);
@@ -55,8 +55,20 @@ fn server() {
             print(&flags);
         }
         Ok(Action::Version(text)) => print(&text),
-        Err(exit) => exit.report_and_exit(),
+        Err(exit) => report_and_exit(&exit),
     }
+}
+
+/// Writes a startup error as etcd does: as plain text on stderr, or as log records. Records are followed by one plain
+/// line, like every other startup error.
+fn report_and_exit(exit: &Exit) -> ! {
+    exit.records.iter().for_each(logging::emit);
+    // If stderr is closed, only the exit code reports the error.
+    let _ = match exit.text.as_str() {
+        "" => writeln!(std::io::stderr(), "etcd: {}", exit.message),
+        text => write!(std::io::stderr(), "{text}"),
+    };
+    std::process::exit(exit.code)
 }
 
 /// Writes to stdout. On a broken pipe, exits silently with the status that a shell reports when SIGPIPE kills etcd.

@@ -21,6 +21,7 @@ mod misread;
 mod out;
 mod password;
 mod print;
+mod process;
 mod secure;
 mod spec;
 mod text;

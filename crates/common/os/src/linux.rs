@@ -3,7 +3,7 @@
 mod routes;
 mod usage;
 
-pub use routes::default_address;
+pub use routes::{default_address, is_routing_table};
 pub use usage::usage;
 
 use rustix::fs::{FallocateFlags, MemfdFlags, SealFlags, fallocate, fcntl_add_seals, memfd_create};

@@ -31,6 +31,10 @@ pub fn default_address(_read: impl Fn(&str) -> Option<Vec<u8>>) -> Option<IpAddr
     None
 }
 
+pub fn is_routing_table(_path: &str) -> bool {
+    false
+}
+
 pub fn may_exceed_lock_limit() -> bool {
     false
 }

@@ -4,7 +4,7 @@
 //! reports ─▶ compare ─▶ Undecided ─▶ Adopt ─▶ Corrupt (one per member)
 //! ```
 //!
-//! [`crate::corruption`] compares the chains. The threads of crate `etcd` and the loop of crate `sim` fetch the reports
+//! [`crate::corruption`] compares the chains. The threads of crate `node` and the loop of crate `sim` fetch the reports
 //! every [`CHAIN_CHECK_INTERVAL_MS`](crate::limits::CHAIN_CHECK_INTERVAL_MS) and execute the effects in this order.
 
 use crate::corruption::{Adoption, Comparison, evaluate};

@@ -4,7 +4,7 @@
 //! expires leases.
 //!
 //! No component uses threads, sockets, clocks or random sources. Time is an argument, randomness comes from a seed, and
-//! the disk is a [`disk::Disk`]. The same code therefore runs on the threads of crate `etcd` and in the seeded loop of
+//! the disk is a [`disk::Disk`]. The same code therefore runs on the threads of crate `node` and in the seeded loop of
 //! crate `sim`. Both execute effects in the order that [`store_driver`], [`keeper::driver`], [`chain_driver`] and
 //! [`core::Outputs`] define.
 //!

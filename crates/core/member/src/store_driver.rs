@@ -11,7 +11,7 @@
 //! - *Applied* follows the responses, so that Core never reports an applied proposal as superseded. Core also needs it
 //!   for configuration changes, reads and its backlog limit.
 //!
-//! The threads of crate `etcd` and the loop of crate `sim` execute the effects in this order.
+//! The threads of crate `node` and the loop of crate `sim` execute the effects in this order.
 
 use crate::core::Applied;
 use crate::ids::{Index, RequestId};
@@ -229,7 +229,7 @@ impl<D: Disk> StoreDriver<D> {
 
     /// Records that a requested sync is complete.
     pub fn synced(&mut self, (file, index, length): &Sync<D::File>) {
-        self.store.note_synced(file, *index, *length);
+        self.store.record_synced(file, *index, *length);
         self.report_durable();
     }
 

@@ -83,7 +83,7 @@ impl<D: Disk> Reclaimer<D> {
                     Err(fault) if !fault.is_full() => return Err(fault),
                     Ok(None) | Err(_) => {
                         let backoff = sweep.abort(&writer.layout, writer.size_bytes());
-                        writer.background.note_aborted(backoff);
+                        writer.background.record_aborted(backoff);
                         break;
                     }
                 };
@@ -95,7 +95,7 @@ impl<D: Disk> Reclaimer<D> {
                 match sweep.finish(writer)? {
                     Ok(bytes) => freed_bytes += bytes,
                     Err(backoff) => {
-                        writer.background.note_aborted(backoff);
+                        writer.background.record_aborted(backoff);
                         break;
                     }
                 }
@@ -112,7 +112,7 @@ impl<D: Disk> Reclaimer<D> {
                         continue;
                     }
                     SweepStart::Nothing => {}
-                    SweepStart::NoSpace(backoff) => writer.background.note_aborted(backoff),
+                    SweepStart::NoSpace(backoff) => writer.background.record_aborted(backoff),
                 }
                 writer.background.is_defragmenting = false;
                 break;
@@ -169,7 +169,7 @@ fn account<D: Disk>(
             && let Some(previous) = change.previous
             && let Some((record, segment)) = writer.log().locate(previous)?
         {
-            writer.note_dead(segment, record.size_bytes() as u64);
+            writer.record_dead(segment, record.size_bytes() as u64);
             stats.dropped += 1;
             read_bytes += record.size_bytes() as u64;
         }
@@ -182,7 +182,7 @@ fn account<D: Disk>(
             state.keys.remove(key);
             stats.dropped += 1;
             if let Some((record, segment)) = writer.log().locate(change.revision)? {
-                writer.note_dead(segment, record.size_bytes() as u64);
+                writer.record_dead(segment, record.size_bytes() as u64);
             }
         }
     }

@@ -98,14 +98,14 @@ impl<D: Disk> Store<D> {
     }
 
     /// Prepares a sync on another thread, so that applying need not wait. Returns the file to sync, the last entry that
-    /// the sync makes durable, and the length to pass to [`Store::note_synced`]. Older files are already durable.
+    /// the sync makes durable, and the length to pass to [`Store::record_synced`]. Older files are already durable.
     pub fn begin_sync(&mut self) -> Result<(Arc<D::File>, Index, u64), Fault> {
         self.writer.begin_sync()
     }
 
     /// Records a completed sync, given the values from [`Store::begin_sync`].
-    pub fn note_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
-        self.writer.note_synced(file, index, len);
+    pub fn record_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
+        self.writer.record_synced(file, index, len);
     }
 
     /// The last entry known durable.

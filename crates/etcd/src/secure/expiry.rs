@@ -2,6 +2,7 @@
 
 use super::TlsContext;
 use prometheus::IntGaugeVec;
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};
 use telemetry::logging::timestamp::rfc3339;
@@ -24,7 +25,7 @@ static NOT_AFTER: LazyLock<IntGaugeVec> = LazyLock::new(|| {
 pub async fn watch(secure: TlsContext) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     let mut warned_at: Option<Instant> = None;
-    let mut exported = Vec::new();
+    let mut exported = BTreeMap::<[String; 2], i64>::new();
     loop {
         ticks.tick().await;
         let secure = secure.clone();
@@ -34,20 +35,15 @@ pub async fn watch(secure: TlsContext) {
             warned_at = Some(Instant::now());
             found.iter().for_each(|expiry| log_expiry(expiry, SystemTime::now()));
         }
-        if found != exported {
-            export(&found);
-            exported = found;
-        }
-    }
-}
-
-/// Sets one gauge per certificate. If several in a file have the same subject, the earliest expiry is reported.
-fn export(expiries: &[Expiry]) {
-    NOT_AFTER.reset();
-    // Iterate from the latest expiry, so that the earliest overwrites the others.
-    for expiry in expiries.iter().rev() {
-        let file = expiry.file.display().to_string();
-        NOT_AFTER.with_label_values(&[&file, &expiry.subject]).set(expiry.not_after);
+        // If several certificates in a file have the same subject, the earliest expiry is reported.
+        let labels = |expiry: &Expiry| [expiry.file.display().to_string(), expiry.subject.clone()];
+        let current: BTreeMap<_, _> = found.iter().rev().map(|expiry| (labels(expiry), expiry.not_after)).collect();
+        current.iter().for_each(|(labels, not_after)| NOT_AFTER.with_label_values(labels).set(*not_after));
+        exported
+            .keys()
+            .filter(|old| !current.contains_key(*old))
+            .for_each(|old| _ = NOT_AFTER.remove_label_values(old));
+        exported = current;
     }
 }
 

@@ -11,9 +11,9 @@ use super::queue::{Signals, Waiter};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
-use crate::go::process::{ended, not_started};
 use crate::log;
 use crate::print::Answer;
+use crate::process::{ended, not_started};
 use crate::spec::{CommandSpec, arguments};
 
 const TTL: Flag = Flag::new("ttl", Kind::Int, "10", "timeout for session");

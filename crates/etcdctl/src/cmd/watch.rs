@@ -17,9 +17,10 @@ use crate::cli::parse_alone;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::{process, quote};
+use crate::go::quote;
 use crate::misread::{self, BYTE_ORDER_MARK};
 use crate::print::{Answer, Style};
+use crate::process;
 use crate::spec::{CommandSpec, Rest, arguments, program};
 use crate::{out, words};
 

@@ -175,8 +175,8 @@ mod tests {
     #[tokio::test]
     async fn missing_and_unusable_hashes_have_the_usual_cost_and_never_match() {
         let passwords = passwords(5);
-        let absurd = format!("$2a$31${}", ".".repeat(53));
-        for hash in [None, Some(Bytes::new()), Some("plain text".into()), Some(absurd.into())] {
+        let costly = format!("$2a$31${}", ".".repeat(53));
+        for hash in [None, Some(Bytes::new()), Some("plain text".into()), Some(costly.into())] {
             assert_eq!(passwords.hash_to_check("ann", hash.as_deref()).cost, 5);
             assert_eq!(passwords.verify(None, "ann", String::new(), hash).await, Ok(false));
         }

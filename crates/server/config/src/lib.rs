@@ -1,7 +1,7 @@
 //! Turns flags, the environment and the configuration file into one validated [`Config`].
 //!
-//! [`parse_with`] takes the arguments, the environment and a file reader, and returns an [`Action`]. It never prints or
-//! exits. Only the program `etcd` uses this crate; the crates below it take small settings of their own.
+//! [`parse_with`] takes the arguments, the environment and a file reader, and returns an [`Action`]. This crate never
+//! prints or exits. Only the program `etcd` uses it; the crates below it take small settings of their own.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 

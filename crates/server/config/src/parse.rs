@@ -4,7 +4,6 @@ use crate::flags::table::{FLAGS, Status};
 use crate::flags::{Read, Value, Values, args, file, help, hint};
 use crate::settings::{Config, host};
 use std::collections::BTreeMap;
-use std::io::Write;
 use telemetry::logging::{Level, Record};
 
 /// Flags that etcd reads even when a configuration file is given.
@@ -41,31 +40,11 @@ pub struct Exit {
 }
 
 impl Exit {
-    /// Writes the error as etcd does: as plain text on stderr, or as log records. Records are followed by one plain
-    /// line, like every other startup error.
-    fn report(&self) {
-        for record in &self.records {
-            telemetry::logging::emit(record);
-        }
-        let mut out = std::io::stderr().lock();
-        // If stderr is closed, only the exit code reports the error.
-        let _ = match self.text.as_str() {
-            "" => writeln!(out, "etcd: {}", self.message),
-            text => write!(out, "{text}"),
-        };
-    }
-
     /// A syntax error: etcd's message, the usage, and then the hint, which is easiest to see at the end.
     fn syntax(message: String, hint: &str) -> Self {
         let last = if hint.is_empty() { String::new() } else { format!("{hint}\n") };
         let text = format!("{message}\n{}\n{last}", help::USAGE);
         Exit { code: 2, message, text, records: Vec::new() }
-    }
-
-    /// Reports the error and exits.
-    pub fn report_and_exit(&self) -> ! {
-        self.report();
-        std::process::exit(self.code)
     }
 
     /// An invalid configuration.

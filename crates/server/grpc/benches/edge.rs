@@ -1,6 +1,6 @@
 //! Benchmarks the gRPC edge alone: every call gets a fixed response of 286 bytes.
 //!
-//! Run `cargo bench -p etcd --bench edge -- 127.0.0.1:2400`, then `h2load` against it. It serves until it is killed.
+//! Run `cargo bench --bench edge -- 127.0.0.1:2400`, then `h2load` against it. It serves until it is killed.
 
 use std::future::pending;
 use std::sync::Arc;

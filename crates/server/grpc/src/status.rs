@@ -1,6 +1,6 @@
 //! The status of a call: gRPC's seventeen codes and the two trailers that carry them.
 //!
-//! etcd's error messages come from the store and from `rpc`. This file only encodes them, and defines the errors of the
+//! etcd's error messages come from the store and from the services. This file only encodes them, and defines the errors of the
 //! transport.
 
 use std::borrow::Cow;

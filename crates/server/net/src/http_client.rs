@@ -53,7 +53,7 @@ impl RequestError {
     }
 
     /// The error's text without the URL.
-    pub fn into_reason(self) -> String {
+    fn into_reason(self) -> String {
         let (RequestError::Unreachable { reason, .. } | RequestError::Failed { reason, .. }) = self;
         reason
     }

@@ -62,8 +62,6 @@ pub use local::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink, SnapshotWriter,
 };
 pub use membership::{Cluster, fetch_cluster};
-pub use outbox::{STREAM_QUEUE_BYTES_MAX, STREAM_QUEUE_MAX};
-pub use remote::PIPELINE_QUEUE_MAX;
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use net::inline_poll::{self, InlineConnection};

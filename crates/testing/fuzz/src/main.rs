@@ -1,4 +1,4 @@
-//! Writes the seeds of each target to a separate subdirectory, for `cargo x fuzz`.
+//! Writes the seeds of each target to a separate subdirectory and prints its name, for `cargo x fuzz`.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -20,6 +20,7 @@ fn main() -> ExitCode {
 fn write(directory: &Path) -> std::io::Result<()> {
     for target in fuzz::ALL {
         let folder = directory.join(target.name);
+        println!("{}", target.name);
         std::fs::create_dir_all(&folder)?;
         for (number, seed) in (target.seeds)().iter().enumerate() {
             std::fs::write(folder.join(format!("seed-{number}")), seed)?;

@@ -248,7 +248,7 @@ impl Model {
         self.changes[places[until.checked_sub(1)?]].after.as_ref()
     }
 
-    fn note(&mut self, change: Change) {
+    fn record(&mut self, change: Change) {
         self.changes_of.entry(change.key.clone()).or_default().push(self.changes.len());
         self.changes.push(change);
     }
@@ -292,7 +292,7 @@ impl Model {
             lease: if put.ignore_lease { old.lease } else { put.lease },
         };
         self.keys.insert(put.key.to_vec(), kv.clone());
-        self.note(Change { revision, after: Some(kv), key: put.key.to_vec() });
+        self.record(Change { revision, after: Some(kv), key: put.key.to_vec() });
         PutResponse { header: header(revision), prev_kv: before.filter(|_| put.prev_kv) }
     }
 
@@ -308,7 +308,7 @@ impl Model {
     fn remove(&mut self, key: Key) -> KeyValue {
         self.txn_changed = true;
         let before = self.keys.remove(&key).expect("the key exists");
-        self.note(Change { revision: self.revision + 1, after: None, key });
+        self.record(Change { revision: self.revision + 1, after: None, key });
         before
     }
 

@@ -17,7 +17,7 @@ impl Trace {
     }
 
     /// Records one event. The message is formatted only for printing, so `numbers` must identify the event.
-    pub fn note(&mut self, now: Micros, numbers: [u64; 3], message: impl FnOnce() -> String) {
+    pub fn record(&mut self, now: Micros, numbers: [u64; 3], message: impl FnOnce() -> String) {
         self.lines += 1;
         for number in [now, numbers[0], numbers[1], numbers[2]] {
             self.hash = (self.hash ^ number).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(17);

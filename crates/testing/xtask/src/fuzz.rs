@@ -3,11 +3,11 @@
 //! Seeds and new inputs are kept in `.cache/fuzz/corpus`. Failing inputs are written to `.cache/fuzz/found`. Add them
 //! to `crates/testing/fuzz/corpus` together with the fix.
 
-use crate::shell;
-use anyhow::{Context, Result, bail};
+use crate::{build, shell};
+use anyhow::{Context, Result, bail, ensure};
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 /// Edge coverage with inline counters and comparison tracing. LLVM options make this available on stable rustc.
 const COVERAGE: &str = "--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
@@ -20,26 +20,27 @@ const TIMEOUT_SECONDS: u32 = 20;
 
 /// Runs all targets, or those whose name contains `only`, for `minutes` in total.
 pub fn run(minutes: u64, only: Option<&str>) -> Result<()> {
-    let names = names()?;
+    let mut seeds = Command::new(build::programs(&["fuzz"])?.join("fuzz"));
+    let written =
+        seeds.arg(shell::root().join(".cache").join("fuzz").join("corpus")).stderr(Stdio::inherit()).output()?;
+    ensure!(written.status.success(), "cannot write the seeds");
+    let names: Vec<String> = String::from_utf8_lossy(&written.stdout).lines().map(str::to_owned).collect();
     let chosen: Vec<&String> = names.iter().filter(|name| only.is_none_or(|part| name.contains(part))).collect();
     if chosen.is_empty() {
         bail!("no target matches; available: {}", names.join(", "));
     }
     let target_dir = shell::target().join("fuzz");
     let target = host()?;
-    let mut build = shell::cargo(&["build", "-q", "--release", "--bins", "--target", &target]);
+    let mut build = shell::cargo(&["build", "-q", "--release", "--target", &target]);
     build.arg("--manifest-path").arg(shell::root().join("fuzz").join("Cargo.toml"));
     build.env("CARGO_TARGET_DIR", &target_dir).env("RUSTFLAGS", COVERAGE);
     shell::run(build)?;
-    let mut seeds = shell::cargo(&["run", "-q", "--bin", "fuzz", "--"]);
-    seeds.arg(shell::root().join(".cache").join("fuzz").join("corpus"));
-    shell::run(seeds)?;
-    let bin = target_dir.join(target).join("release");
+    let program = target_dir.join(target).join("release").join("quorate-fuzz");
     let seconds = (minutes * 60 / chosen.len() as u64).max(1);
     let mut failed = Vec::new();
     for name in &chosen {
         println!("── {name}, {seconds} s");
-        if !run_target(&bin.join(name), name, seconds)? {
+        if !run_target(&program, name, seconds)? {
             failed.push(name.as_str());
         }
     }
@@ -60,6 +61,7 @@ fn run_target(program: &Path, name: &str, seconds: u64) -> Result<bool> {
     }
     let mut command = Command::new(program);
     command
+        .env("QUORATE_FUZZ_TARGET", name)
         .arg(&corpus)
         .args(kept.is_dir().then_some(kept))
         .arg(format!("-max_total_time={seconds}"))
@@ -69,18 +71,6 @@ fn run_target(program: &Path, name: &str, seconds: u64) -> Result<bool> {
         .args(["-print_final_stats=1", "-verbosity=0"]);
     let status = command.status().with_context(|| format!("cannot start {}", program.display()))?;
     Ok(status.success())
-}
-
-/// The names of the targets, from their source files.
-fn names() -> Result<Vec<String>> {
-    let folder = shell::root().join("fuzz").join("fuzz_targets");
-    let mut names = Vec::new();
-    for file in fs::read_dir(&folder)? {
-        let path: PathBuf = file?.path();
-        names.extend(path.file_stem().map(|stem| stem.to_string_lossy().into_owned()));
-    }
-    names.sort();
-    Ok(names)
 }
 
 /// The host triple. With an explicit `--target`, `RUSTFLAGS` do not apply to build scripts.

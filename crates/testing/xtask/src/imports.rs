@@ -1,8 +1,8 @@
 //! Finds import cycles between the source files of a crate, and between its top-level modules.
 //!
-//! A file depends on another if it refers to an item that the other defines. Re-exports are followed to the definition
-//! and do not count as dependencies. Code under `#[cfg(test)]` is ignored. Method calls have no path and are not
-//! detected.
+//! A file depends on another if it refers to an item that the other defines. Re-exports are followed to the definition.
+//! They count as dependencies only between top-level modules. Code under `#[cfg(test)]` is ignored. Method calls have no
+//! path and are not detected.
 
 mod scan;
 
@@ -64,11 +64,12 @@ fn resolve(modules: &Modules, module: &[String], path: &[String], depth: usize) 
     }
 }
 
-fn graph(modules: &Modules) -> Graph {
+fn graph(modules: &Modules, with_re_exports: bool) -> Graph {
     let mut graph = Graph::new();
     for (module, source) in modules {
         let edges = graph.entry(module.clone()).or_default();
-        let used = source.paths.iter().filter_map(|path| resolve(modules, module, path, DEPTH_MAX));
+        let re_exports = source.imports.values().filter(|_| with_re_exports && !module.is_empty());
+        let used = source.paths.iter().chain(re_exports).filter_map(|path| resolve(modules, module, path, DEPTH_MAX));
         for (target, name) in used.filter(|(target, _)| target != module) {
             edges.entry(target).or_default().insert(name);
         }
@@ -99,9 +100,9 @@ fn top_level(files: &Graph) -> Graph {
 
 /// Describes the cycles between files, and then the other cycles between top-level modules.
 fn cycles(modules: &Modules) -> Vec<String> {
-    let files = graph(modules);
-    let mut cycles = components(&files);
-    let between_modules = components(&top_level(&files)).into_iter().filter(|cycle| !cycles.contains(cycle));
+    let mut cycles = components(&graph(modules, false));
+    let between_modules =
+        components(&top_level(&graph(modules, true))).into_iter().filter(|cycle| !cycles.contains(cycle));
     cycles.extend(Vec::from_iter(between_modules));
     cycles
 }
@@ -151,6 +152,7 @@ mod tests {
             ("use crate::a::{self}; fn f() { a::make() }", "make"),
             ("fn f() { assert!(crate::a::make()) }", "make"),
             ("pub use crate::a::A; fn f(_: A) {}", "A"),
+            ("pub(crate) use crate::a::A;", "A"),
             ("#[cfg(test)] mod tests; use crate::a::A;", "A"),
         ] {
             assert_eq!(cycles_with(b), [format!("\n    a -> b (B)\n    b -> a ({item})")], "{b}");
@@ -171,10 +173,9 @@ mod tests {
     }
 
     #[test]
-    fn tests_comments_and_re_exports_are_not_dependencies() {
+    fn tests_and_comments_are_not_dependencies() {
         for b in [
             "",
-            "pub(crate) use crate::a::A;",
             "/// See [`crate::a::A`].\nfn f() {}",
             "#[cfg(test)] mod tests { use crate::a::A; }",
             "#[cfg(test)] fn f() -> Result<(), ()> { crate::a::make() }",

@@ -8,6 +8,11 @@ pub fn default_address(read: impl Fn(&str) -> Option<Vec<u8>>) -> Option<IpAddr>
     choose(&text("/proc/net/route")?, &text("/proc/net/fib_trie")?).map(IpAddr::V4)
 }
 
+/// Whether [`default_address`] reads this file.
+pub fn is_routing_table(path: &str) -> bool {
+    path.starts_with("/proc/net/")
+}
+
 fn choose(routes: &str, addresses: &str) -> Option<Ipv4Addr> {
     let routes: Vec<Route> = routes.lines().skip(1).filter_map(Route::parse).collect();
     let default = routes.iter().filter(|route| route.mask == 0).min_by_key(|route| route.metric)?;

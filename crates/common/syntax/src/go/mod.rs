@@ -3,7 +3,6 @@
 mod duration;
 mod list;
 pub mod number;
-pub mod process;
 pub mod quote;
 pub mod size;
 

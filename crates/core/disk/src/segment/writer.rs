@@ -175,7 +175,7 @@ impl<F: DiskFile> SegmentWriter<F> {
     }
 
     /// Records that the first `len` bytes were made durable by a sync of [`SegmentWriter::file`] elsewhere.
-    pub fn note_synced(&mut self, len: u64) {
+    pub fn record_synced(&mut self, len: u64) {
         assert!(len <= self.written(), "durable, but not written");
         self.synced = self.synced.max(len);
     }

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Messages come first, because replication takes longer than the local write, and the log thread may take the CPU once
-//! it is woken. A single entry is written locally while it is sent to the second peer. The threads of crate `etcd` and
+//! it is woken. A single entry is written locally while it is sent to the second peer. The threads of crate `node` and
 //! the loop of crate `sim` implement [`Executor`].
 
 use super::{Apply, InvalidMessage, Outputs, Rejection};

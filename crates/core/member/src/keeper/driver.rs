@@ -1,6 +1,6 @@
 //! The lease driver: a [`Keeper`], its proposals in flight, and the renewals that wait for them.
 //!
-//! The driver turns inputs into an ordered list of effects ([`LeaseDriver::next_effect`]). The threads of crate `etcd`
+//! The driver turns inputs into an ordered list of effects ([`LeaseDriver::next_effect`]). The threads of crate `node`
 //! and the loop of crate `sim` execute them.
 
 use super::{Granted, Keeper, Millis, NotLeading, Remaining, Renewal, Stats};

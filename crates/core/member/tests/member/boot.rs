@@ -172,16 +172,16 @@ fn a_first_start_recovers_from_a_crash_at_any_operation() {
     for power_loss_at in 1..=operations {
         let disk =
             SimDisk::new(power_loss_at, SimFaults { power_loss_at: Some(power_loss_at), ..SimFaults::default() });
-        assert!(workload(&disk).is_err(), "the disk died at {power_loss_at}");
+        assert!(workload(&disk).is_err(), "power loss at {power_loss_at}");
         let disk = disk.restart();
         let mut opened = match try_open(&disk, first_start()) {
             Ok(opened) => opened,
-            Err(fault) => panic!("died at {power_loss_at}: {fault}"),
+            Err(fault) => panic!("power loss at {power_loss_at}: {fault}"),
         };
         lead(&mut opened).unwrap();
         write(&mut opened, 2, "k").unwrap();
-        assert!(opened.store.view().revision() >= 2, "died at {power_loss_at}");
-        assert_eq!(opened.core.conf_state().voters, [7], "died at {power_loss_at}");
+        assert!(opened.store.view().revision() >= 2, "power loss at {power_loss_at}");
+        assert_eq!(opened.core.conf_state().voters, [7], "power loss at {power_loss_at}");
     }
 }
 
@@ -292,11 +292,11 @@ fn a_snapshot_that_arrives_twice_always_has_a_sidecar() {
         let disk = SimDisk::new(seed, SimFaults::default());
         pending_snapshot(&disk, Some(&v2_sidecar()));
         disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + step), ..SimFaults::default() });
-        assert!(receive(&disk, index, &image, &v2_sidecar()).is_err(), "the disk died at step {step}");
+        assert!(receive(&disk, index, &image, &v2_sidecar()).is_err(), "power loss at step {step}");
         let opened = try_open(&disk.restart(), first_start());
-        let opened = opened.unwrap_or_else(|fault| panic!("died at step {step}, seed {seed}: {fault}"));
+        let opened = opened.unwrap_or_else(|fault| panic!("power loss at step {step}, seed {seed}: {fault}"));
         let name = opened.store.view().roster().get(IDENTITY.member_id).map(|member| member.name.clone());
-        assert_eq!(name.as_deref(), Some("renamed"), "died at step {step}, seed {seed}");
+        assert_eq!(name.as_deref(), Some("renamed"), "power loss at step {step}, seed {seed}");
     }
 }
 
@@ -312,11 +312,11 @@ fn a_crash_while_installing_at_start_is_tried_again() {
         let disk = disk();
         pending_snapshot(&disk, Some(""));
         disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + step), ..SimFaults::default() });
-        assert!(try_open(&disk, first_start()).is_err(), "the disk died at step {step}");
+        assert!(try_open(&disk, first_start()).is_err(), "power loss at step {step}");
         let opened = try_open(&disk.restart(), first_start());
-        let opened = opened.unwrap_or_else(|fault| panic!("died at step {step}: {fault}"));
-        assert_eq!(opened.store.view().revision(), 51, "died at step {step}");
-        assert_eq!(opened.core.conf_state().voters, [7], "died at step {step}");
+        let opened = opened.unwrap_or_else(|fault| panic!("power loss at step {step}: {fault}"));
+        assert_eq!(opened.store.view().revision(), 51, "power loss at step {step}");
+        assert_eq!(opened.core.conf_state().voters, [7], "power loss at step {step}");
     }
 }
 

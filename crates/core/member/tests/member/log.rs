@@ -146,24 +146,28 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
         let disk =
             SimDisk::new(power_loss_at, SimFaults { power_loss_at: Some(power_loss_at), ..SimFaults::default() });
         let mut acknowledged = 0;
-        assert!(workload(&disk, &mut acknowledged).is_err(), "the disk died at {power_loss_at}");
+        assert!(workload(&disk, &mut acknowledged).is_err(), "power loss at {power_loss_at}");
         let disk = disk.restart();
         if !Log::exists(&disk, DIR).unwrap() {
-            assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (died at {power_loss_at})");
+            assert_eq!(acknowledged, 0, "a log with acknowledged entries survives (power loss at {power_loss_at})");
             continue;
         }
         let (mut log, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES)
-            .unwrap_or_else(|fault| panic!("died at {power_loss_at}, {acknowledged} acknowledged: {fault}"));
+            .unwrap_or_else(|fault| panic!("power loss at {power_loss_at}, {acknowledged} acknowledged: {fault}"));
         let last = recovered.base.0 + recovered.entries.len() as u64;
         assert!(
             last >= acknowledged,
-            "died at {power_loss_at}: {acknowledged} were acknowledged, {last} were recovered"
+            "power loss at {power_loss_at}: {acknowledged} were acknowledged, {last} were recovered"
         );
-        assert!(last <= acknowledged + 1, "died at {power_loss_at}: {last} entries, {acknowledged} acknowledged");
+        assert!(last <= acknowledged + 1, "power loss at {power_loss_at}: {last} entries, {acknowledged} acknowledged");
         log.append(&[run(last + 1, last + 1, 1)]).unwrap();
         drop(log);
         let (_, again) = reopen(&disk);
-        assert_eq!(again.base.0 + again.entries.len() as u64, last + 1, "died at {power_loss_at}: appending continues");
+        assert_eq!(
+            again.base.0 + again.entries.len() as u64,
+            last + 1,
+            "power loss at {power_loss_at}: appending continues"
+        );
     }
 }
 

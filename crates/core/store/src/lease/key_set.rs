@@ -68,7 +68,11 @@ impl KeySet {
 
     pub fn remove(&mut self, key: &[u8]) {
         match self {
-            KeySet::Few(keys) => *keys = keys.iter().filter(|other| *other != key).cloned().collect(),
+            KeySet::Few(keys) => {
+                if let Some(at) = keys.iter().position(|other| other == key) {
+                    *keys = keys[..at].iter().chain(&keys[at + 1..]).cloned().collect();
+                }
+            }
             KeySet::Many(keys) => _ = keys.remove(key),
         }
     }

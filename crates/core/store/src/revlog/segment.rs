@@ -71,9 +71,9 @@ impl<F> Clone for Segment<F> {
 
 impl<F> Segment<F> {
     /// Indexes the record at offset `at`, in the frame that ends at `frame_end`. Records must come in order.
-    pub(crate) fn note(&mut self, revision: Revision, at: u64, size_bytes: usize, frame_end: u64) {
+    pub(crate) fn record_change(&mut self, revision: Revision, at: u64, size_bytes: usize, frame_end: u64) {
         self.record_bytes += size_bytes as u64;
-        note(&mut self.span, &mut self.marks, revision, at, frame_end);
+        record_change(&mut self.span, &mut self.marks, revision, at, frame_end);
     }
 
     /// The last mark at or before `revision`, or else the first one. `None` when the segment holds no record.
@@ -83,8 +83,8 @@ impl<F> Segment<F> {
     }
 }
 
-/// See [`Segment::note`].
-pub(crate) fn note(
+/// See [`Segment::record_change`].
+pub(crate) fn record_change(
     span: &mut Option<(Revision, Revision)>,
     marks: &mut AppendList<Mark>,
     revision: Revision,

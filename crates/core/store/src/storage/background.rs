@@ -49,7 +49,7 @@ impl<D: Disk> Background<D> {
     }
 
     /// Records that a rewrite was aborted for lack of space.
-    pub(crate) fn note_aborted(&mut self, backoff: Backoff) {
+    pub(crate) fn record_aborted(&mut self, backoff: Backoff) {
         self.backoff = Some(backoff);
         self.aborted_sweeps += 1;
     }

@@ -41,7 +41,7 @@ impl Ledger {
     }
 
     /// Counts a dead record.
-    pub(super) fn note_dead(&mut self, segment: u32, bytes: u64) {
+    pub(super) fn record_dead(&mut self, segment: u32, bytes: u64) {
         *self.dead.entry(segment).or_default() += bytes;
         self.reclaimable_bytes += bytes;
     }

@@ -20,7 +20,7 @@ use crate::revlog::item::{
     Change, ItemKind, PRELUDE_BYTES, Prelude, bind_items, encode_change, encode_item, put_varint, unbind_item,
 };
 use crate::revlog::log::location_of;
-use crate::revlog::segment::{Mark, Segment, note};
+use crate::revlog::segment::{Mark, Segment, record_change};
 
 /// The size at which a frame is written.
 const FRAME_BYTES: usize = 256 << 10;
@@ -195,7 +195,7 @@ impl<D: Disk> Part<D> {
         let frame_end = self.segment.len();
         for (revision, start, size) in self.buffered.drain(..) {
             self.record_bytes += size as u64;
-            note(&mut self.span, &mut self.marks, revision, offset + start as u64, frame_end);
+            record_change(&mut self.span, &mut self.marks, revision, offset + start as u64, frame_end);
         }
         self.begin_body();
         Ok(())

@@ -296,7 +296,7 @@ impl Replay {
                 }
                 self.change(&change, segment.id, at, item.size);
                 segment.sum = segment.sum.wrapping_add(chain::change(change.tombstone, change.revision, change.kv));
-                segment.note(change.revision, at, item.size, frame_end);
+                segment.record_change(change.revision, at, item.size, frame_end);
             } else if item.kind.is_key_change() {
                 return Err(corrupt(at, "malformed key change".into()));
             } else if item.kind == ItemKind::Origin {
@@ -388,8 +388,8 @@ struct Replayed<'a> {
 }
 
 impl Replayed<'_> {
-    fn note(&mut self, revision: Revision, at: u64, size_bytes: usize, frame_end: u64) {
+    fn record_change(&mut self, revision: Revision, at: u64, size_bytes: usize, frame_end: u64) {
         self.record_bytes += size_bytes as u64;
-        crate::revlog::segment::note(&mut self.span, &mut self.marks, revision, at, frame_end);
+        crate::revlog::segment::record_change(&mut self.span, &mut self.marks, revision, at, frame_end);
     }
 }

@@ -165,7 +165,7 @@ impl<D: Disk> Writer<D> {
             let active = &mut self.log.active;
             active.len = self.segment.len();
             for (revision, at, size) in batch.revisions(number) {
-                active.note(revision, at, size, active.len);
+                active.record_change(revision, at, size, active.len);
             }
             if last > 0 {
                 // A batch of several frames is written at once and is not cached, to bound memory use.
@@ -206,7 +206,7 @@ impl<D: Disk> Writer<D> {
         let had_hashes = self.background.hashes.abort();
         let Some(sweep) = self.background.sweep.take() else { return had_hashes };
         let backoff = sweep.abort(&self.layout, self.size_bytes());
-        self.background.note_aborted(backoff);
+        self.background.record_aborted(backoff);
         true
     }
 
@@ -289,10 +289,10 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Records that a sync on another thread has made `len` bytes of `file`, and the entries up to `index`, durable.
-    pub(crate) fn note_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
+    pub(crate) fn record_synced(&mut self, file: &Arc<D::File>, index: Index, len: u64) {
         assert!(index <= self.written, "durable, but not written");
         if Arc::ptr_eq(file, &self.segment.file()) {
-            self.segment.note_synced(len);
+            self.segment.record_synced(len);
         }
         // A file that is no longer the last one was synced as a whole before it got a successor.
         self.durable = self.durable.max(index);
@@ -314,8 +314,8 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Counts `bytes` of a segment as dead.
-    pub(crate) fn note_dead(&mut self, segment: u32, bytes: u64) {
-        self.ledger.note_dead(segment, bytes);
+    pub(crate) fn record_dead(&mut self, segment: u32, bytes: u64) {
+        self.ledger.record_dead(segment, bytes);
     }
 
     /// The size of the log without reclaimable bytes.

@@ -163,7 +163,7 @@ impl Config {
 
     fn add_warnings(&self, values: &Values, records: &mut Vec<Record>) {
         if self.name == DEFAULT_NAME {
-            let message = "it isn't recommended to use default name, please set a value for --name. Record that etcd might \
+            let message = "it isn't recommended to use default name, please set a value for --name. Note that etcd might \
                            run into issue when multiple members have the same default name";
             records.push(Record::new(Level::Warn, message).with("name", self.name.as_str()));
         }

@@ -215,6 +215,7 @@ fn discouraged_settings_cause_warnings() {
     let (_, records) = run("--unsafe-no-fsync --max-request-bytes 20000000").unwrap();
     let messages: Vec<_> = records.iter().skip(1).map(|record| record.message.as_str()).collect();
     assert!(messages[0].starts_with("it isn't recommended to use default name"));
+    assert!(messages[0].contains("--name. Note that etcd"), "{}", messages[0]);
     assert_eq!(messages[1], "'data-dir' was empty; using default");
     assert_eq!(messages[2], "exceeded recommended request limit");
     assert!(messages[3].starts_with("fsync is off"));

@@ -1,4 +1,4 @@
-//! The memory budget that all large responses of a member share. `rpc/budget.rs` decides how much each one reserves.
+//! The memory budget that all large responses of a member share. The crate `api` decides how much each reserves.
 
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

@@ -55,7 +55,7 @@ const UNKNOWN: u8 = 2;
 
 impl Unavailable {
     /// The gRPC code and message, as etcd sends them. "Too many requests" has the code Unknown.
-    pub fn code_and_message(self) -> (u8, &'static str) {
+    fn code_and_message(self) -> (u8, &'static str) {
         use Unavailable as U;
         match self {
             U::NoLeader => (UNAVAILABLE, "etcdserver: no leader"),

@@ -110,7 +110,7 @@ async fn a_full_queue_drops_and_reports() {
     // A stream whose queue is never drained.
     let (_outbox, _inbox) = remote.attach(StreamKind::Message, false);
     let mut burst: Vec<Message> =
-        (0..=STREAM_QUEUE_MAX as u64).map(|index| message(MessageKind::AppResp, 1, 2, index)).collect();
+        (0..=crate::outbox::STREAM_QUEUE_MAX as u64).map(|index| message(MessageKind::AppResp, 1, 2, index)).collect();
     one.peers.send(burst.drain(..));
     assert!(burst.is_empty());
     assert_eq!(one.next().await, Event::Unreachable(2));

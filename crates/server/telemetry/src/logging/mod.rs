@@ -107,7 +107,7 @@ mod tests {
         Record {
             level: Level::Warn,
             logger: None,
-            caller: caller("crates/server/config/src/flags/mod.rs", 7),
+            caller: caller("crates/server/config/src/flags/file.rs", 7),
             message: "said \"so\"".to_owned(),
             fields: vec![("urls", json!(["http://a:1"])), ("n", json!(3))],
         }
@@ -118,14 +118,19 @@ mod tests {
         let time = std::time::UNIX_EPOCH;
         assert_eq!(
             record().line(Format::Json, time).text,
-            "{\"level\":\"warn\",\"ts\":\"1970-01-01T00:00:00.000000Z\",\"caller\":\"flags/mod.rs:7\",\
+            "{\"level\":\"warn\",\"ts\":\"1970-01-01T00:00:00.000000Z\",\"caller\":\"flags/file.rs:7\",\
              \"msg\":\"said \\\"so\\\"\",\"urls\":[\"http://a:1\"],\"n\":3}\n"
         );
         let named = Record { logger: Some("raft".to_owned()), ..record() };
         assert_eq!(
             named.line(Format::Console, time).text,
-            "1970-01-01T00:00:00.000000Z\twarn\traft\tflags/mod.rs:7\tsaid \"so\"\t{\"urls\": [\"http://a:1\"], \"n\": 3}\n"
+            "1970-01-01T00:00:00.000000Z\twarn\traft\tflags/file.rs:7\tsaid \"so\"\t{\"urls\": [\"http://a:1\"], \"n\": 3}\n"
         );
+    }
+
+    #[test]
+    fn a_caller_at_the_top_of_a_crate_names_the_crate() {
+        assert_eq!(caller("crates/server/peer/src/server.rs", 7), "peer/server.rs:7");
     }
 
     /// Captures records instead of writing them.

@@ -42,11 +42,11 @@ pub(super) fn line_of(record: &Record) -> Line {
     record.line(SETTINGS.get().copied().unwrap_or_default().format, SystemTime::now())
 }
 
-/// `dir/file.rs:line`, as zap shortens it.
+/// `dir/file.rs:line`, as zap shortens it. The folder `src` is skipped, so that the crate is named.
 pub(super) fn caller(file: &str, line: u32) -> String {
     let mut parts = file.rsplit(['/', '\\']);
     let name = parts.next().unwrap_or("unknown");
-    match parts.next() {
+    match parts.find(|folder| *folder != "src") {
         Some(folder) => format!("{folder}/{name}:{line}"),
         None => format!("{name}:{line}"),
     }

@@ -38,7 +38,7 @@ pub async fn write(number: usize, client: Client, recorder: Arc<Recorder>, seed:
         let request = writer.draw();
         let begin = recorder.now();
         let outcome = send(&client, &request).await;
-        writer.note_revisions(&outcome);
+        writer.record_revisions(&outcome);
         recorder.record_op(number, begin, request, outcome);
         recorder.pause(Duration::from_millis(writer.rng.u64(0..PAUSE_MAX_MS))).await;
     }
@@ -111,7 +111,7 @@ impl Writer {
     }
 
     /// Remembers the mod revisions of the keys that were read.
-    fn note_revisions(&mut self, outcome: &Outcome) {
+    fn record_revisions(&mut self, outcome: &Outcome) {
         let Outcome::Answered(response) = outcome else { return };
         let mut kvs = Vec::new();
         match response {

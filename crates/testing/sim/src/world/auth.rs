@@ -63,7 +63,7 @@ impl World {
         let decision = self.decide(view, caller, &request);
         if self.auth_percent.is_some() || decision.is_err() {
             let index = view.applied();
-            self.trace.note(self.now, [17, index, u64::from(decision.is_ok())], || {
+            self.trace.record(self.now, [17, index, u64::from(decision.is_ok())], || {
                 format!("{request:?} of {caller:?} at index {index}: {decision:?}")
             });
             self.record.auth.add(index, Observation::Decision(caller.clone(), request, decision));

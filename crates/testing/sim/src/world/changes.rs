@@ -35,7 +35,7 @@ impl World {
         let data = change.encode_to_vec().into();
         member.core.step(Input::ProposeChange(request, raft::EntryKind::ConfChange, data));
         self.changes.open.insert((asked, request));
-        self.trace.note(self.now, [13, asked as u64, id], || format!("an operator asks m{asked}: {change:?}"));
+        self.trace.record(self.now, [13, asked as u64, id], || format!("an operator asks m{asked}: {change:?}"));
         self.dispatch(asked);
     }
 
@@ -66,7 +66,7 @@ impl World {
         let (_, recovered) = Log::open(target.disk.clone(), boot::dirs::LOG, self.tuning.log_segment_bytes)
             .expect("it was just written");
         target.disk = target.disk.restart_process();
-        self.trace.note(self.now, [14, slot as u64, recovered.hard_state.commit], || {
+        self.trace.record(self.now, [14, slot as u64, recovered.hard_state.commit], || {
             format!("m{slot} forces a new cluster from index {}", recovered.hard_state.commit)
         });
         // Record the newly committed entries, including those that remove the other members.

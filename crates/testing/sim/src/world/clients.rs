@@ -54,7 +54,7 @@ impl World {
         let skips_round = self.tuning.mutant == Some(Mutant::ReadsWithoutRound);
         let known_before = self.record.known;
         let (mut renewal, mut write) = (None, None);
-        self.trace.note(self.now, [6, slot as u64, id], || format!("client {client} asks m{slot} {id:x}: {asked:?}"));
+        self.trace.record(self.now, [6, slot as u64, id], || format!("client {client} asks m{slot} {id:x}: {asked:?}"));
         let read = match asked {
             Request::Write(request) => {
                 write = Some(request.clone());
@@ -130,7 +130,7 @@ impl World {
         let Some(open) = self.close(slot, id) else { return };
         let id = self.original_ids.remove(&id).unwrap_or(id);
         let index = self.record.index_of.get(&id).copied().unwrap_or_default();
-        self.trace.note(self.now, [7, id, index], || format!("m{slot} answers {id:x} at index {index}: {outcome:?}"));
+        self.trace.record(self.now, [7, id, index], || format!("m{slot} answers {id:x} at index {index}: {outcome:?}"));
         self.record.known = self.record.known.max(index);
         let header = self.header(slot);
         self.record.counts.revoked += u64::from(matches!(outcome, Ok(Reply::LeaseRevoke(_))));
@@ -162,7 +162,7 @@ impl World {
             Err(ReadError::Fault(fault)) => return self.failed(slot, &fault.to_string()),
         };
         let applied = view.applied();
-        self.trace.note(self.now, [8, id, applied], || format!("m{slot} answers read {id:x} at index {applied}"));
+        self.trace.record(self.now, [8, id, applied], || format!("m{slot} answers read {id:x} at index {applied}"));
         let known_before = if request.serializable { 0 } else { open.known_before };
         if !request.serializable {
             self.record.known = self.record.known.max(applied);
@@ -198,7 +198,7 @@ impl World {
         let open = self.pending.get(&(slot, id)).and_then(|client| self.clients[*client].open.as_ref());
         let write = open.filter(|open| open.id == id).and_then(|open| open.write.clone());
         if let (Some(write), Some(member)) = (write, self.slots[slot].alive.as_mut()) {
-            self.trace.note(self.now, [16, slot as u64, id], || format!("m{slot} proposes {id:x} again"));
+            self.trace.record(self.now, [16, slot as u64, id], || format!("m{slot} proposes {id:x} again"));
             member.propose(id, *write, None);
             self.dispatch(slot);
         }

@@ -192,7 +192,7 @@ impl World {
             return;
         }
         let Some(member) = self.slots[slot].alive.as_mut() else { return };
-        self.trace.note(self.now, [1, slot as u64, message.kind as u64 ^ (message.index << 8)], || {
+        self.trace.record(self.now, [1, slot as u64, message.kind as u64 ^ (message.index << 8)], || {
             format!(
                 "m{slot} gets {:?} from {:x} term {} index {}",
                 message.kind, message.from, message.term, message.index
@@ -214,7 +214,7 @@ impl World {
             if let Some(term) = member.update_leadership(monotonic) {
                 check::raft::leads(&self.record.raft, &member.core);
                 let id = self.slots[slot].id;
-                self.trace.note(self.now, [2, slot as u64, term], || format!("m{slot} leads term {term}"));
+                self.trace.record(self.now, [2, slot as u64, term], || format!("m{slot} leads term {term}"));
                 self.record.leads(term, id);
             }
             // The member may crash at any of the outputs.

@@ -37,7 +37,7 @@ impl World {
     pub(super) fn crash(&mut self, slot: usize, power: bool) -> Micros {
         self.slots[slot].record_disk_effects(&mut self.ledger, self.now);
         let died_by = self.slots[slot].clear_disk_faults().filter(|_| self.slots[slot].disk.is_dead());
-        self.trace.note(self.now, [3, slot as u64, u64::from(power)], || {
+        self.trace.record(self.now, [3, slot as u64, u64::from(power)], || {
             format!("m{slot} {}", if power { "loses power" } else { "is killed" })
         });
         self.record.counts.crashes += 1;
@@ -103,7 +103,7 @@ impl World {
                 check::raft::restarted(&mut self.record.raft, machine.id, &member.core);
                 machine.alive = Some(Box::new(member));
                 let (incarnation, first) = (machine.incarnation, self.now + machine.tick);
-                self.trace.note(self.now, [4, slot as u64, u64::from(incarnation)], || format!("m{slot} starts"));
+                self.trace.record(self.now, [4, slot as u64, u64::from(incarnation)], || format!("m{slot} starts"));
                 self.at(first, Event::Tick(slot, incarnation));
                 self.at(first, Event::Compare(slot, incarnation));
                 let machine = &mut self.slots[slot];
@@ -126,7 +126,7 @@ impl World {
             return;
         }
         let fault = self.plan.next(&mut self.rngs.faults, self.slots.len());
-        self.trace.note(self.now, [5, fault.kind() as u64, 0], || format!("fault: {fault:?}"));
+        self.trace.record(self.now, [5, fault.kind() as u64, 0], || format!("fault: {fault:?}"));
         self.inject(fault);
         let next = self.now + self.plan.wait(&mut self.rngs.faults);
         self.at(next, Event::Fault);
@@ -135,7 +135,7 @@ impl World {
     pub(super) fn fault_of(&mut self, kind: usize) {
         if self.has_faults() {
             let fault = Fault::of(kind, &mut self.rngs.faults, self.slots.len());
-            self.trace.note(self.now, [5, fault.kind() as u64, 1], || format!("follow-up fault: {fault:?}"));
+            self.trace.record(self.now, [5, fault.kind() as u64, 1], || format!("follow-up fault: {fault:?}"));
             self.inject(fault);
         }
     }

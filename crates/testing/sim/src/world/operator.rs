@@ -36,7 +36,7 @@ impl World {
         let change = ConfChange { id: request, r#type: kind.into(), node_id: id, context: context.into() };
         let data = change.encode_to_vec().into();
         member.core.step(Input::ProposeChange(request, raft::EntryKind::ConfChange, data));
-        self.trace.note(self.now, [11, leader as u64, id], || format!("the operator asks m{leader}: {change:?}"));
+        self.trace.record(self.now, [11, leader as u64, id], || format!("the operator asks m{leader}: {change:?}"));
         self.dispatch(leader);
     }
 

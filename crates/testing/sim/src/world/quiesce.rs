@@ -45,7 +45,7 @@ impl World {
         }
         if let Some((&index, link)) = self.record.links.last_key_value() {
             let numbers = [12, index, link.keys ^ link.rest.rotate_left(32)];
-            self.trace.note(self.now, numbers, || format!("the hash chain is {link:?} after index {index}"));
+            self.trace.record(self.now, numbers, || format!("the hash chain is {link:?} after index {index}"));
         }
         let kinds = self.ledger.kinds();
         self.record.counts.faults = kinds.total_effective();

@@ -28,7 +28,7 @@ impl World {
         });
         check::queues::fetched(&fetch, &entries);
         self.record.counts.fetched += entries.len() as u64;
-        self.trace.note(self.now, [17, slot as u64, entries.len() as u64], || {
+        self.trace.record(self.now, [17, slot as u64, entries.len() as u64], || {
             format!("m{slot} reads {} entries for {fetch:?}", entries.len())
         });
         machine.alive.as_mut().expect("the member is running").core.step(Input::Fetched(fetch, entries));

@@ -49,7 +49,7 @@ impl World {
         let mut request = self.watchers[number].create(watch, current);
         member.mutate_watch(&mut request, current, resumes);
         member.hub.create_as(stream, &request, Ok(passed));
-        self.trace.note(self.now, [9, slot as u64, stream], || format!("watcher {number} at m{slot}: {request:?}"));
+        self.trace.record(self.now, [9, slot as u64, stream], || format!("watcher {number} at m{slot}: {request:?}"));
     }
 
     /// Makes a client request progress, or cancel a watch in order to recreate it.
@@ -185,7 +185,7 @@ impl World {
                 &QueueSizes { watch_bytes, ..QueueSizes::default() },
             );
         }
-        self.trace.note(now, [10, stream, response.revision as u64], || {
+        self.trace.record(now, [10, stream, response.revision as u64], || {
             let Response { watch_id, revision, events, .. } = &response;
             format!("watcher {number} receives {} events of watch {watch_id} at revision {revision}", events.len())
         });

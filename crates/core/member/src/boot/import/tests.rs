@@ -155,7 +155,7 @@ fn a_crash_at_any_point_loses_nothing() {
         let disk = etcd();
         disk.set_faults(SimFaults { power_loss_at: Some(begun + power_loss_at), ..SimFaults::default() });
         let ended = import(&disk, settings());
-        assert!(ended.is_err() || power_loss_at == operations, "it died at operation {power_loss_at}");
+        assert!(ended.is_err() || power_loss_at == operations, "power loss at operation {power_loss_at}");
         let disk = disk.restart();
         disk.set_faults(SimFaults::default());
         if find(&disk).unwrap() == Found::Member {

@@ -7,7 +7,7 @@ use tokio::fs::{File, OpenOptions};
 use tokio::io::AsyncWriteExt;
 
 use crate::fail::{Exit, Failure, Result};
-use crate::go::process::system_error;
+use crate::process::system_error;
 
 /// A snapshot contains all keys, so only the owner may read it.
 const MODE: u32 = 0o600;

@@ -4,7 +4,7 @@ use std::io::{Error, ErrorKind, Read as _};
 
 /// A larger file is assumed not to be a configuration file.
 const BYTES_MAX: u64 = 1 << 20;
-/// The limit for the routing tables in `/proc`, which have one line per route.
+/// The limit for the routing tables, which have one line per route.
 const TABLE_BYTES_MAX: u64 = 256 << 20;
 
 /// A file reader such as [`read`]. Tests pass their own.
@@ -15,7 +15,7 @@ pub type Read<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 /// # Errors
 /// The reason and a suggested fix, without the path.
 pub fn read(path: &str) -> Result<Vec<u8>, String> {
-    let bytes_max = if path.starts_with("/proc/net/") { TABLE_BYTES_MAX } else { BYTES_MAX };
+    let bytes_max = if os::is_routing_table(path) { TABLE_BYTES_MAX } else { BYTES_MAX };
     let mut content = Vec::new();
     let file = std::fs::File::open(path).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut content));
     match file {

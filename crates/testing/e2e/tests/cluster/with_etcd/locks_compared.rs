@@ -42,7 +42,7 @@ impl Side {
         }
     }
 
-    fn note(&mut self, title: &str, what: String) {
+    fn record(&mut self, title: &str, what: String) {
         self.lines.push(format!("{title}: {what}"));
     }
 
@@ -112,7 +112,7 @@ impl Side {
             }
             Err(status) => describe(&status),
         };
-        self.note(title, what);
+        self.record(title, what);
     }
 
     fn campaign(&mut self, title: &str, answer: Result<CampaignResponse, Status>) -> Option<LeaderKey> {
@@ -120,16 +120,16 @@ impl Side {
             Ok(answer) => (format!("{} {:?}", self.header(answer.header.as_ref()), answer.leader), answer.leader),
             Err(status) => (describe(&status), None),
         };
-        self.note(title, what);
+        self.record(title, what);
         leader
     }
 
-    fn note_header<R>(&mut self, title: &str, answer: Result<R, Status>, header: fn(&R) -> Option<&ResponseHeader>) {
+    fn record_header<R>(&mut self, title: &str, answer: Result<R, Status>, header: fn(&R) -> Option<&ResponseHeader>) {
         let what = match answer {
             Ok(answer) => self.header(header(&answer)),
             Err(status) => describe(&status),
         };
-        self.note(title, what);
+        self.record(title, what);
     }
 
     fn leader(&mut self, title: &str, answer: Result<LeaderResponse, Status>) {
@@ -137,7 +137,7 @@ impl Side {
             Ok(answer) => format!("{} {:?}", self.header(answer.header.as_ref()), answer.kv),
             Err(status) => describe(&status),
         };
-        self.note(title, what);
+        self.record(title, what);
     }
 
     /// Records the TTL of a server-granted lease. Returns its id, parsed from the key.
@@ -147,7 +147,7 @@ impl Side {
         let request = LeaseTimeToLiveRequest { id, keys: true };
         let left: LeaseTimeToLiveResponse =
             self.ask(path::LEASE_TIME_TO_LIVE, request).await.expect("the remaining TTL");
-        self.note(title, format!("positive {}, ttl {}, {} keys", id > 0, left.granted_ttl, left.keys.len()));
+        self.record(title, format!("positive {}, ttl {}, {} keys", id > 0, left.granted_ttl, left.keys.len()));
         id
     }
 
@@ -202,12 +202,12 @@ async fn locks(member: &Member) -> Vec<String> {
     let waiting = side.begin(path::LOCK, lock("a", 0x2000));
     side.appears("a/2000").await;
     let answer: Result<UnlockResponse, _> = side.ask(path::UNLOCK, unlock("a/1000")).await;
-    side.note_header("unlocked", answer, |answer| answer.header.as_ref());
+    side.record_header("unlocked", answer, |answer| answer.header.as_ref());
     side.lock("waited", waiting.await.expect("no panic"));
     let answer: Result<UnlockResponse, _> = side.ask(path::UNLOCK, unlock("a/1000")).await;
-    side.note_header("unlocked twice", answer, |answer| answer.header.as_ref());
+    side.record_header("unlocked twice", answer, |answer| answer.header.as_ref());
     let answer: Result<UnlockResponse, _> = side.ask(path::UNLOCK, unlock("")).await;
-    side.note_header("unlocked nothing", answer, |answer| answer.header.as_ref());
+    side.record_header("unlocked nothing", answer, |answer| answer.header.as_ref());
 
     // Waiters are served in creation order. A waiter may repeat its request.
     let third = side.begin(path::LOCK, lock("a", 0x3000));
@@ -219,7 +219,7 @@ async fn locks(member: &Member) -> Vec<String> {
     side.lock("third", third.await.expect("no panic"));
     side.lock("third, asked again", again.await.expect("no panic"));
     let answer: Result<UnlockResponse, _> = side.ask(path::UNLOCK, unlock("a/3000")).await;
-    side.note_header("third unlocked", answer, |answer| answer.header.as_ref());
+    side.record_header("third unlocked", answer, |answer| answer.header.as_ref());
     side.lock("fourth", fourth.await.expect("no panic"));
 
     // Any key under the prefix counts as a waiter.
@@ -227,7 +227,7 @@ async fn locks(member: &Member) -> Vec<String> {
     let waiting = side.begin(path::LOCK, lock("c", 0x1000));
     side.appears("c/1000").await;
     let answer: Result<UnlockResponse, _> = side.ask(path::UNLOCK, unlock("c/somebody")).await;
-    side.note_header("a foreign key unlocked", answer, |answer| answer.header.as_ref());
+    side.record_header("a foreign key unlocked", answer, |answer| answer.header.as_ref());
     side.lock("after a foreign key", waiting.await.expect("no panic"));
     side.put("c/1000", 0).await;
     let answer = side.ask(path::LOCK, lock("c", 0x1000)).await;
@@ -238,7 +238,7 @@ async fn locks(member: &Member) -> Vec<String> {
     side.appears("a/5000").await;
     side.revoke(0x5000).await;
     let answer: Result<UnlockResponse, _> = side.ask(path::UNLOCK, unlock("a/4000")).await;
-    side.note_header("fourth unlocked", answer, |answer| answer.header.as_ref());
+    side.record_header("fourth unlocked", answer, |answer| answer.header.as_ref());
     side.lock("lease lost while waiting", waiting.await.expect("no panic"));
 
     // Cancelled while waiting.
@@ -250,7 +250,7 @@ async fn locks(member: &Member) -> Vec<String> {
     waiting.abort();
     side.disappears("a/7000").await;
     let after = side.revision().await;
-    side.note("cancelled", format!("{} revision more", after - before));
+    side.record("cancelled", format!("{} revision more", after - before));
     let mut late = tonic::Request::new(lock("a", 0x7000));
     late.set_timeout(DEADLINE);
     let answer: Result<LockResponse, _> = grpc::request(&side.channel, path::LOCK, late).await;
@@ -262,9 +262,9 @@ async fn locks(member: &Member) -> Vec<String> {
     let answer: LockResponse = side.ask(path::LOCK, lock("d", 0)).await.expect("a lock");
     side.granted("without a lease", &answer.key, "d/").await;
     let more = side.leases().await - leases;
-    side.note("without a lease", format!("{more} lease more"));
+    side.record("without a lease", format!("{more} lease more"));
     let revision = side.revision().await;
-    side.note("at the end", format!("@{revision}"));
+    side.record("at the end", format!("@{revision}"));
     side.lines
 }
 
@@ -298,38 +298,38 @@ async fn elections(member: &Member) -> Vec<String> {
 
     let proclaim = |leader: Option<LeaderKey>, value: &'static str| ProclaimRequest { leader, value: value.into() };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(None, "x")).await;
-    side.note_header("proclaim without a leader key", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim without a leader key", answer, |answer| answer.header.as_ref());
     let wrong = LeaderKey { rev: first.rev + 1, ..first.clone() };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(Some(wrong), "x")).await;
-    side.note_header("proclaim at another revision", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim at another revision", answer, |answer| answer.header.as_ref());
     let keyless = LeaderKey { key: Bytes::new(), ..first.clone() };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(Some(keyless), "x")).await;
-    side.note_header("proclaim without a key", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim without a key", answer, |answer| answer.header.as_ref());
     let nameless = LeaderKey { name: Bytes::new(), ..first.clone() };
     let answer: Result<ProclaimResponse, _> =
         side.ask(path::ELECTION_PROCLAIM, proclaim(Some(nameless), "nameless")).await;
-    side.note_header("proclaim without a name", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim without a name", answer, |answer| answer.header.as_ref());
     let answer: Result<ProclaimResponse, _> =
         side.ask(path::ELECTION_PROCLAIM, proclaim(Some(first.clone()), "uno")).await;
-    side.note_header("proclaim", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim", answer, |answer| answer.header.as_ref());
     let answer = side.ask(path::ELECTION_LEADER, leader("e")).await;
     side.leader("proclaimed", answer);
     let other = LeaderKey { lease: 0x2000, ..first.clone() };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(Some(other), "uno")).await;
-    side.note_header("proclaim with another lease", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim with another lease", answer, |answer| answer.header.as_ref());
     let answer = side.ask(path::ELECTION_LEADER, leader("e")).await;
     side.leader("proclaimed with another lease", answer);
     let gone = LeaderKey { lease: 99, ..first.clone() };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(Some(gone), "uno")).await;
-    side.note_header("proclaim with an unknown lease", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim with an unknown lease", answer, |answer| answer.header.as_ref());
     let leases = side.leases().await;
     let free = LeaderKey { lease: 0, ..first.clone() };
     let answer: Result<ProclaimResponse, _> =
         side.ask(path::ELECTION_PROCLAIM, proclaim(Some(free.clone()), "uno")).await;
-    side.note_header("proclaim without a lease", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim without a lease", answer, |answer| answer.header.as_ref());
     let kv = side.get("e/1000").await.expect("the key");
     let more = side.leases().await - leases;
-    side.note("proclaimed without a lease", format!("{more} lease more, the key has one: {}", kv.lease != 0));
+    side.record("proclaimed without a lease", format!("{more} lease more, the key has one: {}", kv.lease != 0));
 
     // Candidates wait and become leader in turn.
     let second: Waiting<CampaignResponse> = side.begin(path::ELECTION_CAMPAIGN, campaign("e", 0x3000, "two"));
@@ -340,26 +340,26 @@ async fn elections(member: &Member) -> Vec<String> {
     let waiting = side.get("e/4000").await.expect("a key");
     let waiting = LeaderKey { name: "e".into(), key: waiting.key, rev: waiting.create_revision, lease: waiting.lease };
     let answer: Result<ProclaimResponse, _> = side.ask(path::ELECTION_PROCLAIM, proclaim(Some(waiting), "drei")).await;
-    side.note_header("proclaim while waiting", answer, |answer| answer.header.as_ref());
+    side.record_header("proclaim while waiting", answer, |answer| answer.header.as_ref());
 
     let resign = |leader: Option<LeaderKey>| ResignRequest { leader };
     let answer: Result<ResignResponse, _> = side.ask(path::ELECTION_RESIGN, resign(None)).await;
-    side.note_header("resign without a leader key", answer, |answer| answer.header.as_ref());
+    side.record_header("resign without a leader key", answer, |answer| answer.header.as_ref());
     let wrong = LeaderKey { rev: first.rev + 1, ..first.clone() };
     let answer: Result<ResignResponse, _> = side.ask(path::ELECTION_RESIGN, resign(Some(wrong))).await;
-    side.note_header("resign at another revision", answer, |answer| answer.header.as_ref());
+    side.record_header("resign at another revision", answer, |answer| answer.header.as_ref());
     let keyless = LeaderKey { key: Bytes::new(), ..first.clone() };
     let answer: Result<ResignResponse, _> = side.ask(path::ELECTION_RESIGN, resign(Some(keyless))).await;
-    side.note_header("resign without a key", answer, |answer| answer.header.as_ref());
+    side.record_header("resign without a key", answer, |answer| answer.header.as_ref());
     let gone = LeaderKey { lease: 99, ..first.clone() };
     let answer: Result<ResignResponse, _> = side.ask(path::ELECTION_RESIGN, resign(Some(gone))).await;
-    side.note_header("resign, whatever the lease", answer, |answer| answer.header.as_ref());
+    side.record_header("resign, whatever the lease", answer, |answer| answer.header.as_ref());
     side.campaign("second", second.await.expect("no panic"));
     let leases = side.leases().await;
     let answer: Result<ResignResponse, _> = side.ask(path::ELECTION_RESIGN, resign(Some(free))).await;
-    side.note_header("resign twice, without a lease", answer, |answer| answer.header.as_ref());
+    side.record_header("resign twice, without a lease", answer, |answer| answer.header.as_ref());
     let more = side.leases().await - leases;
-    side.note("resigned without a lease", format!("{more} lease more"));
+    side.record("resigned without a lease", format!("{more} lease more"));
     side.revoke(0x3000).await;
     side.campaign("third", third.await.expect("no panic"));
 
@@ -379,9 +379,9 @@ async fn elections(member: &Member) -> Vec<String> {
     let answer: CampaignResponse = side.ask(path::ELECTION_CAMPAIGN, campaign("f", 0, "x")).await.expect("a leader");
     let own = answer.leader.expect("a leader");
     let id = side.granted("without a lease", &own.key, "f/").await;
-    side.note("without a lease", format!("returned {}", own.lease == id));
+    side.record("without a lease", format!("returned {}", own.lease == id));
     let revision = side.revision().await;
-    side.note("at the end", format!("@{revision}"));
+    side.record("at the end", format!("@{revision}"));
 
     // The lease ends during the wait.
     let waiting: Waiting<CampaignResponse> = side.begin(path::ELECTION_CAMPAIGN, campaign("e", 0x6000, "six"));

@@ -140,7 +140,7 @@ fn attempts() -> Vec<Attempt> {
     for http_method in ["PUT", "DELETE", "PATCH", "OPTIONS"] {
         let (path, body, fields) = (path::PUT.to_owned(), whole.clone(), Vec::new());
         attempts.push(Attempt {
-            title: format!("verb {http_method}"),
+            title: format!("method {http_method}"),
             http_method,
             path,
             fields,
@@ -217,7 +217,7 @@ mod with_etcd {
     #[tokio::test]
     async fn etcd_treats_malformed_frames_alike() {
         // Since etcd 3.5.1, grpc-go has changed these codes and messages, or responds instead of ending the stream.
-        let newer = ["type ", "verb ", "timeout ", "path /", "half of gzip", "64 MiB in"];
+        let newer = ["type ", "method ", "timeout ", "path /", "half of gzip", "64 MiB in"];
         let is_newer = |attempt: &Attempt| {
             attempt.title.contains(" of 19 bytes") || newer.iter().any(|kind| attempt.title.starts_with(kind))
         };

@@ -217,9 +217,9 @@ async fn malformed_http1() {
     let server = start(testkit::our_program()).await;
     let background = BackgroundClient::start(&server).await;
     let lines: [(&str, &str, Vec<u8>); 7] = [
-        ("no verb", "400", b"/health\r\n\r\n".to_vec()),
+        ("no method", "400", b"/health\r\n\r\n".to_vec()),
         ("an unknown version", "400", b"GET /health HTTP/9.9\r\n\r\n".to_vec()),
-        ("a verb without end", "431", vec![b'G'; 1 << 20]),
+        ("a method without end", "431", vec![b'G'; 1 << 20]),
         ("a path without end", "431", [b"GET /".to_vec(), vec![b'x'; 1 << 20], b" HTTP/1.1\r\n\r\n".to_vec()].concat()),
         ("fields without end", "431", [b"GET / HTTP/1.1\r\n".to_vec(), b"a: b\r\n".repeat(100_000)].concat()),
         ("two lengths", "400", b"POST / HTTP/1.1\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\nhello".to_vec()),

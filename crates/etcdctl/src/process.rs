@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use super::quote;
+use syntax::go::quote;
 
 /// Go's `syscall` names for signals, starting at signal 1.
 const SIGNALS: [&str; 15] = [

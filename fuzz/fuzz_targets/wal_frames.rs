@@ -1,4 +1,0 @@
-//! See `crates/testing/fuzz`.
-#![no_main]
-
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| (fuzz::target("wal_frames").run)(bytes));
