@@ -1,5 +1,5 @@
-//! Fallbacks for the functions of `linux.rs`, which documents them. They are compiled on Linux too, but have not been run
-//! on another system.
+//! Fallbacks for the functions of `linux.rs`, which documents them. They are compiled on Linux too, but have not been
+//! run on another system.
 
 #![allow(missing_docs, reason = "linux.rs has the documentation")]
 

@@ -1,5 +1,5 @@
-//! Writes the revision log: appends, checkpoints, replay at the start, rewrites after a compaction, and the installation
-//! of snapshots. `revlog` has the format.
+//! Writes the revision log: appends, checkpoints, replay at the start, rewrites after a compaction, and the
+//! installation of snapshots. `revlog` has the format.
 //!
 //! This module must never decide what is applied.
 

@@ -1,7 +1,7 @@
 //! The status of a call: gRPC's seventeen codes and the two trailers that carry them.
 //!
-//! etcd's error messages come from the store and from the services. This file only encodes them, and defines the errors of the
-//! transport.
+//! etcd's error messages come from the store and from the services. This file only encodes them, and defines the errors
+//! of the transport.
 
 use std::borrow::Cow;
 use std::fmt;

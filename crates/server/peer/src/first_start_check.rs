@@ -6,9 +6,9 @@
 //! lacks entries which it once acknowledged.
 //!
 //! Raft messages from a peer are therefore dropped until the peer's member list has been fetched. If the list shows
-//! that this member has run, the member exits, and does so at every later start (`node/src/first_start.rs`). The check ends
-//! when there is a leader, because that leader has been checked. It must end before this member publishes its client
-//! URLs, since the lists then show that it has run.
+//! that this member has run, the member exits, and does so at every later start (`node/src/first_start.rs`). The check
+//! ends when there is a leader, because that leader has been checked. It must end before this member publishes its
+//! client URLs, since the lists then show that it has run.
 
 use super::remote::Remote;
 use super::transport::Transport;

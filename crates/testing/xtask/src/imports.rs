@@ -1,8 +1,8 @@
 //! Finds import cycles between the source files of a crate, and between its top-level modules.
 //!
 //! A file depends on another if it refers to an item that the other defines. Re-exports are followed to the definition.
-//! They count as dependencies only between top-level modules. Code under `#[cfg(test)]` is ignored. Method calls have no
-//! path and are not detected.
+//! They count as dependencies only between top-level modules. Code under `#[cfg(test)]` is ignored. Method calls have
+//! no path and are not detected.
 
 mod scan;
 
