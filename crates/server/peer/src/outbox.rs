@@ -78,6 +78,11 @@ impl Outbox {
         Err(refused)
     }
 
+    /// The number of queued messages.
+    pub fn waiting(&self) -> usize {
+        self.sender.max_capacity() - self.sender.capacity()
+    }
+
     /// Whether the receiving end is closed.
     pub fn is_closed(&self) -> bool {
         self.sender.is_closed()

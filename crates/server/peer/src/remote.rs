@@ -24,8 +24,10 @@ use net::http_client::Connection;
 use syntax::hex;
 use telemetry::logging::throttle::Throttle;
 
-/// The capacity of the pipeline's queue in messages (etcd's value).
-pub const PIPELINE_QUEUE_MAX: usize = 64;
+/// The length of the pipeline's queue at which it accepts only proposals (etcd's capacity). Raft repeats most other
+/// messages, but the client of a lost proposal waits for its timeout. A follower has no stream for a moment after each
+/// start.
+const PIPELINE_QUEUE_MAX: usize = 64;
 
 /// The minimum time between two log lines about refusals with the same peer and reason.
 pub(super) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -94,7 +96,7 @@ pub(super) enum Sent {
 impl Remote {
     /// The remote and the receiving end of its pipeline.
     pub fn new(id: u64, urls: Vec<String>) -> (Remote, Inbox) {
-        let (pipeline, inbox) = queue(PIPELINE_QUEUE_MAX);
+        let (pipeline, inbox) = queue(STREAM_QUEUE_MAX);
         let remote = Remote {
             id,
             urls: Mutex::new(Urls { all: urls, next: 0 }),
@@ -213,6 +215,9 @@ impl Remote {
                 Err(Refused::Full) => return self.lost(),
                 Err(Refused::Closed(back)) => message = *back,
             }
+        }
+        if message.kind != MessageKind::Prop && self.pipeline.waiting() >= PIPELINE_QUEUE_MAX {
+            return self.lost();
         }
         match self.pipeline.send(message) {
             Ok(()) => Sent::Queued,

@@ -63,7 +63,7 @@ pub mod watches_of_every_kind;
 
 mod setup;
 
-// Most scenarios need these.
+// The scenarios import these from here.
 use crate::check::guarantee;
 use crate::faults::Fault;
 use crate::load::Mix;

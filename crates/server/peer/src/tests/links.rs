@@ -127,6 +127,13 @@ async fn a_full_queue_drops_and_reports() {
     one.expect(Event::SnapshotSent(99, false)).await;
 }
 
+#[test]
+fn other_messages_do_not_displace_proposals_from_the_pipeline() {
+    let (remote, _inbox) = crate::remote::Remote::new(2, Vec::new());
+    let queued = |kind| (0..1000).filter(|&index| remote.send(message(kind, 1, 2, index)) == Sent::Queued).count();
+    assert_eq!((queued(MessageKind::AppResp), queued(MessageKind::Prop)), (64, 1000));
+}
+
 #[tokio::test]
 async fn a_silent_stream_is_dialled_again() {
     let timeouts = Timeouts { read: Duration::from_millis(60), ..test_timeouts() };
