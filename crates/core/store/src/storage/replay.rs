@@ -35,7 +35,8 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fau
     let ending = find_end(&layout, &mut names)?;
     obsolete.extend(names.extract_if(.., |name| name.last < ending.base));
     let Some(active) = names.pop() else {
-        unreachable!("the log has at least one segment");
+        let reason = format!("the last checkpoint names segment {} as the first, which is missing", ending.base);
+        return Err(Fault::corrupt(&layout.dir, 0, reason));
     };
     let mut replay = Replay {
         state: State::new(),
