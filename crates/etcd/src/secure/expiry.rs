@@ -38,11 +38,12 @@ pub async fn watch(secure: TlsContext) {
         // If several certificates in a file have the same subject, the earliest expiry is reported.
         let labels = |expiry: &Expiry| [expiry.file.display().to_string(), expiry.subject.clone()];
         let current: BTreeMap<_, _> = found.iter().rev().map(|expiry| (labels(expiry), expiry.not_after)).collect();
-        current.iter().for_each(|(labels, not_after)| NOT_AFTER.with_label_values(labels).set(*not_after));
-        exported
-            .keys()
-            .filter(|old| !current.contains_key(*old))
-            .for_each(|old| _ = NOT_AFTER.remove_label_values(old));
+        for (labels, not_after) in &current {
+            NOT_AFTER.with_label_values(labels).set(*not_after);
+        }
+        for replaced in exported.keys().filter(|old| !current.contains_key(*old)) {
+            let _ = NOT_AFTER.remove_label_values(replaced);
+        }
         exported = current;
     }
 }

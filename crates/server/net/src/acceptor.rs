@@ -9,7 +9,7 @@ use tls::{HandshakeError, Handshakes, Server, Socket, Stream};
 /// The TLS acceptor of one kind of listener.
 #[derive(Clone, Debug)]
 pub struct TlsAcceptor {
-    /// The threads that compute them.
+    /// The threads that compute handshakes.
     pub handshakes: Arc<Handshakes>,
     /// The certificate, and the rules for clients.
     pub server: Arc<Server>,

@@ -11,7 +11,7 @@ use store::auth::{Caller, Operation, ROOT};
 /// How a request identifies its caller.
 #[derive(Clone, Copy)]
 pub enum Credentials<'a> {
-    /// Not at all.
+    /// Neither a token nor a certificate with a user name.
     None,
     /// A token. It takes precedence over a certificate, even if it is invalid.
     Token(&'a Bytes),

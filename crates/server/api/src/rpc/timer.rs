@@ -55,19 +55,24 @@ impl Timer<'_> {
             Some(Err(status)) => Outcome::Error(status.code().name(), status.message()),
             None => Outcome::Canceled,
         };
-        let causes = [
-            (!handle.has_leader()).then_some("there is no leader"),
-            handle.elected_since(started).then_some("a leader was elected"),
-            handle.is_full().then_some("the disk is full"),
-        ];
         let (method, settings) = (METHODS[usize::from(self.index)].path, handle.settings());
         Call { method, started, took, head: &self.head, size_bytes: self.size_bytes as usize, outcome }.report(
             settings.warning_unary_request_duration,
             settings.warning_apply_duration,
             Keys::hidden_if(handle.is_auth_enabled()),
-            &Vec::from_iter(causes.into_iter().flatten()),
+            || known_causes(handle, started),
         );
     }
+}
+
+/// The known causes of delays since `started`.
+fn known_causes(handle: &Handle, started: Instant) -> Vec<String> {
+    let conditions = [
+        (!handle.has_leader()).then_some("there is no leader"),
+        handle.elected_since(started).then_some("a leader was elected"),
+        handle.is_full().then_some("the disk is full"),
+    ];
+    conditions.into_iter().flatten().map(str::to_owned).collect()
 }
 
 impl Drop for Timer<'_> {

@@ -52,8 +52,14 @@ pub enum Outcome<'a> {
 
 impl Call<'_> {
     /// Logs the call if it took longer than `expected`, or if it is a read and took longer than `expected_read`. Logs
-    /// every call at the level debug. `causes` are known causes of a delay.
-    pub fn report(&self, expected: Duration, expected_read: Duration, keys: Keys, causes: &[&str]) {
+    /// every call at the level debug. `causes` returns the known causes of a delay.
+    pub fn report(
+        &self,
+        expected: Duration,
+        expected_read: Duration,
+        keys: Keys,
+        causes: impl FnOnce() -> Vec<String>,
+    ) {
         let &Call { method, started, took, head, size_bytes, outcome } = self;
         let is_slow = took > expected;
         let level = if is_slow { Level::Warn } else { Level::Debug };
@@ -78,7 +84,7 @@ impl Call<'_> {
                 Outcome::Error(code, message) => format!("{code}: {message}"),
                 Outcome::Canceled => "canceled by the client".to_owned(),
             };
-            let causes = causes.iter().map(|cause| (*cause).to_owned()).chain(causes::since(started)).collect();
+            let causes = causes().into_iter().chain(causes::since(started)).collect();
             let (ended, remote, request) = (SystemTime::now(), remote(), request.content);
             recent::record(method, SlowCall { ended, took, remote, request, outcome, causes });
         }

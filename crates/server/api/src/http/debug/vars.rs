@@ -8,6 +8,7 @@ use node::Handle;
 use raft::{Role, Stream};
 use rustix::process::{Resource, getrlimit};
 use serde_json::{Map, Value, json};
+use syntax::hex;
 
 /// The length of Go's GC pause history. There is no garbage collector here, so all entries are 0.
 const PAUSES: usize = 256;
@@ -70,7 +71,6 @@ fn memstats(usage: &os::Usage) -> Value {
 
 /// Formats the status as etcd's raft library does.
 fn raft_status(status: &raft::Status) -> Value {
-    let hex = |id: u64| format!("{id:x}");
     let role = match status.role {
         Role::Follower => "StateFollower",
         Role::PreCandidate => "StatePreCandidate",
