@@ -10,8 +10,9 @@ use proto::etcdserverpb::{
 };
 use proto::mvccpb::{Event, KeyValue};
 
-use super::object::{Object, array, base64, slice, string};
+use super::object::{Object, array, base64, slice};
 use super::{Answer, Health};
+use syntax::go::json::string;
 
 /// Formats an answer as one line. `hex` affects only membership responses.
 pub fn line(answer: &Answer, hex: bool) -> String {
@@ -79,8 +80,8 @@ fn header(header: &ResponseHeader) -> String {
 
 fn hex_header(header: &ResponseHeader) -> String {
     Object::new()
-        .raw("cluster_id", string(&format!("{:x}", header.cluster_id)))
-        .raw("member_id", string(&format!("{:x}", header.member_id)))
+        .raw("cluster_id", string(format!("{:x}", header.cluster_id)))
+        .raw("member_id", string(format!("{:x}", header.member_id)))
         .number("revision", header.revision)
         .number("raft_term", header.raft_term)
         .finish()
@@ -195,7 +196,7 @@ fn members(header: Option<ResponseHeader>, added: Option<&Member>, all: &[Member
 
 fn member(member: &Member, hex: bool) -> String {
     let id = Object::new();
-    let id = if hex { id.raw("ID", string(&format!("{:x}", member.id))) } else { id.number("ID", member.id) };
+    let id = if hex { id.raw("ID", string(format!("{:x}", member.id))) } else { id.number("ID", member.id) };
     id.text("name", &member.name)
         .list("peerURLs", &member.peer_urls, |url| string(url))
         .list("clientURLs", &member.client_urls, |url| string(url))

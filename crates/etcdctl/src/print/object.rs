@@ -1,12 +1,12 @@
 //! Builds a JSON object field by field, as Go's encoder does.
 //!
 //! Go omits zero values, keeps the field order, writes 64-bit integers as numbers and escapes HTML characters.
-//! `serde_json` encodes the strings.
 
 use std::fmt::{Display, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use syntax::go::json::string;
 
 /// An object being written.
 #[derive(Debug, Default)]
@@ -98,22 +98,6 @@ pub fn base64(bytes: &[u8]) -> String {
     format!("\"{}\"", STANDARD.encode(bytes))
 }
 
-/// A string with HTML characters escaped.
-pub fn string(text: &str) -> String {
-    let json = serde_json::Value::from(text).to_string();
-    let mut out = String::with_capacity(json.len());
-    for character in json.chars() {
-        match character {
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                let code = u32::from(character);
-                write!(out, "\\u{code:04x}").expect("writing to a String cannot fail");
-            }
-            character => out.push(character),
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,10 +114,5 @@ mod tests {
             .list("g", &[1u8, 2], u8::to_string);
         assert_eq!(object.finish(), r#"{"b":-1,"e":"/w==","g":[1,2]}"#);
         assert_eq!(Object::new().finish(), "{}");
-    }
-
-    #[test]
-    fn strings_are_safe_in_html() {
-        assert_eq!(string("<a&b>\"\\\n\u{2028}é"), "\"\\u003ca\\u0026b\\u003e\\\"\\\\\\n\\u2028é\"");
     }
 }

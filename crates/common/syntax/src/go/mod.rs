@@ -1,8 +1,11 @@
-//! Go's formats for quoted strings, numbers, durations, sizes and lists, with its parse errors.
+//! Go's formats for quoted strings, numbers, durations, sizes, lists and the parts of URLs, with its parse errors.
 
 mod duration;
+pub mod json;
 mod list;
 pub mod number;
+pub mod path;
+pub mod query;
 pub mod quote;
 pub mod size;
 

@@ -1,7 +1,6 @@
 //! `/health`: checks alarms, the leader and a linearizable read, and reports the first failure.
 
 use super::page::{error, text};
-use super::query::query_values;
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
@@ -9,6 +8,7 @@ use node::Handle;
 use std::sync::Mutex;
 use std::time::Instant;
 use store::{AlarmKind, Alarms};
+use syntax::go;
 use telemetry::logging::throttle::Quota;
 
 pub(super) async fn answer(handle: &Handle, query: &str) -> Response<Bytes> {
@@ -29,8 +29,8 @@ pub(super) async fn answer(handle: &Handle, query: &str) -> Response<Bytes> {
 
 /// Why the member is not healthy.
 async fn reason(handle: &Handle, query: &str) -> Option<String> {
-    let excluded: Vec<String> = query_values(query, "exclude").collect();
-    let is_serializable = query_values(query, "serializable").next().is_some_and(|value| value == "true");
+    let excluded: Vec<String> = go::query::values(query, "exclude").collect();
+    let is_serializable = go::query::values(query, "serializable").next().is_some_and(|value| value == "true");
     let alarm = alarm_reason(handle.view().alarms(), &excluded);
     if alarm.is_some() {
         return alarm;

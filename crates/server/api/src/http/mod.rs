@@ -11,7 +11,6 @@ mod hosts;
 mod page;
 mod paths;
 mod probes;
-mod query;
 mod services;
 
 use crate::client::Client;

@@ -1,6 +1,7 @@
 //! Path rewrites and redirects.
 
 use http::Uri;
+use syntax::go;
 
 /// The gateway's paths in etcd 3.3 began with `/v3beta/`.
 pub(super) fn rewrite_beta(uri: &mut Uri) {
@@ -17,23 +18,8 @@ pub(super) fn cleaned(uri: &Uri) -> Option<String> {
     if path == gateway::PREFIX.trim_end_matches('/') {
         return Some(with_query(gateway::PREFIX, uri));
     }
-    let is_clean = !path.contains("//") && !path.split('/').any(|segment| segment == "." || segment == "..");
-    if is_clean || !path.starts_with('/') {
-        return None;
-    }
-    let mut segments = Vec::new();
-    for segment in path.split('/') {
-        match segment {
-            "" | "." => {}
-            ".." => drop(segments.pop()),
-            segment => segments.push(segment),
-        }
-    }
-    let mut clean = format!("/{}", segments.join("/"));
-    if path.ends_with('/') && !segments.is_empty() {
-        clean.push('/');
-    }
-    Some(with_query(&clean, uri))
+    let clean = go::path::redirected(path.as_bytes())?;
+    Some(with_query(&String::from_utf8_lossy(&clean), uri))
 }
 
 fn with_query(path: &str, uri: &Uri) -> String {

@@ -4,12 +4,12 @@
 //! restart, and a member cannot start on a full disk.
 
 use super::page::{error, not_found, text};
-use super::query::query_values;
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use node::{FULL, Handle};
 use store::AlarmKind;
+use syntax::go;
 
 /// A health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,9 +68,9 @@ fn checks_for(path: &str) -> Option<(&'static str, Vec<Check>)> {
 
 pub(super) async fn answer(handle: &Handle, path: &str, query: &str) -> Response<Bytes> {
     let Some((kind, mut checks)) = checks_for(path) else { return not_found() };
-    let excluded: Vec<String> = query_values(query, "exclude").collect();
+    let excluded: Vec<String> = go::query::values(query, "exclude").collect();
     checks.retain(|check| !excluded.iter().any(|name| name == check.name()));
-    let is_verbose = query_values(query, "verbose").next().is_some();
+    let is_verbose = go::query::values(query, "verbose").next().is_some();
     let mut lines = String::new();
     let mut is_healthy = true;
     for check in checks {

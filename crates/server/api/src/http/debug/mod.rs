@@ -8,12 +8,12 @@ mod sampling;
 mod vars;
 
 use super::page::{error, method_not_allowed, text, with_nosniff};
-use super::query::query_values;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
 use node::Handle;
+use syntax::go;
 use telemetry::logging::{level, recent};
 use telemetry::slow;
 
@@ -66,7 +66,7 @@ async fn profiles(name: &str, query: Option<&str>) -> Response<Bytes> {
         "symbol" => with_nosniff(text("num_symbols: 0\n".to_owned())),
         "cmdline" => with_nosniff(text(vars::command_line().join("\0"))),
         "profile" => {
-            let seconds = query_values(query.unwrap_or_default(), "seconds").next();
+            let seconds = go::query::values(query.unwrap_or_default(), "seconds").next();
             profile::answer(seconds.as_deref()).await.unwrap_or_else(|(status, message)| pprof_error(status, &message))
         }
         name if GO_PROFILES.contains(&name) => {
