@@ -10,9 +10,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 31] = [
+const LAYERS: [(&str, &str); 32] = [
     ("os", ""),
     ("syntax", ""),
+    ("v2keys", "syntax"),
     ("tls", ""),
     ("raft", ""),
     ("proto", ""),
@@ -31,7 +32,7 @@ const LAYERS: [(&str, &str); 31] = [
     ("node", "peer auth net offline telemetry syntax member store raft disk proto"),
     ("api", "node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
     ("client", "proto tls"),
-    ("etcdctl", "client offline syntax proto tls"),
+    ("etcdctl", "client offline v2keys syntax proto tls"),
     ("etcd", "api config node peer net telemetry etcdctl offline os syntax tls member store disk proto"),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
