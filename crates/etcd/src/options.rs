@@ -21,6 +21,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         cors: config.cors.clone(),
         host_whitelist: config.host_whitelist.clone(),
         enable_grpc_gateway: config.enable_grpc_gateway,
+        enable_v2: config.enable_v2,
         client_cert_auth: config.security.clients.needs_certificate,
         enable_pprof: config.enable_pprof,
         warning_unary_request_duration: config.warning_unary_request_duration,

@@ -150,6 +150,9 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
     if let Some(retention) = options::retention(config) {
         runtime.spawn(tasks::auto_compact(handle.clone(), retention));
     }
+    if config.enable_v2 {
+        runtime.spawn(v2::upkeep(handle.clone(), !config.is_retention_given));
+    }
     runtime.spawn(expiry::watch(secure.clone()));
     runtime.spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.

@@ -7,6 +7,9 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The flags that name endpoints. All but the first belong to API version 2.
+const ENDPOINT_FLAGS: [&str; 4] = ["--endpoints", "--endpoint", "--peers", "-C"];
+
 /// Executes this program again with `--endpoints`, if it was started through the link in a playground's directory and
 /// has no endpoints yet. Otherwise returns.
 ///
@@ -16,7 +19,7 @@ pub fn add_endpoints() -> Result<(), String> {
     let mut arguments = std::env::args_os();
     let (name, arguments) = (arguments.next().unwrap_or_default(), arguments.collect::<Vec<OsString>>());
     let words: Vec<_> = arguments.iter().map(|word| word.to_string_lossy()).take_while(|word| word != "--").collect();
-    let has_endpoints = words.iter().any(|word| word.split('=').next() == Some("--endpoints"))
+    let has_endpoints = words.iter().any(|word| ENDPOINT_FLAGS.contains(&word.split('=').next().unwrap_or_default()))
         || std::env::var_os("ETCDCTL_ENDPOINTS").is_some_and(|value| !value.is_empty());
     let Some(layout) = directory_of(Path::new(&name)).and_then(|directory| Layout::read(&directory)) else {
         return Ok(());

@@ -39,7 +39,8 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
          \x20 {etcdctl} put name joe\n\
          \x20 {last} get name\n\
          \x20 {etcdctl} endpoint health --cluster\n\
-         \x20 {etcdctl} watch name\n\n\
+         \x20 {etcdctl} watch name\n\
+         \x20 ETCDCTL_API=2 {etcdctl} set /name joe\n\n\
          Kill a member with kill -9 and its pid: the others keep running. If it was the leader, requests to the others\n\
          wait about a second for a new leader. kill -USR1 {} restarts the killed member.\n\
          Ctrl-C stops the cluster. The data is kept for the next start.\n",

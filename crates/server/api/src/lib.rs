@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   listen ─┬─ gRPC ─────────────────────▶ rpc ─▶ node
-//!           └─ HTTP ─▶ http ─▶ gateway ─────┘
+//!           └─ HTTP ─▶ http ─┬▶ gateway ────┘      ▲
+//!                            └▶ v2 ────────────────┘
 //! ```
 //!
 //! A front end translates a request and calls the same services as the same caller. No service knows of a front end.

@@ -14,6 +14,7 @@ mod password_hash;
 mod passwords;
 mod pool;
 mod random;
+mod remembered;
 mod settings;
 mod simple;
 mod tokens;

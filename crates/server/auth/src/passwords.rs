@@ -9,6 +9,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use aws_lc_rs::digest::Digest;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use super::failures::Failures;
 use super::fair_queue::Flow;
 use super::password_hash::{PASSWORD_BYTES_MAX, Password, PasswordHash};
 use super::pool::Pool;
+use super::remembered::{self, Remembered};
 use super::{Error, Settings, low_priority, random};
 use telemetry::logging::throttle::Throttle;
 
@@ -37,6 +39,7 @@ pub struct Passwords {
     /// Keyed, so that a client can choose neither its place in a round nor its counter of failures.
     hasher: RandomState,
     failures: Arc<Mutex<Failures>>,
+    remembered: Arc<Mutex<Remembered>>,
     warnings: Mutex<Throttle>,
 }
 
@@ -48,6 +51,7 @@ impl Passwords {
             pool: Pool::new("passwords"),
             hasher: RandomState::new(),
             failures: Arc::default(),
+            remembered: Arc::default(),
             warnings: Mutex::new(Throttle::new(WARNING_INTERVAL)),
         }
     }
@@ -79,11 +83,48 @@ impl Passwords {
         password: String,
         hash: Option<Bytes>,
     ) -> Result<bool, Error> {
+        self.check(source, user, password, hash, None).await
+    }
+
+    /// Whether [`Passwords::verify_and_remember`] has accepted this password for this `hash` and `source`.
+    pub fn recalls(&self, source: Option<IpAddr>, user: &str, password: &str, hash: &[u8]) -> bool {
+        let digest = remembered::digest(password, hash);
+        lock(&self.remembered).recalls(self.key(source, user), &digest)
+    }
+
+    /// Like [`Passwords::verify`], and remembers a password that matches.
+    ///
+    /// # Errors
+    /// As [`Passwords::verify`].
+    pub async fn verify_and_remember(
+        &self,
+        source: Option<IpAddr>,
+        user: &str,
+        password: String,
+        hash: Option<Bytes>,
+    ) -> Result<bool, Error> {
+        let digest = hash.as_ref().map(|hash| remembered::digest(&password, hash));
+        self.check(source, user, password, hash, digest).await
+    }
+
+    async fn check(
+        &self,
+        source: Option<IpAddr>,
+        user: &str,
+        password: String,
+        hash: Option<Bytes>,
+        digest: Option<Digest>,
+    ) -> Result<bool, Error> {
         let (password, hash) = (Password::new(password), self.hash_to_check(user, hash.as_deref()));
         let (flow, key) = self.classify(source, user, Instant::now());
-        let failures = self.failures.clone();
+        let (failures, remembered) = (self.failures.clone(), self.remembered.clone());
         let work = move || {
-            let matches = low_priority::run(timeout(hash.cost), move || hash.matches(&password));
+            // Another request of the client may have been verified while this one was queued.
+            let matches = digest.is_some_and(|digest| lock(&remembered).recalls(key, &digest))
+                || low_priority::run(timeout(hash.cost), move || hash.matches(&password));
+            if let Some(digest) = digest.filter(|_| matches) {
+                lock(&remembered).remember(key, digest);
+            }
             // The failure counts even if the client no longer waits.
             (matches, if matches { Duration::ZERO } else { lock(&failures).record(key, Instant::now()) })
         };
@@ -96,9 +137,12 @@ impl Passwords {
 
     /// The flow of a login, and its key in [`Failures`]. Guesses are queued apart from other logins of their source.
     fn classify(&self, source: Option<IpAddr>, user: &str, now: Instant) -> (Flow, u64) {
-        let source = source.map(network);
-        let key = self.hasher.hash_one((source, user));
-        (self.hasher.hash_one((source, lock(&self.failures).is_guessing(key, now))), key)
+        let key = self.key(source, user);
+        (self.hasher.hash_one((source.map(network), lock(&self.failures).is_guessing(key, now))), key)
+    }
+
+    fn key(&self, source: Option<IpAddr>, user: &str) -> u64 {
+        self.hasher.hash_one((source.map(network), user))
     }
 
     fn hash_to_check(&self, user: &str, stored: Option<&[u8]>) -> PasswordHash {

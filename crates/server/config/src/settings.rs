@@ -102,6 +102,8 @@ pub struct Config {
     pub max_learners: usize,
     /// The history that automatic compaction keeps, if it is enabled.
     pub retention: Option<Retention>,
+    /// Whether `--auto-compaction-retention` is set, even if to 0.
+    pub is_retention_given: bool,
     /// Disarm this member's NOSPACE alarm when space is available again.
     pub auto_disarm_nospace: bool,
     /// As leader, promote learners that have caught up.
@@ -124,6 +126,8 @@ pub struct Config {
     pub host_whitelist: Vec<String>,
     /// Serve the JSON gateway.
     pub enable_grpc_gateway: bool,
+    /// `--enable-v2`
+    pub enable_v2: bool,
     /// Serve profiles below `/debug/pprof/`.
     pub enable_pprof: bool,
     /// The threshold for logging a slow unary request.

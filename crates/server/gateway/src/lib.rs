@@ -37,18 +37,19 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use incremental::IncrementalEncoder;
 use lines::Lines;
+use net::page::full_body;
 use objects::Objects;
 use prost_reflect::MessageDescriptor;
 use proto::methods::Method;
-use response::{error_response, full, json_response};
+use response::{error_response, json_response};
 use std::io;
 use std::sync::Arc;
 use tokio::io::DuplexStream;
 use tokio::sync::Mutex;
 use warnings::Warnings;
 
+pub use net::page::Body;
 pub use openapi::document as openapi;
-pub use response::Body;
 pub use warnings::Log;
 
 /// The prefix of all gateway paths.
@@ -198,7 +199,7 @@ async fn streamed(exchange: Exchange, kind: MessageDescriptor) -> Response<Body>
     // The HTTP status depends on the first message or error.
     let first = match lines.next().await {
         Ok(Some(first)) => first,
-        Ok(None) => return Response::new(full(Bytes::new())),
+        Ok(None) => return Response::new(full_body(Bytes::new())),
         Err(failure) => {
             let mut response = json_response(failure.line());
             *response.status_mut() = failure.status();

@@ -4,12 +4,7 @@ use crate::failure::{Failure, UNAUTHENTICATED};
 use bytes::Bytes;
 use http::Response;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, WWW_AUTHENTICATE};
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full};
-use std::io;
-
-/// The body of a request or a response.
-pub type Body = UnsyncBoxBody<Bytes, io::Error>;
+use net::page::{Body, full_body};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -18,14 +13,14 @@ const GRPC_TYPE: (HeaderName, HeaderValue) =
     (HeaderName::from_static("grpc-metadata-content-type"), HeaderValue::from_static("application/grpc"));
 
 pub(crate) fn json_response(json: Bytes) -> Response<Body> {
-    let mut response = Response::new(full(json));
+    let mut response = Response::new(full_body(json));
     response.headers_mut().insert(CONTENT_TYPE, JSON);
     response.headers_mut().insert(GRPC_TYPE.0, GRPC_TYPE.1);
     response
 }
 
 pub(crate) fn error_response(failure: &Failure) -> Response<Body> {
-    let mut response = Response::new(full(failure.body()));
+    let mut response = Response::new(full_body(failure.body()));
     *response.status_mut() = failure.status();
     response.headers_mut().insert(CONTENT_TYPE, JSON);
     if failure.code == UNAUTHENTICATED
@@ -34,8 +29,4 @@ pub(crate) fn error_response(failure: &Failure) -> Response<Body> {
         response.headers_mut().insert(WWW_AUTHENTICATE, text);
     }
     response
-}
-
-pub(crate) fn full(bytes: Bytes) -> Body {
-    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }

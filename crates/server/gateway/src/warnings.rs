@@ -1,8 +1,8 @@
 //! Reports the parts of a request that are ignored. etcd ignores them silently, so the result must stay the same.
 
-use crate::response::Body;
 use http::Response;
 use http::header::{HeaderValue, WARNING};
+use net::page::Body;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The maximum number of warnings about one call.

@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, INVALID_ARGUMENT};
 use crate::objects::{INCOMPLETE, INCOMPLETE_BYTES_MIN};
-use crate::response::{Body, error_response, full};
+use crate::response::error_response;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use hyper::upgrade::{self, OnUpgrade};
 use hyper_util::rt::TokioIo;
+use net::page::{Body, full_body};
 use sha1::{Digest, Sha1};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
@@ -58,7 +59,7 @@ pub(crate) fn accept<F: Future<Output = Response<Body>> + Send + 'static>(
         let text = "a WebSocket is opened by GET with Sec-WebSocket-Version: 13 and a Sec-WebSocket-Key";
         return error_response(&Failure::new(INVALID_ARGUMENT, text));
     };
-    let mut response = Response::new(full(Bytes::new()));
+    let mut response = Response::new(full_body(Bytes::new()));
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let headers = response.headers_mut();
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));

@@ -97,6 +97,11 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     }
 }
 
+/// Runs `work` through [`blocking`] if `is_long`, and inline otherwise.
+pub async fn blocking_if<T: Send + 'static>(is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
+    if is_long { blocking(work).await } else { work() }
+}
+
 /// Runs until the sender is dropped.
 ///
 /// Tokio wakes the poller only for a new timer that expires before all others. The short periodic timer is always

@@ -5,8 +5,12 @@
 
 use crate::handle::{Error, Handle, View};
 use bytes::Bytes;
+use std::net::IpAddr;
+use std::sync::{LazyLock, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 use store::Refusal;
 use store::auth::{Caller, Operation, ROOT};
+use telemetry::logging::throttle::Throttle;
 
 /// How a request identifies its caller.
 #[derive(Clone, Copy)]
@@ -123,4 +127,15 @@ impl Access<'_> {
 /// A caller whose auth revision never becomes old. It has whatever permissions `user` has at the time of a check.
 pub fn lasting(user: &str) -> Caller {
     Caller { user: user.to_owned(), revision: u64::MAX }
+}
+
+/// Warns about a failed login, at most once a second.
+pub fn log_failed_login(handle: &Handle, address: Option<IpAddr>, name: &str, error: &Error) {
+    static WARNINGS: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(Duration::from_secs(1))));
+    let due = WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).due("login", Instant::now());
+    let Some(suppressed) = due else { return };
+    // An unknown name may be a password in the wrong field.
+    let user = handle.with_auth(|auth| auth.user(name).map(|_| name));
+    let remote = address.map(|address| address.to_string());
+    tracing::warn!(user, remote, %error, "suppressed-lines" = suppressed, "invalid authentication was requested");
 }

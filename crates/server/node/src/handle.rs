@@ -31,11 +31,13 @@ use member::core::{Input, Proposal, Rejection, Status};
 use member::corruption;
 use member::ids::{IdGenerator, MemberId, ReadId, RequestId};
 use peer::Peers;
+use prost::Message;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
+use store::auth::Caller;
 use store::{Alarm, AlarmKind, Header, Refusal, Reply};
 use tokio::sync::watch;
 use tokio::time::error::Elapsed;
@@ -115,6 +117,15 @@ impl Handle {
         View::clone(&self.0.view.load())
     }
 
+    /// The latest View, which has this revision of a watch event. Hub may send an event just before its View is
+    /// published.
+    pub fn view_of_event(&self, revision: i64) -> View {
+        if self.0.view.load().revision() < revision {
+            self.0.hub.await_publisher();
+        }
+        self.view()
+    }
+
     /// A response header at `revision`.
     pub fn header(&self, revision: i64) -> Header {
         Header {
@@ -173,13 +184,14 @@ impl Handle {
         self.status().leader != 0
     }
 
+    /// When this member last observed the election of a leader.
+    pub fn leader_elected(&self) -> Option<Instant> {
+        *self.0.leader_elected.lock().expect("the timestamp lock is not poisoned")
+    }
+
     /// Whether this member has observed the election of a leader after `instant`.
     pub fn elected_since(&self, instant: Instant) -> bool {
-        self.0
-            .leader_elected
-            .lock()
-            .expect("the timestamp lock is not poisoned")
-            .is_some_and(|elected| elected > instant)
+        self.leader_elected().is_some_and(|elected| elected > instant)
     }
 
     /// Counts changes of the roster and of the cluster's version.
@@ -255,11 +267,39 @@ impl Handle {
         }
     }
 
-    /// Whether the caller should use [`Handle::wait_for_space`] before proposing a client's request. This applies to
-    /// requests without a quota cost, such as deletions, which still have to be written. Other requests wait in
-    /// [`Handle::propose`].
-    pub fn would_wait(&self, request: &InternalRaftRequest) -> bool {
-        self.is_full() && store::request_cost_bytes(request) == 0
+    /// Proposes a command in the name of `caller`. The future is boxed, because its size would otherwise be added to
+    /// every enclosing future.
+    ///
+    /// # Errors
+    /// As [`Handle::propose`].
+    pub fn propose_as<'a>(
+        &'a self,
+        caller: &Caller,
+        mut request: InternalRaftRequest,
+    ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+        request.header = Some(caller.header());
+        Box::pin(self.propose(request))
+    }
+
+    /// Like [`Handle::propose_as`], for the request of a client.
+    ///
+    /// # Errors
+    /// Also if the disk stays full and the command has no quota cost, such as a deletion.
+    pub fn propose_for_client<'a>(
+        &'a self,
+        caller: &Caller,
+        request: InternalRaftRequest,
+    ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+        // Commands with a cost wait in `propose`.
+        let would_wait = self.is_full() && store::request_cost_bytes(&request) == 0;
+        let waiting_bytes = would_wait.then(|| request.encoded_len());
+        let proposed = self.propose_as(caller, request);
+        async move {
+            if let Some(bytes) = waiting_bytes {
+                Box::pin(self.wait_for_space(bytes)).await?;
+            }
+            proposed.await
+        }
     }
 
     /// Waits up to a second for disk space, then refuses the command. `bytes` is its encoded size. It does not refuse
@@ -268,7 +308,7 @@ impl Handle {
     ///
     /// # Errors
     /// If the disk stays full. Fails immediately if the waiting commands exceed their size limit.
-    pub async fn wait_for_space(&self, bytes: usize) -> Result<(), Error> {
+    async fn wait_for_space(&self, bytes: usize) -> Result<(), Error> {
         let _queued = self.0.fatal.queue(bytes).ok_or(Unavailable::DiskFull)?;
         let space = tokio::time::timeout(DISK_FULL_TIMEOUT, self.0.fatal.until_space());
         space.await.map_err(|_| Unavailable::DiskFull.into())
@@ -460,9 +500,8 @@ impl Handle {
     }
 
     fn timed_out(&self, started: Instant) -> Unavailable {
-        let elected = *self.0.leader_elected.lock().expect("the timestamp lock is not poisoned");
         let window = 2 * self.0.settings.election_timeout;
-        timeout_reason(started, elected, window, self.was_connected(started))
+        timeout_reason(started, self.leader_elected(), window, self.was_connected(started))
     }
 
     /// Whether this member has been connected since `started` to the leader or, as the leader, to a quorum. Returns

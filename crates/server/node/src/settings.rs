@@ -26,6 +26,8 @@ pub struct Settings {
     pub host_whitelist: Vec<String>,
     /// `--enable-grpc-gateway`
     pub enable_grpc_gateway: bool,
+    /// `--enable-v2`
+    pub enable_v2: bool,
     /// `--client-cert-auth`: the common name of a client's certificate is a user name.
     pub client_cert_auth: bool,
     /// `--enable-pprof`

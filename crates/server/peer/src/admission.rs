@@ -107,6 +107,7 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
         return Err(Refusal::Receiver);
     }
     remote.set_lacks_auth(lacks_auth(headers));
+    remote.set_version(header(headers, "x-server-version").and_then(Version::parse));
     let (outbox, inbox) = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
     remote.activate();
     tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %hex(from), "established TCP streaming connection with remote peer");

@@ -45,6 +45,7 @@ mod sender_filter;
 mod server;
 mod settings;
 mod snapshot;
+mod stats;
 mod transport;
 mod wire;
 
@@ -68,7 +69,8 @@ use net::inline_poll::{self, InlineConnection};
 use net::{Dialer, TlsAcceptor, WriteTimeout};
 use remote::{REFUSAL_LOG_INTERVAL, Sent};
 use sender_filter::SenderFilter;
-use syntax::hex;
+pub use stats::{LinkStats, RoundTrips};
+use syntax::{Version, hex};
 use telemetry::logging::throttle::Throttle;
 use transport::{Remotes, Transport};
 
@@ -202,6 +204,16 @@ impl Peers {
     /// A member that last connected as a version of Quorate that cannot apply entries about users and roles.
     pub fn member_without_auth(&self) -> Option<u64> {
         self.transport.remotes.load().members.values().find(|remote| remote.lacks_auth()).map(|remote| remote.id)
+    }
+
+    /// The lowest version with which another member last connected.
+    pub fn oldest_version(&self) -> Option<Version> {
+        self.transport.remotes.load().members.values().filter_map(|remote| remote.version()).min()
+    }
+
+    /// The measurements of the links to the other members.
+    pub fn link_stats(&self) -> BTreeMap<u64, LinkStats> {
+        self.transport.remotes.load().members.iter().map(|(id, remote)| (*id, remote.stats())).collect()
     }
 
     /// The last error of an unreachable member, if any.

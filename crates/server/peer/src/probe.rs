@@ -1,9 +1,10 @@
-//! Probes each member periodically to measure the round-trip time.
+//! Probes each member periodically to measure the round-trip time and the difference of the clocks.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use http::{Method, StatusCode};
+use jiff::Timestamp;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::remote::Remote;
@@ -16,6 +17,16 @@ use syntax::hex;
 struct Health {
     #[serde(rename = "OK")]
     ok: bool,
+    #[serde(rename = "Now", default)]
+    now: String,
+}
+
+impl Health {
+    /// The nanoseconds by which the peer's time is ahead of the current time.
+    fn clock_lead(&self) -> Option<i64> {
+        let now: Timestamp = self.now.parse().ok()?;
+        i64::try_from(now.duration_since(Timestamp::now()).as_nanos()).ok()
+    }
 }
 
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
@@ -33,7 +44,8 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration
         let begin = Instant::now();
         let probe = probe(&transport, &mut connection, &url);
         match tokio::time::timeout(transport.timeouts.dial + transport.timeouts.read, probe).await {
-            Ok(Ok(())) => {
+            Ok(Ok(health)) => {
+                remote.record_probe(begin.elapsed(), health.clock_lead());
                 crate::metrics::round_trip(remote.id, begin.elapsed());
             }
             failed => {
@@ -48,7 +60,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration
     }
 }
 
-async fn probe(transport: &Transport, connection: &mut Option<Connection>, url: &str) -> Result<(), RequestError> {
+async fn probe(transport: &Transport, connection: &mut Option<Connection>, url: &str) -> Result<Health, RequestError> {
     let connection = match connection {
         Some(open) if open.is_open() && open.url() == url => open,
         _ => connection
@@ -58,7 +70,7 @@ async fn probe(transport: &Transport, connection: &mut Option<Connection>, url: 
         connection.request(http_client::request(Method::GET, url, "/raft/probing", http_client::no_body())).await?;
     let (status, _, body) = http_client::read_response(url, response).await?;
     match serde_json::from_slice::<Health>(&body) {
-        Ok(health) if health.ok && status == StatusCode::OK => Ok(()),
+        Ok(health) if health.ok && status == StatusCode::OK => Ok(health),
         _ => Err(RequestError::failed(url, format!("status {status}"))),
     }
 }

@@ -148,6 +148,9 @@ async fn read(transport: &Transport, remote: &Remote, kind: StreamKind, mut body
 fn deliver_all(transport: &Transport, remote: &Remote, decoder: &mut Decoder) -> Result<(), FrameError> {
     while let Some(received) = decoder.next()? {
         let Received::Message(message) = received else { continue };
+        if message.kind == raft::MessageKind::App {
+            count(&remote.counters.received_appends, 1);
+        }
         if let Err(rejected) = transport.deliver(message) {
             refusals::log_rejected(transport, remote.id, &rejected);
         }

@@ -20,8 +20,9 @@ use tokio::task::AbortHandle;
 use super::frame::StreamKind;
 use super::local::Local;
 use super::outbox::{Inbox, Outbox, Refused, STREAM_QUEUE_MAX, queue};
+use super::stats::{LinkStats, RoundTrips};
 use net::http_client::Connection;
-use syntax::hex;
+use syntax::{Version, hex};
 use telemetry::logging::throttle::Throttle;
 
 /// The length of the pipeline's queue at which it accepts only proposals (etcd's capacity). Raft repeats most other
@@ -42,6 +43,10 @@ pub struct Counters {
     pub sent_bytes: Arc<AtomicU64>,
     /// Bytes received on streams.
     pub received_bytes: AtomicU64,
+    /// Appends queued for the peer.
+    pub sent_appends: AtomicU64,
+    /// Appends received on streams.
+    pub received_appends: AtomicU64,
     /// Messages or snapshots that could not be sent.
     pub sent_failures: AtomicU64,
     /// Streams that were closed because of invalid data.
@@ -69,6 +74,10 @@ pub(super) struct Remote {
     pub idle_connections: Mutex<Vec<Connection>>,
     pub counters: Counters,
     lacks_auth: AtomicBool,
+    /// The version with which the peer last connected.
+    version: Mutex<Option<Version>>,
+    /// The round-trip times of probes, and the lead of the peer's clock.
+    probed: Mutex<(RoundTrips, Option<i64>)>,
     stopped: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -110,6 +119,8 @@ impl Remote {
             idle_connections: Mutex::new(Vec::new()),
             counters: Counters::default(),
             lacks_auth: AtomicBool::new(false),
+            version: Mutex::default(),
+            probed: Mutex::default(),
             stopped: AtomicBool::new(false),
             tasks: Mutex::new(Vec::new()),
         };
@@ -123,6 +134,32 @@ impl Remote {
 
     pub fn set_lacks_auth(&self, lacks_auth: bool) {
         self.lacks_auth.store(lacks_auth, Ordering::Relaxed);
+    }
+
+    pub fn version(&self) -> Option<Version> {
+        *lock(&self.version)
+    }
+
+    pub fn set_version(&self, version: Option<Version>) {
+        *lock(&self.version) = version;
+    }
+
+    /// Records a successful probe.
+    pub fn record_probe(&self, took: Duration, clock_lead: Option<i64>) {
+        let mut probed = lock(&self.probed);
+        probed.0.add(took);
+        probed.1 = clock_lead;
+    }
+
+    pub fn stats(&self) -> LinkStats {
+        let (round_trips, clock_lead) = *lock(&self.probed);
+        LinkStats {
+            sent_appends: self.counters.sent_appends.load(Ordering::Relaxed),
+            received_appends: self.counters.received_appends.load(Ordering::Relaxed),
+            sent_failures: self.counters.sent_failures.load(Ordering::Relaxed),
+            round_trips,
+            clock_lead,
+        }
     }
 
     /// The current URL, as `http://host:port`. `None` if the peer has no URL.
@@ -198,7 +235,10 @@ impl Remote {
     pub fn send(&self, message: Message) -> Sent {
         assert_ne!(message.kind, MessageKind::Snap, "snapshots are sent separately");
         let order: &[StreamKind] = match message.kind {
-            MessageKind::App => &StreamKind::ALL,
+            MessageKind::App => {
+                self.counters.sent_appends.fetch_add(1, Ordering::Relaxed);
+                &StreamKind::ALL
+            }
             _ => &[StreamKind::Message],
         };
         let is_bound = is_bound(&message);

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 32] = [
+const LAYERS: [(&str, &str); 33] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
@@ -30,10 +30,11 @@ const LAYERS: [(&str, &str); 32] = [
     ("config", "auth telemetry os syntax tls"),
     ("peer", "grpc net telemetry syntax tls member store raft proto"),
     ("node", "peer auth net offline telemetry syntax member store raft disk proto"),
-    ("api", "node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
+    ("v2", "node peer net telemetry v2keys syntax member store raft proto"),
+    ("api", "v2 node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
     ("client", "proto tls"),
     ("etcdctl", "client offline v2keys syntax proto tls"),
-    ("etcd", "api config node peer net telemetry etcdctl offline os syntax tls member store disk proto"),
+    ("etcd", "api v2 config node peer net telemetry etcdctl offline os syntax tls member store disk proto"),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
     ("e2e", ""),

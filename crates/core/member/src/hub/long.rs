@@ -53,6 +53,11 @@ impl LongEvents {
         self.span.first.main
     }
 
+    /// No event follows this main revision.
+    pub(super) fn last_revision(&self) -> i64 {
+        self.span.last.main
+    }
+
     /// Passes the next events to `each`. They exceed `bytes` by at most one event, and there may be none. `view` is that
     /// of the response's [`Source`](super::Source), or an equivalent one.
     ///

@@ -2,6 +2,8 @@
 
 use super::event::{Delivered, begins_fragment};
 use super::long::LongEvents;
+use std::ops::RangeInclusive;
+use store::reply::key_value::KeyValueRef;
 
 /// One message to a watch stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +32,15 @@ impl Response {
     /// The size of the events in memory, as charged to the stream's credit.
     pub fn size_bytes(&self) -> usize {
         self.events.iter().map(Delivered::size_bytes).sum()
+    }
+
+    /// The main revisions from the first event to the last, if there are events.
+    pub fn revisions(&self) -> Option<RangeInclusive<i64>> {
+        let revision = |event: &Delivered| KeyValueRef::decode(&event.kv).ok().map(|kv| kv.mod_revision);
+        match &self.long {
+            Some(long) => Some(long.revision()..=long.last_revision()),
+            None => Some(revision(self.events.first()?)?..=revision(self.events.last()?)?),
+        }
     }
 
     /// Splits this response with `events` into parts of less than `limit` bytes. A part with a single event may be

@@ -15,6 +15,7 @@ use super::caller::ROOT;
 use super::coverage::{self, Access, Coverage, OPEN_END};
 use super::edit::Edit;
 use super::reversed::Trees;
+use crate::refusal::Refusal;
 
 /// The longest name of a user or role. Names are keys in an image. etcd exits when it applies a longer one.
 pub const NAME_BYTES_MAX: usize = bolt::KEY_BYTES_MAX;
@@ -132,6 +133,18 @@ impl Auth {
     /// A user by name.
     pub fn user(&self, name: &str) -> Option<&User> {
         self.user_by_bytes(name.as_bytes())
+    }
+
+    /// The hash that a user's password must match, or `None` if there is no such user.
+    ///
+    /// # Errors
+    /// If authentication is disabled, or the user cannot log in with a password.
+    pub fn password_hash(&self, name: &str) -> Result<Option<Bytes>, Refusal> {
+        match self.user(name) {
+            _ if !self.is_enabled() => Err(Refusal::AuthNotEnabled),
+            Some(user) if user.options.as_ref().is_some_and(|it| it.no_password) => Err(Refusal::NoPasswordUser),
+            user => Ok(user.map(|user| user.password.clone())),
+        }
     }
 
     /// A role by name.

@@ -1,9 +1,9 @@
 //! `/health`: checks alarms, the leader and a linearizable read, and reports the first failure.
 
-use super::page::{error, text};
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
+use net::page::{error, text};
 use node::Handle;
 use std::sync::Mutex;
 use std::time::Instant;

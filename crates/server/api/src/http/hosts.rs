@@ -1,10 +1,10 @@
 //! Checks the host name of requests without TLS (`--host-whitelist`), to prevent DNS rebinding attacks.
 
-use super::page::error;
 use bytes::Bytes;
 use http::header::HOST;
 use http::request::Parts;
 use http::{Response, StatusCode};
+use net::page::error;
 
 /// Returns an error response if the host is not listed. An empty list allows every host.
 pub(super) fn refuse(allowed: &[String], head: &Parts) -> Option<Response<Bytes>> {

@@ -1,5 +1,5 @@
-//! HTTP on the client port: the JSON gateway below `/v3/`, and pages such as `/health`, `/version`, `/metrics`,
-//! `/livez` and `/readyz`.
+//! HTTP on the client port: the JSON gateway below `/v3/`, API version 2 below `/v2/`, and pages such as `/health`,
+//! `/version`, `/metrics`, `/livez` and `/readyz`.
 //!
 //! HTTP/1 requests and HTTP/2 requests that are not gRPC get the same responses. The pages read no body and change no
 //! state.
@@ -8,7 +8,6 @@ mod cors;
 mod debug;
 mod health;
 mod hosts;
-mod page;
 mod paths;
 mod probes;
 mod services;
@@ -24,9 +23,8 @@ use grpc::HttpBody;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full};
+use net::page::{error, full_body, json, method_not_allowed, not_found, redirect};
 use node::Handle;
-use page::{error, json, method_not_allowed, not_found, redirect};
 use std::io::Write;
 use syntax::version;
 
@@ -51,8 +49,7 @@ pub struct Site {
     listener: Listener,
     handle: Handle,
     is_tls: bool,
-    /// Whether the client's certificate would name a user in a gRPC call.
-    has_common_name: bool,
+    client: Client,
     /// `None` if the gateway is disabled (`--enable-grpc-gateway=false`).
     gateway: Option<Gateway>,
 }
@@ -62,8 +59,7 @@ impl Site {
     pub fn new(listener: Listener, handle: Handle, client: &Client, is_tls: bool) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
         let gateway = has_gateway.then(|| services::gateway(&handle, client, serve_non_grpc));
-        let has_common_name = client.common_name.as_ref().is_some_and(|name| !name.is_empty());
-        Site { listener, handle, is_tls, has_common_name, gateway }
+        Site { listener, handle, is_tls, client: client.clone(), gateway }
     }
 
     /// Handles one request.
@@ -84,11 +80,16 @@ impl Site {
         let origin = cors::allowed(&settings.cors, &head.headers);
         paths::rewrite_beta(&mut head.uri);
         let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
-        if is_for_gateway && self.has_common_name && self.handle.is_auth_enabled() {
+        let common_name = self.client.common_name.as_deref().filter(|name| !name.is_empty());
+        if is_for_gateway && common_name.is_some() && self.handle.is_auth_enabled() {
             return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(full_body);
         }
         let mut response = match (&self.gateway, paths::cleaned(&head.uri)) {
             _ if head.method == Method::OPTIONS => Response::new(full_body(Bytes::new())),
+            _ if settings.enable_v2 && head.uri.path().starts_with(v2::PREFIX) => {
+                let request = Request::from_parts(head, body);
+                Box::pin(v2::answer(&self.handle, self.client.address, common_name, request)).await
+            }
             (_, Some(clean)) => redirect(&clean).map(full_body),
             (Some(gateway), _) if is_for_gateway => gateway.answer(Request::from_parts(head, body)).await,
             (Some(_), _) if head.uri.path() == OPENAPI && head.method == Method::GET => {
@@ -112,10 +113,6 @@ pub(crate) fn serve_non_grpc(
     Box::pin(async move { Site::new(Listener::Client, handle, &client, true).answer(request).await })
 }
 
-fn full_body(bytes: Bytes) -> HttpBody {
-    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
-}
-
 async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Bytes> {
     let path = head.uri.path();
     if path == "/metrics" {
@@ -134,7 +131,7 @@ async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Byt
         return not_found();
     }
     if head.method != Method::GET {
-        return method_not_allowed();
+        return method_not_allowed("GET");
     }
     match path {
         "/version" => json(version::json(handle.view().roster().cluster_version())),

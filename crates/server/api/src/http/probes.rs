@@ -3,10 +3,10 @@
 //! A full disk fails readiness only, which removes the member from load balancing. Failing liveness would cause a
 //! restart, and a member cannot start on a full disk.
 
-use super::page::{error, not_found, text};
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
+use net::page::{error, not_found, text};
 use node::{FULL, Handle};
 use store::AlarmKind;
 use syntax::go;

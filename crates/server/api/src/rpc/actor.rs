@@ -3,7 +3,6 @@
 //! A call may wait for longer than its token lives. The token is checked when the call begins, and each step is checked
 //! against the user's permissions at that time.
 
-use super::answer::propose_raw;
 use super::gate::Permit;
 use node::access::lasting;
 use node::{Error, Handle, View};
@@ -36,6 +35,6 @@ impl Actor {
 
     /// Proposes a command in the user's name.
     pub(super) fn propose(&self, command: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send {
-        propose_raw(&self.handle, &self.caller, command)
+        self.handle.propose_as(&self.caller, command)
     }
 }

@@ -8,9 +8,10 @@ use proto::etcdserverpb::{InternalRaftRequest, ResponseHeader, TxnRequest};
 use std::borrow::Cow;
 use std::future::Future;
 use store::auth::Caller;
-use store::{Fault, Header, ReadError, Refusal, Reply, nested};
+use store::{Header, ReadError, Refusal, Reply, nested};
 
-pub(super) use net::blocking;
+pub(super) use net::{blocking, blocking_if};
+pub(super) use node::exit_on_fault;
 
 /// Decodes a request.
 pub(super) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
@@ -47,7 +48,7 @@ pub(super) fn propose<'a>(
     caller: &Caller,
     request: InternalRaftRequest,
 ) -> impl Future<Output = Result<Bytes, Status>> + Send + use<'a> {
-    let proposed = propose_reply(handle, caller, request);
+    let proposed = handle.propose_for_client(caller, request);
     async move {
         let reply = proposed.await.map_err(|error| status_of(&error))?;
         // A reply that has its own revision keeps it. Membership replies get 0, and all others the current revision.
@@ -57,33 +58,6 @@ pub(super) fn propose<'a>(
         });
         Ok(reply.encode(&header).into())
     }
-}
-
-/// Proposes a client's command and returns its outcome. The command is refused if the disk stays full.
-pub(super) fn propose_reply<'a>(
-    handle: &'a Handle,
-    caller: &Caller,
-    request: InternalRaftRequest,
-) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
-    let waiting_bytes = handle.would_wait(&request).then(|| request.encoded_len());
-    let proposed = propose_raw(handle, caller, request);
-    async move {
-        if let Some(bytes) = waiting_bytes {
-            Box::pin(handle.wait_for_space(bytes)).await?;
-        }
-        proposed.await
-    }
-}
-
-/// Proposes a command in the name of `caller` and returns its outcome. The future is boxed, because its size would
-/// otherwise be added to every enclosing future.
-pub(super) fn propose_raw<'a>(
-    handle: &'a Handle,
-    caller: &Caller,
-    mut request: InternalRaftRequest,
-) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
-    request.header = Some(caller.header());
-    Box::pin(handle.propose(request))
 }
 
 /// Waits until the View contains all writes committed before this call.
@@ -121,16 +95,4 @@ pub(super) fn read_error(error: ReadError) -> Status {
         ReadError::Refusal(refusal) => refused(refusal),
         ReadError::Fault(fault) => exit_on_fault(&fault),
     }
-}
-
-/// Logs that the data on disk is corrupt, and panics, which exits the process. A restart recovers from the write-ahead
-/// log.
-pub(super) fn exit_on_fault(fault: &Fault) -> ! {
-    tracing::error!(error = %fault, "a read found corrupt data; this member is exiting");
-    panic!("a read found corrupt data: {fault}");
-}
-
-/// Runs `work` through [`blocking`] if `is_long`, and inline otherwise.
-pub(super) async fn blocking_if<T: Send + 'static>(is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
-    if is_long { blocking(work).await } else { work() }
 }

@@ -1,7 +1,7 @@
 //! `v3lockpb.Lock`: named locks, implemented by [`queue`].
 
 use super::actor::Actor;
-use super::answer::{encoded, propose_raw, wire_header, without_code};
+use super::answer::{encoded, wire_header, without_code};
 use super::gate::Permit;
 use super::queue::{self, Candidate, Purpose, Queue};
 use bytes::Bytes;
@@ -29,7 +29,7 @@ pub(super) async fn unlock(permit: Permit<'_>, request: UnlockRequest) -> Result
     let delete = DeleteRangeRequest { key: request.key, ..Default::default() };
     let command = InternalRaftRequest { delete_range: Some(delete), ..Default::default() };
     let Reply::DeleteRange(deleted) =
-        propose_raw(handle, permit.caller(), command).await.map_err(|error| without_code(&error))?
+        handle.propose_as(permit.caller(), command).await.map_err(|error| without_code(&error))?
     else {
         unreachable!("a deletion has a DeleteRange reply");
     };

@@ -2,34 +2,28 @@
 //!
 //! The password is verified here, outside the apply path. The entry that follows names only the user and the token.
 
-use super::answer::{encoded, propose_reply, status_of, wire_header};
+use super::answer::{encoded, status_of, wire_header};
 use super::gate::Permit;
 use auth::PASSWORD_BYTES_MAX;
 use bytes::Bytes;
 use grpc::Status;
+use node::access::log_failed_login;
 use node::{Error, Handle};
 use proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
 };
 use std::net::IpAddr;
-use std::sync::{LazyLock, Mutex, PoisonError};
-use std::time::{Duration, Instant};
-use store::auth::{Auth, Caller, NAME_BYTES_MAX};
+use store::auth::{Caller, NAME_BYTES_MAX};
 use store::{Refusal, Reply};
-use telemetry::logging::throttle::Throttle;
 
 /// A login fails if the user's password changes during this many attempts.
 const ATTEMPTS_MAX: usize = 3;
-/// The minimum interval between warnings about failed logins.
-const WARNING_INTERVAL: Duration = Duration::from_secs(1);
-
-static WARNINGS: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(WARNING_INTERVAL)));
 
 pub(super) async fn authenticate(permit: Permit<'_>, request: AuthenticateRequest) -> Result<Bytes, Status> {
     let request = shortened(request);
     let response = log_in(permit.handle(), permit.address(), &request).await;
     if let Err(error @ Error::Refused(Refusal::AuthFailed | Refusal::NoPasswordUser)) = &response {
-        log_failure(&permit, &request.name, error);
+        log_failed_login(permit.handle(), permit.address(), &request.name, error);
     }
     Ok(encoded(&response.map_err(|error| status_of(&error))?))
 }
@@ -48,7 +42,7 @@ async fn log_in(
 ) -> Result<AuthenticateResponse, Error> {
     handle.linearizable().await?;
     for _ in 0..ATTEMPTS_MAX {
-        let (hash, checked_revision) = handle.with_auth(|auth| (stored_hash(auth, name), auth.revision()));
+        let (hash, checked_revision) = handle.with_auth(|auth| (auth.password_hash(name), auth.revision()));
         let hash = hash?;
         if !handle.passwords().verify(address, name, password.clone(), hash.clone()).await? {
             break;
@@ -57,11 +51,11 @@ async fn log_in(
         let login =
             InternalAuthenticateRequest { name: name.clone(), simple_token: prefix.clone(), ..Default::default() };
         let command = InternalRaftRequest { authenticate: Some(login), ..Default::default() };
-        let Reply::Login(reply) = propose_reply(handle, &Caller::default(), command).await? else {
+        let Reply::Login(reply) = handle.propose_for_client(&Caller::default(), command).await? else {
             unreachable!("a login has a Login reply");
         };
         // The password may have changed before the entry was applied. Other changes of users and roles do not matter.
-        if reply.auth_revision == checked_revision || handle.with_auth(|auth| stored_hash(auth, name)) == Ok(hash) {
+        if reply.auth_revision == checked_revision || handle.with_auth(|auth| auth.password_hash(name)) == Ok(hash) {
             let token = handle.tokens().issue(name, &prefix, reply.index, reply.auth_revision).await?;
             tracing::debug!("user-name" = name, "authenticated a user");
             return Ok(AuthenticateResponse { header: Some(wire_header(&handle.header(reply.revision))), token });
@@ -69,26 +63,6 @@ async fn log_in(
         tracing::info!("revision when password checked became stale; retrying");
     }
     Err(Refusal::AuthFailed.into())
-}
-
-/// The hash of a user's password, or `None` if there is no such user.
-fn stored_hash(auth: &Auth, name: &str) -> Result<Option<Bytes>, Refusal> {
-    if !auth.is_enabled() {
-        return Err(Refusal::AuthNotEnabled);
-    }
-    match auth.user(name) {
-        Some(user) if user.options.as_ref().is_some_and(|options| options.no_password) => Err(Refusal::NoPasswordUser),
-        user => Ok(user.map(|user| user.password.clone())),
-    }
-}
-
-fn log_failure(permit: &Permit<'_>, name: &str, error: &Error) {
-    let due = WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).due("login", Instant::now());
-    let Some(suppressed) = due else { return };
-    // An unknown name may be a password in the wrong field.
-    let user = permit.handle().with_auth(|auth| auth.user(name).map(|_| name));
-    let remote = permit.address().map(|address| address.to_string());
-    tracing::warn!(user, remote, %error, "suppressed-lines" = suppressed, "invalid authentication was requested");
 }
 
 #[cfg(test)]

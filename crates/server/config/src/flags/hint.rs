@@ -4,11 +4,10 @@ use super::table::{FLAGS, Flag, keys};
 use super::value::Kind;
 
 /// Flags that were removed from etcd.
-const REMOVED: [&str; 12] = [
+const REMOVED: [&str; 11] = [
     "debug",
     "discovery",
     "discovery-proxy",
-    "enable-v2",
     "experimental-enable-v2v3",
     "log-package-levels",
     "proxy",
@@ -24,7 +23,7 @@ const TYPOS_MAX: usize = 2;
 /// The hint for an unknown flag.
 pub(crate) fn unknown(name: &str) -> String {
     if REMOVED.contains(&name) {
-        return format!("--{name}: this flag was removed from etcd; omit it");
+        return format!("--{name}: this flag {}", removed(name));
     }
     match closest(name, FLAGS.iter().flat_map(Flag::names)) {
         Some(known) => format!("--{name}: did you mean --{known}?"),
@@ -36,7 +35,7 @@ pub(crate) fn unknown(name: &str) -> String {
 pub(crate) fn unknown_key(key: &str) -> String {
     let typed = key.to_ascii_lowercase().replace('_', "-");
     if REMOVED.contains(&typed.as_str()) {
-        return "this setting was removed from etcd; omit it".to_owned();
+        return format!("this setting {}", removed(&typed));
     }
     let name = typed.rsplit('.').next().unwrap_or_default();
     // Detects a flag name whose key in the file differs, and a key in the wrong section.
@@ -45,6 +44,15 @@ pub(crate) fn unknown_key(key: &str) -> String {
         return format!("did you mean {known}?");
     }
     closest(&typed, FLAGS.iter().flat_map(keys)).map_or_else(String::new, |known| format!("did you mean {known}?"))
+}
+
+/// What to do about one of the [`REMOVED`] flags.
+fn removed(name: &str) -> &'static str {
+    match name {
+        "proxy" => "was removed from etcd, and the v2 proxy with it; omit it, and give clients the URLs of the members",
+        "experimental-enable-v2v3" => "was removed from etcd; omit it, and use --enable-v2",
+        _ => "was removed from etcd; omit it",
+    }
 }
 
 /// The most similar name, if it is within [`TYPOS_MAX`] edits.
@@ -128,7 +136,7 @@ mod tests {
             assert_eq!(unknown(typed), format!("--{typed}: did you mean --{meant}?"));
         }
         assert_eq!(unknown("nothing-like-it"), "etcd --help lists all flags");
-        assert!(unknown("enable-v2").contains("was removed"));
+        assert!(unknown("debug").contains("was removed"));
         for name in REMOVED {
             assert!(FLAGS.iter().all(|flag| flag.names().all(|known| known != name)), "--{name} still exists");
         }

@@ -292,6 +292,7 @@ pub const FLAGS: &[Flag] = &[
     works(Clustering, "pre-vote", Bool, "true", "Enable to run an additional Raft election phase."),
     works(Clustering, "auto-compaction-retention", Text, "0", "Auto compaction retention length. 0 means disable auto compaction."),
     works(Clustering, "auto-compaction-mode", OneOf(&["periodic", "revision"]), "periodic", "Interpret 'auto-compaction-retention' one of: periodic|revision."),
+    works(Clustering, "enable-v2", Bool, "false", "Accept requests of API version 2. Its keys are stored below the prefix /quorate/v2/."),
     ignored(NO_V2, Clustering, "v2-deprecation", SomeOf(&["write-only", "write-only-skip-check", "write-only-drop-data", "gone"]), "write-only", "Phase of v2store deprecation. Deprecated.")
         .deprecated("--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input."),
 

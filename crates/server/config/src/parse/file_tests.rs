@@ -213,8 +213,8 @@ fn likely_mistakes_cause_warnings() {
              did you mean peer-transport-security.client-cert-auth?",
         ),
         (
-            "enable-v2: true",
-            "unknown key in the configuration file is ignored: enable-v2 etcd.yml:3 this setting was removed from \
+            "debug: true",
+            "unknown key in the configuration file is ignored: debug etcd.yml:3 this setting was removed from \
              etcd; omit it",
         ),
         (

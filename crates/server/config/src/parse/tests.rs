@@ -126,7 +126,11 @@ fn a_positional_argument_exits_with_1() {
 fn a_hint_follows_the_usage() {
     for (line, hint) in [
         ("--listen-client-url http://a:1", "--listen-client-url: did you mean --listen-client-urls?"),
-        ("--enable-v2=false", "--enable-v2: this flag was removed from etcd; omit it"),
+        ("--debug", "--debug: this flag was removed from etcd; omit it"),
+        (
+            "--proxy=on",
+            "--proxy: this flag was removed from etcd, and the v2 proxy with it; omit it, and give clients the URLs of the members",
+        ),
         ("--heartbeat-interval 100ms", "--heartbeat-interval takes a whole number without a sign or unit: "),
         ("--listen-client-urls 10.0.0.1:2379", "--listen-client-urls takes URLs such as http://10.0.0.1:2379"),
         ("--name", "--name: "),

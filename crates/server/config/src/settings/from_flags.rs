@@ -69,6 +69,7 @@ impl Config {
             max_learners: usize::try_from(values.int("max-learners"))
                 .map_err(|_| "--max-learners must not be negative".to_owned())?,
             retention: compaction::retention(values)?,
+            is_retention_given: values.is_given("auto-compaction-retention"),
             auto_disarm_nospace: values.boolean("auto-disarm-nospace"),
             auto_promote_learners: values.boolean("auto-promote-learners"),
             strict_reconfig_check: values.boolean("strict-reconfig-check"),
@@ -80,6 +81,7 @@ impl Config {
             cors: url::to_strings(&values.urls("cors")),
             host_whitelist: host_whitelist(values),
             enable_grpc_gateway: values.boolean("enable-grpc-gateway"),
+            enable_v2: values.boolean("enable-v2"),
             enable_pprof: values.boolean("enable-pprof"),
             warning_unary_request_duration: values.duration("warning-unary-request-duration"),
             warning_apply_duration: values.duration("warning-apply-duration"),

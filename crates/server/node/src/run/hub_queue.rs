@@ -114,6 +114,11 @@ impl HubQueue {
         let Ok(()) = publish(&mut self.lock(published), view, None);
     }
 
+    /// Returns when every View that Hub has received is published.
+    pub fn await_publisher(&self) {
+        drop(self.backlog.lock());
+    }
+
     fn lock<'a>(&'a self, published: &'a ArcSwap<View>) -> LockedQueue<'a> {
         LockedQueue { queue: self, counts: self.backlog.lock(), published }
     }

@@ -7,11 +7,11 @@ mod profile;
 mod sampling;
 mod vars;
 
-use super::page::{error, method_not_allowed, text, with_nosniff};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
+use net::page::{error, method_not_allowed, text, with_nosniff};
 use node::Handle;
 use syntax::go;
 use telemetry::logging::{level, recent};
@@ -45,7 +45,7 @@ pub(super) async fn answer(handle: &Handle, head: &Parts) -> Option<Response<Byt
     let path = head.uri.path();
     let has_profiles = handle.settings().enable_pprof || level::is_debug();
     match path {
-        "/debug/vars" if head.method != Method::GET => Some(method_not_allowed()),
+        "/debug/vars" if head.method != Method::GET => Some(method_not_allowed("GET")),
         "/debug/vars" => Some(vars::answer(handle).await),
         "/debug/requests" if level::is_debug() => Some(text(slow::recent::page())),
         "/debug/events" if level::is_debug() => Some(text(recent::page())),

@@ -1,12 +1,12 @@
 //! `/debug/pprof/profile`: a CPU profile in the format of `go tool pprof` (`profile.proto` of google/pprof).
 
 use super::sampling::{self, HERTZ, Samples, Symbol};
-use crate::http::page::with_nosniff;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
+use net::page::with_nosniff;
 use prost::Message;
 use std::collections::HashMap;
 use std::io::Write;

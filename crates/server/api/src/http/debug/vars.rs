@@ -1,9 +1,9 @@
 //! `/debug/vars`: the variables that etcd publishes through Go's `expvar`, where this process has an equivalent.
 
-use crate::http::page::json;
 use bytes::Bytes;
 use http::Response;
 use http::header::{CONTENT_TYPE, HeaderValue};
+use net::page::json;
 use node::Handle;
 use raft::{Role, Stream};
 use rustix::process::{Resource, getrlimit};

@@ -1,0 +1,92 @@
+//! `/v2/keys`
+
+use crate::access::{Credentials, Identified, Mode};
+use crate::error::{Code, Error};
+use crate::request::{self, Request, Write};
+use crate::tree::{self, Lookup};
+use crate::wait::{self, Filter};
+use crate::{counts, listing, response, time, write};
+use bytes::Bytes;
+use http::{Method, Response, StatusCode};
+use net::page::Body;
+use v2keys::{Action, Path};
+
+/// A form is up to three times as long as its values. It may have a value and a previous value.
+const FORM_FACTOR: usize = 6;
+
+/// Answers a request for the node at `path`.
+pub(crate) async fn answer(credentials: &Credentials<'_>, path: &[u8], request: http::Request<Body>) -> Response<Body> {
+    if let Some(refusal) = response::refuse_method(request.method(), "HEAD,GET,PUT,POST,DELETE") {
+        return refusal;
+    }
+    let response = serve(credentials, path, request).await.unwrap_or_else(|error| error.response());
+    response::with_cluster_id(response, credentials.handle)
+}
+
+async fn serve(
+    credentials: &Credentials<'_>,
+    path: &[u8],
+    request: http::Request<Body>,
+) -> Result<Response<Body>, Error> {
+    let handle = credentials.handle;
+    let (head, body) = request.into_parts();
+    let has_form = matches!(head.method, Method::PUT | Method::POST)
+        && response::content_type(&head.headers) == "application/x-www-form-urlencoded";
+    let bytes_max = handle.settings().max_request_bytes.saturating_mul(FORM_FACTOR);
+    let form = if has_form { response::read(body, bytes_max).await } else { Ok(Bytes::new()) };
+    let form = form.map_err(|cause| Error::new(Code::InvalidForm, cause))?;
+    let request =
+        request::parse(&head.method, path, &form, head.uri.query().unwrap_or_default().as_bytes(), time::now())?;
+    drop(form);
+    let (response, index) = match request {
+        Request::Get { path, is_recursive, is_quorum } => {
+            let outcome = get(credentials, &path, is_recursive, is_quorum).await;
+            counts::GETS.count(outcome.is_ok());
+            outcome?
+        }
+        Request::Wait { path, is_recursive, index, is_stream } => {
+            let filter = Filter { path, is_recursive };
+            let who = credentials.permit(|who| filter.is_allowed(who)).await?;
+            let started = who.view.revision();
+            (wait::respond(handle, who, filter, index, is_stream)?, started)
+        }
+        Request::Write { write, omits_nodes } => change(credentials, &write, omits_nodes).await?,
+    };
+    Ok(response::with_indexes(response, handle, index))
+}
+
+async fn get(
+    credentials: &Credentials<'_>,
+    path: &Path,
+    is_recursive: bool,
+    is_quorum: bool,
+) -> Result<(Response<Body>, i64), Error> {
+    if is_quorum {
+        credentials.handle.linearizable().await?;
+    }
+    let may_read = |who: &Identified| {
+        let node = || tree::node_at(&who.view, path, who.view.revision());
+        match [false, true].map(|is_dir| who.may_access(Mode::Read, path, is_dir)) {
+            [key, dir] if key == dir => key,
+            [_, dir] => node().is_none_or(|node| node.is_dir() == dir),
+        }
+    };
+    let view = credentials.permit(may_read).await?.view;
+    let index = view.revision();
+    let node = Lookup::new(&view, path).and_then(Lookup::found).map_err(|error| error.at(index))?;
+    Ok((listing::respond(view, node, is_recursive), index))
+}
+
+async fn change(
+    credentials: &Credentials<'_>,
+    write: &Write,
+    omits_nodes: bool,
+) -> Result<(Response<Body>, i64), Error> {
+    let outcome = write::execute(credentials, write).await;
+    counts::of(write.action).count(outcome.is_ok());
+    let change = outcome?;
+    let is_created = matches!(change.action, Action::Set | Action::Create) && change.previous.is_none();
+    let status = if is_created { StatusCode::CREATED } else { StatusCode::OK };
+    let text = if omits_nodes { format!("{{\"action\":\"{}\"}}\n", change.action.name()) } else { change.to_json() };
+    Ok((response::json(status, text), change.revision))
+}

@@ -1,0 +1,214 @@
+//! Turns a write into one transaction, by the nodes in a View.
+//!
+//! The transaction compares only what the plan depends on. Concurrent sets of a key therefore do not conflict, and
+//! writes of different keys conflict only while they create the same directory. A plan whose comparison fails has no
+//! effect, and is made again.
+
+use crate::access::{Identified, Mode};
+use crate::error::{Code, Error};
+use crate::request::Write;
+use crate::tree::{self, Lookup, Node};
+use bytes::Bytes;
+use node::View;
+use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use std::sync::atomic::{AtomicU64, Ordering};
+use store::AlarmKind;
+use store::keys::KeyRange;
+use v2keys::{Action, Path, Record};
+
+/// The highest name of an in-order key that this member has proposed.
+static LAST_NAME: AtomicU64 = AtomicU64::new(0);
+/// After a conflict, the name of an in-order key skips four times as many numbers, for up to this many conflicts.
+const SKIPS_MAX: u32 = 10;
+
+/// A transaction, and what it does if it succeeds.
+pub(crate) struct Plan {
+    /// Exactly one operation asks for the previous key-value: that of the node.
+    pub txn: TxnRequest,
+    pub path: Path,
+    /// `None` for a removal.
+    pub record: Option<Record>,
+}
+
+/// Plans a write that has had this many `conflicts`.
+///
+/// # Errors
+/// If the write is refused in this View.
+pub(crate) fn plan(who: &Identified, write: &Write, conflicts: u32) -> Result<Plan, Error> {
+    let Write { action, path, .. } = write;
+    let require = |is_allowed: bool| if is_allowed { Ok(()) } else { Err(Error::unauthorized()) };
+    if write.is_in_order {
+        require(who.may_access(Mode::Write, path, true))?;
+        return in_order(&who.view, write, conflicts);
+    }
+    let is_new = matches!(action, Action::Set | Action::Create);
+    require(if is_new { who.may_access(Mode::Write, path, write.is_dir) } else { who.may_look_up(Mode::Write, path) })?;
+    if path.is_root() && *action != Action::CompareAndDelete {
+        return Err(Error::new(Code::RootReadOnly, "/"));
+    }
+    let node = match Lookup::new(&who.view, path)? {
+        Lookup::Missing { parent, paths } if is_new && !write.is_refresh => return Ok(create(write, &parent, paths)),
+        lookup => lookup.found()?,
+    };
+    require(who.may_access(Mode::Write, path, node.is_dir()))?;
+    let refuse = |code| Err(Error::new(code, path.text()));
+    match action {
+        Action::Create => refuse(Code::NodeExists),
+        Action::Update if !node.is_dir() || write.value.is_empty() => Ok(replace(write, node)),
+        Action::Delete if !node.is_dir() => Ok(remove(&who.view, *action, &node, vec![same_kind(&node)])),
+        Action::Delete if write.is_recursive => Ok(remove(&who.view, *action, &node, vec![same_kind(&node)])),
+        Action::Delete if write.is_dir => {
+            let (key, range_end) = path.descendants();
+            if who.view.count(KeyRange::from_wire(&key, &range_end)) > 0 {
+                return refuse(Code::DirNotEmpty);
+            }
+            Ok(remove(&who.view, *action, &node, vec![same_kind(&node), Compare { range_end, ..absent(key) }]))
+        }
+        _ if node.is_dir() => refuse(Code::NotFile),
+        Action::CompareAndDelete => {
+            check_previous(write, &node).map(|()| remove(&who.view, *action, &node, vec![unchanged(&node)]))
+        }
+        Action::CompareAndSwap => check_previous(write, &node).map(|()| replace(write, node)),
+        _ => Ok(replace(write, node)),
+    }
+}
+
+/// Removes a node whose TTL has ended, unless it has been written again.
+pub(crate) fn expire(view: &View, node: &Node) -> Plan {
+    remove(view, Action::Expire, node, vec![unchanged(node)])
+}
+
+fn check_previous(write: &Write, node: &Node) -> Result<(), Error> {
+    let mut differences = Vec::new();
+    if !write.previous_value.is_empty() && write.previous_value != node.record.value {
+        differences.push([b"[", &write.previous_value[..], b" != ", &node.record.value, b"]"].concat());
+    }
+    if write.previous_index != 0 && write.previous_index != node.modified() {
+        differences.push(format!("[{} != {}]", write.previous_index, node.modified()).into_bytes());
+    }
+    if differences.is_empty() { Ok(()) } else { Err(Error::new(Code::CompareFailed, differences.join(&b' '))) }
+}
+
+/// Creates the first of `paths`. The others are its missing ancestors, up to the child of `parent`.
+fn create(write: &Write, parent: &Node, mut paths: Vec<Path>) -> Plan {
+    let mut compare = vec![absent(paths[paths.len() - 1].key().clone())];
+    compare.extend((!parent.path.is_root()).then(|| same_kind(parent)));
+    let value = if write.is_dir { Bytes::new() } else { write.value.clone() };
+    let record = Record { is_dir: write.is_dir, created: 0, action: write.action, expires: write.expires, value };
+    let mut plan = store(paths.remove(0), record, compare);
+    plan.txn.success.extend(paths.iter().map(|path| put(path.key().clone(), tree::plain_directory().encode(), false)));
+    plan
+}
+
+/// Creates an in-order key. Its name is the next revision, if no other write comes first. The transaction ensures only
+/// that names rise in the order in which keys are created.
+fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
+    let (parent, mut paths) = match Lookup::new(view, &write.path)? {
+        Lookup::Found(node) if node.is_dir() => (node, Vec::new()),
+        Lookup::Found(_) => return Err(Error::new(Code::NotDir, write.path.text())),
+        Lookup::Missing { parent, paths } => (parent, paths),
+    };
+    let order_key = write.path.order_key();
+    let highest = tree::number(view, &order_key);
+    let next_index = tree::number(view, v2keys::OFFSET.as_bytes()).unwrap_or(0) + view.revision().cast_unsigned() + 1;
+    // Without the skip, a follower would always lose against the newer names of a busy leader.
+    let lowest = next_index.max(highest.unwrap_or(0) + 4u64.pow(conflicts.min(SKIPS_MAX)));
+    LAST_NAME.fetch_max(lowest - 1, Ordering::Relaxed);
+    let name = format!("{:020}", LAST_NAME.fetch_add(1, Ordering::Relaxed) + 1);
+    paths.insert(0, Path::new(&[write.path.text(), b"/", name.as_bytes()].concat()));
+    let mut plan = create(write, &parent, paths);
+    plan.txn.compare.push(match highest {
+        Some(_) => value(order_key.clone(), CompareResult::Less, name.clone()),
+        None => absent(order_key.clone()),
+    });
+    plan.txn.success.push(put(order_key, name.into(), false));
+    Ok(plan)
+}
+
+/// Writes over an existing node. A set makes a new node, and the other actions keep the created index.
+fn replace(write: &Write, node: Node) -> Plan {
+    let is_set = write.action == Action::Set;
+    let compare = match write.action {
+        _ if node.is_dir() => vec![same_kind(&node)],
+        _ if write.is_refresh => vec![unchanged(&node)],
+        Action::Set => vec![same_kind(&node)],
+        Action::Update if node.record.created != 0 => same_identity(&node),
+        _ => vec![unchanged(&node)],
+    };
+    let is_dir = if is_set { write.is_dir } else { node.is_dir() };
+    let record = Record {
+        is_dir,
+        created: if is_set { 0 } else { node.created() },
+        action: if write.is_refresh { Action::Refresh } else { write.action },
+        expires: write.expires,
+        value: match (is_dir, write.is_refresh) {
+            (true, _) => Bytes::new(),
+            (false, true) => node.record.value,
+            (false, false) => write.value.clone(),
+        },
+    };
+    store(node.path, record, compare)
+}
+
+fn store(path: Path, record: Record, compare: Vec<Compare>) -> Plan {
+    let success = vec![put(path.key().clone(), record.encode(), true)];
+    Plan { txn: TxnRequest { compare, success, failure: Vec::new() }, path, record: Some(record) }
+}
+
+/// Removes a node and its descendants.
+fn remove(view: &View, action: Action, node: &Node, compare: Vec<Compare>) -> Plan {
+    let delete = |(key, range_end), prev_kv| RequestOp {
+        request: Some(Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, prev_kv })),
+    };
+    let mut success = Vec::new();
+    // The alarm refuses every put. Watchers then see a plain deletion, but the space is freed.
+    if action != Action::Delete && !view.alarms().any(AlarmKind::NO_SPACE) {
+        success.push(put(v2keys::REMOVAL.into(), action.name().into(), false));
+    }
+    success.push(delete((node.path.key().clone(), Bytes::new()), true));
+    success.extend(node.is_dir().then(|| delete(node.path.descendants(), false)));
+    Plan { txn: TxnRequest { compare, success, failure: Vec::new() }, path: node.path.clone(), record: None }
+}
+
+fn put(key: Bytes, value: Bytes, prev_kv: bool) -> RequestOp {
+    RequestOp { request: Some(Request::RequestPut(PutRequest { key, value, prev_kv, ..PutRequest::default() })) }
+}
+
+fn absent(key: Bytes) -> Compare {
+    compare(key, CompareTarget::Version, CompareResult::Equal, TargetUnion::Version(0))
+}
+
+fn unchanged(node: &Node) -> Compare {
+    compare(node.path.key().clone(), CompareTarget::Mod, CompareResult::Equal, TargetUnion::ModRevision(node.written))
+}
+
+/// The node is still a key, or still the same directory. A directory must be removed before it can become a key.
+fn same_kind(node: &Node) -> Compare {
+    let key = node.path.key().clone();
+    if node.is_dir() {
+        compare(key, CompareTarget::Create, CompareResult::Equal, TargetUnion::CreateRevision(node.key_created))
+    } else if node.is_foreign {
+        unchanged(node)
+    } else {
+        // The records of directories sort before those of keys.
+        value(key, CompareResult::Greater, Record::kind(false).to_owned())
+    }
+}
+
+/// The record still has the same kind and created index. Both end with a space, which precedes `!`.
+fn same_identity(node: &Node) -> Vec<Compare> {
+    let (key, identity) = (node.path.key(), node.record.identity());
+    let end = format!("{}!", identity.trim_end());
+    vec![value(key.clone(), CompareResult::Greater, identity), value(key.clone(), CompareResult::Less, end)]
+}
+
+/// Compares the value of a key. This fails if the key does not exist.
+fn value(key: Bytes, result: CompareResult, other: String) -> Compare {
+    compare(key, CompareTarget::Value, result, TargetUnion::Value(other.into()))
+}
+
+fn compare(key: Bytes, target: CompareTarget, result: CompareResult, other: TargetUnion) -> Compare {
+    Compare { result: result.into(), target: target.into(), key, target_union: Some(other), range_end: Bytes::new() }
+}

@@ -1,0 +1,187 @@
+//! `wait=true`: the next changes of a node, or of all nodes below it.
+//!
+//! Changes are read from history. A watch only tells which later revisions to read, because the action of a removal and
+//! the removal of an ancestor are not among the events of the watched keys.
+
+use crate::access::{Identified, Mode};
+use crate::change::Change;
+use crate::error::{Code, Error};
+use crate::{counts, response, serving, tree};
+use futures_util::stream;
+use http::Response;
+use net::page::Body;
+use node::{Handle, View, WatchStream};
+use proto::etcdserverpb::WatchCreateRequest;
+use std::io;
+use std::ops::RangeInclusive;
+use store::Revision;
+use store::auth::Caller;
+use v2keys::{Action, Path};
+
+/// More revisions than this are read on the blocking pool.
+const INLINE_REVISIONS_MAX: i64 = 16;
+/// One search covers at most this many revisions.
+const SEARCH_REVISIONS_MAX: i64 = 10_000;
+
+/// The changes that a client waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Filter {
+    pub path: Path,
+    pub is_recursive: bool,
+}
+
+impl Filter {
+    pub fn is_allowed(&self, who: &Identified) -> bool {
+        match self.is_recursive {
+            true => who.may_access(Mode::Read, &self.path, true),
+            false => who.may_look_up(Mode::Read, &self.path),
+        }
+    }
+
+    /// Whether the change of the node at `path` may be reported. As in etcd, a hidden node is reported only if it
+    /// changed before the request.
+    fn covers(&self, path: &Path, is_past: bool) -> bool {
+        let is_visible = |rest: &[u8]| is_past || !rest.windows(2).any(|pair| pair == b"/_");
+        *path == self.path
+            || self.path.below(path).is_some()
+            || (self.is_recursive && path.below(&self.path).is_some_and(is_visible))
+    }
+
+    /// Decides about a change that the filter covers. An ancestor matters only if it is removed as a directory. As in
+    /// etcd, the watched node must have existed then, unless that happened before the request.
+    fn reports(&self, who: &Identified, change: &Change, is_past: bool) -> bool {
+        if self.path.below(&change.node.path).is_some() {
+            let existed = || tree::node_at(&who.view, &self.path, change.revision - 1).is_some();
+            return change.is_removal() && change.node.is_dir() && (is_past || existed());
+        }
+        let may_read = |node: &tree::Node| who.may_access(Mode::Read, &node.path, node.is_dir());
+        change.action != Action::Refresh && may_read(&change.node) && change.previous.iter().all(may_read)
+    }
+
+    /// The first change to report in these revisions. Those up to `started` precede the request.
+    fn search(&self, who: &Identified, revisions: RangeInclusive<i64>, started: i64) -> Option<Change> {
+        let mut marked = None;
+        for found in who.view.events_from(Revision { main: *revisions.start(), sub: 0 }) {
+            let (revision, event) = tree::intact(found);
+            let removal = marked.take().filter(|_| event.sub == 1);
+            if revision > *revisions.end() {
+                break;
+            }
+            if event.sub == 0 && event.key == v2keys::REMOVAL {
+                marked = Action::parse(tree::fields(&event.kv).value);
+                continue;
+            }
+            let is_past = revision <= started;
+            if (event.sub == 0 || removal.is_some())
+                && let Some(path) = Path::of_key(&event.key).filter(|path| self.covers(path, is_past))
+                && let Some(change) = Change::read(&who.view, revision, path, &event, removal.unwrap_or(Action::Delete))
+                && self.reports(who, &change, is_past)
+            {
+                return Some(change);
+            }
+            if revision == *revisions.end() {
+                break;
+            }
+        }
+        None
+    }
+}
+
+/// The response with the first change at or after `index`, or with all of them. Index 0 stands for the next revision.
+///
+/// # Errors
+/// If the index is compacted.
+pub(crate) fn respond(
+    handle: &Handle,
+    who: Identified,
+    filter: Filter,
+    index: u64,
+    is_stream: bool,
+) -> Result<Response<Body>, Error> {
+    let started = who.view.revision();
+    let next = if index == 0 { started + 1 } else { i64::try_from(index).unwrap_or(i64::MAX) };
+    if is_compacted(&who.view, next) {
+        let cause = format!("the requested history has been cleared [{}/{index}]", who.view.compacted() + 1);
+        return Err(Error::new(Code::IndexCleared, cause).at(started));
+    }
+    let (handle, user) = (handle.clone(), who.caller.user);
+    let waiter =
+        Waiter { handle, user, filter, started, next, last: started, watch: None, _counted: counts::watcher() };
+    Ok(response::streamed(stream::try_unfold(Some(waiter), move |waiter| async move {
+        let Some(mut waiter) = waiter else { return Ok(None) };
+        Ok(waiter.next_change().await?.map(|change| (change.to_json(), is_stream.then_some(waiter))))
+    })))
+}
+
+/// A change needs its own revision and the previous one.
+fn is_compacted(view: &View, revision: i64) -> bool {
+    revision <= view.compacted()
+}
+
+struct Waiter {
+    handle: Handle,
+    user: String,
+    filter: Filter,
+    /// The revision at the time of the request.
+    started: i64,
+    /// The revisions that remain to be searched.
+    next: i64,
+    last: i64,
+    /// Opened when the past has been searched.
+    watch: Option<WatchStream>,
+    _counted: counts::Watcher,
+}
+
+impl Waiter {
+    /// Returns `None` if the client is too far behind or has lost its permission. Its next request gets the reason.
+    ///
+    /// # Errors
+    /// If the member stops.
+    async fn next_change(&mut self) -> io::Result<Option<Change>> {
+        loop {
+            if self.next > self.last && !self.await_events().await? {
+                return Ok(None);
+            }
+            let who = Identified::new(self.handle.view_of_event(self.last), &self.user);
+            let is_served = serving::check(&self.handle, &who.view).is_ok() && self.filter.is_allowed(&who);
+            if !is_served || is_compacted(&who.view, self.next) {
+                return Ok(None);
+            }
+            let (from, upto) = (self.next, self.last.min(self.next + SEARCH_REVISIONS_MAX));
+            let (filter, started) = (self.filter.clone(), self.started);
+            let search = move || filter.search(&who, from..=upto, started);
+            let found = net::blocking_if(upto - from > INLINE_REVISIONS_MAX, search).await;
+            self.next = found.as_ref().map_or(upto, |change| change.revision) + 1;
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// Waits for revisions that change the watched keys. Returns false if they were compacted before they were read.
+    async fn await_events(&mut self) -> io::Result<bool> {
+        let watch = self.watch.get_or_insert_with(|| {
+            let Filter { path, is_recursive } = &self.filter;
+            let range_end = if *is_recursive { path.descendants().1 } else { Default::default() };
+            let (key, start_revision) = (path.key().clone(), self.next);
+            let watch = self.handle.watch();
+            // The range includes siblings with longer names. The caller is checked for each change instead.
+            watch.create(Caller::root(), WatchCreateRequest { key, range_end, start_revision, ..Default::default() });
+            watch
+        });
+        loop {
+            let response = tokio::select! {
+                response = watch.next() => response,
+                _ = self.handle.stream_ends(false) => None,
+            };
+            let response = response.ok_or(io::ErrorKind::ConnectionAborted)?;
+            if response.canceled {
+                return Ok(false);
+            }
+            if let Some(revisions) = response.revisions() {
+                (self.next, self.last) = revisions.into_inner();
+                return Ok(true);
+            }
+        }
+    }
+}
