@@ -9,7 +9,7 @@ from patroni.exceptions import DCSError
 from patroni.postgresql.mpp import Null
 
 
-def node(fixture, name, scope, hosts=None, ttl=30, **options):
+def node(fixture, name, scope, hosts=None, ttl=30, dcs=Etcd3, **options):
     """The object that one Patroni node uses for the cluster `scope`."""
     config = {
         "hosts": ",".join(one.split("//")[1] for one in hosts or fixture.endpoints),
@@ -20,7 +20,7 @@ def node(fixture, name, scope, hosts=None, ttl=30, **options):
         "loop_wait": 10,
         "retry_timeout": 6,
     }
-    return Etcd3(config | options | dict(zip(["cacert", "cert", "key"], fixture.files)), Null())
+    return dcs(config | options | dict(zip(["cacert", "cert", "key"], fixture.files)), Null())
 
 
 def wait_for(one, condition, what):
