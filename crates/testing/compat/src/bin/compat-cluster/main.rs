@@ -22,14 +22,11 @@ const PROGRAM_TIMEOUT: Duration = Duration::from_secs(300);
 /// The exit code of a program whose failures are all timeouts: EX_TEMPFAIL of sysexits.h. It is passed on.
 const INCONCLUSIVE: u8 = 75;
 
-/// The programs wait for elections, leases and progress notifications, so these are quick.
-const FLAGS: [&str; 5] = [
-    "--heartbeat-interval=50",
-    "--election-timeout=500",
-    "--watch-progress-notify-interval=500ms",
-    "--bcrypt-cost=4",
-    "--initial-cluster-token=foreign-clients",
-];
+/// The programs wait for elections and leases, so these are quick.
+const FLAGS: [&str; 4] =
+    ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4", "--initial-cluster-token=foreign-clients"];
+/// Only programs for API version 3 wait for progress notifications. etcd 3.5 does not have this flag.
+const PROGRESS_FLAG: &str = "--watch-progress-notify-interval=500ms";
 
 #[derive(Parser)]
 #[command(name = "compat-cluster", about = "Runs a program against three new members", disable_version_flag = true)]
@@ -43,6 +40,9 @@ struct Arguments {
     /// Use mutual TLS on all ports
     #[arg(long)]
     tls: bool,
+    /// Serve API version 2
+    #[arg(long)]
+    enable_v2: bool,
     /// The program and its arguments
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
@@ -96,6 +96,7 @@ fn start(arguments: &Arguments, ports: &Ports) -> Result<Vec<Member>> {
     for member in &mut members {
         member.disable_syncs();
         member.flags(&FLAGS);
+        member.flags(&[if arguments.enable_v2 { "--enable-v2" } else { PROGRESS_FLAG }]);
         if let Some(files) = &files {
             member.add_mutual_tls_flags(&files.authority, &files.member);
         }
