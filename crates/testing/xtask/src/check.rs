@@ -66,7 +66,8 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 9] = [
+const FURTHER: [Step; 10] = [
+    ("client-lints", clients::lint),
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),
     ("with-etcd", e2e::with_etcd),

@@ -4,7 +4,10 @@
 //! The programs do not depend on the server. A failure only with Quorate is our bug; a failure with etcd too is the
 //! program's. This module fetches and builds them. `compat-cluster`, of crate `compat`, starts the members.
 
+mod lint;
 mod prepare;
+
+pub use lint::lint;
 
 use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, go, real_etcd, shell};
@@ -21,13 +24,15 @@ struct ClientProgram {
     prepare: fn(&Path) -> Result<Command>,
 }
 
-const ALL: [ClientProgram; 10] = [
+const ALL: [ClientProgram; 12] = [
     ClientProgram { name: "go-3.7", require: go::require, prepare: |cache| prepare::go(cache, "go", "go.mod") },
     ClientProgram { name: "go-3.6", require: go::require, prepare: |cache| prepare::go(cache, "go", "go-3.6.mod") },
     ClientProgram { name: "go-3.5", require: go::require, prepare: |cache| prepare::go(cache, "go", "go-3.5.mod") },
     ClientProgram { name: "go-3.5.0", require: go::require, prepare: |cache| prepare::go(cache, "go-first", "go.mod") },
+    ClientProgram { name: "go-v2", require: go::require, prepare: |cache| prepare::go(cache, "go-v2", "go.mod") },
     ClientProgram { name: "rust", require: || Ok(()), prepare: prepare::rust },
     ClientProgram { name: "python", require: require_python, prepare: |cache| prepare::python(cache, "python") },
+    ClientProgram { name: "python-v2", require: require_python, prepare: prepare::python_v2 },
     ClientProgram { name: "gateway", require: require_python, prepare: |cache| prepare::python(cache, "gateway") },
     ClientProgram { name: "openapi", require: require_python, prepare: |cache| prepare::python(cache, "openapi") },
     ClientProgram { name: "node", require: require_node, prepare: prepare::node },
@@ -55,6 +60,9 @@ const PLAIN: [&str; 3] = ["go-3.5.0", "python", "openapi"];
 /// Programs for a feature that the real etcd lacks: the gateway's OpenAPI description.
 const ONLY_OURS: [&str; 1] = ["openapi"];
 
+/// Programs for API version 2. They are compared with etcd 3.5, the last release that has it.
+const V2: [&str; 2] = ["go-v2", "python-v2"];
+
 /// A server program.
 struct Server {
     /// The name in messages.
@@ -71,14 +79,18 @@ pub fn run(only: Option<&str>) -> Result<()> {
         bail!("no client matches; available: {}", names.join(", "));
     }
     chosen.iter().try_for_each(|client| (client.require)().with_context(|| format!("the client {}", client.name)))?;
-    let real = Server { name: "etcd 3.7.4", program: real_etcd::build_3_7()?.join("etcd") };
     let bin = build::programs(&["etcd", "compat-cluster"])?;
     let ours = Server { name: "Quorate", program: bin.join("etcd") };
-    let cache = shell::root().join(".cache").join("clients");
     let (mut passed, mut failed) = (0, Vec::new());
     for client in chosen {
+        let real = if V2.contains(&client.name) {
+            Server { name: "etcd 3.5.1", program: real_etcd::fetch_3_5()?.join("etcd") }
+        } else {
+            Server { name: "etcd 3.7.4", program: real_etcd::build_3_7()?.join("etcd") }
+        };
         let started = Instant::now();
-        let program = (client.prepare)(&cache).with_context(|| format!("cannot prepare the client {}", client.name))?;
+        let program = (client.prepare)(&prepare::cache())
+            .with_context(|| format!("cannot prepare the client {}", client.name))?;
         let prepared = started.elapsed();
         let servers = if ONLY_OURS.contains(&client.name) { &[&ours][..] } else { &[&ours, &real] };
         let errors = run_against_all(&bin, client.name, &program, servers)?;
@@ -134,6 +146,10 @@ fn run_against(bin: &Path, name: &str, server: &Server, program: &Command) -> Re
     if !PLAIN.contains(&name) {
         cluster.arg("--tls");
     }
+    if V2.contains(&name) {
+        cluster.arg("--enable-v2");
+    }
+    cluster.env("COMPAT_SERVER", server.name);
     cluster.arg("--").arg(program.get_program()).args(program.get_args());
     cluster.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let output = cluster.output().with_context(|| format!("cannot start {cluster:?}"))?;

@@ -7,7 +7,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-fn source(name: &str) -> PathBuf {
+/// Where libraries and tools are installed.
+pub fn cache() -> PathBuf {
+    shell::root().join(".cache").join("clients")
+}
+
+/// A folder of `compat/clients`.
+pub fn source(name: &str) -> PathBuf {
     shell::root().join("compat").join("clients").join(name)
 }
 
@@ -38,9 +44,23 @@ pub fn rust(cache: &Path) -> Result<Command> {
     Ok(Command::new(target.join("debug").join("compat-rust")))
 }
 
-/// Prepares a Python program in its own virtual environment. `requirements.txt` lists wheels. The optional
-/// `sources.txt` lists packages without wheels, which are built afterwards.
+/// Prepares a Python program in its own virtual environment.
 pub fn python(cache: &Path, name: &str) -> Result<Command> {
+    let mut program = interpreter(cache, name)?;
+    program.arg(source(name).join("main.py"));
+    Ok(program)
+}
+
+/// `python-v2` uses the libraries and modules of `gateway`.
+pub fn python_v2(cache: &Path) -> Result<Command> {
+    let mut program = interpreter(cache, "gateway")?;
+    program.arg(source("python-v2").join("main.py")).env("PYTHONPATH", source("gateway"));
+    Ok(program)
+}
+
+/// Python in a virtual environment with the packages of a folder. `requirements.txt` lists wheels. The optional
+/// `sources.txt` lists packages without wheels, which are built afterwards.
+pub fn interpreter(cache: &Path, name: &str) -> Result<Command> {
     let folder = cache.join(name);
     let python = folder.join("bin").join("python");
     let (wheels, sources) = (source(name).join("requirements.txt"), source(name).join("sources.txt"));
@@ -63,9 +83,9 @@ pub fn python(cache: &Path, name: &str) -> Result<Command> {
         install("--only-binary=:all:", &wheels)?;
         if sources.exists() { install("--no-build-isolation", &sources) } else { Ok(()) }
     })?;
-    let mut program = Command::new(&python);
-    program.arg("-B").arg(source(name).join("main.py"));
-    Ok(program)
+    let mut interpreter = Command::new(&python);
+    interpreter.arg("-B");
+    Ok(interpreter)
 }
 
 /// Installs the client next to a copy of the lock file. The program finds it through `NODE_PATH`.
@@ -143,7 +163,7 @@ fn read(path: &Path) -> Result<String> {
 }
 
 /// Runs a command and returns its stdout.
-fn stdout_of(mut command: Command) -> Result<String> {
+pub fn stdout_of(mut command: Command) -> Result<String> {
     let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
     if !output.status.success() {
         let message = [output.stdout, output.stderr].concat();
