@@ -20,7 +20,7 @@ use v2keys::{Action, Path, Record};
 
 /// The highest name of an in-order key that this member has proposed.
 static LAST_NAME: AtomicU64 = AtomicU64::new(0);
-/// After a conflict, the name of an in-order key skips four times as many numbers, for up to this many conflicts.
+/// From the second conflict on, the name of an in-order key skips four times as many numbers, up to this many times.
 const SKIPS_MAX: u32 = 10;
 
 /// A transaction, and what it does if it succeeds.
@@ -114,7 +114,7 @@ fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
     let highest = tree::number(view, &order_key);
     let next_index = tree::number(view, v2keys::OFFSET.as_bytes()).unwrap_or(0) + view.revision().cast_unsigned() + 1;
     // Without the skip, a follower would always lose against the newer names of a busy leader.
-    let lowest = next_index.max(highest.unwrap_or(0) + 4u64.pow(conflicts.min(SKIPS_MAX)));
+    let lowest = next_index.max(highest.unwrap_or(0) + 4u64.pow(conflicts.saturating_sub(1).min(SKIPS_MAX)));
     LAST_NAME.fetch_max(lowest - 1, Ordering::Relaxed);
     let name = format!("{:020}", LAST_NAME.fetch_add(1, Ordering::Relaxed) + 1);
     paths.insert(0, Path::new(&[write.path.text(), b"/", name.as_bytes()].concat()));
