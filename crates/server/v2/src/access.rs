@@ -112,8 +112,10 @@ pub(crate) struct Identified {
 }
 
 impl Identified {
+    /// An empty name stands for nobody.
     pub fn new(view: View, user: &str) -> Identified {
-        Identified { caller: Caller { user: user.to_owned(), revision: view.auth().revision() }, view }
+        let revision = if user.is_empty() { 0 } else { view.auth().revision() };
+        Identified { caller: Caller { user: user.to_owned(), revision }, view }
     }
 
     pub fn may(&self, operation: Operation<'_>) -> bool {
