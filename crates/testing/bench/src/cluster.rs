@@ -207,7 +207,10 @@ fn plan(
     let mut members = testkit::Member::initial_members(vec![program.to_owned(); count], directory, ports, tls.as_ref());
     for (member, number) in members.iter_mut().zip(2 * count as u16..) {
         // etcd recommends a port of its own for HTTP. On a shared TLS port, it serves gRPC through a slower HTTP server.
-        member.flags(&["--listen-client-http-urls", &format!("{scheme}://127.0.0.1:{}", ports.port(number))]);
+        // etcd 3.5.1, which is measured with API version 2, does not have this flag.
+        if !extra.iter().any(|flag| flag == testkit::v2::ENABLE) {
+            member.flags(&["--listen-client-http-urls", &format!("{scheme}://127.0.0.1:{}", ports.port(number))]);
+        }
         member.flags(&["--initial-cluster-token", "bench", "--initial-cluster-state", "new"]);
         if let Some(security) = security {
             member.add_mutual_tls_flags(&security.authority, &security.pair);

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use crate::cluster::{self, Cluster, Shape};
 use crate::figure::{
-    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, RESTART, ROWS, Row, Sample, Setup, Side, To, lines,
+    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, RESTART, ROWS, Row, Sample, Setup, Side, To, V2, lines,
 };
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
@@ -27,7 +27,7 @@ use crate::machine::{self, Machine};
 use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
-use crate::{backup, failover, logins, report, restart};
+use crate::{backup, failover, logins, report, restart, v2};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ const OTHER_CORES_MAX: f64 = 0.1;
 /// A measurement that starts its own cluster: its name, its function and a formatter for its result.
 type Standalone = (&'static str, fn(&Path, &Path, &Plan) -> Result<Measurement>, fn(&Measurement) -> String);
 
-const STANDALONE: [Standalone; 4] = [
+const STANDALONE: [Standalone; 5] = [
     (RESTART, restart::measure, |m| {
         format!("first read {:.1} ms  resident {:?} bytes", m.first_read_us / 1e3, m.resident_after)
     }),
@@ -46,6 +46,7 @@ const STANDALONE: [Standalone; 4] = [
     (LOGINS, logins::measure, |m| {
         format!("put p99 {:.2} ms  {:.2} x  logins {:.1}/s", m.p99_us / 1e3, m.p99_beside_logins, m.rate)
     }),
+    (V2, v2::measure, |m| format!("per second {:.0?}", m.rates)),
     (BACKUP, backup::measure, |m| {
         format!("snapshot {:.1} s  restore {:.1} s", m.snapshot_us / 1e6, m.restore_us / 1e6)
     }),
@@ -77,6 +78,7 @@ impl Plan {
         for program in [&self.ours, &self.etcd] {
             ensure!(program.is_file(), "{} is not a file", program.display());
         }
+        ensure!(self.etcd_v2.is_some() || !self.only.iter().any(|name| name == V2), "the load v2 needs --real-v2");
         ensure!(self.members >= 1 && self.rounds >= 1, "at least one member and one round are required");
         ensure!(self.fill >= self.keys as u64, "the fill must write every one of the {} keys", self.keys);
         Ok(())
@@ -106,7 +108,12 @@ pub fn run(plan: &Plan) -> Result<bool> {
         }
         for (name, measure, describe) in &STANDALONE {
             for side in Side::BOTH.into_iter().filter(|_| plan.wants(name)) {
-                match measure(plan.program(side), &plan.cluster_directory(round, side, name), plan) {
+                let program = match (*name, side, &plan.etcd_v2) {
+                    (V2, _, None) => continue,
+                    (V2, Side::Etcd, Some(program)) => program,
+                    _ => plan.program(side),
+                };
+                match measure(program, &plan.cluster_directory(round, side, name), plan) {
                     Ok(measurement) => {
                         println!("round {round}  {side:<5?} {name:<20} {}", describe(&measurement));
                         findings.sample(round, side, name, measurement);
@@ -347,6 +354,7 @@ mod tests {
         Plan {
             ours: PathBuf::from("/proc/self/exe"),
             etcd: PathBuf::from("/proc/self/exe"),
+            etcd_v2: None,
             members: 3,
             rounds: 1,
             measured: Duration::from_secs(1),

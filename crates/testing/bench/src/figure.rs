@@ -71,6 +71,9 @@ pub const FAILOVER: &str = "failover";
 /// The name of the measurement of puts during a storm of logins, which has its own cluster.
 pub const LOGINS: &str = "logins";
 
+/// The name of the measurement of API version 2, which has its own cluster.
+pub const V2: &str = "v2";
+
 const fn row(name: &'static str, kind: Kind, to: To, connections: usize, in_flight: usize) -> Row {
     Row { name, setup: Setup::Plain, kind, to, connections, in_flight }
 }
@@ -101,6 +104,8 @@ pub const ROWS: [Row; 18] = [
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Measurement {
     pub rate: f64,
+    /// The rates of a measurement with several kinds of requests.
+    pub rates: BTreeMap<&'static str, f64>,
     pub p50_us: f64,
     pub p90_us: f64,
     pub p99_us: f64,
@@ -187,7 +192,7 @@ pub struct Figure {
 
 /// Every figure, in the order of the table.
 #[rustfmt::skip]
-pub const FIGURES: [Figure; 42] = {
+pub const FIGURES: [Figure; 45] = {
     use {Goal::*, Unit::*};
     const fn figure(
         name: &'static str, load: &'static str, unit: Unit, goal: Option<Goal>, read: fn(&Measurement) -> f64,
@@ -219,6 +224,9 @@ pub const FIGURES: [Figure; 42] = {
         figure("p99 from a put to its events", "watch", Milliseconds, None, |m| m.p99_us / 1e3),
         figure("watch events, 10 x 100, ten puts", "watch-10", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("lease keepalive, c10 m100", "keepalive", PerSecond, Some(AtLeast(1.0)), |m| m.rate),
+        figure("v2: set, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["set"]),
+        figure("v2: get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["get"]),
+        figure("v2: quorum get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["quorum get"]),
         figure("restart to first read", RESTART, Milliseconds, Some(AtMost(0.5)), |m| m.first_read_us / 1e3),
         figure("resident, restarted", RESTART, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
         figure("leader killed: longest put", FAILOVER, Milliseconds, None, |m| m.longest_us / 1e3),
@@ -306,7 +314,7 @@ mod tests {
     fn every_figure_has_its_load() {
         for figure in FIGURES {
             assert!(
-                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS].contains(&figure.load)
+                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS, V2].contains(&figure.load)
                     || ROWS.iter().any(|row| row.name == figure.load),
                 "{}",
                 figure.load

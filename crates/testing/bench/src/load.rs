@@ -23,11 +23,10 @@ use tokio::time::{Instant, timeout};
 use crate::histogram::Histogram;
 use crate::keyspace::{Keyspace, Rng};
 use crate::request::Kind;
-use blocking::on_this_thread;
 use endpoint::Endpoint;
 use wire::{STREAM_TAG, TIMEOUT, Wire};
 
-pub use blocking::call;
+pub use blocking::{call, on_this_thread};
 pub use workload::{Extent, Load, Outcome};
 
 /// How often the load checks that replies still arrive.

@@ -3,7 +3,7 @@
 //! ```text
 //!   main ──▶ compare ──▶ cluster ──▶ started        processes
 //!     │         │  │        └──────▶ security, auth certificates, users
-//!     │         │  ├───▶ restart, backup, failover, logins, origin
+//!     │         │  ├───▶ restart, backup, failover, logins, v2, origin
 //!     │         │  └───▶ figure ───▶ report         numbers
 //!     └──▶ load ◀┘
 //!           └──▶ request, keyspace, grpc, http2     bytes
@@ -34,6 +34,7 @@ mod request;
 mod restart;
 mod security;
 mod started;
+mod v2;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -130,6 +131,7 @@ fn command() -> Command {
                 .about("Starts clusters of Quorate and of etcd alternately and compares them")
                 .arg(path(option("ours", "PATH", "Quorate's etcd program")))
                 .arg(path(option("real", "PATH", "The original etcd program")))
+                .arg(file("real-v2", "An etcd program with API version 2, for the load v2"))
                 .arg(count("members", "3", "Members of each cluster"))
                 .arg(count("rounds", "5", "How many times each program is measured"))
                 .args([seconds.clone(), keys.clone(), value_bytes.clone()])
@@ -233,6 +235,7 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
     compare::run(&Plan {
         ours: get(matches, "ours"),
         etcd: get(matches, "real"),
+        etcd_v2: matches.get_one::<PathBuf>("real-v2").cloned(),
         members: number(matches, "members"),
         rounds: number(matches, "rounds"),
         measured: Duration::from_secs(number(matches, "seconds") as u64),

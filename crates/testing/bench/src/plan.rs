@@ -7,6 +7,8 @@ use std::time::Duration;
 pub struct Plan {
     pub ours: PathBuf,
     pub etcd: PathBuf,
+    /// A version of etcd that has API version 2. Without it, that load is skipped.
+    pub etcd_v2: Option<PathBuf>,
     pub members: usize,
     pub rounds: usize,
     /// How long each load is measured.

@@ -21,6 +21,7 @@ mod process;
 mod programs;
 pub mod small_disk;
 pub mod tier;
+pub mod v2;
 mod wait;
 
 pub use cluster::{Cluster, ELECTION, ELECTIONS, STABLE, STABLE_ELECTION};

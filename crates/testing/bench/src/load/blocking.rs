@@ -29,7 +29,8 @@ pub fn call<M: Message + Default>(endpoint: &Endpoint, path: &str, request: &imp
     })
 }
 
-pub(super) fn on_this_thread<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+/// Runs `work` on a new runtime.
+pub fn on_this_thread<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("creating a runtime")?;
     LocalSet::new().block_on(&runtime, work)
 }
