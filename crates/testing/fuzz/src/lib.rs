@@ -19,6 +19,7 @@ mod store_fixture;
 mod store_log;
 mod streams;
 mod tokens;
+mod v2_requests;
 
 pub use mutator::Mutator;
 
@@ -34,7 +35,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 14] = [
+pub const ALL: [Target; 15] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
     Target { name: "revisions_file", run: store_log::file, seeds: store_log::file_seeds },
@@ -49,6 +50,7 @@ pub const ALL: [Target; 14] = [
     Target { name: "config_file", run: config_file::parse, seeds: config_file::seeds },
     Target { name: "certificates", run: certificates::check, seeds: certificates::seeds },
     Target { name: "json_gateway", run: json_gateway::request, seeds: json_gateway::seeds },
+    Target { name: "v2_requests", run: v2_requests::run, seeds: v2_requests::seeds },
 ];
 
 /// Looks up a target by name.

@@ -2,7 +2,7 @@
 //! or a status, the member keeps serving, and a watch of all keys receives each revision once and in order.
 
 mod call;
-mod member;
+pub(crate) mod member;
 mod seeds;
 
 pub use member::run_input;

@@ -42,7 +42,7 @@ const LAYERS: [(&str, &str); 33] = [
     ("compat", "client proto testkit"),
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
-    ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto tls"),
+    ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto syntax tls"),
     ("xtask", ""),
 ];
 

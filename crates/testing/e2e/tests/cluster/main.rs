@@ -33,6 +33,7 @@ mod stdout;
 mod stopped;
 mod stopping;
 mod timeouts;
+mod v2;
 mod wal_dir;
 mod warnings;
 mod watching;

@@ -12,3 +12,4 @@ mod rpc;
 mod scripts;
 mod secured;
 mod start;
+mod v2;

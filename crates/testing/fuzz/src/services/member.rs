@@ -6,7 +6,7 @@ use super::feed;
 use config::Action;
 use etcd::embed::Embedded;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
@@ -36,9 +36,7 @@ pub fn run_input(bytes: &[u8]) {
 
 impl Member {
     fn start() -> Member {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let directory = std::env::temp_dir().join(format!("quorate-fuzz-{}-{number}", std::process::id()));
+        let directory = Directory::new();
         let ((inputs, receiver), (sender, outcomes)) = (channel(), channel());
         let thread = std::thread::spawn(move || serve(&directory, &receiver, &sender));
         Member { inputs: Some(inputs), outcomes, thread: Some(thread) }
@@ -56,8 +54,7 @@ impl Drop for Member {
 }
 
 /// Runs inputs until the channel closes.
-fn serve(directory: &Path, inputs: &Receiver<Vec<u8>>, outcomes: &Sender<Result<(), String>>) {
-    let _directory = Directory(directory.to_owned());
+fn serve(directory: &Directory, inputs: &Receiver<Vec<u8>>, outcomes: &Sender<Result<(), String>>) {
     let member = start(directory);
     let runtime = Builder::new_current_thread().enable_all().build().expect("cannot build a runtime");
     let mut client = runtime.block_on(Client::connect(member.address()));
@@ -78,16 +75,25 @@ fn try_feed(runtime: &Runtime, client: &mut Client, input: &[u8]) -> Result<(), 
     })
 }
 
-fn start(directory: &Path) -> Embedded {
-    let data = directory.display().to_string();
+/// Starts a single member.
+pub(crate) fn start(directory: &Directory) -> Embedded {
+    let data = directory.0.display().to_string();
     let flags = ["--name", "alone", "--data-dir", &data, "--unsafe-no-fsync", "--initial-cluster-token", &data];
-    let flags: Vec<String> = flags.into_iter().chain(["--bcrypt-cost=4"]).map(str::to_owned).collect();
+    let flags: Vec<String> = flags.into_iter().chain(["--bcrypt-cost=4", "--enable-v2"]).map(str::to_owned).collect();
     let Ok(Action::Run(config, _)) = config::parse(&flags, &[]) else { panic!("the flags are valid") };
     Embedded::start(&config).expect("a member starts")
 }
 
-/// Removed on drop.
-struct Directory(PathBuf);
+/// A data directory, which is removed on drop.
+pub(crate) struct Directory(PathBuf);
+
+impl Directory {
+    pub(crate) fn new() -> Directory {
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let number = COUNT.fetch_add(1, Ordering::Relaxed);
+        Directory(std::env::temp_dir().join(format!("quorate-fuzz-{}-{number}", std::process::id())))
+    }
+}
 
 impl Drop for Directory {
     fn drop(&mut self) {

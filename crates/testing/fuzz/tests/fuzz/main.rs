@@ -5,10 +5,10 @@ use std::path::Path;
 
 /// Mutated inputs per target.
 const MUTATIONS: u64 = 3_000;
-/// Fewer for `services`, whose inputs are dozens of calls each.
+/// Fewer for the targets whose inputs are many calls of a running member.
 const SERVICE_MUTATIONS: u64 = 1_000;
 /// The targets that may have seeds alone.
-const WITHOUT_CORPUS: [&str; 4] = ["tokens", "config_file", "certificates", "json_gateway"];
+const WITHOUT_CORPUS: [&str; 5] = ["tokens", "config_file", "certificates", "json_gateway", "v2_requests"];
 
 /// The stored corpus: inputs that libFuzzer found useful, and all that ever caused a failure.
 fn corpus(target: Target) -> Vec<Vec<u8>> {
@@ -31,7 +31,7 @@ fn run(name: &str) {
         (target.run)(input);
     }
     let mut mutator = Mutator::new(name.len() as u64);
-    let usual = if name == "services" { SERVICE_MUTATIONS } else { MUTATIONS };
+    let usual = if matches!(name, "services" | "v2_requests") { SERVICE_MUTATIONS } else { MUTATIONS };
     let given = std::env::var("QUORATE_FUZZ_MUTATIONS");
     for number in 0..given.map_or(usual, |count| count.parse().expect("QUORATE_FUZZ_MUTATIONS is a number")) {
         let from = mutator.below(inputs.len());
@@ -54,5 +54,5 @@ macro_rules! each {
 
 each! {
     wal_file wal_frames revisions_file revisions_frames snapshot peer_stream entries services peer_requests flags tokens
-    config_file certificates json_gateway
+    config_file certificates json_gateway v2_requests
 }

@@ -4,9 +4,10 @@ use super::fixture::{Fixture, ours};
 use super::session::{Refusal, put, range};
 use client::{Client, Config, Credentials, Tls};
 use proto::authpb::UserAddOptions;
+use proto::authpb::permission::Type;
 use proto::etcdserverpb::AuthUserAddRequest;
 use proto::methods::path;
-use testkit::{TIMEOUT, http1};
+use testkit::{TIMEOUT, http1, v2};
 use tls::{Authority, ClientSettings, Socket};
 
 const MEMBER_LIST: &str = "/v3/cluster/member/list";
@@ -52,11 +53,14 @@ impl Secured {
 
     /// Posts to the gateway with a certificate for this common name.
     async fn post(&self, common_name: &str, path: &str, headers: &[(&str, &str)]) -> http1::Answer {
+        self.send(common_name, http1::request("POST", path, headers, r#"{"key":"YQ==","linearizable":true}"#)).await
+    }
+
+    async fn send(&self, common_name: &str, request: http::Request<bytes::Bytes>) -> http1::Answer {
         let pair = Some(self.authority.sign(common_name, &[]).expect("a certificate"));
         let client = tls::Client::new(ClientSettings { pair, ..ClientSettings::default() }).expect("readable files");
         let socket = http1::connect(self.fixture.cluster.members[0].client_port).await.expect("the member listens");
         let stream = client.connect(Socket::Tcp(socket), "127.0.0.1", TIMEOUT).await.expect("a handshake");
-        let request = http1::request("POST", path, headers, r#"{"key":"YQ==","linearizable":true}"#);
         http1::send(stream, request).await.expect("a response")
     }
 }
@@ -109,5 +113,15 @@ async fn at_the_gateway_a_certificate_allows_only_the_member_list() {
     }
     let without_tls = http1::post(secured.fixture.cluster.members[0].client_port, MEMBER_LIST, "").await;
     assert_eq!(without_tls.status, 400);
+    secured.fixture.finish().await;
+}
+
+#[tokio::test]
+async fn the_common_name_is_the_user_of_api_version_2() {
+    let secured = Secured::start("v2-common-name", &["--client-cert-auth", v2::ENABLE]).await;
+    super::v2::grant(&secured.fixture.log_in(0, "root").await, Type::Readwrite, "/own/").await;
+    assert_eq!(secured.send("alice", v2::request("PUT /own/a", &[])).await.status, 201);
+    assert_eq!(secured.send("alice", v2::request("PUT /other", &[])).await.status, 401);
+    assert_eq!(secured.send("alice", v2::request("PUT /own/a", &[("authorization", "Basic ?")])).await.status, 401);
     secured.fixture.finish().await;
 }

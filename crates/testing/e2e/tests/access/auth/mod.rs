@@ -16,6 +16,7 @@ mod promotion;
 mod recovery;
 mod services;
 mod tokens;
+mod v2;
 mod watches;
 
 mod with_etcd {

@@ -7,3 +7,4 @@ mod learners;
 mod locks_compared;
 mod mixed;
 mod since_3_5;
+mod v2;

@@ -1,0 +1,135 @@
+//! API version 2 through several members: operations are atomic, and TTLs outlast elections.
+
+use futures_util::future::join_all;
+use serde_json::Value;
+use testkit::v2::{self, ENABLE, succeed, wait};
+use testkit::{Cluster, ELECTIONS, http1, until};
+
+/// Runs this many clients on each member at the same time.
+async fn on_all_members<T>(cluster: &Cluster, count: usize, client: impl AsyncFn(u16, usize) -> T) -> Vec<T> {
+    let ports = cluster.members.iter().map(|member| member.client_port).cycle();
+    join_all(ports.zip(0..count * cluster.members.len()).map(|(port, number)| client(port, number))).await
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().expect("a string").to_owned()
+}
+
+#[tokio::test]
+async fn concurrent_increments_lose_none() {
+    let cluster = Cluster::start("v2-increments", 3, &[ENABLE]).await;
+    succeed(cluster.members[0].client_port, "PUT /counter value=0").await;
+    on_all_members(&cluster, 2, async |port, number| {
+        for _ in 0..20 {
+            until("an increment succeeds", async || {
+                let node = &succeed(port, "GET /counter?quorum=true").await["node"];
+                let value: u32 = text(&node["value"]).parse().expect("a number");
+                let condition = [format!("prevValue={value}"), format!("prevIndex={}", node["modifiedIndex"])];
+                let answer =
+                    v2::ask(port, &format!("PUT /counter?{} value={}", condition[number % 2], value + 1)).await;
+                assert!([200, 412].contains(&answer.status.as_u16()), "{answer:?}");
+                answer.status.is_success().then_some(())
+            })
+            .await;
+        }
+    })
+    .await;
+    assert_eq!(succeed(cluster.members[1].client_port, "GET /counter?quorum=true").await["node"]["value"], "120");
+}
+
+#[tokio::test]
+async fn concurrent_writes_without_a_condition_all_succeed() {
+    let cluster = Cluster::start("v2-writes", 3, &[ENABLE]).await;
+    let created = on_all_members(&cluster, 8, async |port, number| {
+        let mut created = Vec::new();
+        for round in 0..10 {
+            succeed(port, &format!("PUT /new/{round}/directory/{number}")).await;
+            succeed(port, "PUT /shared").await;
+            succeed(port, "PUT /shared?prevExist=true").await;
+            succeed(port, "PUT /shared?refresh=true&ttl=1000").await;
+            let node = &succeed(port, "POST /queue").await["node"];
+            created.push((node["createdIndex"].as_u64(), text(&node["key"])));
+        }
+        created
+    })
+    .await;
+    let mut created = created.concat();
+    created.sort();
+    assert!(created.is_sorted_by(|earlier, later| earlier.1 < later.1), "names rise with the index: {created:?}");
+    for (path, count) in [("/queue", 240), ("/new/9/directory", 24)] {
+        let listed = succeed(cluster.members[0].client_port, &format!("GET {path}?quorum=true")).await;
+        assert_eq!(listed["node"]["nodes"].as_array().expect("nodes").len(), count);
+    }
+}
+
+#[tokio::test]
+async fn a_removed_directory_leaves_no_keys_behind() {
+    let cluster = Cluster::start("v2-removal", 3, &[ENABLE]).await;
+    let lines =
+        ["PUT /d/e/a", "DELETE /d?recursive=true", "POST /d/e", "DELETE /d/e?dir=true", "PUT /d", "DELETE /d/e/a"];
+    let client = cluster.client();
+    on_all_members(&cluster, 2, async |port, number| {
+        for round in 0..40 {
+            let answer = v2::ask(port, lines[(number + round) % lines.len()]).await;
+            assert!(!answer.status.is_server_error(), "{answer:?}");
+            let (key, range_end) = ("/quorate/v2/keys/".into(), "/quorate/v2/keys0".into());
+            let range = proto::etcdserverpb::RangeRequest { key, range_end, ..Default::default() };
+            let stored = client.range(range).await.expect("a range").kvs;
+            for kv in stored.iter().filter(|kv| kv.key != "/quorate/v2/keys/d") {
+                let parent = &kv.key[..kv.key.iter().rposition(|byte| *byte == b'/').expect("a slash")];
+                assert!(stored.iter().any(|it| it.key == parent && it.value.starts_with(b"dir ")), "{stored:?}");
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_ttl_continues_across_an_election() {
+    let mut cluster = Cluster::start("v2-election", 3, &[&[ENABLE], &ELECTIONS[..]].concat()).await;
+    let leader = cluster.leader().await;
+    let port = cluster.members[cluster.others(leader)[0]].client_port;
+    let mut events = wait(port, "/lock?wait=true&stream=true").await;
+    let long = succeed(port, "PUT /long?ttl=1000").await;
+    succeed(port, "PUT /lock?ttl=1").await;
+    cluster.members[leader].kill();
+    assert_eq!(events.next().await.as_deref(), Some("set /lock"));
+    assert_eq!(events.next().await.as_deref(), Some("expire /lock"));
+    assert_eq!(succeed(port, "GET /long").await["node"]["expiration"], long["node"]["expiration"]);
+}
+
+#[tokio::test]
+async fn keys_expire_if_the_leader_does_not_serve_the_api() {
+    let mut cluster = Cluster::plan("v2-follower", 3, &[]);
+    cluster.members[1].flags(&[ENABLE]);
+    cluster.start_all();
+    cluster.leader().await;
+    cluster.make_leader(0).await;
+    let port = cluster.members[1].client_port;
+    succeed(port, "PUT /a?ttl=0").await;
+    assert_eq!(wait(port, "/a?wait=true&waitIndex=3").await.next().await.as_deref(), Some("expire /a"));
+    assert_eq!(http1::get(port, "/v2/stats/leader").await.status, 403);
+    assert_ne!(http1::get(port, "/v2/stats/self").await.json()["recvAppendRequestCnt"], 0);
+}
+
+#[tokio::test]
+async fn a_new_cluster_serves_before_all_members_have_started() {
+    let mut cluster =
+        Cluster::plan("v2-members", 3, &[&[ENABLE, "--strict-reconfig-check=false"], &ELECTIONS[..]].concat());
+    cluster.members[..2].iter_mut().for_each(testkit::Member::start);
+    cluster.leader().await;
+    let port = cluster.members[0].client_port;
+    succeed(port, "PUT /a").await;
+
+    let members = http1::get(port, "/v2/members").await.json()["members"].clone();
+    let absent =
+        members.as_array().expect("members").iter().find(|it| it["clientURLs"][0].is_null()).expect("a member");
+    let remove = async || {
+        http1::ask(port, http1::request("DELETE", &format!("/v2/members/{}", text(&absent["id"])), &[], "")).await
+    };
+    assert_eq!([remove().await.status, remove().await.status], [204, 410]);
+    let urls = serde_json::json!({ "peerURLs": absent["peerURLs"] }).to_string();
+    let added =
+        http1::ask(port, http1::request("POST", "/v2/members", &[("content-type", "application/json")], urls)).await;
+    assert_eq!((added.status.as_u16(), &added.json()["peerURLs"]), (201, &absent["peerURLs"]));
+}

@@ -1,0 +1,100 @@
+//! Waits for changes that follow the request, and expiry.
+
+use super::start;
+use proto::etcdserverpb::CompactionRequest;
+use testkit::until;
+use testkit::v2::{self, succeed, wait};
+
+#[tokio::test]
+async fn a_stream_has_one_event_for_each_change() {
+    let member = start(&[]).await;
+    let port = member.client_port;
+    let mut tree = wait(port, "/d?wait=true&stream=true&recursive=true").await;
+    let mut key = wait(port, "/d/e/f?wait=true&stream=true").await;
+    for line in [
+        "PUT /d-sibling",
+        "PUT /d/e/f value=1",
+        "PUT /d/_hidden/key",
+        "PUT /d/e/f?refresh=true&ttl=1000",
+        "PUT /d/e/f?prevValue=1 value=2",
+        "DELETE /d/e/f?prevValue=2",
+        "DELETE /d/e?dir=true",
+        "PUT /d/e/f?prevExist=false",
+        "DELETE /d?recursive=true",
+    ] {
+        succeed(port, line).await;
+    }
+    for expected in ["set /d/e/f", "compareAndSwap /d/e/f", "compareAndDelete /d/e/f"] {
+        assert_eq!([tree.next().await.as_deref(), key.next().await.as_deref()], [Some(expected); 2]);
+    }
+    assert_eq!(tree.next().await.as_deref(), Some("delete /d/e"));
+    for expected in ["create /d/e/f", "delete /d"] {
+        assert_eq!([tree.next().await.as_deref(), key.next().await.as_deref()], [Some(expected); 2]);
+    }
+}
+
+#[tokio::test]
+async fn a_wait_ends_with_its_first_event_or_its_client() {
+    let member = start(&[]).await;
+    let port = member.client_port;
+    let (mut later, abandoned) = (wait(port, "/a?wait=true&waitIndex=3").await, wait(port, "/b?wait=true").await);
+    let watchers = async || member.get("/v2/stats/store").await.json()["watchers"].clone();
+    assert_eq!(watchers().await, 2);
+    succeed(port, "PUT /a").await;
+    succeed(port, "DELETE /a").await;
+    assert_eq!([later.next().await.as_deref(), later.next().await.as_deref()], [Some("delete /a"), None]);
+    drop(abandoned);
+    until("no client waits", async || (watchers().await == 0).then_some(())).await;
+}
+
+#[tokio::test]
+async fn keys_and_directories_expire() {
+    let member = start(&[]).await;
+    let port = member.client_port;
+    let mut all = wait(port, "/?wait=true&stream=true&recursive=true").await;
+    succeed(port, "PUT /kept?ttl=1000").await;
+    succeed(port, "PUT /d/e/f").await;
+    let mut below = wait(port, "/d/e/f?wait=true").await;
+    let written = std::time::Instant::now();
+    succeed(port, "PUT /key?ttl=1 value=1").await;
+    for expected in ["set /kept", "set /d/e/f", "set /key", "expire /key"] {
+        assert_eq!(all.next().await.as_deref(), Some(expected));
+    }
+    assert!(written.elapsed().as_secs() >= 1);
+    succeed(port, "PUT /d?prevExist=true&ttl=0").await;
+    assert_eq!(below.next().await.as_deref(), Some("expire /d"));
+    let left = succeed(port, "GET /?recursive=true").await;
+    assert_eq!(left["node"]["nodes"].as_array().expect("nodes").len(), 1, "{left}");
+}
+
+#[tokio::test]
+async fn a_new_ttl_replaces_the_old_one() {
+    let member = start(&[]).await;
+    let port = member.client_port;
+    let mut last = wait(port, "/last?wait=true&stream=true").await;
+    for (key, change) in [("/refreshed", "?refresh=true&ttl=1000"), ("/permanent", "?prevExist=true")] {
+        // On a stalled machine, the key may expire before its change.
+        let attempt = async || {
+            succeed(port, &format!("PUT {key}?ttl=1")).await;
+            v2::ask(port, &format!("PUT {key}{change}")).await.status.is_success().then_some(())
+        };
+        until("the TTL is changed in time", attempt).await;
+    }
+    succeed(port, "PUT /last?ttl=1").await;
+    assert_eq!([last.next().await.as_deref(), last.next().await.as_deref()], [Some("set /last"), Some("expire /last")]);
+    assert_eq!(succeed(port, "GET /").await["node"]["nodes"].as_array().expect("nodes").len(), 2);
+}
+
+#[tokio::test]
+async fn a_compacted_index_is_refused() {
+    let member = start(&[]).await;
+    let port = member.client_port;
+    for value in 2..=4 {
+        succeed(port, &format!("PUT /a value={value}")).await;
+    }
+    member.client().compact(CompactionRequest { revision: 3, physical: true }).await.expect("a compaction");
+    let answer = v2::ask(port, "GET /a?wait=true&waitIndex=3").await;
+    let expected = r#"{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"the requested history has been cleared [4/3]","index":4}"#;
+    assert_eq!((answer.status.as_u16(), answer.text().trim_end()), (400, expected));
+    assert_eq!(succeed(port, "GET /a?wait=true&waitIndex=4").await["prevNode"]["value"], "3");
+}
