@@ -93,8 +93,16 @@ impl Dialer {
 
     /// Connects and performs the TLS handshake, if any. Sends no application data.
     pub(crate) async fn connect(&self, deadline: Instant) -> std::result::Result<Stream, String> {
-        let connected = timeout_at(deadline, self.socket()).await;
-        let socket = connected.map_err(|_| "no connection within the dial timeout".to_owned())??;
+        self.secure(self.open(deadline).await?, deadline).await
+    }
+
+    /// Opens the socket.
+    pub(crate) async fn open(&self, deadline: Instant) -> std::result::Result<Socket, String> {
+        timeout_at(deadline, self.socket()).await.map_err(|_| "no connection within the dial timeout".to_owned())?
+    }
+
+    /// Performs the TLS handshake, if any.
+    pub(crate) async fn secure(&self, socket: Socket, deadline: Instant) -> std::result::Result<Stream, String> {
         match &self.tls {
             None => Ok(Stream::Plain(socket)),
             Some(tls) => {

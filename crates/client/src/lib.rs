@@ -50,6 +50,7 @@ mod backoff;
 mod call;
 mod cluster;
 mod config;
+mod connector;
 mod dial;
 mod endpoints;
 mod error;
@@ -68,6 +69,7 @@ mod watch;
 
 pub use call::Client;
 pub use config::{Config, Credentials, KEEP_ALIVE_TIME_MIN, Tls};
+pub use connector::{ConnectError, Connector};
 pub use error::{Code, Error, Result, Status, Trouble};
 pub use keep_alive::KeepAlive;
 pub use snapshot::Snapshot;

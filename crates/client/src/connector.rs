@@ -1,0 +1,50 @@
+//! Connections to an endpoint for requests other than gRPC. They are dialled like those of a [`Client`](crate::Client).
+
+use std::time::Duration;
+
+use tls::Stream;
+use tokio::time::Instant;
+
+use crate::address::Address;
+use crate::config::{Config, Tls};
+use crate::dial::{self, Dialer};
+use crate::error::Result;
+
+/// Opens connections for HTTP/1.1 to one endpoint.
+#[derive(Debug)]
+pub struct Connector {
+    dialer: Dialer,
+    timeout: Duration,
+}
+
+/// Why no connection was established. No request was sent.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConnectError {
+    /// The socket could not be opened.
+    #[error("{0}")]
+    Socket(String),
+    /// The TLS handshake failed.
+    #[error("{0}")]
+    Tls(String),
+}
+
+impl Connector {
+    /// `endpoint` and `tls` are as in [`Config`]. `timeout` limits each connection attempt.
+    ///
+    /// # Errors
+    /// If the endpoint is malformed, or it needs TLS and the files cannot be used.
+    pub fn new(endpoint: &str, tls: Option<&Tls>, timeout: Duration) -> Result<Connector> {
+        let address = Address::of(endpoint)?;
+        let is_tls = address.is_tls.unwrap_or(tls.is_some());
+        let tls = is_tls.then(|| dial::tls(tls.unwrap_or(&Tls::default()), "http/1.1")).transpose()?;
+        let config = Config { connect_timeout: timeout, ..Config::to([endpoint]) };
+        Ok(Connector { dialer: Dialer::new(&config, endpoint, address, tls)?, timeout })
+    }
+
+    /// Connects and performs the TLS handshake, if any.
+    pub async fn connect(&self) -> std::result::Result<Stream, ConnectError> {
+        let deadline = Instant::now() + self.timeout;
+        let socket = self.dialer.open(deadline).await.map_err(ConnectError::Socket)?;
+        self.dialer.secure(socket, deadline).await.map_err(ConnectError::Tls)
+    }
+}
