@@ -10,6 +10,7 @@ use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind, trimmed};
 use crate::print::{Format, Style};
 use crate::secure::TlsFlags;
+use crate::v2::variables;
 use crate::{go, log, out, password};
 
 const ENDPOINTS: Flag = Flag::new("endpoints", Kind::Texts, "127.0.0.1:2379", "gRPC endpoints");
@@ -326,6 +327,7 @@ fn environment(matches: &ArgMatches, shared: &[Flag]) -> Result<BTreeMap<&'stati
                 found.insert(flag.name, value.into_owned());
             }
             None if WATCH_VARIABLES.contains(&&*name) && !value.is_empty() => {}
+            None if variables::is_known(&name) => {}
             _ => {
                 let message = "unrecognized environment variable";
                 let both = assignment(&name, &value);

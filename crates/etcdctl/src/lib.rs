@@ -5,6 +5,8 @@
 //! cluster, and a module in `print` formats the resulting [`print::Answer`]. No code exits the process; [`main`]
 //! returns the exit code.
 //!
+//! With `ETCDCTL_API=2`, `v2` has the commands of API version 2, and `route` decides which version runs a line.
+//!
 //! [`utl`] is a second program, etcdutl. It shares the parser, the help and the exit codes.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -22,16 +24,21 @@ mod out;
 mod password;
 mod print;
 mod process;
+mod route;
 mod secure;
 mod spec;
 mod text;
 pub mod utl;
+mod v2;
 mod words;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use cmd::ETCDCTL;
 use dispatch::{dispatch, is_called_as, report};
+use fail::{Exit, Failure, Result};
+use route::{Route, route};
 use syntax::go;
 
 /// Whether this process was started as `etcdctl`, for example through a link to the `etcd` binary.
@@ -41,11 +48,40 @@ pub fn is_called() -> bool {
 
 /// Runs the command line of this process and returns the exit code.
 pub fn main() -> ExitCode {
-    report(dispatch(&ETCDCTL, |path, matches| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let result = runtime.block_on(cmd::run(path, matches));
-        // A thread may still be blocked reading standard input.
-        runtime.shutdown_background();
-        result
-    }))
+    let line: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let (result, hint) = match route(&line, v2::variables::is_selected()) {
+        Route::V3 { hint } => (run_v3(), hint),
+        Route::V3Only => (fall_back("only version 3 accepts this command line"), None),
+        Route::V2(parsed) => (block_on(v2::run(parsed)), None),
+        Route::Either(line) => (run_either(line), None),
+        Route::Refused(text) => (Err(Failure::new(Exit::Error, text)), None),
+    };
+    let code = report(result);
+    hint.iter().for_each(|hint| out::warning(hint));
+    code
+}
+
+fn run_v3() -> Result<()> {
+    dispatch(&ETCDCTL, |path, matches| block_on(cmd::run(path, matches)))
+}
+
+/// Runs a line that both versions accept. The server decides which one.
+fn run_either(line: v2::line::Line) -> Result<()> {
+    match block_on(async { Ok(v2::probe::why_unavailable(&line).await) })? {
+        Some(reason) => fall_back(&reason),
+        None => block_on(v2::run(v2::line::Parsed::Run(line))),
+    }
+}
+
+fn fall_back(reason: &str) -> Result<()> {
+    out::warning(&format!("using API version 3 despite ETCDCTL_API=2: {reason}"));
+    run_v3()
+}
+
+fn block_on<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let result = runtime.block_on(command);
+    // A thread may still be blocked reading standard input.
+    runtime.shutdown_background();
+    result
 }

@@ -10,7 +10,7 @@ mod fields;
 pub mod joining;
 mod json;
 mod names;
-mod object;
+pub mod object;
 mod protobuf;
 mod rows;
 mod simple;

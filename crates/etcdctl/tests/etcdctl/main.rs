@@ -3,6 +3,7 @@
 mod output_errors;
 mod terminal;
 mod unreachable;
+mod v2;
 mod warnings;
 
 use std::process::Command;
