@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn lines_of_version_3_survive_the_variable() {
         for (expected, lines) in [
-            ("3", "put a b|-w json put a b|del a --cacert c|put --zzz|lease|help put|member promote 1|version"),
+            ("3", "put a b|-w json put a b|del a --cacert c|put --zzz|lease|help put|member promote 1|copy-v2|version"),
             ("3", "--endpoints a:1 endpoint health|user add a|auth enable|snapshot svae|member promote --zzz"),
             ("3 with a notice", "get a --prefix|get --prefix a|-w json get a|--cacert c member list|watch -i|mem l"),
             ("3 with a notice", "member add a --peer-urls=b|member list -w table|get a --endpoints b:1"),

@@ -9,6 +9,7 @@ pub mod cancellation;
 pub mod check;
 pub mod compaction;
 pub mod completion;
+pub mod copy_v2;
 pub mod defrag;
 pub mod del;
 mod deprecated;
@@ -80,6 +81,7 @@ const GROUPS: &[Group] = &[
         title: "Utility commands",
         commands: &[
             make_mirror::COMMAND,
+            copy_v2::COMMAND,
             check::COMMAND,
             completion::COMMAND,
             version::COMMAND,
@@ -144,6 +146,7 @@ pub async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<
         ["check", "datascale"] => check::datascale::run(matches).await,
         ["check", "perf"] => check::perf::run(matches).await,
         ["make-mirror"] => make_mirror::run(matches).await,
+        ["copy-v2"] => copy_v2::run(matches).await,
         ["completion"] => completion::run(&ETCDCTL, matches),
         ["version"] => version::run(),
         ["options"] => options::run(),

@@ -1,0 +1,153 @@
+//! `copy-v2`: copies the keys of API version 2 from a running etcd into the format of the crate `v2keys`.
+//!
+//! `source` reads everything first. `destination` then checks all that it can, and only then writes.
+
+mod destination;
+mod source;
+
+use std::time::Duration;
+
+use clap::ArgMatches;
+use v2keys::Path;
+
+use self::destination::Destination;
+use self::source::{Contents, name};
+use crate::fail::{Exit, Failure, Result};
+use crate::flag::{Flag, Kind};
+use crate::global::Session;
+use crate::secure::TlsFlags;
+use crate::spec::{CommandSpec, arguments};
+use crate::v2::cluster::Cluster;
+use crate::{out, password};
+
+const FROM: Flag = Flag::new("from", Kind::Texts, "", "client URLs of the etcd whose keys are copied");
+const FROM_CACERT: Flag = Flag::text("from-cacert", "", "verify the certificates of the source using this CA bundle");
+const FROM_CERT: Flag = Flag::text("from-cert", "", "identify to the source using this TLS certificate file");
+const FROM_KEY: Flag = Flag::text("from-key", "", "identify to the source using this TLS key file");
+const FROM_USER: Flag =
+    Flag::text("from-user", "", "username[:password] at the source (prompt if password is not supplied)");
+const OVERWRITE: Flag = Flag::switch("overwrite", "first delete the v2 keys at and below each path at the destination");
+
+/// The command.
+pub const COMMAND: CommandSpec = CommandSpec {
+    long: "\
+Copies the keys and directories of API version 2, with their TTLs, from a running etcd to the place where Quorate
+serves them. The global flags name the destination, which may be the same cluster. Stop all v2 writers first.
+
+The default path is /. Hidden nodes, whose names begin with _, cannot be listed. They are copied only if a path names
+them, as in `copy-v2 --from URL / /_locks`.
+",
+    ..CommandSpec::new("copy-v2 --from <url> [path...]", "Copies the keys of API version 2 from a running etcd")
+        .flags(&[FROM, FROM_CACERT, FROM_CERT, FROM_KEY, FROM_USER, OVERWRITE])
+};
+
+/// How long a connection to the source may take.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long one response of the source may take, unless `--command-timeout` is given. It may hold the whole store.
+const READ_TIMEOUT: Duration = Duration::from_secs(600);
+/// The most names in a path that the server accepts in a request.
+const DEPTH_MAX: usize = 256;
+
+/// Runs the command.
+pub async fn run(matches: &ArgMatches) -> Result<()> {
+    let mut paths: Vec<Path> = arguments(matches).iter().map(|path| Path::new(path)).collect();
+    paths.extend(paths.is_empty().then(Path::root));
+    let mut source = source(matches)?;
+    let session = Session::open(matches).await?;
+    source.total_timeout = session.given_timeout(matches).unwrap_or(READ_TIMEOUT);
+    let contents = source::read(&mut source, &paths).await.map_err(unchanged)?;
+    let destination = Destination(session.timed());
+    let overwrite = OVERWRITE.is_on(matches);
+    check(&destination, &paths, &contents, overwrite).await.map_err(unchanged)?;
+
+    let index = contents.index;
+    let deep = contents.nodes.keys().filter(|path| path.depth() > DEPTH_MAX).count();
+    let write = async {
+        destination.raise_offset(contents.offset).await?;
+        if overwrite {
+            destination.delete(&paths).await?;
+        }
+        destination.write(contents).await
+    };
+    let counts =
+        write.await.map_err(|failure| advise(failure, "The copy is incomplete; repeat it with --overwrite"))?;
+    out::line(&format!(
+        "Copied {} keys and {} directories, {} of them with a TTL, from index {index} of the source",
+        counts.keys, counts.directories, counts.expiring
+    ))?;
+    if counts.skipped > 0 {
+        let skipped = counts.skipped;
+        out::warning(&format!(
+            "{skipped} nodes were skipped, because their directory expired or the destination was written meanwhile"
+        ));
+    }
+    if deep > 0 {
+        out::warning(&format!(
+            "{deep} nodes have more than {DEPTH_MAX} names in their path. Only recursive requests can reach them"
+        ));
+    }
+    out::warning("hidden nodes, whose names begin with _, are copied only if they are named as arguments");
+    match source::index(&mut source).await {
+        Ok(now) if now == index => {}
+        Ok(now) => out::warning(&format!(
+            "the source changed during the copy, from index {index} to {now}. Unless keys only expired, stop its \
+             writers and repeat the copy with --overwrite"
+        )),
+        Err(error) => out::warning(&format!("cannot tell whether the source changed during the copy: {error}")),
+    }
+    Ok(())
+}
+
+fn source(matches: &ArgMatches) -> Result<Cluster> {
+    let urls = FROM.list(matches);
+    if urls.is_empty() {
+        return Err(Failure::arguments("copy-v2 needs --from, with a client URL of the source"));
+    }
+    let [cert, key, cacert] = [FROM_CERT, FROM_KEY, FROM_CACERT].map(|flag| flag.value(matches));
+    let mut source = Cluster {
+        endpoints: Vec::new(),
+        tls: TlsFlags { cert, key, cacert, insecure_transport: true, skip_verification: false }.tls()?,
+        credentials: password::credentials(&FROM_USER.value(matches), String::new(), "Source Password: ")?,
+        dial_timeout: DIAL_TIMEOUT,
+        header_timeout: None,
+        total_timeout: READ_TIMEOUT,
+        is_debug: false,
+    };
+    for url in urls {
+        source.endpoints.push(source.endpoint(&url).map_err(Failure::arguments)?);
+    }
+    Ok(source)
+}
+
+/// All checks that precede the first change.
+async fn check(destination: &Destination, paths: &[Path], contents: &Contents, overwrite: bool) -> Result<()> {
+    let refuse = |text: String| Err(Failure::new(Exit::Error, text));
+    if contents.quorate_cluster == Some(destination.cluster_id().await?) {
+        return refuse("the source is a Quorate member of the destination cluster, so both have the same keys".into());
+    }
+    for path in paths {
+        if !overwrite && let Some(found) = destination.first_node(path).await? {
+            let (path, found) = (name(path), name(&found));
+            return refuse(format!(
+                "the destination already has {found}. To delete everything at and below {path} first, hidden nodes \
+                 included, or to repeat an interrupted copy, add --overwrite"
+            ));
+        }
+    }
+    let is_replaced = |node: &Path| paths.iter().any(|path| node.below(path).is_some());
+    for ancestor in contents.ancestors.iter().filter(|ancestor| !is_replaced(ancestor)) {
+        if destination.is_file(ancestor).await? {
+            return refuse(format!("{} is a directory at the source, but not at the destination", name(ancestor)));
+        }
+    }
+    destination.check_largest(contents).await
+}
+
+fn unchanged(failure: Failure) -> Failure {
+    advise(failure, "Nothing was changed")
+}
+
+fn advise(mut failure: Failure, advice: &str) -> Failure {
+    failure.text = failure.text.map(|text| format!("{}. {advice}", text.trim_end()));
+    failure
+}

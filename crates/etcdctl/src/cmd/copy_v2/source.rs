@@ -1,0 +1,120 @@
+//! Reads nodes through API version 2. It must never change the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyper::Method;
+use jiff::Timestamp;
+use syntax::version::Version;
+use v2keys::{Action, Path, Record};
+
+use crate::fail::{Exit, Failure, Result};
+use crate::v2::cluster::Cluster;
+use crate::v2::error::Error;
+use crate::v2::http::{Request, Response, boolean};
+use crate::v2::reply::{Node, Reply};
+
+/// etcd has no API version 2 from this version on, so a server that has it is Quorate.
+const QUORATE_MIN: (u64, u64) = (3, 6);
+/// The number of digits in the name of an in-order key.
+const ORDER_DIGITS: usize = 20;
+
+/// What is copied.
+#[derive(Debug, Default)]
+pub struct Contents {
+    /// All nodes. The directory of each is among them, unless it is the root.
+    pub nodes: BTreeMap<Path, Record>,
+    /// The nodes that are included only because a path lies below them.
+    pub ancestors: BTreeSet<Path>,
+    /// The index of the source at the first read.
+    pub index: u64,
+    /// No in-order key has a higher name.
+    pub offset: u64,
+    /// The id of the source cluster, if the source is Quorate.
+    pub quorate_cluster: Option<u64>,
+}
+
+/// The path as a user writes it.
+pub fn name(path: &Path) -> String {
+    if path.is_root() { "/".to_owned() } else { String::from_utf8_lossy(path.text()).into_owned() }
+}
+
+/// Reads the trees at these paths, and the directories above them.
+pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
+    let failed = |what: &str, error| Failure::new(Exit::Error, format!("cannot read {what} from the source: {error}"));
+    let mut contents = Contents::default();
+    let mut cluster_id = None;
+    for (at, path) in paths.iter().enumerate() {
+        let response = get(source, path, true).await.map_err(|error| failed(&name(path), error))?;
+        let reply = Reply::of(&response).map_err(|error| failed(&name(path), error))?;
+        cluster_id = u64::from_str_radix(response.header("x-etcd-cluster-id"), 16).ok();
+        contents.index = if at == 0 { reply.index } else { contents.index };
+        contents.offset = contents.offset.max(reply.index);
+        for node in reply.nodes {
+            contents.nodes.insert(Path::new(node.key.as_bytes()), record(node)?);
+        }
+    }
+    for ancestor in paths.iter().flat_map(|path| std::iter::successors(path.parent(), Path::parent)) {
+        if !ancestor.is_root() && !contents.nodes.contains_key(&ancestor) {
+            let reply = get(source, &ancestor, false).await.and_then(|response| Reply::of(&response));
+            let mut reply = reply.map_err(|error| failed(&name(&ancestor), error))?;
+            contents.nodes.insert(ancestor.clone(), record(reply.nodes.swap_remove(0))?);
+            contents.ancestors.insert(ancestor);
+        }
+    }
+    contents.nodes.remove(&Path::root());
+
+    let version = source.send(&Request::get("/version")).await.map_err(|error| failed("the version", error))?.json();
+    let version = version["etcdserver"].as_str().and_then(Version::parse);
+    if version.is_some_and(|version| version.major_minor() >= QUORATE_MIN) {
+        contents.quorate_cluster = cluster_id;
+        // Quorate's names exceed its index if its own keys were copied.
+        contents.offset = contents.nodes.keys().filter_map(order).fold(contents.offset, u64::max);
+    }
+    Ok(contents)
+}
+
+/// The current index of the source.
+pub async fn index(source: &mut Cluster) -> std::result::Result<u64, Error> {
+    // The error for a missing key has the index too, and is shorter than a listing.
+    let response = get(source, &Path::new(b"/_copy-v2"), false).await?;
+    if response.status == 404 { Ok(response.index()) } else { Reply::of(&response).map(|reply| reply.index) }
+}
+
+async fn get(source: &mut Cluster, path: &Path, is_recursive: bool) -> std::result::Result<Response, Error> {
+    let parameters = [("quorum", boolean(true)), ("recursive", boolean(is_recursive))];
+    source.send(&Request::key(Method::GET, if path.is_root() { b"/" } else { path.text() }, &parameters)).await
+}
+
+fn record(Node { key, is_dir, value, expiration, .. }: Node) -> Result<Record> {
+    let invalid = |error| Failure::new(Exit::Error, format!("{key} has an invalid expiration at the source: {error}"));
+    let expires = (!expiration.is_empty()).then(|| expiration.parse::<Timestamp>()).transpose().map_err(invalid)?;
+    let expires = expires.map(|time| u64::try_from(time.as_nanosecond().max(1)).unwrap_or(u64::MAX));
+    Ok(Record { is_dir, created: 0, action: Action::Create, expires, value: value.into() })
+}
+
+/// The number in the name of an in-order key. Real ones begin with zeros.
+fn order(path: &Path) -> Option<u64> {
+    let name = std::str::from_utf8(path.text().rsplit(|byte| *byte == b'/').next()?).ok()?;
+    name.parse().ok().filter(|_| name.len() == ORDER_DIGITS && name.starts_with("00"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_expiration_is_absolute() {
+        let expires =
+            |text: &str| record(Node { expiration: text.into(), ..Node::default() }).map(|found| found.expires);
+        assert_eq!(expires(""), Ok(None));
+        assert_eq!(expires("1970-01-01T01:00:01.5+01:00"), Ok(Some(1_500_000_000)));
+        assert_eq!(expires("1969-01-01T00:00:00Z"), Ok(Some(1)));
+        assert!(expires("tomorrow").is_err());
+    }
+
+    #[test]
+    fn only_in_order_names_raise_the_offset() {
+        let orders = ["/q/00000000000000000017", "/q/17", "/q/18446744073709551615"];
+        assert_eq!(orders.map(|path| order(&Path::new(path.as_bytes()))), [Some(17), None, None]);
+    }
+}
