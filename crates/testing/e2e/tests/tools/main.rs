@@ -2,6 +2,7 @@
 
 mod bolt_files;
 mod etcdctl;
+mod etcdctl_v2;
 mod etcdutl;
 mod store_files;
 mod support;

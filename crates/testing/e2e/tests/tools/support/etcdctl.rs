@@ -153,12 +153,16 @@ pub struct Running {
 
 impl Running {
     pub fn start(program: &Path, endpoint: &str, line: &str) -> Running {
-        let mut etcdctl = etcdctl(program, endpoint, &words(line));
+        Running::of(&mut etcdctl(program, endpoint, &words(line)))
+    }
+
+    /// Starts any command.
+    pub fn of(etcdctl: &mut Command) -> Running {
         etcdctl.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = Process::spawn(&mut etcdctl).expect("etcdctl starts");
+        let mut process = Process::spawn(etcdctl).expect("etcdctl starts");
         let lines = command::read_lines(process.child.stdout.take());
         let stderr = command::read_all(process.child.stderr.take());
-        Running { title: format!("{} {line}", program.display()), process, lines, stderr, seen: Vec::new() }
+        Running { title: format!("{etcdctl:?}"), process, lines, stderr, seen: Vec::new() }
     }
 
     /// Waits for the next line of output.
