@@ -17,3 +17,5 @@ pub const REMOVAL: &str = "/quorate/v2/removal";
 /// The key of a decimal number that is added to the names of in-order keys. A copy sets it to the index of its source,
 /// so that new keys sort after the copied ones.
 pub const OFFSET: &str = "/quorate/v2/offset";
+/// The most names in the path of a request. A write may have to create a directory for each.
+pub const DEPTH_MAX: usize = 256;

@@ -8,7 +8,7 @@ mod source;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use v2keys::Path;
+use v2keys::{DEPTH_MAX, Path};
 
 use self::destination::Destination;
 use self::source::{Contents, name};
@@ -45,8 +45,6 @@ them, as in `copy-v2 --from URL / /_locks`.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long one response of the source may take, unless `--command-timeout` is given. It may hold the whole store.
 const READ_TIMEOUT: Duration = Duration::from_secs(600);
-/// The most names in a path that the server accepts in a request.
-const DEPTH_MAX: usize = 256;
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

@@ -148,8 +148,14 @@ pub fn served(url: &str, response: Response) -> Result<Response, Error> {
         status @ 500.. => {
             let json = response.json();
             let mut reasons = ["cause", "message"].into_iter().filter_map(|name| json[name].as_str());
+            // etcd's client blames the leader for every such status. Other causes are named, such as the quota.
+            let cause = reasons
+                .clone()
+                .next()
+                .filter(|cause| !["leader", "timed out", "Raft Internal"].iter().any(|word| cause.contains(word)));
             Err(match reasons.find(|reason| reason.contains(MIXED_CLUSTER)) {
                 Some(reason) => Error::NoV2(format!("{url}: {}", reason.trim_end_matches('.'))),
+                None if let Some(cause) = cause => Error::Other(format!("client: etcd member {url}: {cause}")),
                 None if matches!(status, 500 | 503) => Error::Other(format!("client: etcd member {url} has no leader")),
                 None => {
                     let name = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason());

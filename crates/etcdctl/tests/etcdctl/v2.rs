@@ -62,6 +62,17 @@ fn a_redirect_keeps_the_body_and_withholds_the_password_from_strangers() {
 }
 
 #[test]
+fn a_server_error_names_its_cause_unless_that_is_the_leader() {
+    for (cause, text) in
+        [("database space exceeded", "database space exceeded"), ("request timed out", "has no leader")]
+    {
+        let body = format!(r#"{{"errorCode":300,"message":"Raft Internal Error","cause":"{cause}"}}"#);
+        let (url, _) = scripted(&[("500 Failed", &body)]);
+        assert!(run(&url, "--no-sync set a b").2.contains(text), "{cause}");
+    }
+}
+
+#[test]
 fn only_repeatable_requests_fail_over_after_they_were_sent() {
     for (line, exit) in [("set a b", 0), ("mk a b", 4), ("rm a", 4)] {
         let ((failing, _), (healthy, requests)) = (scripted(&[("503 Down", "")]), scripted(&[("200 OK", NODE)]));

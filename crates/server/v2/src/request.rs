@@ -5,10 +5,7 @@ use crate::time;
 use bytes::Bytes;
 use http::Method;
 use syntax::go;
-use v2keys::{Action, Path};
-
-/// The most names in a path. A write may have to create a directory for each.
-const DEPTH_MAX: usize = 256;
+use v2keys::{Action, DEPTH_MAX, Path};
 
 /// The names of all fields. Other fields are ignored.
 const FIELDS: [&str; 14] = [
