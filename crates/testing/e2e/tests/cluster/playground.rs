@@ -177,9 +177,9 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
         let variables = output.lines().find(|line| line.trim().starts_with("export ")).unwrap_or_default();
         assert_eq!(variables.is_empty(), flags.len() == 2, "{output}");
         let lines: Vec<&str> = output.lines().filter(|line| line.contains("/etcdctl'")).map(str::trim).collect();
-        // The last command is a watch, which never exits.
-        let [put, get, health, _watch] = lines[..] else { panic!("{output}") };
-        for (line, answer) in [(put, "OK\n"), (get, "name\njoe\n"), (health, " is healthy: ")] {
+        // The watch never exits.
+        let [put, get, health, _watch, set] = lines[..] else { panic!("{output}") };
+        for (line, answer) in [(put, "OK\n"), (get, "name\njoe\n"), (health, " is healthy: "), (set, "joe\n")] {
             let line = format!("{variables}\n{line}");
             let output = testkit::command::run(testkit::command::new("sh").args(["-c", &line]).current_dir("/"), b"");
             let text = String::from_utf8_lossy(&output.stdout);
