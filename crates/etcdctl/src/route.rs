@@ -36,7 +36,7 @@ pub fn route(words: &[OsString], is_v2: bool) -> Route {
         return Route::V3 { hint: hint(&v3, &v2) };
     }
     match (v2, v3) {
-        (V2::Run(line), V3::Run(..)) if line.has_unknown_flag => Route::V3Only,
+        (V2::Run(line), V3::Run(..)) if loses_words(&line) => Route::V3Only,
         (V2::Run(line), V3::Run(..)) => Route::Either(line),
         (v2 @ (V2::Run(_) | V2::Help(_) | V2::Version), _) => Route::V2(v2),
         (_, V3::Run(path, _)) if is_shared(&path) => Route::V3Only,
@@ -57,9 +57,20 @@ pub fn route(words: &[OsString], is_v2: bool) -> Route {
     }
 }
 
+/// Whether version 2 would ignore a part of a line that version 3 accepts.
+fn loses_words(line: &Line) -> bool {
+    let reads_key = matches!(line.path[0].name(), "get" | "watch");
+    line.has_unknown_flag || line.has_repeated_flag || (reads_key && line.arguments.len() > 1)
+}
+
 /// The hint for a line that version 3 refuses and that was written for version 2.
 fn hint(v3: &V3, v2: &V2) -> Option<String> {
     let is_v2 = match (v3, v2) {
+        (V3::UnknownCommand(word), _) if word == "backup" => return Some(commands::NO_BACKUP.to_owned()),
+        // Version 3 takes the URLs from a flag.
+        (V3::Run(..), V2::Run(line)) if line.path[0].name() == "member" => {
+            line.arguments.len() == 2 && !line.has_unknown_flag
+        }
         (V3::UnknownCommand(word), _) if commands::ALL.iter().any(|spec| spec.name() == word) => true,
         (V3::UnknownCommand(_) | V3::UsageError(..), V2::Run(line)) => !line.has_unknown_flag,
         _ => false,
@@ -101,7 +112,8 @@ mod tests {
             ("3", "--endpoints a:1 endpoint health|user add a|auth enable|snapshot svae|member promote --zzz"),
             ("3 with a notice", "get a --prefix|get --prefix a|-w json get a|--cacert c member list|watch -i|mem l"),
             ("3 with a notice", "member add a --peer-urls=b|member list -w table|get a --endpoints b:1"),
-            ("either", "get a|get a b|--endpoints a:1 watch a|--debug member list|member remove 1|get -- -a"),
+            ("3 with a notice", "get a b|watch a -- echo|--endpoints a:1 --endpoints b:1 get a"),
+            ("either", "get a|--endpoints a:1 watch a|--debug member list|member remove 1|get -- -a"),
             ("2", "ls|set a --prefix|get -q a|-o json get a|watch a -f|get --zzz|-w json ls|zzz|help|-v|member|backup"),
             ("3 with a hint", "role grant r --path /a --read|user grant a --roles r|-u a:b user list"),
             ("refused", "user remove a|--no-sync put a b"),
@@ -112,7 +124,16 @@ mod tests {
 
     #[test]
     fn version_3_recognizes_lines_of_version_2() {
-        for line in ["ls", "ls --zzz", "set a b", "--no-sync cluster-health", "-C a:1 ls", "get --quorum a"] {
+        for line in [
+            "ls",
+            "ls --zzz",
+            "set a b",
+            "--no-sync cluster-health",
+            "-C a:1 ls",
+            "get --quorum a",
+            "member update 1 http://a:1",
+            "backup",
+        ] {
             assert_eq!(routed(line, false), "3 with a hint", "{line}");
         }
         for line in ["get a", "zzz", "get a --zzz", "member list", "--version"] {

@@ -19,8 +19,11 @@ pub fn add_endpoints() -> Result<(), String> {
     let mut arguments = std::env::args_os();
     let (name, arguments) = (arguments.next().unwrap_or_default(), arguments.collect::<Vec<OsString>>());
     let words: Vec<_> = arguments.iter().map(|word| word.to_string_lossy()).take_while(|word| word != "--").collect();
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let has_endpoints = words.iter().any(|word| ENDPOINT_FLAGS.contains(&word.split('=').next().unwrap_or_default()))
-        || std::env::var_os("ETCDCTL_ENDPOINTS").is_some_and(|value| !value.is_empty());
+        || is_set("ETCDCTL_ENDPOINTS")
+        || (std::env::var_os("ETCDCTL_API").is_some_and(|api| api == "2")
+            && (is_set("ETCDCTL_ENDPOINT") || is_set("ETCDCTL_PEERS")));
     let Some(layout) = directory_of(Path::new(&name)).and_then(|directory| Layout::read(&directory)) else {
         return Ok(());
     };

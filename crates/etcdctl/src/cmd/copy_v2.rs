@@ -48,7 +48,11 @@ const READ_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
-    let mut paths: Vec<Path> = arguments(matches).iter().map(|path| Path::new(path)).collect();
+    let arguments = arguments(matches);
+    if arguments.iter().any(Vec::is_empty) {
+        return Err(Failure::arguments("a path is empty; write / to copy all keys"));
+    }
+    let mut paths: Vec<Path> = arguments.iter().map(|path| Path::new(path)).collect();
     paths.extend(paths.is_empty().then(Path::root));
     let mut source = source(matches)?;
     let session = Session::open(matches).await?;
@@ -60,15 +64,18 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
     let index = contents.index;
     let deep = contents.nodes.keys().filter(|path| path.depth() > DEPTH_MAX).count();
+    let lossy = contents.nodes.iter().filter(|(path, record)| is_lossy(path.text()) || is_lossy(&record.value));
+    let lossy: Vec<String> = lossy.map(|(path, _)| name(path)).collect();
     let write = async {
         destination.raise_offset(contents.offset).await?;
         if overwrite {
-            destination.delete(&paths).await?;
+            out::line(&format!("Deleted {} v2 nodes at the destination", destination.delete(&paths).await?))?;
         }
         destination.write(contents).await
     };
-    let counts =
-        write.await.map_err(|failure| advise(failure, "The copy is incomplete; repeat it with --overwrite"))?;
+    let counts = write
+        .await
+        .map_err(|failure| advise(failure, "The copy is incomplete; repeat it with the same paths and --overwrite"))?;
     out::line(&format!(
         "Copied {} keys and {} directories, {} of them with a TTL, from index {index} of the source",
         counts.keys, counts.directories, counts.expiring
@@ -77,6 +84,13 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let skipped = counts.skipped;
         out::warning(&format!(
             "{skipped} nodes were skipped, because their directory expired or the destination was written meanwhile"
+        ));
+    }
+    if let [first, ..] = &lossy[..] {
+        out::warning(&format!(
+            "{} nodes, such as {first}, contain U+FFFD. The source returns it for bytes that are not UTF-8, so they may \
+             differ from the originals",
+            lossy.len()
         ));
     }
     if deep > 0 {
@@ -94,6 +108,10 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         Err(error) => out::warning(&format!("cannot tell whether the source changed during the copy: {error}")),
     }
     Ok(())
+}
+
+fn is_lossy(text: &[u8]) -> bool {
+    String::from_utf8_lossy(text).contains(char::REPLACEMENT_CHARACTER)
 }
 
 fn source(matches: &ArgMatches) -> Result<Cluster> {

@@ -12,8 +12,6 @@ use crate::{go, out};
 
 /// How many redirects one request follows, as in etcd's client.
 const REDIRECTS_MAX: usize = 10;
-/// Part of the reason with which Quorate refuses requests while a member has a v2 store of its own.
-const MIXED_CLUSTER: &str = "etcd 3.5";
 
 /// Endpoints and the settings of requests. It has no `Debug`, because it may hold a password.
 pub struct Cluster {
@@ -148,13 +146,13 @@ pub fn served(url: &str, response: Response) -> Result<Response, Error> {
         status @ 500.. => {
             let json = response.json();
             let mut reasons = ["cause", "message"].into_iter().filter_map(|name| json[name].as_str());
-            // etcd's client blames the leader for every such status. Other causes are named, such as the quota.
+            // etcd's client reports a missing leader for every such status. Other causes are named, such as the quota.
             let cause = reasons
                 .clone()
                 .next()
                 .filter(|cause| !["leader", "timed out", "Raft Internal"].iter().any(|word| cause.contains(word)));
-            Err(match reasons.find(|reason| reason.contains(MIXED_CLUSTER)) {
-                Some(reason) => Error::NoV2(format!("{url}: {}", reason.trim_end_matches('.'))),
+            Err(match reasons.find(|reason| *reason == v2keys::MIXED_CLUSTER) {
+                Some(reason) => Error::NoV2(format!("{url}: {reason}")),
                 None if let Some(cause) = cause => Error::Other(format!("client: etcd member {url}: {cause}")),
                 None if matches!(status, 500 | 503) => Error::Other(format!("client: etcd member {url} has no leader")),
                 None => {

@@ -86,3 +86,7 @@ pub const ALL: &[CommandSpec] = &[
     CommandSpec::new("cluster-health", "check the health of every member").flags(&[FOREVER]),
     CommandSpec::new("backup", "not supported; use `snapshot save`"),
 ];
+
+/// The error of `backup`.
+pub const NO_BACKUP: &str =
+    "`backup` is not supported. `etcdctl snapshot save FILE` saves the keys of both API versions";

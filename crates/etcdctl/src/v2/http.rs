@@ -27,7 +27,7 @@ pub struct Request {
     pub body: Option<(&'static str, String)>,
     /// Whether it waits for a change, and therefore has no timeout.
     pub is_wait: bool,
-    /// Whether it must not be repeated after it was sent, because a second attempt would fail if the first succeeded.
+    /// Whether it must not be repeated after it was sent, because a second attempt would have another result.
     pub is_once: bool,
 }
 

@@ -93,5 +93,6 @@ fn request(name: &str, line: &Line) -> Result<Request> {
     let form =
         [("ttl", &ttl), ("value", &value)].into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)));
     let body = Some((FORM, encode(form)));
-    Ok(Request { body, is_once: must_exist == Some(false), ..Request::key(method, key, &parameters) })
+    let compares = line.number(&SWAP_WITH_INDEX) != 0 || !line.given(&SWAP_WITH_VALUE).is_empty();
+    Ok(Request { body, is_once: compares || name.starts_with("mk"), ..Request::key(method, key, &parameters) })
 }

@@ -34,6 +34,8 @@ pub struct Line {
     pub arguments: Vec<Vec<u8>>,
     /// How many arguments precede `--`, if it is given.
     pub separator: Option<usize>,
+    /// Whether a flag is given twice. The last value applies.
+    pub has_repeated_flag: bool,
     /// Whether an argument before `--` looks like a flag.
     pub has_unknown_flag: bool,
     /// The given flags by name. Their values are valid.
@@ -89,6 +91,8 @@ impl Line {
                 self.arguments.push(word.to_vec());
                 return Ok(());
             }
+            // `-uroot:secret` is a flag of version 3.
+            let name = name.split(':').next().unwrap_or_default();
             return Err(match name.is_empty() || name.starts_with('-') {
                 true => format!("bad flag syntax: {}", String::from_utf8_lossy(word)),
                 false => format!("flag provided but not defined: -{name}"),
@@ -106,7 +110,7 @@ impl Line {
             Kind::Int => drop(go::number::parse_flag_int(&text).map_err(invalid)?),
             _ => {}
         }
-        self.flags.insert(flag.name, value.to_vec());
+        self.has_repeated_flag |= self.flags.insert(flag.name, value.to_vec()).is_some();
         Ok(())
     }
 
@@ -164,6 +168,7 @@ mod tests {
         for (line, expected) in [
             ("ls -rp", "flag provided but not defined: -rp"),
             ("member list -o json", "flag provided but not defined: -o"),
+            ("-uroot:secret ls", "flag provided but not defined: -uroot"),
             ("set ---x", "bad flag syntax: ---x"),
             ("--timeout", "flag needs an argument: -timeout"),
             ("--timeout 5 ls", "invalid value \"5\" for flag -timeout: parse error"),

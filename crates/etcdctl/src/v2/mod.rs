@@ -44,10 +44,7 @@ pub async fn run(parsed: Parsed) -> Result<()> {
 async fn command(line: &Line) -> Result<()> {
     let names: Vec<&str> = line.path.iter().map(|spec| spec.name()).collect();
     match names.as_slice() {
-        ["backup"] => {
-            let text = "`backup` is not supported. `etcdctl snapshot save FILE` saves the keys of both API versions";
-            Err(Failure::new(Exit::Error, text))
-        }
+        ["backup"] => Err(Failure::new(Exit::Error, commands::NO_BACKUP)),
         ["cluster-health"] if line.is_on(&commands::FOREVER) => until_interrupted(health::run(line)).await,
         ["cluster-health"] => health::run(line).await,
         ["watch"] => until_interrupted(watch::watch(line)).await,

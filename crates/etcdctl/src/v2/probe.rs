@@ -1,7 +1,7 @@
 //! Finds out whether the server has API version 2, for a command line that both versions accept.
 //!
 //! The two versions have different keys. A wrong fallback would therefore print a wrong result and succeed, so only a
-//! server that responds can cause one. The probe never prompts, and prints no requests.
+//! server that responds can cause one. The probe never prompts, and does not print its requests.
 
 use std::time::Duration;
 
@@ -13,20 +13,21 @@ use super::error::Error;
 use super::http::{Endpoint, Request};
 use super::line::Line;
 use super::{settings, variables};
+use crate::{go, out};
 
 /// The pause between attempts. Version 3 waits for a server that is starting, so the probe does too.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long an endpoint may take to respond to gRPC.
 const GRPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What an endpoint has revealed.
-enum Verdict {
+/// The result of probing an endpoint.
+enum Support {
     /// It has version 2.
     Present,
     /// It lacks version 2, for this reason.
     Absent(String),
-    /// It accepts connections, but gave no response of etcd's HTTP API.
-    Unclear,
+    /// It accepts connections, but gave no response of etcd's HTTP API. The text describes what it did instead.
+    Unclear(String),
     /// It is down or slow.
     Silent,
 }
@@ -40,15 +41,19 @@ pub async fn why_unavailable(line: &Line) -> Option<String> {
     clusters.dedup_by(|a, b| a.tls == b.tls);
     clusters.iter_mut().for_each(|cluster| cluster.is_debug = false);
     let Some(first) = clusters.first() else { return Some("version 2 cannot use the connection settings".to_owned()) };
-    let deadline = Instant::now() + first.total_timeout;
-    while Instant::now() < deadline {
+    let started = Instant::now();
+    let given = go::Duration::parse(variables::get("ETCDCTL_COMMAND_TIMEOUT").trim()).map(go::Duration::to_std);
+    let (timeout, is_watch) = (given.unwrap_or(first.total_timeout), line.path[0].name() == "watch");
+    let mut is_late = false;
+    // As in version 3, a watch waits for its server without a limit.
+    while !is_late || is_watch {
         for cluster in &clusters {
             let mut reason = None;
             for endpoint in &cluster.endpoints {
                 match examine(cluster, endpoint).await {
-                    Verdict::Present => return None,
-                    Verdict::Absent(text) => reason = reason.or(Some(text)),
-                    Verdict::Unclear | Verdict::Silent => {}
+                    Support::Present => return None,
+                    Support::Absent(text) => reason = reason.or(Some(text)),
+                    Support::Unclear(_) | Support::Silent => {}
                 }
             }
             if reason.is_some() {
@@ -56,34 +61,42 @@ pub async fn why_unavailable(line: &Line) -> Option<String> {
             }
         }
         sleep(PAUSE).await;
+        if !is_late && started.elapsed() >= timeout {
+            is_late = true;
+            if is_watch {
+                out::warning(&format!("no response from {}; still trying", first.urls().join(",")));
+            }
+        }
     }
     None
 }
 
 /// An endpoint that speaks gRPC and still gives no clear response to HTTP serves gRPC alone.
-async fn examine(cluster: &Cluster, endpoint: &Endpoint) -> Verdict {
+async fn examine(cluster: &Cluster, endpoint: &Endpoint) -> Support {
     match ask(cluster, endpoint).await {
-        Verdict::Unclear if speaks_grpc(cluster, endpoint).await => match ask(cluster, endpoint).await {
-            Verdict::Unclear => Verdict::Absent(Error::disabled(&endpoint.url).to_string()),
-            verdict => verdict,
+        Support::Unclear(_) if speaks_grpc(cluster, endpoint).await => match ask(cluster, endpoint).await {
+            Support::Unclear(why) => {
+                Support::Absent(format!("{} serves only gRPC to this client: {why}", endpoint.url))
+            }
+            support => support,
         },
-        verdict => verdict,
+        support => support,
     }
 }
 
-async fn ask(cluster: &Cluster, endpoint: &Endpoint) -> Verdict {
+async fn ask(cluster: &Cluster, endpoint: &Endpoint) -> Support {
     let request = Request::get("/v2/members");
     let response = match tokio::time::timeout(cluster.total_timeout, cluster.ask(endpoint, &request)).await {
         Ok(Ok(response)) => response,
-        Ok(Err(Error::Tls(_) | Error::Other(_))) => return Verdict::Unclear,
-        _ => return Verdict::Silent,
+        Ok(Err(Error::Tls(why) | Error::Other(why))) => return Support::Unclear(why),
+        _ => return Support::Silent,
     };
-    let json = response.json();
-    let is_v2 = json["members"].is_array() || (response.status != 404 && json["message"].is_string());
+    let (status, json) = (response.status, response.json());
+    let is_v2 = json["members"].is_array() || (status != 404 && json["message"].is_string());
     match served(&endpoint.url, response) {
-        Err(Error::NoV2(reason)) => Verdict::Absent(reason),
-        _ if is_v2 => Verdict::Present,
-        _ => Verdict::Unclear,
+        Err(Error::NoV2(reason)) => Support::Absent(reason),
+        _ if is_v2 => Support::Present,
+        _ => Support::Unclear(format!("HTTP status {status}")),
     }
 }
 

@@ -1,15 +1,6 @@
 //! The environment variables that select and configure API version 2.
 
 const API: &str = "ETCDCTL_API";
-/// The variables that version 3 lacks.
-const OWN: [&str; 6] = [
-    "ETCDCTL_ENDPOINT",
-    "ETCDCTL_PEERS",
-    "ETCDCTL_CA_FILE",
-    "ETCDCTL_CERT_FILE",
-    "ETCDCTL_KEY_FILE",
-    "ETCDCTL_USERNAME",
-];
 
 /// The value of a variable. It is empty if the variable is not set.
 pub fn get(name: &str) -> String {
@@ -26,11 +17,8 @@ pub fn is_selected() -> bool {
     get(API) == "2"
 }
 
-/// Whether a command of version 3 accepts this variable without a warning, although it has no such flag.
+/// Whether a command of version 3 accepts this variable without a warning, although it has no such flag. The other
+/// variables of version 2 cause one, because the command may go to another cluster than they name.
 pub fn is_known(name: &str) -> bool {
-    match get(API).as_str() {
-        "2" => name == API || OWN.contains(&name),
-        "3" => name == API,
-        _ => false,
-    }
+    name == API && matches!(get(API).as_str(), "2" | "3")
 }

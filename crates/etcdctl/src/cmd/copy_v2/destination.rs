@@ -9,6 +9,7 @@ use bytes::Bytes;
 use client::Client;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
@@ -97,16 +98,22 @@ impl Destination {
         Err(Failure::new(Exit::Error, format!("another client keeps changing {OFFSET}")))
     }
 
-    /// Deletes each path with everything below it.
-    pub async fn delete(&self, paths: &[Path]) -> Result<()> {
+    /// Deletes each path with everything below it. Returns the number of nodes.
+    pub async fn delete(&self, paths: &[Path]) -> Result<i64> {
+        let mut count = 0;
         for path in paths {
             let delete = |(key, range_end)| {
                 let request = DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() };
                 RequestOp { request: Some(Request::RequestDeleteRange(request)) }
             };
-            self.0.txn(TxnRequest { success: subtree(path).map(delete).into(), ..TxnRequest::default() }).await?;
+            let txn = TxnRequest { success: subtree(path).map(delete).into(), ..TxnRequest::default() };
+            for operation in self.0.txn(txn).await?.responses {
+                if let Some(Response::ResponseDeleteRange(response)) = operation.response {
+                    count += response.deleted;
+                }
+            }
         }
-        Ok(())
+        Ok(count)
     }
 
     /// Creates the nodes, level by level.

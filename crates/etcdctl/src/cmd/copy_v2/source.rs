@@ -49,8 +49,15 @@ pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
         cluster_id = u64::from_str_radix(response.header("x-etcd-cluster-id"), 16).ok();
         contents.index = if at == 0 { reply.index } else { contents.index };
         contents.offset = contents.offset.max(reply.index);
+        let mut listed = BTreeSet::new();
         for node in reply.nodes {
-            contents.nodes.insert(Path::new(node.key.as_bytes()), record(node)?);
+            let path = Path::new(node.key.as_bytes());
+            if !listed.insert(path.clone()) {
+                let text =
+                    format!("several names at the source are not UTF-8 and read as {}; rename them", name(&path));
+                return Err(Failure::new(Exit::Error, text));
+            }
+            contents.nodes.insert(path, record(node)?);
         }
     }
     for ancestor in paths.iter().flat_map(|path| std::iter::successors(path.parent(), Path::parent)) {

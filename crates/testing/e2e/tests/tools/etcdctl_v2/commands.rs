@@ -2,7 +2,7 @@
 
 use testkit::{our_program, poll};
 
-use super::shell::{Shell, quorate, serving, url};
+use super::shell::{Shell, get, quorate, serving, url};
 use crate::support::closed_port;
 
 #[test]
@@ -24,7 +24,11 @@ fn keys_and_directories_are_written_listed_and_removed() {
     ] {
         assert_eq!(shell.ok(line), stdout, "{line}");
     }
-    assert!(shell.ok("-o json ls /d/e").contains(r#""expiration":"#));
+    assert!((900..=1000).contains(&get(&etcd, "/d/e")["node"]["ttl"].as_u64().expect("a TTL")));
+    let index = shell.index();
+    let swapped = shell.ok(&format!("-o extended set /_index y --swap-with-index {index}"));
+    assert!(swapped.contains(&format!("\nCreated-Index: {index}\nModified-Index: {}\n", index + 1)), "{swapped}");
+    assert_eq!(shell.ok(&format!("rm /_index --with-index {}", index + 1)), "\n");
     assert_eq!(shell.feed("set /input", "two\nlines").stdout, "two\nlines\n");
     shell.says("set /input", 1, "Error:  value required\n");
     shell.says("get /d/a", 4, "Error:  100: Key not found (/d/a) [");

@@ -3,7 +3,7 @@
 use testkit::{Scratch, certificates, our_program, poll};
 
 use super::shell::{Shell, get, quorate, serving, url};
-use crate::support::Etcd;
+use crate::support::{Etcd, block_on};
 
 /// Writes keys and directories of every kind.
 pub fn fill(source: &Shell) {
@@ -67,7 +67,7 @@ fn a_subtree_is_replaced_only_on_request() {
     to.ok("set /app/stale x");
     to.says(&format!("{copy} /queue /app"), 1, "add --overwrite. Nothing was changed");
     to.says("ls /queue", 4, "Key not found");
-    to.says(&format!("{copy} /app --overwrite"), 0, "hidden nodes");
+    assert!(to.says(&format!("{copy} /app --overwrite"), 0, "hidden nodes").starts_with("Deleted 2 v2 nodes"));
     assert_eq!(to.ok("ls -r --sort"), "/app\n/app/empty\n/app/lease\n/app/plain\n/timed\n");
     assert_eq!(to.says("get /quorate/v2/offset --print-value-only", 0, "version 3"), "5000\n");
 }
@@ -88,8 +88,20 @@ fn a_refused_copy_changes_nothing() {
     to.says(&format!("{copy} /none"), 1, "cannot read /none from the source: 100: Key not found");
     to.says(&format!("copy-v2 --overwrite --from {}", url(&without_v2)), 1, "--enable-v2");
     to.says("copy-v2", 128, "needs --from");
+    to.says(&format!("{copy} "), 128, "a path is empty");
     from.says(&copy, 1, "member of the destination cluster");
     assert_eq!([revision(&from), revision(&to)], before);
+}
+
+#[test]
+fn bytes_that_are_not_text_are_reported() {
+    let (source, destination) = (quorate(), quorate());
+    let (to, copy) = (Shell::v2(&destination), format!("copy-v2 --overwrite --from {}", url(&source)));
+    let put = |line| block_on(testkit::v2::succeed(source.cluster.members[0].client_port, line));
+    put("PUT /a%FF");
+    to.says(&copy, 0, "1 nodes, such as /a\u{fffd}, contain U+FFFD");
+    put("PUT /a%FE");
+    to.says(&copy, 1, "rename them. Nothing was changed");
 }
 
 #[test]

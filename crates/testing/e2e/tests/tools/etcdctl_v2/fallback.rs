@@ -3,7 +3,7 @@
 use testkit::{Scratch, certificates, our_program};
 
 use super::shell::{Shell, quorate, url};
-use crate::support::Etcd;
+use crate::support::{Etcd, closed};
 
 const NOTICE: &str = "Warning: using API version 3 despite ETCDCTL_API=2: ";
 
@@ -23,8 +23,8 @@ fn a_server_without_v2_runs_version_3() {
     let mut etcd = Etcd::plan(our_program(), 1, &[]).start();
     let plain = Shell::at(&etcd.endpoint);
     let shell = plain.with("API", "2").with("CA_FILE", "/none").with("USERNAME", "nobody");
-    assert_eq!(shell.ok("put a 1"), "OK\n");
-    assert!(shell.ok("-w json put b 2").starts_with("{\"header\""));
+    assert_eq!(shell.says("put a 1", 0, "ETCDCTL_CA_FILE"), "OK\n");
+    assert!(plain.with("API", "2").ok("-w json put b 2").starts_with("{\"header\""));
     assert_eq!(falls_back(&plain, "get a"), "a\n1\n");
     for line in ["get a c", "get a --prefix", "-w json get a", "get", "member list", "member remove 1"] {
         falls_back(&plain, line);
@@ -32,7 +32,7 @@ fn a_server_without_v2_runs_version_3() {
     assert_eq!(shell.says("get a", 0, "--enable-v2"), "a\n1\n");
     let mut watch = shell.start("watch a");
     etcd.wait_for_watcher();
-    shell.ok("put a 3");
+    plain.ok("put a 3");
     assert_eq!(watch.line(), "PUT");
 
     for (line, exit) in
@@ -40,6 +40,18 @@ fn a_server_without_v2_runs_version_3() {
     {
         plain.with("API", "2").says(line, exit, "Start the members with --enable-v2");
     }
+}
+
+#[test]
+fn a_watch_waits_for_one_of_its_servers() {
+    let etcd = Etcd::plan(our_program(), 1, &[]);
+    let plain = Shell::at(&format!("{},{}", closed(), url(&etcd)));
+    // The other commands would give up before the member has started.
+    let mut watch = plain.with("API", "2").with("COMMAND_TIMEOUT", "1ms").start("watch a");
+    let mut etcd = etcd.start();
+    etcd.wait_for_watcher();
+    plain.ok("put a 1");
+    assert_eq!(watch.line(), "PUT");
 }
 
 #[test]
