@@ -19,3 +19,6 @@ pub const REMOVAL: &str = "/quorate/v2/removal";
 pub const OFFSET: &str = "/quorate/v2/offset";
 /// The most names in the path of a request. A write may have to create a directory for each.
 pub const DEPTH_MAX: usize = 256;
+/// The cause of the error for all requests while the cluster has a member with a store of its own for this API.
+pub const MIXED_CLUSTER: &str = "API version 2 is not served while a member runs etcd 3.5, which has separate v2 keys; \
+                                 replace all members of that version first";

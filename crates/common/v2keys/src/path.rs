@@ -6,7 +6,7 @@ use syntax::go;
 /// The key of the root directory. The root has no record.
 const ROOT: &str = "/quorate/v2/keys";
 /// The prefix of [`Path::order_key`].
-const ORDER: &str = "/quorate/v2/order/";
+const ORDER: &str = "/quorate/v2/order";
 
 /// The clean path of a key or a directory. Paths sort as their keys do.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,7 +60,7 @@ impl Path {
 
     /// The first key and the end of the range of all nodes below this one.
     pub fn descendants(&self) -> (Bytes, Bytes) {
-        ([&self.0[..], b"/"].concat().into(), [&self.0[..], b"0"].concat().into())
+        range_below(&self.0)
     }
 
     /// The rest of the path after `ancestor`, such as `/b/c`. `None` unless the node is below `ancestor`.
@@ -68,12 +68,19 @@ impl Path {
         self.0.strip_prefix(&ancestor.0[..]).filter(|rest| rest.starts_with(b"/"))
     }
 
-    /// The key that holds the highest name of an in-order key of this directory. Directories share 256 such keys, which
-    /// are never deleted, so that no name is used twice.
+    /// The key that holds the highest name of an in-order key of this directory.
     pub fn order_key(&self) -> Bytes {
-        let hash = self.text().iter().fold(0u8, |hash, byte| hash.wrapping_mul(31).wrapping_add(*byte));
-        format!("{ORDER}{hash:02x}").into()
+        [ORDER.as_bytes(), self.text()].concat().into()
     }
+
+    /// The keys to delete with this directory, apart from its own: pairs of a key and the end of a range, if any.
+    pub fn dependent_keys(&self) -> [(Bytes, Bytes); 3] {
+        [self.descendants(), (self.order_key(), Bytes::new()), range_below(&self.order_key())]
+    }
+}
+
+fn range_below(key: &[u8]) -> (Bytes, Bytes) {
+    ([key, b"/"].concat().into(), [key, b"0"].concat().into())
 }
 
 #[cfg(test)]
@@ -85,7 +92,7 @@ mod tests {
         for (path, key) in [("a//b/", "/quorate/v2/keys/a/b"), ("/../../x", "/quorate/v2/keys/x"), ("..", ROOT)] {
             assert_eq!(Path::new(path.as_bytes()).key(), key);
         }
-        assert_eq!(Path::new(b"/queue").order_key(), "/quorate/v2/order/42");
+        assert_eq!(Path::new(b"/queue").order_key(), "/quorate/v2/order/queue");
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! The value of a node's key: one line of text, followed by the node's value.
 //!
 //! ```text
-//!   file 17 compareAndSwap 1798285413000000000\nthe value
-//!   dir 0 create 0\n
+//!   file 0034819d9bdae63e 17 compareAndSwap 1798285413000000000\nthe value
 //! ```
 //!
-//! The kind and the created index come first, so that a transaction can compare them without the rest.
+//! The kind and the hash of the value come first, so that a transaction can compare them without the rest.
 
 use bytes::Bytes;
+use twox_hash::XxHash3_64;
 
 /// What a request did to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ const NAMES: [(Action, &str); 8] = [
 ];
 
 /// No first line is longer.
-const LINE_BYTES_MAX: usize = 64;
+const LINE_BYTES_MAX: usize = 80;
 
 impl Action {
     /// The name in records and responses.
@@ -74,17 +74,17 @@ pub struct Record {
 impl Record {
     /// The value to store.
     pub fn encode(&self) -> Bytes {
-        let line = format!("{}{} {}\n", self.identity(), self.action.name(), self.expires.unwrap_or(0));
+        let line = format!("{}{} {} {}\n", self.content(), self.created, self.action.name(), self.expires.unwrap_or(0));
         [line.as_bytes(), &self.value].concat().into()
     }
 
     /// Parses a stored value. Returns `None` if it is not a record.
     pub fn decode(stored: &Bytes) -> Option<Record> {
         let end = stored.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\n')?;
-        let mut fields = std::str::from_utf8(&stored[..end]).ok()?.splitn(4, ' ');
+        let mut fields = std::str::from_utf8(&stored[..end]).ok()?.splitn(5, ' ');
         let kind = fields.next()?;
         let is_dir = [true, false].into_iter().find(|is_dir| Record::kind(*is_dir).trim_end() == kind)?;
-        let created = fields.next().filter(|digits| *digits == "0" || !digits.starts_with(['0', '+']))?.parse().ok()?;
+        let created = fields.nth(1)?.parse().ok()?;
         let action = Action::parse(fields.next()?.as_bytes())?;
         let expires = Some(fields.next()?.parse().ok()?).filter(|expires| *expires != 0);
         Some(Record { is_dir, created, action, expires, value: stored.slice(end + 1..) })
@@ -95,9 +95,9 @@ impl Record {
         if is_dir { "dir " } else { "file " }
     }
 
-    /// The beginning of the stored value: the kind and the created index.
-    pub fn identity(&self) -> String {
-        format!("{}{} ", Record::kind(self.is_dir), self.created)
+    /// The beginning of the stored values of all records with this kind and value. It ends with a space.
+    pub fn content(&self) -> String {
+        format!("{}{:016x} ", Record::kind(self.is_dir), XxHash3_64::oneshot(&self.value))
     }
 }
 
@@ -110,7 +110,9 @@ mod tests {
         let file =
             Record { is_dir: false, created: 17, action: Action::Update, expires: Some(5), value: "a\nb".into() };
         let dir = Record { is_dir: true, created: 0, action: Action::Create, expires: None, value: Bytes::new() };
-        for (record, stored) in [(file, "file 17 update 5\na\nb"), (dir, "dir 0 create 0\n")] {
+        for (record, stored) in
+            [(file, "file c60f8ba575c1ad36 17 update 5\na\nb"), (dir, "dir 2d06800538d394c2 0 create 0\n")]
+        {
             assert_eq!(record.encode(), stored);
             assert_eq!(Record::decode(&stored.into()), Some(record));
         }
@@ -127,7 +129,7 @@ mod tests {
 
     #[test]
     fn other_values_are_not_records() {
-        for stored in ["", "text", "file 1 set 0", "link 1 set 0\n", "file 01 set 0\n", "file 1 set 0 0\n"] {
+        for stored in ["", "text", "file 0 1 set 0", "link 0 1 set 0\n", "file 1 set 0\n", "file 0 1 set 0 0\n"] {
             assert_eq!(Record::decode(&stored.into()), None, "{stored:?}");
         }
     }

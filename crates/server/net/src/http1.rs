@@ -34,7 +34,7 @@ struct State {
 }
 
 impl HalfClose {
-    /// Call this for each request. Allow it only if the request has no body to read and ends by itself.
+    /// Call this for each request. Allow it only if the request ends by itself, even if its body is incomplete.
     pub fn allow(&self, is_allowed: bool) {
         self.0.is_allowed.store(is_allowed, Ordering::Relaxed);
     }

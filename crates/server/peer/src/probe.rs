@@ -1,4 +1,4 @@
-//! Probes each member periodically to measure the round-trip time and the difference of the clocks.
+//! Probes each member periodically to measure the round-trip time and to read its clock.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -21,14 +21,6 @@ struct Health {
     now: String,
 }
 
-impl Health {
-    /// The nanoseconds by which the peer's time is ahead of the current time.
-    fn clock_lead(&self) -> Option<i64> {
-        let now: Timestamp = self.now.parse().ok()?;
-        i64::try_from(now.duration_since(Timestamp::now()).as_nanos()).ok()
-    }
-}
-
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
     transport.spawn(remote, run(Arc::downgrade(transport), remote.clone(), transport.timeouts.probe));
 }
@@ -45,11 +37,12 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration
         let probe = probe(&transport, &mut connection, &url);
         match tokio::time::timeout(transport.timeouts.dial + transport.timeouts.read, probe).await {
             Ok(Ok(health)) => {
-                remote.record_probe(begin.elapsed(), health.clock_lead());
+                remote.record_probe(begin.elapsed(), health.now.parse::<Timestamp>().ok().map(Into::into));
                 crate::metrics::round_trip(remote.id, begin.elapsed());
             }
             failed => {
                 connection = None;
+                remote.forget_clock();
                 let reason = match failed {
                     Ok(Err(error)) => error.to_string(),
                     _ => "timed out waiting for the response".to_owned(),

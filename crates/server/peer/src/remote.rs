@@ -12,7 +12,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use raft::{Message, MessageKind};
 use tokio::task::AbortHandle;
@@ -76,8 +76,9 @@ pub(super) struct Remote {
     lacks_auth: AtomicBool,
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
-    /// The round-trip times of probes, and the lead of the peer's clock.
-    probed: Mutex<(RoundTrips, Option<i64>)>,
+    round_trips: Mutex<RoundTrips>,
+    /// The peer's time in its latest response to a probe, and when that arrived.
+    clock: Mutex<Option<(SystemTime, Instant)>>,
     stopped: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -120,7 +121,8 @@ impl Remote {
             counters: Counters::default(),
             lacks_auth: AtomicBool::new(false),
             version: Mutex::default(),
-            probed: Mutex::default(),
+            round_trips: Mutex::default(),
+            clock: Mutex::default(),
             stopped: AtomicBool::new(false),
             tasks: Mutex::new(Vec::new()),
         };
@@ -144,21 +146,24 @@ impl Remote {
         *lock(&self.version) = version;
     }
 
-    /// Records a successful probe.
-    pub fn record_probe(&self, took: Duration, clock_lead: Option<i64>) {
-        let mut probed = lock(&self.probed);
-        probed.0.add(took);
-        probed.1 = clock_lead;
+    /// Records the round-trip time of a probe that has just succeeded, and the peer's time in its response.
+    pub fn record_probe(&self, took: Duration, clock: Option<SystemTime>) {
+        lock(&self.round_trips).add(took);
+        *lock(&self.clock) = clock.map(|clock| (clock, Instant::now()));
+    }
+
+    pub fn forget_clock(&self) {
+        *lock(&self.clock) = None;
     }
 
     pub fn stats(&self) -> LinkStats {
-        let (round_trips, clock_lead) = *lock(&self.probed);
         LinkStats {
             sent_appends: self.counters.sent_appends.load(Ordering::Relaxed),
             received_appends: self.counters.received_appends.load(Ordering::Relaxed),
             sent_failures: self.counters.sent_failures.load(Ordering::Relaxed),
-            round_trips,
-            clock_lead,
+            round_trips: *lock(&self.round_trips),
+            // This member's own wall clock may have been set since the probe.
+            clock: lock(&self.clock).and_then(|(clock, at)| clock.checked_add(at.elapsed())),
         }
     }
 

@@ -1,6 +1,6 @@
 //! What a member has measured about its link to another.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// The totals of one link since the start of this member.
 #[derive(Clone, Copy, Debug)]
@@ -13,8 +13,8 @@ pub struct LinkStats {
     pub sent_failures: u64,
     /// The round-trip times of probes.
     pub round_trips: RoundTrips,
-    /// A lower bound of the nanoseconds by which the peer's clock is ahead, at the latest probe.
-    pub clock_lead: Option<i64>,
+    /// The time of the peer's clock, or a little earlier. `None` unless the latest probe has succeeded.
+    pub clock: Option<SystemTime>,
 }
 
 /// A summary of round-trip times, in milliseconds. All values are 0 before the first.

@@ -19,20 +19,16 @@ pub(crate) struct History {
     pub since_compaction: Duration,
     /// Whether half of the quota is used.
     pub is_space_short: bool,
-    /// A follower waits twice as long. It compacts only if the leader does not serve this API.
-    pub is_leader: bool,
 }
 
 impl History {
     /// The revision to compact to, if that is due.
     pub fn due(self) -> Option<i64> {
         let target = self.revision - KEPT;
-        let (factor, old) = (if self.is_leader { 1 } else { 2 }, target - self.compacted.max(1));
+        let old = target - self.compacted.max(1);
         let is_due = match self.is_space_short {
-            true => old > 0 && self.since_compaction >= factor * INTERVAL / 10,
-            false => {
-                old >= KEPT.max(self.keys as i64 / KEYS_PER_REVISION) && self.since_compaction >= factor * INTERVAL
-            }
+            true => old > 0 && self.since_compaction >= INTERVAL / 10,
+            false => old >= KEPT.max(self.keys as i64 / KEYS_PER_REVISION) && self.since_compaction >= INTERVAL,
         };
         is_due.then_some(target)
     }
@@ -44,21 +40,14 @@ mod tests {
 
     #[test]
     fn compactions_are_rare_unless_space_is_short() {
-        let due = History {
-            revision: 2_001,
-            compacted: -1,
-            keys: 5,
-            since_compaction: INTERVAL,
-            is_space_short: false,
-            is_leader: true,
-        };
+        let due =
+            History { revision: 2_001, compacted: -1, keys: 5, since_compaction: INTERVAL, is_space_short: false };
         assert_eq!(due.due(), Some(1_001));
         let early = History { since_compaction: INTERVAL / 2, ..due };
         for waits in [early, History { revision: 2_000, ..due }, History { keys: 20_000, ..due }] {
             assert_eq!(waits.due(), None, "{waits:?}");
             assert!(History { is_space_short: true, ..waits }.due().is_some(), "{waits:?}");
         }
-        assert_eq!(History { is_leader: false, ..due }.due(), None);
         assert_eq!(History { revision: 1_001, is_space_short: true, ..due }.due(), None);
     }
 }

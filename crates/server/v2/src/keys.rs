@@ -6,7 +6,6 @@ use crate::request::{self, Request, Write};
 use crate::tree::{self, Lookup};
 use crate::wait::{self, Filter};
 use crate::{counts, listing, response, time, write};
-use bytes::Bytes;
 use http::{Method, Response, StatusCode};
 use net::page::Body;
 use v2keys::{Action, Path};
@@ -33,7 +32,7 @@ async fn serve(
     let has_form = matches!(head.method, Method::PUT | Method::POST)
         && response::content_type(&head.headers) == "application/x-www-form-urlencoded";
     let bytes_max = handle.settings().max_request_bytes.saturating_mul(FORM_FACTOR);
-    let form = if has_form { response::read(body, bytes_max).await } else { Ok(Bytes::new()) };
+    let form = if has_form { response::read(body, bytes_max).await } else { Ok(Vec::new()) };
     let form = form.map_err(|cause| Error::new(Code::InvalidForm, cause))?;
     let request =
         request::parse(&head.method, path, &form, head.uri.query().unwrap_or_default().as_bytes(), time::now())?;

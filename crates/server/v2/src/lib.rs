@@ -38,7 +38,7 @@ pub use upkeep::upkeep;
 
 use access::Credentials;
 use http::header::LOCATION;
-use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use net::page::{self, Body, full_body};
 use node::Handle;
 use std::net::IpAddr;
@@ -50,10 +50,9 @@ pub const PREFIX: &str = "/v2/";
 const NO_AUTH: &str = "/v2/auth is not supported: API version 2 uses the users and roles of version 3. Manage them \
                        with `etcdctl user`, `etcdctl role` and `etcdctl auth`";
 
-/// Whether a request must end when its client stops sending, because it may have a body or wait for an event.
-pub fn needs_open_connection<B>(request: &Request<B>) -> bool {
-    let waits = || go::query::values(request.uri().query().unwrap_or_default(), "wait").next().is_some();
-    request.uri().path().starts_with(PREFIX) && (matches!(*request.method(), Method::PUT | Method::POST) || waits())
+/// Whether the response may wait for an event. Such a request must end when its client stops sending.
+pub fn may_wait(uri: &Uri) -> bool {
+    uri.path().starts_with(PREFIX) && go::query::values(uri.query().unwrap_or_default(), "wait").next().is_some()
 }
 
 /// Answers a request whose path begins with [`PREFIX`]. `common_name` is the user of a verified client certificate.

@@ -18,7 +18,7 @@ use v2keys::Path;
 /// A piece ends when it has this size, or after this many look-ups.
 const PIECE_BYTES: usize = 64 * 1024;
 const PIECE_STEPS: usize = 1_000;
-/// A response is aborted if its client does not take a piece for this long, because it keeps old files on disk.
+/// A response is aborted if its client does not read a piece for this long, because it keeps old files on disk.
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The response for `node`. Children of directories below it are listed only if `is_recursive`.

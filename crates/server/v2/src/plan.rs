@@ -1,7 +1,7 @@
 //! Turns a write into one transaction, by the nodes in a View.
 //!
-//! The transaction compares only what the plan depends on. Concurrent sets of a key therefore do not conflict, and
-//! writes of different keys conflict only while they create the same directory. A plan whose comparison fails has no
+//! A set compares only the kind of the node, so concurrent sets of a key do not conflict. Writes of different keys
+//! conflict only while they create the same directory, or in-order keys in it. A plan whose comparison fails has no
 //! effect, and is made again.
 
 use crate::access::{Identified, Mode};
@@ -13,13 +13,18 @@ use node::View;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicU64, Ordering};
 use store::AlarmKind;
 use store::keys::KeyRange;
 use v2keys::{Action, Path, Record};
 
-/// The highest name of an in-order key that this member has proposed.
-static LAST_NAME: AtomicU64 = AtomicU64::new(0);
+/// The highest names of in-order keys that this member has proposed, by the hash of their directory. Concurrent requests
+/// thus get different names.
+static LAST_NAMES: [AtomicU64; 1024] = [const { AtomicU64::new(0) }; _];
+/// After this many conflicts, a write compares no more than its request demands. It would otherwise always lose against
+/// a stream of other writes to the key.
+const STRICT_CONFLICTS_MAX: u32 = 2;
 /// From the second conflict on, the name of an in-order key skips four times as many numbers, up to this many times.
 const SKIPS_MAX: u32 = 10;
 
@@ -56,7 +61,7 @@ pub(crate) fn plan(who: &Identified, write: &Write, conflicts: u32) -> Result<Pl
     let refuse = |code| Err(Error::new(code, path.text()));
     match action {
         Action::Create => refuse(Code::NodeExists),
-        Action::Update if !node.is_dir() || write.value.is_empty() => Ok(replace(write, node)),
+        Action::Update if !node.is_dir() || write.value.is_empty() => Ok(replace(write, node, conflicts)),
         Action::Delete if !node.is_dir() => Ok(remove(&who.view, *action, &node, vec![same_kind(&node)])),
         Action::Delete if write.is_recursive => Ok(remove(&who.view, *action, &node, vec![same_kind(&node)])),
         Action::Delete if write.is_dir => {
@@ -68,10 +73,10 @@ pub(crate) fn plan(who: &Identified, write: &Write, conflicts: u32) -> Result<Pl
         }
         _ if node.is_dir() => refuse(Code::NotFile),
         Action::CompareAndDelete => {
-            check_previous(write, &node).map(|()| remove(&who.view, *action, &node, vec![unchanged(&node)]))
+            check_previous(write, &node).map(|()| remove(&who.view, *action, &node, guard(write, &node, conflicts)))
         }
-        Action::CompareAndSwap => check_previous(write, &node).map(|()| replace(write, node)),
-        _ => Ok(replace(write, node)),
+        Action::CompareAndSwap => check_previous(write, &node).map(|()| replace(write, node, conflicts)),
+        _ => Ok(replace(write, node, conflicts)),
     }
 }
 
@@ -115,8 +120,10 @@ fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
     let next_index = tree::number(view, v2keys::OFFSET.as_bytes()).unwrap_or(0) + view.revision().cast_unsigned() + 1;
     // Without the skip, a follower would always lose against the newer names of a busy leader.
     let lowest = next_index.max(highest.unwrap_or(0) + 4u64.pow(conflicts.saturating_sub(1).min(SKIPS_MAX)));
-    LAST_NAME.fetch_max(lowest - 1, Ordering::Relaxed);
-    let name = format!("{:020}", LAST_NAME.fetch_add(1, Ordering::Relaxed) + 1);
+    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&write.path);
+    let last = &LAST_NAMES[hash as usize % LAST_NAMES.len()];
+    last.fetch_max(lowest - 1, Ordering::Relaxed);
+    let name = format!("{:020}", last.fetch_add(1, Ordering::Relaxed) + 1);
     paths.insert(0, Path::new(&[write.path.text(), b"/", name.as_bytes()].concat()));
     let mut plan = create(write, &parent, paths);
     plan.txn.compare.push(match highest {
@@ -128,15 +135,8 @@ fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
 }
 
 /// Writes over an existing node. A set makes a new node, and the other actions keep the created index.
-fn replace(write: &Write, node: Node) -> Plan {
-    let is_set = write.action == Action::Set;
-    let compare = match write.action {
-        _ if node.is_dir() => vec![same_kind(&node)],
-        _ if write.is_refresh => vec![unchanged(&node)],
-        Action::Set => vec![same_kind(&node)],
-        Action::Update if node.record.created != 0 => same_identity(&node),
-        _ => vec![unchanged(&node)],
-    };
+fn replace(write: &Write, node: Node, conflicts: u32) -> Plan {
+    let (is_set, compare) = (write.action == Action::Set, guard(write, &node, conflicts));
     let is_dir = if is_set { write.is_dir } else { node.is_dir() };
     let record = Record {
         is_dir,
@@ -150,6 +150,23 @@ fn replace(write: &Write, node: Node) -> Plan {
         },
     };
     store(node.path, record, compare)
+}
+
+/// The comparisons of a write to an existing node.
+///
+/// Those after [`STRICT_CONFLICTS_MAX`] do not notice a set that has made a new node meanwhile. The write then keeps the
+/// created index of the older one.
+fn guard(write: &Write, node: &Node, conflicts: u32) -> Vec<Compare> {
+    let needs_value = write.is_refresh || !write.previous_value.is_empty();
+    if node.is_dir() || (write.action == Action::Set && !needs_value) {
+        vec![same_kind(node)]
+    } else if conflicts < STRICT_CONFLICTS_MAX || write.previous_index != 0 || node.is_foreign {
+        vec![unchanged(node)]
+    } else if needs_value {
+        same_content(node)
+    } else {
+        vec![same_kind(node)]
+    }
 }
 
 fn store(path: Path, record: Record, compare: Vec<Compare>) -> Plan {
@@ -168,7 +185,9 @@ fn remove(view: &View, action: Action, node: &Node, compare: Vec<Compare>) -> Pl
         success.push(put(v2keys::REMOVAL.into(), action.name().into(), false));
     }
     success.push(delete((node.path.key().clone(), Bytes::new()), true));
-    success.extend(node.is_dir().then(|| delete(node.path.descendants(), false)));
+    if node.is_dir() {
+        success.extend(node.path.dependent_keys().map(|range| delete(range, false)));
+    }
     Plan { txn: TxnRequest { compare, success, failure: Vec::new() }, path: node.path.clone(), record: None }
 }
 
@@ -197,11 +216,11 @@ fn same_kind(node: &Node) -> Compare {
     }
 }
 
-/// The record still has the same kind and created index. Both end with a space, which precedes `!`.
-fn same_identity(node: &Node) -> Vec<Compare> {
-    let (key, identity) = (node.path.key(), node.record.identity());
-    let end = format!("{}!", identity.trim_end());
-    vec![value(key.clone(), CompareResult::Greater, identity), value(key.clone(), CompareResult::Less, end)]
+/// The record still begins with the same kind and hash. They end with a space, which precedes `!`.
+fn same_content(node: &Node) -> Vec<Compare> {
+    let (key, content) = (node.path.key(), node.record.content());
+    let end = format!("{}!", content.trim_end());
+    vec![value(key.clone(), CompareResult::Greater, content), value(key.clone(), CompareResult::Less, end)]
 }
 
 /// Compares the value of a key. This fails if the key does not exist.

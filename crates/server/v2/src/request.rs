@@ -84,7 +84,7 @@ pub(crate) fn parse(method: &Method, path: &[u8], body: &[u8], query: &[u8], now
         return Err(Error::new(Code::RefreshTtlRequired, "No TTL value set"));
     }
     let path = Path::new(path);
-    if path.depth() > DEPTH_MAX {
+    if path.depth() + usize::from(method == Method::POST) > DEPTH_MAX {
         return Err(Error::new(Code::InvalidField, format!("a path may have at most {DEPTH_MAX} names")));
     }
     let compares = previous_index > 0 || !previous_value.is_empty();

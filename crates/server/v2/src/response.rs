@@ -4,11 +4,19 @@ use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
-use http_body_util::{BodyExt, LengthLimitError, Limited, StreamBody};
+use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
+use net::Allowance;
 use net::page::{self, Body, full_body};
 use node::Handle;
 use std::io;
+use std::time::Duration;
+
+/// The memory for bodies that are being received, beyond [`UNFINISHED_BYTES_MIN`] of each.
+static UNFINISHED: Allowance = Allowance::new(256 << 20);
+const UNFINISHED_BYTES_MIN: usize = 64 << 10;
+/// A request is refused if no part of its body arrives for this long. Nothing else ends it after a half-close.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) const INDEX: HeaderName = HeaderName::from_static("x-etcd-index");
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
@@ -63,10 +71,37 @@ pub(crate) fn content_type(headers: &HeaderMap) -> String {
 }
 
 /// Reads a request's body. The error is a message for the client.
-pub(crate) async fn read(body: Body, bytes_max: usize) -> Result<Bytes, String> {
-    match Limited::new(body, bytes_max).collect().await {
-        Ok(body) => Ok(body.to_bytes()),
-        Err(error) if error.is::<LengthLimitError>() => Err("http: POST too large".to_owned()),
-        Err(error) => Err(error.to_string()),
+pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<Vec<u8>, String> {
+    let (mut received, mut share) = (Vec::new(), UNFINISHED.share());
+    let stalled = |_| "the rest of the request did not arrive".to_owned();
+    while let Some(frame) = tokio::time::timeout(STALL_TIMEOUT, body.frame()).await.map_err(stalled)? {
+        let data = frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default();
+        let length = received.len() + data.len();
+        if length > bytes_max {
+            return Err("http: POST too large".to_owned());
+        }
+        if !share.set(length.saturating_sub(UNFINISHED_BYTES_MIN)) {
+            return Err("too many bytes of unfinished requests on all connections; try again later".to_owned());
+        }
+        received.extend_from_slice(&data);
+    }
+    Ok(received)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::future::join_all;
+    use futures_util::{StreamExt, stream};
+
+    #[tokio::test(start_paused = true)]
+    async fn unfinished_bodies_are_limited_in_time_and_in_memory() {
+        let data = Bytes::from(vec![0; 100 << 20]);
+        let unfinished = || stream::iter([Ok(Frame::data(data.clone()))]).chain(stream::pending());
+        let errors = join_all((0..3).map(|_| read(StreamBody::new(unfinished()).boxed_unsync(), usize::MAX))).await;
+        let errors: Vec<String> = errors.into_iter().map(|outcome| outcome.map(drop).unwrap_err()).collect();
+        assert_eq!(errors[..2], ["the rest of the request did not arrive"; 2]);
+        assert!(errors[2].starts_with("too many bytes"), "{errors:?}");
+        assert_eq!(UNFINISHED.used_bytes(), 0);
     }
 }

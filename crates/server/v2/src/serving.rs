@@ -8,9 +8,6 @@ use syntax::{Version, version};
 /// Older versions of etcd have a store of their own for API version 2.
 const WITHOUT_V2_STORE: Version = Version { major: 3, minor: 6, patch: 0 };
 
-const MIXED: &str = "API version 2 is not served while a member runs etcd 3.5, which has separate v2 keys; replace \
-                     all members of that version first";
-
 /// Refuses all requests if the member is stopping or corrupt, or if the cluster would have two sets of keys.
 pub(crate) fn check(handle: &Handle, view: &View) -> Result<(), Error> {
     if handle.is_stopping() {
@@ -22,7 +19,7 @@ pub(crate) fn check(handle: &Handle, view: &View) -> Result<(), Error> {
     // A new cluster has the minimum version until all members have started. Only the links tell more then.
     let decided = view.roster().cluster_version().filter(|text| *text != version::MIN_CLUSTER);
     match decided.and_then(Version::parse).or_else(|| handle.peers().oldest_version()) {
-        Some(oldest) if oldest < WITHOUT_V2_STORE => Err(Error::new(Code::Internal, MIXED)),
+        Some(oldest) if oldest < WITHOUT_V2_STORE => Err(Error::new(Code::Internal, v2keys::MIXED_CLUSTER)),
         _ => Ok(()),
     }
 }

@@ -8,10 +8,15 @@ pub(crate) const SECOND: u64 = 1_000_000_000;
 
 /// The current time.
 pub(crate) fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos() as u64)
+    of(SystemTime::now())
 }
 
-/// The end of a TTL in seconds. As in etcd, a node never expires if that time overflows 63 bits.
+/// Converts a time.
+pub(crate) fn of(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).ok().and_then(|since| since.as_nanos().try_into().ok()).unwrap_or(0)
+}
+
+/// The end of a TTL in seconds. A node never expires if that time is after 2262, as with etcd and a TTL of 9999999999.
 pub(crate) fn after(now: u64, ttl: u64) -> Option<u64> {
     ttl.checked_mul(SECOND)?.checked_add(now).filter(|end| i64::try_from(*end).is_ok())
 }

@@ -1,7 +1,7 @@
 //! The background tasks: expiry and compaction. Without keys of version 2 they propose nothing.
 //!
-//! They run on every member that serves this API, because the leader may not. Followers act later than the leader, so
-//! they normally find nothing to do.
+//! Expiry runs on every member that serves this API, because the leader may not. A follower acts only if the leader
+//! makes no progress.
 
 use crate::compaction::History;
 use crate::expiry::Deadlines;
@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 use store::Refusal;
 use store::auth::Caller;
 use store::keys::KeyRange;
-use v2keys::Action;
+use v2keys::{Action, PREFIX, PREFIX_END, Path};
 
 /// The interval between checks for expired nodes.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The most removals in flight.
 const EXPIRY_BATCH_MAX: usize = 512;
-/// A follower removes a node this much later than the leader would.
-const FOLLOWER_DELAY: u64 = time::SECOND;
+/// A follower begins to remove nodes when the same one has been due for this long.
+const FOLLOWER_DELAY: Duration = Duration::from_secs(1);
 /// The interval between checks for compaction, and the pause after a failed removal.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,7 +31,7 @@ pub async fn upkeep(handle: Handle, compacts: bool) {
     if compacts {
         tokio::spawn(compact(handle.clone()));
     }
-    let mut deadlines = Deadlines::default();
+    let (mut deadlines, mut backlog) = (Deadlines::default(), Backlog::Empty);
     loop {
         let view = handle.view();
         if !deadlines.skip_to(&view) {
@@ -42,8 +42,9 @@ pub async fn upkeep(handle: Handle, compacts: bool) {
             })
             .await;
         }
-        let cutoff = cutoff(&handle).filter(|_| serving::check(&handle, &view).is_ok());
-        let due = deadlines.due(cutoff.unwrap_or(0)).take(EXPIRY_BATCH_MAX);
+        let now = leader_time(&handle).filter(|_| serving::check(&handle, &view).is_ok()).unwrap_or(0);
+        let is_stalled = backlog.is_stalled(deadlines.due(now).next(), Instant::now());
+        let due = deadlines.due(now).take(if handle.leads() || is_stalled { EXPIRY_BATCH_MAX } else { 0 });
         let nodes = due.filter_map(|path| tree::node_at(&view, path, view.revision()));
         let plans: Vec<_> = nodes.map(|node| plan::expire(&view, &node)).collect();
         drop(view);
@@ -60,13 +61,37 @@ pub async fn upkeep(handle: Handle, compacts: bool) {
     }
 }
 
-/// The time up to which this member removes nodes. As in etcd, the leader's clock decides.
-fn cutoff(handle: &Handle) -> Option<u64> {
+/// As in etcd, the leader's clock decides when a TTL ends.
+fn leader_time(handle: &Handle) -> Option<u64> {
     if handle.leads() {
         return Some(time::now());
     }
-    let lead = handle.peers().link_stats().get(&handle.status().leader)?.clock_lead?;
-    time::now().checked_add_signed(lead)?.checked_sub(FOLLOWER_DELAY)
+    handle.peers().link_stats().get(&handle.status().leader)?.clock.map(time::of)
+}
+
+/// The progress of the leader with the nodes that are due.
+enum Backlog {
+    Empty,
+    /// This node has been the first since then.
+    Waiting(Path, Instant),
+    /// Lasts until no node is due.
+    Stalled,
+}
+
+impl Backlog {
+    fn is_stalled(&mut self, first: Option<&Path>, now: Instant) -> bool {
+        match (&*self, first) {
+            (_, None) => *self = Backlog::Empty,
+            (Backlog::Stalled, _) => {}
+            (Backlog::Waiting(path, since), Some(first)) if path == first => {
+                if now.duration_since(*since) >= FOLLOWER_DELAY {
+                    *self = Backlog::Stalled;
+                }
+            }
+            (_, Some(first)) => *self = Backlog::Waiting(first.clone(), now),
+        }
+        matches!(self, Backlog::Stalled)
+    }
 }
 
 async fn compact(handle: Handle) {
@@ -78,12 +103,13 @@ async fn compact(handle: Handle) {
         if view.compacted() != compacted {
             (compacted, changed) = (view.compacted(), Instant::now());
         }
-        let keys = view.count(KeyRange::from_wire(v2keys::PREFIX.as_bytes(), v2keys::PREFIX_END.as_bytes()));
-        let has_only_v2 = keys > 0 && keys == view.count(KeyRange::from_wire(&[0], &[0]));
+        let count = |key: &[u8], end: &[u8]| view.count(KeyRange::from_wire(key, end));
+        let (start, end) = Path::root().descendants();
+        let keys = count(&start, &end);
+        let has_only_v2 = keys > 0 && count(PREFIX.as_bytes(), PREFIX_END.as_bytes()) == count(&[0], &[0]);
         let is_space_short = view.quota_bytes().is_some_and(|quota| view.size_in_use_bytes() >= quota / 2);
-        let (since_compaction, is_leader) = (changed.elapsed(), handle.leads());
-        let history = History { revision, compacted, keys, since_compaction, is_space_short, is_leader };
-        let may_compact = has_only_v2 && handle.has_leader() && serving::check(&handle, &view).is_ok();
+        let history = History { revision, compacted, keys, since_compaction: changed.elapsed(), is_space_short };
+        let may_compact = has_only_v2 && handle.leads() && serving::check(&handle, &view).is_ok();
         drop(view);
         let Some(revision) = history.due().filter(|_| may_compact) else { continue };
         let compaction = Some(CompactionRequest { revision, physical: false });
@@ -91,5 +117,21 @@ async fn compact(handle: Handle) {
             Ok(_) | Err(node::Error::Refused(Refusal::Compacted)) => {}
             Err(error) => tracing::warn!(revision, %error, "failed to compact the history of v2 keys"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_acts_only_while_the_leader_makes_no_progress() {
+        let (mut backlog, start) = (Backlog::Empty, Instant::now());
+        let firsts = [Some("a"), Some("b"), Some("c"), Some("c"), Some("d"), None, Some("e")];
+        let observe = |(first, step): (Option<&str>, u32)| {
+            backlog.is_stalled(first.map(|name| Path::new(name.as_bytes())).as_ref(), start + step * FOLLOWER_DELAY)
+        };
+        let stalled: Vec<bool> = firsts.into_iter().zip(0..).map(observe).collect();
+        assert_eq!(stalled, [false, false, false, true, true, false, false]);
     }
 }

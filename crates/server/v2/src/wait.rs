@@ -20,6 +20,8 @@ use v2keys::{Action, Path};
 
 /// More revisions than this are read on the blocking pool.
 const INLINE_REVISIONS_MAX: i64 = 16;
+/// The rest of a revision with more events than this is not read.
+const SKIPPED_EVENTS_MAX: u32 = 32;
 /// One search covers at most this many revisions.
 const SEARCH_REVISIONS_MAX: i64 = 10_000;
 
@@ -61,7 +63,9 @@ impl Filter {
     /// The first change to report in these revisions. Those up to `started` precede the request.
     fn search(&self, who: &Identified, revisions: RangeInclusive<i64>, started: i64) -> Option<Change> {
         let mut marked = None;
-        for found in who.view.events_from(Revision { main: *revisions.start(), sub: 0 }) {
+        let events_from = |main| who.view.events_from(Revision { main, sub: 0 });
+        let mut events = events_from(*revisions.start());
+        while let Some(found) = events.next() {
             let (revision, event) = tree::intact(found);
             let removal = marked.take().filter(|_| event.sub == 1);
             if revision > *revisions.end() {
@@ -81,6 +85,9 @@ impl Filter {
             }
             if revision == *revisions.end() {
                 break;
+            }
+            if event.sub >= SKIPPED_EVENTS_MAX {
+                events = events_from(revision + 1);
             }
         }
         None

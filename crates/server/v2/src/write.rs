@@ -13,9 +13,18 @@ use store::auth::{Caller, ROOT};
 use store::{OpReply, Refusal, Reply};
 use v2keys::Action;
 
+/// The removal of a node names up to this many keys, each a little longer than its own. A node is created only if that
+/// fits into a request.
+const REMOVAL_KEYS_MAX: usize = 9;
+const NAME_BYTES_MAX: usize = 64;
+
 /// Plans and proposes a write until it succeeds, is refused, or times out.
 pub(crate) async fn execute(credentials: &Credentials<'_>, write: &Write) -> Result<Change, Error> {
     let handle = credentials.handle;
+    let is_new = matches!(write.action, Action::Set | Action::Create);
+    if is_new && (write.path.key().len() + NAME_BYTES_MAX) * REMOVAL_KEYS_MAX > handle.settings().max_request_bytes {
+        return Err(node::Error::from(Refusal::RequestTooLarge).into());
+    }
     let started = Instant::now();
     // A refusal counts only in a View that has all writes from before the request. Each conflict yields such a View.
     let mut is_current = false;

@@ -1,5 +1,4 @@
-//! The wall clock of one member. CLOCK_REALTIME cannot be changed for a single process, so libfaketime is preloaded. It
-//! adds an offset that it reads from a file on every call. The monotonic clock is unchanged.
+//! The faults of one member's wall clock.
 
 use crate::effect::EffectCounter;
 use std::path::{Path, PathBuf};
@@ -51,22 +50,12 @@ impl Clock {
     }
 
     fn set(&self, seconds: i64) -> io::Result<()> {
-        // A rename prevents partial reads.
-        let next = self.file.with_extension("next");
-        fs::write(&next, format!("{seconds:+}\n"))?;
-        fs::rename(next, &self.file)
+        testkit::clock::set(&self.file, seconds)
     }
 
     /// The environment of a process that uses this clock.
     pub fn environment(&self) -> Vec<String> {
-        vec![
-            format!("LD_PRELOAD={}", self.library.display()),
-            format!("FAKETIME_TIMESTAMP_FILE={}", self.file.display()),
-            "FAKETIME_NO_CACHE=1".to_owned(),
-            "FAKETIME_DONT_FAKE_MONOTONIC=1".to_owned(),
-            "DONT_FAKE_MONOTONIC=1".to_owned(),
-            "FAKETIME_DONT_RESET=1".to_owned(),
-        ]
+        testkit::clock::environment(&self.library, &self.file).map(|(name, value)| format!("{name}={value}")).into()
     }
 }
 

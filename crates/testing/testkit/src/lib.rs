@@ -4,6 +4,7 @@
 //! depends on this crate.
 
 pub mod certificates;
+pub mod clock;
 mod cluster;
 pub mod command;
 pub mod grpc;

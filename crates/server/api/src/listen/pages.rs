@@ -45,7 +45,8 @@ pub(super) async fn serve(
     let half_close = HalfClose::default();
     let answer = service_fn(|request: Request<Incoming>| {
         // As in etcd, a half-close cancels a call of the gateway. This includes the paths below `/v3beta/`.
-        half_close.allow(!request.uri().path().starts_with("/v3") && !v2::needs_open_connection(&request));
+        let may_wait = handle.settings().enable_v2 && v2::may_wait(request.uri());
+        half_close.allow(!may_wait && !request.uri().path().starts_with("/v3"));
         let site = site.clone();
         async move {
             let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());

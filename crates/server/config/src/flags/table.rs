@@ -223,7 +223,7 @@ const fn ignored(
 const NO_BBOLT: &str = "data is not kept in bbolt";
 const NO_FILES: &str = "old log segments and snapshots are removed as soon as nothing needs them";
 const NO_DEFRAG: &str = "space is reclaimed automatically, while requests are served";
-const NO_V2: &str = "there is no v2 store";
+const NO_V2: &str = "there is no separate v2 store";
 const COMPARED: &str = "members are always compared";
 const WITH_DISCOVERY: &str = "it only applies with --discovery-endpoints";
 const NO_SELF_CONNECTION: &str = "a member does not connect to its own client port";

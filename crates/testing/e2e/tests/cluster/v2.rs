@@ -133,3 +133,84 @@ async fn a_new_cluster_serves_before_all_members_have_started() {
         http1::ask(port, http1::request("POST", "/v2/members", &[("content-type", "application/json")], urls)).await;
     assert_eq!((added.status.as_u16(), &added.json()["peerURLs"]), (201, &absent["peerURLs"]));
 }
+
+#[tokio::test]
+async fn a_stream_of_sets_does_not_starve_other_writes() {
+    let cluster = Cluster::start("v2-starvation", 3, &[ENABLE]).await;
+    let leader = cluster.leader().await;
+    let [busy, port] = [leader, cluster.others(leader)[0]].map(|number| cluster.members[number].client_port);
+    succeed(busy, "PUT /a value=1").await;
+    let is_done = std::cell::Cell::new(false);
+    let sets = join_all((0..16).map(async |_| {
+        while !is_done.get() {
+            succeed(busy, "PUT /a value=1").await;
+        }
+    }));
+    let others = async {
+        let lines = ["PUT /a?prevExist=true value=1", "PUT /a?prevValue=1 value=1", "PUT /a?refresh=true&ttl=1000"];
+        for line in lines.repeat(10) {
+            succeed(port, line).await;
+        }
+        is_done.set(true);
+    };
+    tokio::join!(sets, others);
+}
+
+#[tokio::test]
+async fn a_member_that_installs_a_snapshot_knows_the_changes_and_the_ttls() {
+    let mut cluster =
+        Cluster::start("v2-snapshot", 3, &[ENABLE, "--snapshot-count=10", "--snapshot-catchup-entries=10"]).await;
+    let behind = cluster.others(cluster.leader().await)[0];
+    let leader = cluster.kill_for_snapshot(behind).await;
+    let [at_leader, port] = [leader, behind].map(|number| cluster.members[number].client_port);
+    for line in ["PUT /a", "DELETE /a?prevIndex=2"].into_iter().chain(["PUT /other"; 200]) {
+        succeed(at_leader, line).await;
+    }
+    succeed(at_leader, "PUT /b?ttl=2").await;
+    cluster.start_all();
+    cluster.leader().await;
+    succeed(port, "GET /other?quorum=true").await;
+    assert!(cluster.members[behind].output().contains("applied snapshot"));
+    assert_eq!(succeed(port, "GET /a?wait=true&waitIndex=3").await["action"], "compareAndDelete");
+    cluster.make_leader(behind).await;
+    assert_eq!(succeed(port, "GET /b?wait=true&waitIndex=205").await["action"], "expire");
+}
+
+mod with_tools {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_clock_of_a_follower_ends_no_ttl() {
+        let mut cluster = Cluster::plan("v2-clock", 3, &[ENABLE]);
+        let clock = cluster.directory.join("clock");
+        testkit::clock::attach(&mut cluster.members[1], &clock);
+        cluster.start_all();
+        cluster.make_leader(0).await;
+        let port = cluster.members[0].client_port;
+        succeed(port, "PUT /lock?ttl=1000").await;
+        // The expiry of another key shows that time has passed: for a probe, and then for a removal by the follower.
+        for offset in [0, 2000] {
+            testkit::clock::set(&clock, offset).expect("the clock is set");
+            let index = v2::index(&v2::ask(port, "PUT /timer?ttl=5").await) + 1;
+            assert_eq!(succeed(port, &format!("GET /timer?wait=true&waitIndex={index}")).await["action"], "expire");
+        }
+        succeed(port, "GET /lock").await;
+    }
+}
+
+mod timed {
+    use super::*;
+    use std::time::{Duration, Instant};
+
+    #[tokio::test]
+    async fn an_election_does_not_extend_a_ttl() {
+        let mut cluster = Cluster::start("v2-deadline", 3, &[&[ENABLE], &ELECTIONS[..]].concat()).await;
+        let leader = cluster.leader().await;
+        let port = cluster.members[cluster.others(leader)[0]].client_port;
+        let written = Instant::now();
+        succeed(port, "PUT /lock?ttl=7").await;
+        cluster.members[leader].kill();
+        assert_eq!(succeed(port, "GET /lock?wait=true").await["action"], "expire");
+        testkit::assert_in_time("the expiry", written.elapsed(), Duration::from_millis(7_800));
+    }
+}

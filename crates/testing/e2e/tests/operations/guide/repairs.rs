@@ -121,15 +121,8 @@ mod privileged {
 mod with_tools {
     use super::*;
     use std::path::Path;
-    use testkit::Member;
     use testkit::certificates::Certificates;
     use testkit::manual::{self, metrics_port};
-
-    /// Kept in step with `chaos::clock`, which moves the clocks of members in the same way.
-    const CLOCK: [&str; 2] = [
-        "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
-        "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
-    ];
 
     #[tokio::test]
     async fn the_volume_of_the_data_is_found() {
@@ -143,31 +136,9 @@ mod with_tools {
         page.run_at(&mut cluster.members[0], mounted).await;
     }
 
-    /// Offsets a member's clock by `days`.
-    fn set_clock(file: &Path, days: i32) {
-        let next = file.with_extension("next");
-        std::fs::write(&next, format!("{:+}\n", days * 24 * 60 * 60)).expect("the directory can be written");
-        std::fs::rename(next, file).expect("a file can be renamed");
-    }
-
-    /// Makes a member read its clock offset from `file`.
-    fn use_fake_clock(member: &mut Member, library: &str, file: &Path) {
-        let variables = [
-            ("LD_PRELOAD", library),
-            ("FAKETIME_TIMESTAMP_FILE", &file.display().to_string()),
-            ("FAKETIME_NO_CACHE", "1"),
-            ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
-            ("DONT_FAKE_MONOTONIC", "1"),
-            ("FAKETIME_DONT_RESET", "1"),
-        ];
-        member.environment.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    }
-
     #[tokio::test]
     async fn a_wrong_clock() {
         manual::require("curl", "curl");
-        let library = CLOCK.into_iter().find(|path| Path::new(path).exists());
-        let library = library.expect("libfaketime is missing: run `apt-get install faketime`");
         let mut cluster = Cluster::plan("guide-clock", 3, &[]);
         let certificates = Certificates::make(&cluster.directory);
         let file = |path: &Path| path.display().to_string();
@@ -186,13 +157,12 @@ mod with_tools {
             member.flags(&["--listen-metrics-urls", &format!("http://127.0.0.1:{}", metrics_port(member))]);
         }
         let clock = cluster.directory.join("clock");
-        set_clock(&clock, 0);
-        use_fake_clock(&mut cluster.members[2], library, &clock);
+        testkit::clock::attach(&mut cluster.members[2], &clock);
         cluster.start_all();
         cluster.make_leader(0).await;
         // Its machine restarts with a wrong clock.
         cluster.members[2].kill();
-        set_clock(&clock, 400);
+        testkit::clock::set(&clock, 400 * 24 * 60 * 60).expect("the clock is set");
         cluster.members[2].start();
         testkit::until("the member refuses the others", async || {
             cluster.members[2].output().contains("expired on").then_some(())
@@ -210,7 +180,7 @@ mod with_tools {
         let year =
             |date: &String| date.split_whitespace().nth(4).and_then(|year| year.parse::<u32>().ok()).expect("a year");
         assert!(year(&dates[2]) > year(&dates[0]), "{dates:?}");
-        set_clock(&clock, 0);
+        testkit::clock::set(&clock, 0).expect("the clock is set");
         all_are_healthy(&page, check, 3).await;
         assert_eq!(cluster.members[2].output().matches("starting an etcd server").count(), 2, "it was not restarted");
     }

@@ -2,7 +2,8 @@
 
 use super::{start, stored};
 use crate::single::Single;
-use testkit::{http1, v2};
+use testkit::{in_time, v2};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::test]
 async fn the_api_is_off_by_default() {
@@ -35,6 +36,8 @@ async fn malformed_and_oversized_requests_change_nothing() {
         (format!("PUT /a value={}", "x".repeat(600_000)), 210, "http: POST too large"),
         (format!("PUT {}", "/a".repeat(257)), 209, "a path may have at most 256 names"),
         (format!("PUT {}", "/long-name".repeat(256)), 209, "etcdserver: request is too large"),
+        (format!("POST {}", "/a".repeat(256)), 209, "a path may have at most 256 names"),
+        (format!("PUT /{}?dir=true", "a".repeat(20_000)), 209, "etcdserver: request is too large"),
         ("POST /a value=%".to_owned(), 210, "invalid URL escape \"%\""),
     ] {
         let answer = v2::ask(member.client_port, &line).await;
@@ -47,18 +50,25 @@ async fn malformed_and_oversized_requests_change_nothing() {
 
     v2::succeed(member.client_port, &format!("PUT {}", "/a".repeat(256))).await;
     assert_eq!(stored(&member).await.count, 256);
+    let longest = "b".repeat(11_000);
+    for line in
+        [format!("POST /{longest}"), format!("DELETE /{longest}?recursive=true"), "DELETE /a?recursive=true".into()]
+    {
+        v2::succeed(member.client_port, &line).await;
+    }
+    assert_eq!(stored(&member).await.count, 0);
 }
 
 #[tokio::test]
-async fn an_incomplete_form_ends_with_its_connection() {
-    use tokio::io::AsyncWriteExt;
+async fn a_write_is_answered_after_a_half_close() {
     let member = start(&[]).await;
     let mut stream = member.connect().await;
     let head = "PUT /v2/keys/a HTTP/1.1\r\nhost: a\r\ncontent-type: application/x-www-form-urlencoded\r\n";
-    stream.write_all(format!("{head}content-length: 20\r\n\r\nvalue=1").as_bytes()).await.expect("a write");
+    stream.write_all(format!("{head}content-length: 7\r\n\r\nvalue=1").as_bytes()).await.expect("a write");
     stream.shutdown().await.expect("a half-close");
-    http1::exchange(stream, "").await;
-    assert_eq!(stored(&member).await.count, 0);
+    let mut answer = String::new();
+    in_time("the response", stream.read_to_string(&mut answer)).await.expect("a response");
+    assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
 }
 
 #[tokio::test]

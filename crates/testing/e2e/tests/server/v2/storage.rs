@@ -35,10 +35,10 @@ async fn the_stored_format_is_stable() {
     let pairs: Vec<String> =
         pairs.iter().map(|kv| String::from_utf8_lossy(&[&kv.key[..], b" = ", &kv.value].concat()).into()).collect();
     let expected = [
-        "/quorate/v2/keys/d = dir 0 create 0\n",
-        "/quorate/v2/keys/d/00000000000000000004 = file 0 create 0\n",
-        "/quorate/v2/keys/d/a = file 2 update 0\n2",
-        "/quorate/v2/order/15 = 00000000000000000004",
+        "/quorate/v2/keys/d = dir 2d06800538d394c2 0 create 0\n",
+        "/quorate/v2/keys/d/00000000000000000004 = file 2d06800538d394c2 0 create 0\n",
+        "/quorate/v2/keys/d/a = file fb95a7322f5da314 2 update 0\n2",
+        "/quorate/v2/order/d = 00000000000000000004",
         "/quorate/v2/removal = compareAndDelete",
     ];
     assert_eq!(pairs, expected);
@@ -97,6 +97,9 @@ async fn only_a_cluster_of_v2_keys_without_compaction_flags_compacts_itself() {
     let members = join_all(starts).await;
     let [unused, shared, configured, only_v2] = &members[..] else { unreachable!() };
     let large = "x".repeat(1_100_000);
+    // Only the key `removal` remains of these.
+    succeed(unused.client_port, "PUT /a").await;
+    succeed(unused.client_port, "DELETE /a?prevIndex=2").await;
     unused.client().put(put("key", &large)).await.expect("a put");
     overwrite(unused, "key", 1_200).await;
     unused.client().delete(DeleteRangeRequest { key: "key".into(), ..Default::default() }).await.expect("a deletion");
@@ -112,5 +115,5 @@ async fn only_a_cluster_of_v2_keys_without_compaction_flags_compacts_itself() {
     for member in [unused, shared, configured] {
         assert!(!is_cleared(member, 2).await);
     }
-    assert_eq!(stored(unused).await.header.expect("a header").revision, 1_203, "the member has written nothing");
+    assert_eq!(stored(unused).await.header.expect("a header").revision, 1_205, "the member has written nothing");
 }

@@ -80,7 +80,7 @@ async fn compare(seed: u64) {
     let both = async |line: &str| {
         let expected = v2::ask(etcd, line).await;
         // etcd 3.5 cannot update a directory. `answers.txt` has the responses of 3.4.
-        if expected.status != 500 {
+        if !(expected.status == 500 && expected.text().contains("Not a file")) {
             assert_eq!(summary(&v2::ask(ours, line).await), summary(&expected), "seed {seed}: {line}");
         }
         v2::index(&expected)
