@@ -51,8 +51,8 @@ pub fn main() -> ExitCode {
     let line: Vec<OsString> = std::env::args_os().skip(1).collect();
     let (result, hint) = match route(&line, v2::variables::is_selected()) {
         Route::V3 { hint } => (run_v3(), hint),
-        Route::V3Only => (fall_back("only version 3 accepts this command line"), None),
-        Route::V2(parsed) => (block_on(v2::run(parsed)), None),
+        Route::V3Only(reason) => (fall_back(&reason), None),
+        Route::V2 { parsed, hint } => (block_on(v2::run(parsed)), hint),
         Route::Either(line) => (run_either(line), None),
         Route::Refused(text) => (Err(Failure::new(Exit::Error, text)), None),
     };

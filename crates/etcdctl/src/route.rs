@@ -15,10 +15,10 @@ use crate::v2::line::{self, Line, Parsed as V2};
 pub enum Route {
     /// As version 3. A hint follows its output.
     V3 { hint: Option<String> },
-    /// As version 3, with a notice: version 2 has the command too, but not in this form.
-    V3Only,
-    /// As version 2.
-    V2(V2),
+    /// As version 3, with a notice that gives this reason: version 2 has the command too, but not in this form.
+    V3Only(String),
+    /// As version 2. A hint follows its output.
+    V2 { parsed: V2, hint: Option<String> },
     /// As version 2 if the server has it.
     Either(Line),
     /// Not at all, for this reason.
@@ -28,6 +28,15 @@ pub enum Route {
 const ACCESS: &str = "`user`, `role` and `auth` manage the users of API version 3, which also apply to version 2. They \
                       have the subcommands and flags of version 3; --help lists them";
 
+/// The names of the same global flag in version 2 and in version 3.
+const RENAMED: [(&str, &str); 5] = [
+    ("--username", "--user"),
+    ("-u", "--user"),
+    ("--ca-file", "--cacert"),
+    ("--cert-file", "--cert"),
+    ("--key-file", "--key"),
+];
+
 /// Routes the arguments, excluding the program name. `is_v2` is whether `ETCDCTL_API` is 2.
 pub fn route(words: &[OsString], is_v2: bool) -> Route {
     let v3 = cli::parse(&ETCDCTL, words);
@@ -35,16 +44,22 @@ pub fn route(words: &[OsString], is_v2: bool) -> Route {
     if !is_v2 {
         return Route::V3 { hint: hint(&v3, &v2) };
     }
+    let only_v3 = "only version 3 accepts this command line";
     match (v2, v3) {
-        (V2::Run(line), V3::Run(..)) if loses_words(&line) => Route::V3Only,
+        (V2::Run(line), V3::Run(..)) if loses_words(&line) => Route::V3Only(only_v3.to_owned()),
         (V2::Run(line), V3::Run(..)) => Route::Either(line),
-        (v2 @ (V2::Run(_) | V2::Help(_) | V2::Version), _) => Route::V2(v2),
-        (_, V3::Run(path, _)) if is_shared(&path) => Route::V3Only,
+        (parsed @ (V2::Run(_) | V2::Help(_) | V2::Version), _) => Route::V2 { parsed, hint: None },
+        (_, V3::Run(path, _)) if is_shared(&path) => {
+            Route::V3Only(renamed_flag(words, 2).map_or(only_v3.to_owned(), |hint| format!("{only_v3}; {hint}")))
+        }
         (_, V3::UnknownSubcommand(path, word)) if is_access(&path) && word == b"remove" => {
             Route::Refused(format!("`remove` is called `delete`. {ACCESS}"))
         }
         (_, V3::UsageError(path, _)) if is_access(&path) => Route::V3 { hint: Some(ACCESS.to_owned()) },
-        (_, V3::Run(path, _) | V3::Help(path) | V3::UsageError(path, _) | V3::UnknownSubcommand(path, _))
+        (_, V3::UsageError(path, _)) if !path.is_empty() && !is_shared(&path) => {
+            Route::V3 { hint: renamed_flag(words, 3) }
+        }
+        (_, V3::Run(path, _) | V3::Help(path) | V3::UnknownSubcommand(path, _))
             if !path.is_empty() && !is_shared(&path) =>
         {
             Route::V3 { hint: None }
@@ -53,8 +68,16 @@ pub fn route(words: &[OsString], is_v2: bool) -> Route {
             "`{word}` is a command of API version 3, and accepts no flags of version 2. `etcdctl options` lists its \
              global flags"
         )),
-        (v2, _) => Route::V2(v2),
+        (parsed, _) => Route::V2 { parsed, hint: renamed_flag(words, 2) },
     }
+}
+
+/// The hint for a global flag that has another name in this version.
+fn renamed_flag(words: &[OsString], version: u8) -> Option<String> {
+    let names = RENAMED.map(|(v2, v3)| if version == 2 { (v3, v2) } else { (v2, v3) });
+    let is_given = |name: &str| words.iter().any(|word| word.to_string_lossy().split('=').next() == Some(name));
+    let (given, own) = names.into_iter().find(|(given, _)| is_given(given))?;
+    Some(format!("in commands of version {version}, {given} is called {own}"))
 }
 
 /// Whether version 2 would ignore a part of a line that version 3 accepts.
@@ -98,8 +121,9 @@ mod tests {
         match route(&line.split(' ').map(OsString::from).collect::<Vec<_>>(), is_v2) {
             Route::V3 { hint: None } => "3",
             Route::V3 { hint: Some(_) } => "3 with a hint",
-            Route::V3Only => "3 with a notice",
-            Route::V2(_) => "2",
+            Route::V3Only(_) => "3 with a notice",
+            Route::V2 { hint: None, .. } => "2",
+            Route::V2 { .. } => "2 with a hint",
             Route::Either(_) => "either",
             Route::Refused(_) => "refused",
         }
@@ -116,6 +140,8 @@ mod tests {
             ("either", "get a|--endpoints a:1 watch a|--debug member list|member remove 1|get -- -a"),
             ("2", "ls|set a --prefix|get -q a|-o json get a|watch a -f|get --zzz|-w json ls|zzz|help|-v|member|backup"),
             ("3 with a hint", "role grant r --path /a --read|user grant a --roles r|-u a:b user list"),
+            ("3 with a hint", "--ca-file a snapshot save b"),
+            ("2 with a hint", "--user a set b c|--cacert=a ls"),
             ("refused", "user remove a|--no-sync put a b"),
         ] {
             lines.split('|').for_each(|line| assert_eq!(routed(line, true), expected, "{line}"));

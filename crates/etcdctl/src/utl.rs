@@ -52,7 +52,11 @@ pub fn is_called() -> bool {
 
 /// Runs the command line of this process and returns the exit code.
 pub fn main() -> ExitCode {
-    report(dispatch(&ETCDUTL, run))
+    let code = report(dispatch(&ETCDUTL, run));
+    if std::env::args_os().nth(1).is_some_and(|word| word == "backup") {
+        crate::out::warning(crate::v2::commands::NO_BACKUP);
+    }
+    code
 }
 
 fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {

@@ -21,4 +21,4 @@ pub const OFFSET: &str = "/quorate/v2/offset";
 pub const DEPTH_MAX: usize = 256;
 /// The cause of the error for all requests while the cluster has a member with a store of its own for this API.
 pub const MIXED_CLUSTER: &str = "API version 2 is not served while a member runs etcd 3.5, which has separate v2 keys; \
-                                 replace all members of that version first";
+                                 copy them with `etcdctl copy-v2`, then replace all members of that version";

@@ -12,6 +12,7 @@ use v2keys::{DEPTH_MAX, Path};
 
 use self::destination::Destination;
 use self::source::{Contents, name};
+use super::cancellation::{Cancellation, Cancelled};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
@@ -34,12 +35,14 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Copies the keys and directories of API version 2, with their TTLs, from a running etcd to the place where Quorate
 serves them. The global flags name the destination, which may be the same cluster. Stop all v2 writers first.
 
-The default path is /. Hidden nodes, whose names begin with _, cannot be listed. They are copied only if a path names
-them, as in `copy-v2 --from URL / /_locks`.
+The default path is /. Hidden nodes, whose names begin with _, cannot be listed. Each is copied only if its full path
+is given, as in `copy-v2 --from URL / /_locks /app/_secret`.
 ",
     ..CommandSpec::new("copy-v2 --from <url> [path...]", "Copies the keys of API version 2 from a running etcd")
         .flags(&[FROM, FROM_CACERT, FROM_CERT, FROM_KEY, FROM_USER, OVERWRITE])
 };
+
+const INCOMPLETE: &str = "The copy is incomplete; repeat it with the same paths and --overwrite";
 
 /// How long a connection to the source may take.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,9 +76,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
         destination.write(contents).await
     };
-    let counts = write
-        .await
-        .map_err(|failure| advise(failure, "The copy is incomplete; repeat it with the same paths and --overwrite"))?;
+    let interrupted = |why: Cancelled| Failure { text: Some("interrupted".to_owned()), ..why.failure("") };
+    let counts = Cancellation::new(None)?.or(write).await.map_err(interrupted).flatten();
+    let counts = counts.map_err(|failure| advise(failure, INCOMPLETE))?;
     out::line(&format!(
         "Copied {} keys and {} directories, {} of them with a TTL, from index {index} of the source",
         counts.keys, counts.directories, counts.expiring
@@ -99,6 +102,11 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         ));
     }
     out::warning("hidden nodes, whose names begin with _, are copied only if they are named as arguments");
+    if source.credentials.is_some() {
+        out::warning(
+            "users are not copied. Unless the destination has authentication, all clients can access the keys",
+        );
+    }
     match source::index(&mut source).await {
         Ok(now) if now == index => {}
         Ok(now) => out::warning(&format!(

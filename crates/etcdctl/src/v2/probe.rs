@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use client::{Client, Config};
 use tokio::time::{Instant, sleep};
+use v2keys::MIXED_CLUSTER;
 
 use super::cluster::{Cluster, served};
 use super::error::Error;
@@ -50,7 +51,7 @@ pub async fn why_unavailable(line: &Line) -> Option<String> {
         for cluster in &clusters {
             let mut reason = None;
             for endpoint in &cluster.endpoints {
-                match examine(cluster, endpoint).await {
+                match examine(line, cluster, endpoint).await {
                     Support::Present => return None,
                     Support::Absent(text) => reason = reason.or(Some(text)),
                     Support::Unclear(_) | Support::Silent => {}
@@ -72,9 +73,9 @@ pub async fn why_unavailable(line: &Line) -> Option<String> {
 }
 
 /// An endpoint that speaks gRPC and still gives no clear response to HTTP serves gRPC alone.
-async fn examine(cluster: &Cluster, endpoint: &Endpoint) -> Support {
-    match ask(cluster, endpoint).await {
-        Support::Unclear(_) if speaks_grpc(cluster, endpoint).await => match ask(cluster, endpoint).await {
+async fn examine(line: &Line, cluster: &Cluster, endpoint: &Endpoint) -> Support {
+    match ask(line, cluster, endpoint).await {
+        Support::Unclear(_) if speaks_grpc(cluster, endpoint).await => match ask(line, cluster, endpoint).await {
             Support::Unclear(why) => {
                 Support::Absent(format!("{} serves only gRPC to this client: {why}", endpoint.url))
             }
@@ -84,7 +85,7 @@ async fn examine(cluster: &Cluster, endpoint: &Endpoint) -> Support {
     }
 }
 
-async fn ask(cluster: &Cluster, endpoint: &Endpoint) -> Support {
+async fn ask(line: &Line, cluster: &Cluster, endpoint: &Endpoint) -> Support {
     let request = Request::get("/v2/members");
     let response = match tokio::time::timeout(cluster.total_timeout, cluster.ask(endpoint, &request)).await {
         Ok(Ok(response)) => response,
@@ -94,6 +95,10 @@ async fn ask(cluster: &Cluster, endpoint: &Endpoint) -> Support {
     let (status, json) = (response.status, response.json());
     let is_v2 = json["members"].is_array() || (status != 404 && json["message"].is_string());
     match served(&endpoint.url, response) {
+        // The keys are those of version 2 although they cannot be read yet. The members are the same in both versions.
+        Err(Error::NoV2(reason)) if reason.ends_with(MIXED_CLUSTER) && line.path[0].name() != "member" => {
+            Support::Present
+        }
         Err(Error::NoV2(reason)) => Support::Absent(reason),
         _ if is_v2 => Support::Present,
         _ => Support::Unclear(format!("HTTP status {status}")),

@@ -179,6 +179,9 @@ fn read_environment(environment: &[(String, String)], values: &mut Values) -> Re
             records.push(record.with("key", variable.as_str()).with("value", text.as_str()));
             continue;
         }
+        if variable == "ETCD_PROXY" {
+            first_error = first_error.or(hint::refuse_proxy(text).map(|refusal| format!("{variable}: {refusal}")));
+        }
         let Some(flag) = FLAGS.iter().find(|flag| flag.has_variable(variable)) else {
             let record = Record::new(Level::Warn, "unrecognized environment variable");
             // Helm charts pass passwords to their scripts in such variables.

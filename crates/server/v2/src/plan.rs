@@ -19,8 +19,8 @@ use store::AlarmKind;
 use store::keys::KeyRange;
 use v2keys::{Action, Path, Record};
 
-/// The highest names of in-order keys that this member has proposed, by the hash of their directory. Concurrent requests
-/// thus get different names.
+/// The highest names of in-order keys that this member has proposed, by the hash of their directory. Concurrent
+/// requests thus get different names.
 static LAST_NAMES: [AtomicU64; 1024] = [const { AtomicU64::new(0) }; _];
 /// After this many conflicts, a write compares no more than its request demands. It would otherwise always lose against
 /// a stream of other writes to the key.
@@ -154,8 +154,8 @@ fn replace(write: &Write, node: Node, conflicts: u32) -> Plan {
 
 /// The comparisons of a write to an existing node.
 ///
-/// Those after [`STRICT_CONFLICTS_MAX`] do not notice a set that has made a new node meanwhile. The write then keeps the
-/// created index of the older one.
+/// Those after [`STRICT_CONFLICTS_MAX`] do not notice a set that has made a new node meanwhile. The write then keeps
+/// the created index of the older one.
 fn guard(write: &Write, node: &Node, conflicts: u32) -> Vec<Compare> {
     let needs_value = write.is_refresh || !write.previous_value.is_empty();
     if node.is_dir() || (write.action == Action::Set && !needs_value) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hyper::Method;
 use jiff::Timestamp;
 use syntax::version::Version;
-use v2keys::{Action, Path, Record};
+use v2keys::{Action, MIXED_CLUSTER, Path, Record};
 
 use crate::fail::{Exit, Failure, Result};
 use crate::v2::cluster::Cluster;
@@ -40,7 +40,6 @@ pub fn name(path: &Path) -> String {
 
 /// Reads the trees at these paths, and the directories above them.
 pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
-    let failed = |what: &str, error| Failure::new(Exit::Error, format!("cannot read {what} from the source: {error}"));
     let mut contents = Contents::default();
     let mut cluster_id = None;
     for (at, path) in paths.iter().enumerate() {
@@ -78,6 +77,16 @@ pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
         contents.offset = contents.nodes.keys().filter_map(order).fold(contents.offset, u64::max);
     }
     Ok(contents)
+}
+
+fn failed(what: &str, error: Error) -> Failure {
+    let text = match error.to_string() {
+        // The server's advice to replace the last members of etcd would lose the keys.
+        text if text.ends_with(MIXED_CLUSTER) => "it is a Quorate member. Name one that still runs etcd".to_owned(),
+        text if text.starts_with("110: ") => format!("{text}. Give a user who may read all keys with --from-user"),
+        text => text,
+    };
+    Failure::new(Exit::Error, format!("cannot read {what} from the source: {text}"))
 }
 
 /// The current index of the source.

@@ -26,6 +26,7 @@ use http::{Method, Request, Response, StatusCode};
 use net::page::{error, full_body, json, method_not_allowed, not_found, redirect};
 use node::Handle;
 use std::io::Write;
+use std::sync::Once;
 use syntax::version;
 
 /// The OpenAPI document of the gateway. etcd serves none.
@@ -128,6 +129,10 @@ async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Byt
     };
     let is_known = path == "/health" || is_probe(path) || (path == "/version" && listener == Listener::Client);
     if !is_known {
+        if listener == Listener::Client && path.starts_with(v2::PREFIX) {
+            static ADVICE: Once = Once::new();
+            ADVICE.call_once(|| tracing::info!("a client has asked for API version 2, which needs --enable-v2"));
+        }
         return not_found();
     }
     if head.method != Method::GET {

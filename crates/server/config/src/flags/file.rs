@@ -110,7 +110,14 @@ impl Settings {
             }
             match FLAGS.iter().find(|flag| keys(flag).any(|known| known.eq_ignore_ascii_case(&key))) {
                 Some(flag) => self.set(flag, key, entry)?,
-                None => self.warn_unknown(&key, entry),
+                None => {
+                    if let ("proxy", Tree::Scalar { text, .. }) = (key.as_str(), &entry.node.value)
+                        && let Some(refusal) = hint::refuse_proxy(text)
+                    {
+                        return Err((entry.line, format!("{key}: {refusal}")));
+                    }
+                    self.warn_unknown(&key, entry);
+                }
             }
         }
         Ok(())

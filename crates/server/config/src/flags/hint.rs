@@ -46,6 +46,11 @@ pub(crate) fn unknown_key(key: &str) -> String {
     closest(&typed, FLAGS.iter().flat_map(keys)).map_or_else(String::new, |known| format!("did you mean {known}?"))
 }
 
+/// The error for a value of the removed setting `proxy` that asks for a proxy. A member must not start in its place.
+pub(crate) fn refuse_proxy(value: &str) -> Option<String> {
+    ["on", "readonly"].contains(&value.trim()).then(|| format!("this setting {}", removed("proxy")))
+}
+
 /// What to do about one of the [`REMOVED`] flags.
 fn removed(name: &str) -> &'static str {
     match name {

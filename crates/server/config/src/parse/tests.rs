@@ -209,6 +209,17 @@ fn an_invalid_variable_is_named_in_the_error() {
 }
 
 #[test]
+fn no_member_starts_in_place_of_a_v2_proxy() {
+    for (value, is_refused) in [("on", true), ("readonly", true), ("off", false)] {
+        let read = |_: &str| Ok(format!("proxy: {value}").into_bytes());
+        let in_file = parse_with(&arguments("--config-file etcd.yml"), &[], &read);
+        for outcome in [parse(&[], &environment(&[("ETCD_PROXY", value)])), in_file] {
+            assert_eq!(outcome.err().map(|exit| exit.message.contains("the v2 proxy")), is_refused.then_some(true));
+        }
+    }
+}
+
+#[test]
 fn unsupported_flags_accept_only_their_default() {
     for line in ["--discovery-token /x", "--discovery-srv=example.com"] {
         let exit = exit(line);

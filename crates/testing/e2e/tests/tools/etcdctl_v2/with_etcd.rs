@@ -113,5 +113,7 @@ fn a_cluster_with_etcd_3_5_gives_its_reason() {
     shell.ok("put a 1");
     let refused = testkit::poll(|| shell.run("ls"), |ran| ran.stderr.contains("etcd 3.5"));
     assert_eq!(refused.exit, 4);
-    assert_eq!(shell.says("get a", 0, "etcd 3.5"), "a\n1\n");
+    shell.says("get a", 4, "etcd 3.5");
+    assert_eq!(shell.says("member list", 0, "using API version 3").lines().count(), 2);
+    shell.says(&format!("copy-v2 --from {}", url(&etcd)), 1, "Name one that still runs etcd");
 }
