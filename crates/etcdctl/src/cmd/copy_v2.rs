@@ -77,7 +77,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         destination.write(contents).await
     };
     let interrupted = |why: Cancelled| Failure { text: Some("interrupted".to_owned()), ..why.failure("") };
-    let counts = Cancellation::new(None)?.or(write).await.map_err(interrupted).flatten();
+    let mut cancellation = Cancellation::new(None)?;
+    let counts = cancellation.or(write).await.map_err(interrupted).flatten();
     let counts = counts.map_err(|failure| advise(failure, INCOMPLETE))?;
     out::line(&format!(
         "Copied {} keys and {} directories, {} of them with a TTL, from index {index} of the source",
@@ -107,7 +108,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             "users are not copied. Unless the destination has authentication, all clients can access the keys",
         );
     }
-    match source::index(&mut source).await {
+    match cancellation.or(source::index(&mut source)).await.map_err(|why| why.failure(""))? {
         Ok(now) if now == index => {}
         Ok(now) => out::warning(&format!(
             "the source changed during the copy, from index {index} to {now}. Unless keys only expired, stop its \
