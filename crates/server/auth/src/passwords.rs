@@ -205,6 +205,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_a_verified_password_is_recalled_and_only_at_its_source() {
+        let (passwords, other) = (passwords(4), Some(IpAddr::from([127, 0, 0, 2])));
+        let hash = stored(&passwords, "secret").await;
+        for (password, matches) in [("wrong", false), ("secret", true)] {
+            let verified = passwords.verify_and_remember(None, "ann", password.into(), Some(hash.clone())).await;
+            assert_eq!((verified, passwords.recalls(None, "ann", password, &hash)), (Ok(matches), matches));
+        }
+        assert!(!passwords.recalls(other, "ann", "secret", &hash));
+    }
+
+    #[tokio::test]
     async fn guesses_are_queued_apart_and_do_not_lock_the_user_out() {
         let (passwords, start) = (passwords(4), Instant::now());
         let hash = stored(&passwords, "secret").await;
