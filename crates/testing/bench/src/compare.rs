@@ -91,7 +91,8 @@ pub fn run(plan: &Plan) -> Result<bool> {
     std::fs::create_dir_all(&plan.directory).with_context(|| format!("creating {}", plan.directory.display()))?;
     let machine = Machine::here(&plan.directory);
     // Record this first, because the programs may be rebuilt during the run.
-    let origin = Origin::of(Side::BOTH.map(|side| (side, plan.program(side))))?;
+    let with_v2 = plan.etcd_v2.as_deref().filter(|_| plan.wants(V2)).map(|program| (Side::Etcd, program));
+    let origin = Origin::of(Side::BOTH.map(|side| (side, plan.program(side))).into_iter().chain(with_v2))?;
     let keyspace = Rc::new(Keyspace::new(plan.keys, plan.value_bytes));
     let mut findings = Findings::default();
     for round in 1..=plan.rounds {

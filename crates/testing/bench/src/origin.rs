@@ -37,7 +37,7 @@ pub struct Program {
 impl Origin {
     /// # Errors
     /// When a program cannot be read.
-    pub fn of(programs: [(Side, &Path); 2]) -> Result<Self> {
+    pub fn of<'a>(programs: impl IntoIterator<Item = (Side, &'a Path)>) -> Result<Self> {
         let program = |(side, path): (Side, &Path)| {
             let sha256 = sha256(path).with_context(|| format!("reading {}", path.display()))?;
             Ok(Program { side, path: path.to_owned(), sha256 })
@@ -90,8 +90,8 @@ mod tests {
         let (short, long) = (directory.join("short"), directory.join("long"));
         std::fs::write(&short, b"abc").unwrap();
         std::fs::write(&long, vec![b'a'; 1_000_000]).unwrap();
-        let origin = Origin::of([(Side::Ours, &short), (Side::Etcd, &long)]);
-        let missing = Origin::of([(Side::Ours, &short), (Side::Etcd, &directory.join("none"))]);
+        let origin = Origin::of([(Side::Ours, short.as_path()), (Side::Etcd, long.as_path())]);
+        let missing = Origin::of([(Side::Ours, short.as_path()), (Side::Etcd, &directory.join("none"))]);
         std::fs::remove_dir_all(&directory).unwrap();
         let origin = origin.unwrap();
         // The test vectors of FIPS 180-4.
