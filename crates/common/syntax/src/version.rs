@@ -6,6 +6,11 @@ use std::fmt;
 pub const SERVER: &str = "3.7.4";
 /// The oldest cluster version that this server supports.
 pub const MIN_CLUSTER: &str = "3.0.0";
+/// The oldest etcd that can be in one cluster with this server.
+pub const OLDEST_ETCD: Version = Version { major: 3, minor: 5, patch: 0 };
+/// As the target of `Downgrade` with the action `ENABLE`, this asks Quorate to raise the cluster version instead. etcd
+/// refuses it as a malformed version, and changes nothing.
+pub const FINISH_MIGRATION: &str = "finish-migration";
 
 /// A semantic version without pre-release parts, as members exchange it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,6 +10,7 @@ mod lease;
 mod maintenance;
 mod members;
 mod retry_buffer;
+mod version;
 
 pub use error::{Error, Unavailable};
 pub use retry_buffer::RetryBuffer;

@@ -4,7 +4,7 @@
 //! refused peer retries ten times a second, so the log lines with its id, address and the reason are rate-limited.
 
 use super::frame::StreamKind;
-use super::headers::{BOUND_TERM_HEADER, header, lacks_auth, set};
+use super::headers::{BOUND_TERM_HEADER, header, lacks_auth, set, set_versions};
 use super::outbox::StreamBody;
 use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
@@ -84,7 +84,14 @@ impl Refusal {
 /// Handles a peer's request for a stream, on which this member then sends messages to it.
 pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
     let mut response = match open_stream(transport, path, request.headers()) {
-        Ok(body) => Response::new(Either::Right(body)),
+        Ok(body) => {
+            let mut response = Response::new(Either::Right(body));
+            let remotes = transport.remotes.load();
+            let others = remotes.members.keys().filter_map(|&id| Some((id, remotes.version_of(id)?)));
+            let own = Version::parse(version::SERVER).map(|version| (transport.identity.member_id, version));
+            set_versions(response.headers_mut(), others.chain(own));
+            response
+        }
         Err(refusal) => refused(transport, request, refusal),
     };
     set(response.headers_mut(), "x-server-version", version::SERVER);

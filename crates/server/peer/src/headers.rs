@@ -1,6 +1,7 @@
 //! HTTP headers of requests and responses between members.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use syntax::Version;
 
 /// Sent by members that append a bound proposal only in its term ([`raft::Raft::binding_term`]). Other members would
 /// append it in any term, so they are not sent such proposals.
@@ -8,6 +9,22 @@ pub(super) const BOUND_TERM_HEADER: &str = "x-quorate-binds";
 
 /// Sent by members that apply entries about users and roles.
 pub(super) const AUTH_HEADER: &str = "x-quorate-auth";
+
+/// In the response that opens a stream: the versions of the members that the sender knows, as `id=version,…`. A member
+/// that restarts learns from it what an unreachable member last ran.
+const VERSIONS_HEADER: &str = "x-quorate-versions";
+
+/// Sets [`VERSIONS_HEADER`].
+pub(super) fn set_versions(headers: &mut HeaderMap, versions: impl Iterator<Item = (u64, Version)>) {
+    let pairs: Vec<String> = versions.map(|(id, version)| format!("{id:x}={version}")).collect();
+    set(headers, VERSIONS_HEADER, &pairs.join(","));
+}
+
+/// Reads [`VERSIONS_HEADER`]. Malformed pairs are skipped.
+pub(super) fn versions(headers: &HeaderMap) -> Vec<(u64, Version)> {
+    let pairs = header(headers, VERSIONS_HEADER).unwrap_or_default().split(',').filter_map(|pair| pair.split_once('='));
+    pairs.filter_map(|(id, version)| Some((u64::from_str_radix(id, 16).ok()?, Version::parse(version)?))).collect()
+}
 
 /// Whether the sender is a version of Quorate without authentication. etcd sends neither header.
 pub(super) fn lacks_auth(headers: &HeaderMap) -> bool {

@@ -62,7 +62,7 @@ pub use lease::ForwardError;
 pub use local::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink, SnapshotWriter,
 };
-pub use membership::{Cluster, fetch_cluster};
+pub use membership::{Cluster, Versions, fetch_cluster, fetch_versions};
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use net::inline_poll::{self, InlineConnection};
@@ -206,9 +206,10 @@ impl Peers {
         self.transport.remotes.load().members.values().find(|remote| remote.lacks_auth()).map(|remote| remote.id)
     }
 
-    /// The lowest version with which another member last connected.
-    pub fn oldest_version(&self) -> Option<Version> {
-        self.transport.remotes.load().members.values().filter_map(|remote| remote.version()).min()
+    /// The version with which a member last connected. If it has not connected since this member started, the lowest
+    /// version that other members have reported for it.
+    pub fn version_of(&self, id: u64) -> Option<Version> {
+        self.transport.remotes.load().version_of(id)
     }
 
     /// The measurements of the links to the other members.

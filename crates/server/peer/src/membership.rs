@@ -1,8 +1,9 @@
-//! Fetches the member list of a cluster from one of its members.
+//! Fetches the member list and the versions of a cluster from one of its members.
 
 use net::{Dialer, http_client};
 use std::time::Duration;
 use store::roster::{self, Member};
+use syntax::Version;
 
 /// A cluster as one of its members reports it.
 #[derive(Debug)]
@@ -33,4 +34,21 @@ pub async fn fetch_cluster(dialer: &Dialer, url: &str, timeout: Duration) -> Res
     let members: Result<Vec<Member>, _> =
         list.iter().map(|one| roster::member_from_json(one.get().as_bytes())).collect();
     Ok(Cluster { id, members: members.map_err(|error| error.to_string())? })
+}
+
+/// The versions that a member reports.
+#[derive(Clone, Copy, Debug)]
+pub struct Versions {
+    /// The version of its program.
+    pub server: Version,
+    /// The cluster version that it has applied, if any.
+    pub cluster: Option<Version>,
+}
+
+/// Fetches the versions from a peer URL. Returns `None` if there is no valid response.
+pub async fn fetch_versions(dialer: &Dialer, url: &str, timeout: Duration) -> Option<Versions> {
+    let response = http_client::get(dialer, url, "/version", timeout).await.ok()?;
+    let json: serde_json::Value = serde_json::from_slice(response.body()).ok()?;
+    let read = |name: &str| json[name].as_str().and_then(Version::parse);
+    Some(Versions { server: read("etcdserver")?, cluster: read("etcdcluster") })
 }

@@ -11,9 +11,9 @@ use hyper::body::Incoming;
 use tokio::time::Instant;
 
 use super::frame::{Decoder, FrameError, Received, StreamKind};
-use super::refusals;
 use super::remote::{Remote, count};
 use super::transport::Transport;
+use super::{headers, refusals};
 use net::http_client::{self, Connection, RequestError};
 use syntax::hex;
 
@@ -104,7 +104,10 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
         Err(_) => return Err(StreamError::Timeout(transport.timeouts.read)),
     };
     match response.status() {
-        StatusCode::OK => Ok(response.into_body()),
+        StatusCode::OK => {
+            remote.set_reported_versions(headers::versions(response.headers()));
+            Ok(response.into_body())
+        }
         // A proxy or another server at the peer's URL may use this status too.
         StatusCode::GONE if transport.is_same_cluster(response.headers()) == Some(true) => Err(StreamError::Removed),
         StatusCode::NOT_FOUND => Err(StreamError::NotFound(hex(remote.id), hex(transport.identity.member_id))),

@@ -76,6 +76,8 @@ pub(super) struct Remote {
     lacks_auth: AtomicBool,
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
+    /// The versions of members that the peer knew when this member last connected to it.
+    reported_versions: Mutex<Vec<(u64, Version)>>,
     round_trips: Mutex<RoundTrips>,
     /// The peer's time in its latest response to a probe, and when that arrived.
     clock: Mutex<Option<(SystemTime, Instant)>>,
@@ -121,6 +123,7 @@ impl Remote {
             counters: Counters::default(),
             lacks_auth: AtomicBool::new(false),
             version: Mutex::default(),
+            reported_versions: Mutex::default(),
             round_trips: Mutex::default(),
             clock: Mutex::default(),
             stopped: AtomicBool::new(false),
@@ -144,6 +147,15 @@ impl Remote {
 
     pub fn set_version(&self, version: Option<Version>) {
         *lock(&self.version) = version;
+    }
+
+    /// The version that the peer has reported for the member `id`.
+    pub fn reported_version(&self, id: u64) -> Option<Version> {
+        lock(&self.reported_versions).iter().find(|(member, _)| *member == id).map(|(_, version)| *version)
+    }
+
+    pub fn set_reported_versions(&self, versions: Vec<(u64, Version)>) {
+        *lock(&self.reported_versions) = versions;
     }
 
     /// Records the round-trip time of a probe that has just succeeded, and the peer's time in its response.

@@ -46,6 +46,12 @@ pub(super) struct Remotes {
 }
 
 impl Remotes {
+    /// See [`Peers::version_of`](crate::Peers::version_of).
+    pub fn version_of(&self, id: u64) -> Option<syntax::Version> {
+        let reported = || self.members.values().filter_map(|peer| peer.reported_version(id)).min();
+        self.members.get(&id)?.version().or_else(reported)
+    }
+
     pub fn get(&self, id: u64) -> Option<&Arc<Remote>> {
         self.members.get(&id).or_else(|| self.unlisted.iter().find(|sender| sender.id == id))
     }

@@ -16,10 +16,23 @@ pub(crate) fn check(handle: &Handle, view: &View) -> Result<(), Error> {
     if handle.is_corrupt() {
         return Err(node::Error::from(Refusal::Corrupt).into());
     }
-    // A new cluster has the minimum version until all members have started. Only the links tell more then.
-    let decided = view.roster().cluster_version().filter(|text| *text != version::MIN_CLUSTER);
-    match decided.and_then(Version::parse).or_else(|| handle.peers().oldest_version()) {
-        Some(oldest) if oldest < WITHOUT_V2_STORE => Err(Error::new(Code::Internal, v2keys::MIXED_CLUSTER)),
-        _ => Ok(()),
+    if may_have_v2_store(handle, view) {
+        return Err(Error::new(Code::Internal, v2keys::MIXED_CLUSTER));
     }
+    Ok(())
+}
+
+/// Whether a member may run etcd 3.5. The cluster version can stay at 3.5 after the last such member is replaced.
+fn may_have_v2_store(handle: &Handle, view: &View) -> bool {
+    // A new cluster has the minimum version until all members have started.
+    let decided = view.roster().cluster_version().filter(|text| *text != version::MIN_CLUSTER).and_then(Version::parse);
+    if decided >= Some(WITHOUT_V2_STORE) {
+        return false;
+    }
+    let mut others = view.roster().members().filter(|member| member.id != handle.settings().member_id);
+    others.any(|member| match handle.peers().version_of(member.id) {
+        Some(version) => version < WITHOUT_V2_STORE,
+        // A member without client URLs has never served.
+        None => decided.is_some() && !member.client_urls.is_empty(),
+    })
 }

@@ -91,6 +91,7 @@ pub(super) async fn downgrade(permit: Permit<'_>, request: DowngradeRequest) -> 
     let handle = permit.handle();
     let version = match DowngradeAction::try_from(request.action) {
         Ok(DowngradeAction::Validate) => handle.check_downgrade(&request.version).await.map(|(current, _)| current),
+        Ok(DowngradeAction::Enable) if request.version == version::FINISH_MIGRATION => handle.finish_migration().await,
         Ok(DowngradeAction::Enable) => handle.begin_downgrade(&request.version).await,
         Ok(DowngradeAction::Cancel) => handle.cancel_downgrade().await,
         Err(_) => return Err(Status::new(Code::Unknown, "etcdserver: unknown method")),

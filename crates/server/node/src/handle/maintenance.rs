@@ -113,7 +113,7 @@ impl Handle {
     }
 
     fn cluster_version(&self) -> Option<Version> {
-        self.view().roster().cluster_version().and_then(Version::parse)
+        self.version_state().known
     }
 
     fn is_downgraded(&self) -> bool {
