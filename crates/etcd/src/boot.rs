@@ -8,6 +8,7 @@ mod errors;
 mod identity;
 mod ignored;
 mod import;
+mod old_etcd;
 mod refusals;
 mod tuning;
 mod wal_dir;

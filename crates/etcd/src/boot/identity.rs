@@ -3,12 +3,13 @@
 //! This module writes nothing.
 
 use super::errors::{unreadable, with_cluster_hint};
+use super::old_etcd::refuse_old_etcd;
 use super::refusals::{
     PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost, refuse_many_learners,
 };
 use super::{data_dir, import, wal_dir};
 use config::{ClusterState, Config, InitialCluster};
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{join_all, try_join, try_join_all};
 use member::boot::Start;
 use member::log::Identity;
 use net::Dialer;
@@ -111,7 +112,9 @@ async fn plan_new(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
         .ok_or_else(|| format!("couldn't find local name {:?} in the initial cluster configuration", config.name))?;
     let identity = Identity { member_id: me.id, cluster_id };
     let others = members.values().filter(|member| member.id != me.id);
-    try_join_all(others.map(|member| refuse_bootstrapped(config, dialer, member, identity))).await?;
+    let versions = refuse_old_etcd(dialer, others.clone().flat_map(|member| &member.peer_urls).collect());
+    try_join(versions, try_join_all(others.map(|member| refuse_bootstrapped(config, dialer, member, identity))))
+        .await?;
     let changes = members.values().map(bootstrap_change).collect();
     Ok(Plan { identity, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
 }
@@ -144,6 +147,7 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
             Err(reason) => reasons.push(format!("{url}: {reason}")),
         }
     }
+    refuse_old_etcd(dialer, remotes.iter().map(|(url, _)| *url).collect()).await?;
     // A lagging peer may not know that this member has run, so every list is checked for that.
     let check_lost = |plan: &Plan| {
         let mut peers = remotes.iter().filter(|(_, remote)| remote.id == plan.identity.cluster_id);

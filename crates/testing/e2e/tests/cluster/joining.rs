@@ -21,6 +21,45 @@ async fn serve_members(listener: TcpListener, members: String) {
     }
 }
 
+/// Answers `/version` with this page and all else with an empty list, and sends the path of each request.
+async fn serve_version(listener: TcpListener, page: String, paths: std::sync::mpsc::Sender<String>) {
+    while let Ok((stream, _)) = listener.accept().await {
+        let (page, paths) = (page.clone(), paths.clone());
+        let respond = service_fn(move |request: http::Request<_>| {
+            let path = request.uri().path();
+            paths.send(path.to_owned()).expect("the test is running");
+            let body = Bytes::from(if path == "/version" { page.clone() } else { "[]".to_owned() });
+            std::future::ready(Response::builder().header("x-etcd-cluster-id", "c1").body(Full::new(body)))
+        });
+        tokio::spawn(Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), respond));
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_of_etcd_3_4_is_not_joined() {
+    for (state, server, version, reason) in [
+        ("existing", "3.4.23", "3.4.0", "runs etcd 3.4.23"),
+        ("existing", "3.5.33", "3.4.0", "has the cluster version 3.4.0"),
+        ("new", "3.4.23", "not_decided", "runs etcd 3.4.23"),
+    ] {
+        let mut cluster = Cluster::plan("etcd-3.4", 2, &["--initial-cluster-state", state]);
+        let listener =
+            TcpListener::bind(("127.0.0.1", cluster.members[0].peer_port)).await.expect("the reserved port is free");
+        let page = format!(r#"{{"etcdserver":"{server}","etcdcluster":"{version}"}}"#);
+        let (sender, paths) = std::sync::mpsc::channel();
+        let mock = tokio::spawn(serve_version(listener, page, sender));
+
+        let member = &mut cluster.members[1];
+        member.start();
+        assert_eq!(member.ended().await.code(), Some(1));
+        let last = member.log_tail(1);
+        assert!(last.contains(reason) && last.contains("upgrade all members to etcd 3.5 first"), "{last}");
+        assert!(!member.data.exists(), "something was written");
+        assert!(paths.try_iter().all(|path| path == "/version" || path == "/members"));
+        mock.abort();
+    }
+}
+
 /// With a different limit, the member would refuse changes that the others apply, and compute different quorums.
 #[tokio::test]
 async fn a_cluster_with_more_learners_than_the_limit_is_not_joined() {
