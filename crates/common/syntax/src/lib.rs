@@ -3,6 +3,7 @@
 //! Everything here is a pure function. Error messages are those of etcd and Go, because scripts depend on them.
 
 pub mod go;
+pub mod member_list;
 pub mod url;
 pub mod version;
 

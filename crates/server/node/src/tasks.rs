@@ -5,10 +5,12 @@ mod cluster;
 mod cluster_version;
 mod compactor;
 mod leaderless;
+mod member_lists;
 mod upkeep;
 
 pub use cluster::{await_version, complete_first_start, create_initial_links, follow_roster, publish, removed};
 pub use cluster_version::maintain_version;
 pub use compactor::{Retention, auto_compact};
 pub use leaderless::report_missing_leader;
+pub use member_lists::compare_member_lists;
 pub use upkeep::{auto_disarm_nospace, promote_learners};
