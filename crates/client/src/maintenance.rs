@@ -10,13 +10,23 @@ use proto::etcdserverpb::{
 use proto::methods::path;
 
 use crate::Client;
-use crate::call::Retry;
-use crate::error::Result;
+use crate::call::{Retry, refused_by_learner};
+use crate::error::{Code, Result};
 
 impl Client {
     /// The status of the member that serves the call.
     pub async fn status(&self) -> Result<StatusResponse> {
         self.unary(path::STATUS, Retry::Safe, StatusRequest {}).await
+    }
+
+    /// Whether the member that serves the call runs Quorate. Every build of it has gRPC reflection, and etcd has none.
+    pub async fn is_quorate(&self) -> Result<bool> {
+        // An empty request is invalid, which only a server with that service notices.
+        match self.unary::<(), ()>(path::REFLECTION, Retry::Never, ()).await {
+            Err(error) if error.code() == Some(Code::Unimplemented) => Ok(false),
+            Err(error) if error.code() != Some(Code::InvalidArgument) && !refused_by_learner(&error) => Err(error),
+            _ => Ok(true),
+        }
     }
 
     /// A checksum of the member's history up to a revision; 0 is the current one.

@@ -1,4 +1,4 @@
-//! The metrics of a member. This is the only request that uses HTTP/1 instead of gRPC.
+//! The metrics and the versions of a member. These are the only requests that use HTTP/1 instead of gRPC.
 
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
@@ -21,6 +21,15 @@ impl Client {
     /// Fetches `/metrics` from the first endpoint, in Prometheus' text format. Uses a separate connection and does not
     /// retry.
     pub async fn metrics(&self) -> Result<String> {
+        self.page("/metrics").await
+    }
+
+    /// Fetches `/version` in the same way: JSON with the versions of the server and of the cluster.
+    pub async fn version_page(&self) -> Result<String> {
+        self.page("/version").await
+    }
+
+    async fn page(&self, path: &str) -> Result<String> {
         let config = self.config();
         let endpoint = config.endpoints.first().map_or("", String::as_str);
         let address = Address::of(endpoint)?;
@@ -31,23 +40,29 @@ impl Client {
         };
         let dialer = Dialer::new(config, endpoint, address, tls)?;
         let connect_deadline = Instant::now() + config.connect_timeout;
-        let fetch =
-            async { get(&dialer, &host, connect_deadline).await.map_err(|reason| unreachable(endpoint, &reason)) };
+        let fetch = async {
+            get(&dialer, &host, path, connect_deadline).await.map_err(|reason| unreachable(endpoint, &reason))
+        };
         with_deadline(self.deadline(), fetch).await
     }
 }
 
 /// Returns the response body.
-async fn get(dialer: &Dialer, host: &str, connect_deadline: Instant) -> std::result::Result<String, String> {
+async fn get(
+    dialer: &Dialer,
+    host: &str,
+    path: &str,
+    connect_deadline: Instant,
+) -> std::result::Result<String, String> {
     let stream = dialer.connect(connect_deadline).await?;
     let broken = |error: hyper::Error| error.to_string();
     let (mut requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     // The task exits after the last request. Connection errors are reported by the request.
     tokio::spawn(connection);
-    let request = Request::get("/metrics").header(HOST, host).body(Empty::<&[u8]>::new());
+    let request = Request::get(path).header(HOST, host).body(Empty::<&[u8]>::new());
     let response = requests.send_request(request.map_err(|error| error.to_string())?).await.map_err(broken)?;
     if response.status() != StatusCode::OK {
-        return Err(format!("/metrics returned {}", response.status()));
+        return Err(format!("{path} returned {}", response.status()));
     }
     let body =
         Limited::new(response.into_body(), METRICS_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;

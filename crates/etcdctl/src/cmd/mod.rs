@@ -21,6 +21,7 @@ pub mod lease;
 pub mod lock;
 pub mod make_mirror;
 pub mod member;
+pub mod migration;
 pub mod move_leader;
 pub mod options;
 pub mod put;
@@ -73,6 +74,7 @@ const GROUPS: &[Group] = &[
             defrag::COMMAND,
             snapshot::COMMAND,
             downgrade::COMMAND,
+            migration::COMMAND,
         ],
     },
     Group { title: "Concurrency commands", commands: &[lock::COMMAND, elect::COMMAND] },
@@ -138,6 +140,8 @@ pub async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<
         ["downgrade", "validate"] => downgrade::validate(matches).await,
         ["downgrade", "enable"] => downgrade::enable(matches).await,
         ["downgrade", "cancel"] => downgrade::cancel(matches).await,
+        ["migration", "status"] => migration::status(matches).await,
+        ["migration", "finish"] => migration::finish(matches).await,
         ["snapshot", "save"] => snapshot::save::run(matches).await,
         ["snapshot", "status"] => snapshot::legacy::status(matches),
         ["snapshot", "restore"] => snapshot::legacy::restore(matches),

@@ -19,7 +19,9 @@ mod table;
 
 pub use answer::{Answer, Health};
 pub use auth::AuthChange;
-pub use style::{Format, Style};
+pub use rows::Table;
+pub use style::{Format, Style, unsupported};
+pub use table::draw;
 
 use crate::fail::Result;
 use crate::out;

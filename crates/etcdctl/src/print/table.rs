@@ -20,7 +20,7 @@ pub fn text(answer: &Answer) -> Result<String> {
 }
 
 /// Draws a table with centred upper-case titles and right-aligned cells.
-fn draw(table: rows::Table) -> String {
+pub fn draw(table: rows::Table) -> String {
     let mut builder = Builder::default();
     let title = |title: &&str| title.to_uppercase().replace('_', " ");
     builder.push_record(table.titles.iter().map(title));

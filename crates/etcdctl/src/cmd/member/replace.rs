@@ -5,7 +5,7 @@
 
 mod errors;
 mod link;
-mod liveness;
+pub mod liveness;
 mod marker;
 mod plan;
 mod waiting;

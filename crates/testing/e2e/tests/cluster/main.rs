@@ -17,6 +17,7 @@ mod leases;
 mod locks;
 mod majority;
 mod membership;
+mod migration;
 mod not_ready;
 mod notify;
 mod playground;

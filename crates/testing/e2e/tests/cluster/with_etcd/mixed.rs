@@ -2,6 +2,7 @@
 //! goes through every member. All watchers receive the same events, and all members have the same hash at every checked
 //! revision.
 
+use crate::migration::cluster_version;
 use client::{Client, Watcher};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
@@ -15,7 +16,7 @@ use proto::mvccpb::Event;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, Member, grpc, http1};
+use testkit::{Cluster, grpc, http1};
 
 fn put(key: String, value: String, lease: i64) -> PutRequest {
     PutRequest { key: key.into(), value: value.into(), lease, ..PutRequest::default() }
@@ -246,12 +247,6 @@ async fn a_snapshot_from_etcd_to_ours() {
 #[tokio::test]
 async fn a_snapshot_from_ours_to_etcd() {
     snapshot("mixed-to-etcd", [true, true, false], 0, 2).await;
-}
-
-/// The current cluster version on this member.
-async fn cluster_version(member: &Member) -> String {
-    let page = http1::get(member.client_port, "/version").await.json();
-    page["etcdcluster"].as_str().expect("a version").to_owned()
 }
 
 /// A downgrade is enabled through an etcd member, carried out by a Quorate leader, and cancelled.

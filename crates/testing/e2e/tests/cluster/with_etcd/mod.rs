@@ -5,6 +5,7 @@ mod auth_off;
 mod fenced;
 mod learners;
 mod locks_compared;
+mod migration;
 mod mixed;
 mod since_3_5;
 mod v2;

@@ -1,5 +1,6 @@
 //! API version 2 in a cluster with etcd's own members.
 
+use crate::migration::cluster_version;
 use testkit::v2::{self, ENABLE, succeed, wait};
 use testkit::{Cluster, etcd_3_5, etcd_3_7, http1, our_program, until};
 
@@ -20,10 +21,51 @@ async fn requests_are_refused_until_the_last_member_of_3_5_is_replaced() {
     }
     succeed(cluster.members[0].client_port, "PUT /old").await;
 
+    crate::migration::await_version(&cluster, "3.5.0").await;
+
+    // A restart does not hide the member of 3.5 while it is down.
+    cluster.make_leader(2).await;
     cluster.members[0].kill();
+    restart(&mut cluster, 1).await;
+    assert!(is_refused(port).await);
+
     cluster.members[0].program = our_program();
     cluster.start_all();
+    cluster.leader().await;
     until("the API is served", async || v2::ask(port, "PUT /a").await.status.is_success().then_some(())).await;
+    assert_eq!(cluster_version(&cluster.members[1]).await, "3.5.0");
+
+    // Neither does a Quorate member that is down count as one of 3.5.
+    cluster.members[0].kill();
+    succeed(port, "PUT /b").await;
+    restart(&mut cluster, 1).await;
+    succeed(port, "PUT /c").await;
+}
+
+#[tokio::test]
+async fn requests_are_refused_again_when_a_member_of_3_5_joins() {
+    let programs = vec![etcd_3_5("etcd"), etcd_3_5("etcd")];
+    let mut cluster = Cluster::plan_of("v2-3.5-again", programs, &[ENABLE]);
+    cluster.start_first(1).await;
+    crate::migration::await_version(&cluster, "3.5.0").await;
+    cluster.members[0].program = our_program();
+    restart(&mut cluster, 0).await;
+    let port = cluster.members[0].client_port;
+    cluster.members[0].client().member_add_as_learner(vec![cluster.members[1].peer_url()]).await.expect("a learner");
+    succeed(port, "PUT /a").await;
+
+    cluster.start_all();
+    until("the API is refused", async || is_refused(port).await.then_some(())).await;
+}
+
+async fn restart(cluster: &mut Cluster, number: usize) {
+    cluster.members[number].kill();
+    cluster.members[number].start();
+    cluster.leader().await;
+}
+
+async fn is_refused(port: u16) -> bool {
+    v2::ask(port, "GET /a").await.text().contains("while a member runs etcd 3.5")
 }
 
 #[tokio::test]

@@ -1,0 +1,183 @@
+//! Decides from a [`Survey`] whether one more member may be stopped, and what the next step is.
+
+use std::collections::BTreeSet;
+
+use proto::etcdserverpb::Member;
+use syntax::version::{self, OLDEST_ETCD, Version};
+
+use super::hashes::Hash;
+use super::survey::Survey;
+
+/// The oldest release of each minor version that applies all entries as Quorate does (COMPAT.md).
+const REQUIRED: [Version; 3] = [
+    Version { major: 3, minor: 5, patch: 33 },
+    Version { major: 3, minor: 6, patch: 14 },
+    Version { major: 3, minor: 7, patch: 1 },
+];
+/// With fewer voters, a cluster has no quorum while one of them is stopped.
+const VOTERS_MIN: usize = 3;
+
+/// The result of the checks.
+pub struct Verdict {
+    /// Why the next step is not safe. Empty if it is.
+    pub problems: Vec<String>,
+    /// Facts that do not make it unsafe.
+    pub notes: Vec<String>,
+    /// What to do next.
+    pub next_step: String,
+}
+
+/// Runs all checks.
+pub fn judge(survey: &Survey) -> Verdict {
+    let problems = [members(survey), cluster(survey), lists(survey), hashes(survey)].concat();
+    let mut notes = Vec::new();
+    if survey.members.iter().filter(|(member, _)| !member.is_learner).count() < VOTERS_MIN {
+        notes.push("with fewer than three voters, the cluster is unavailable while one of them is stopped".to_owned());
+    }
+    for (member, _) in survey.reachable().filter(|(_, answers)| answers.status.is_learner) {
+        notes.push(format!("{} is a learner, so its hash and its member list cannot be read", name(member)));
+    }
+    Verdict { next_step: next_step(survey, problems.is_empty()), problems, notes }
+}
+
+/// The name of a member, or its id if it has not published one.
+fn name(member: &Member) -> String {
+    if member.name.is_empty() { syntax::hex(member.id) } else { member.name.clone() }
+}
+
+fn members(survey: &Survey) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (member, answers) in &survey.members {
+        let name = name(member);
+        match answers {
+            Err(reason) => problems.push(format!("{name} is unreachable: {reason}")),
+            Ok(answers) => {
+                if answers.lag > 0 {
+                    problems.push(format!("{name} is {} entries behind; wait until it has caught up", answers.lag));
+                }
+                let text = &answers.status.version;
+                let advice = release_advice(text).filter(|_| !answers.is_quorate);
+                problems.extend(advice.map(|advice| format!("{name} runs etcd {text}; {advice}")));
+            }
+        }
+    }
+    problems
+}
+
+/// What to do about a release of etcd that must not be in one cluster with Quorate.
+fn release_advice(text: &str) -> Option<String> {
+    let version = Version::parse(text);
+    let required = REQUIRED.into_iter().find(|required| version.is_some_and(|it| it.cluster() <= required.cluster()));
+    match required {
+        Some(required) => (version < Some(required)).then(|| format!("upgrade it to {required} or later first")),
+        None => Some("Quorate supports only etcd 3.5 to 3.7".to_owned()),
+    }
+}
+
+fn cluster(survey: &Survey) -> Vec<String> {
+    let mut problems = Vec::new();
+    if survey.leader().is_none() {
+        problems.push("no reachable member is the leader".to_owned());
+    }
+    if let Some(version) = survey.cluster_version().filter(|version| *version < OLDEST_ETCD) {
+        problems.push(format!("the cluster version is {version}; it rises when all members run etcd 3.5 or later"));
+    }
+    // Every member reports all alarms.
+    let mut alarms = BTreeSet::new();
+    for (member, answers) in survey.reachable() {
+        for error in &answers.status.errors {
+            match error.split_once("alarm:") {
+                Some((_, kind)) => drop(alarms.insert(kind.trim())),
+                None => problems.push(format!("{} reports: {error}", name(member))),
+            }
+        }
+    }
+    problems.extend(alarms.iter().map(|kind| format!("the alarm {kind} is active; see `etcdctl alarm list`")));
+    problems
+}
+
+/// Compares each list with the most frequent one.
+fn lists(survey: &Survey) -> Vec<String> {
+    let (mut problems, mut lists) = (Vec::new(), Vec::new());
+    for (member, answers) in survey.reachable() {
+        match &answers.list {
+            Some(Ok(list)) => lists.push((name(member), list)),
+            Some(Err(error)) => problems.push(format!("cannot read the member list of {}: {error}", name(member))),
+            None => {}
+        }
+    }
+    let Some((owner, reference)) = most_frequent(&lists) else { return problems };
+    for (name, list) in &lists {
+        let describe = |difference| format!("the member list of {name} differs from that of {owner}: {difference}");
+        problems.extend(list.difference(reference).map(describe));
+    }
+    problems
+}
+
+/// Compares each hash with the most frequent one.
+fn hashes(survey: &Survey) -> Vec<String> {
+    let (mut problems, mut hashes) = (Vec::new(), Vec::<(String, Hash)>::new());
+    for (member, answers) in survey.reachable() {
+        match &answers.hash {
+            Some(Ok(hash)) => hashes.push((name(member), *hash)),
+            Some(Err(error)) => problems.push(format!("cannot read the hash of {}: {error}", name(member))),
+            None => {}
+        }
+    }
+    let Some((owner, reference)) = most_frequent(&hashes) else { return problems };
+    for (name, hash) in hashes.iter().filter(|(_, hash)| hash != reference) {
+        problems.push(if (hash.revision, hash.compacted) == (reference.revision, reference.compacted) {
+            // etcd 3.5 has another hash at the revision of a transaction that deletes a key and puts it again.
+            format!(
+                "the hash of {name} differs from that of {owner} at revision {}; if it still does after another write, \
+                 their data has diverged",
+                hash.revision
+            )
+        } else {
+            format!("the hashes of {name} and {owner} cover different revisions; repeat this after the compaction")
+        });
+    }
+    problems
+}
+
+/// The first of the entries whose value occurs most often.
+fn most_frequent<T: PartialEq>(all: &[(String, T)]) -> Option<&(String, T)> {
+    all.iter().rev().max_by_key(|(_, value)| all.iter().filter(|(_, other)| other == value).count())
+}
+
+fn next_step(survey: &Survey, is_safe: bool) -> String {
+    let etcd = survey.reachable().filter(|(_, answers)| !answers.is_quorate);
+    let etcd = etcd.map(|(member, _)| name(member)).collect::<Vec<_>>().join(", ");
+    let downgrade = survey.reachable().find_map(|(_, it)| it.status.downgrade_info.as_ref().filter(|it| it.enabled));
+    let own = Version::parse(version::SERVER).map(Version::cluster);
+    match (survey.cluster_version(), downgrade) {
+        _ if !is_safe && etcd.is_empty() => "solve the problems above.".to_owned(),
+        _ if !is_safe => format!("solve the problems above. These members still run etcd: {etcd}."),
+        (_, Some(downgrade)) => format!(
+            "a downgrade to {} is in progress. Switch the members to etcd of that version, or run `etcdctl downgrade \
+             cancel`.",
+            downgrade.target_version
+        ),
+        _ if !etcd.is_empty() => format!("switch one member to Quorate. These members still run etcd: {etcd}."),
+        (Some(held @ Version { major, minor, .. }), _) if Some(held) < own => format!(
+            "all members run Quorate. Run `etcdctl migration finish` when you no longer need to return to etcd \
+             {major}.{minor}: afterwards that version can neither rejoin nor restore new backups."
+        ),
+        _ => "none. All members run Quorate, and the migration is finished.".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_releases_must_be_upgraded_first() {
+        for (release, required) in [("3.4.23", "3.5.33"), ("3.5.32", "3.5.33"), ("3.6.0", "3.6.14"), ("3.7.0", "3.7.1")]
+        {
+            assert_eq!(release_advice(release), Some(format!("upgrade it to {required} or later first")));
+        }
+        assert_eq!(["3.5.33", "3.6.18", "3.7.1"].map(release_advice), [None, None, None]);
+        assert!(["3.8.0", ""].map(release_advice).iter().all(Option::is_some));
+    }
+}
