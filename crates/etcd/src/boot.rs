@@ -11,6 +11,7 @@ mod import;
 mod old_etcd;
 mod refusals;
 mod tuning;
+pub mod v2_keys;
 mod wal_dir;
 mod writable;
 

@@ -5,21 +5,40 @@ use std::ffi::OsString;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// The environment variable with systemd's notification socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
+
+/// Whether a status was sent. systemd shows it until it is replaced.
+static HAS_STATUS: AtomicBool = AtomicBool::new(false);
 
 /// Sends the notification if a socket is configured. Like etcd, this logs both lines even without a socket: tools wait
 /// for the second one as the end of startup.
 pub fn ready() {
     tracing::info!("notifying init daemon");
-    let socket = std::env::var_os(SOCKET).filter(|socket| !socket.is_empty());
-    match socket.as_ref().map_or(Ok(()), |socket| send(socket, b"READY=1")) {
+    let socket = socket();
+    let state = if HAS_STATUS.load(Ordering::Relaxed) { "READY=1\nSTATUS=" } else { "READY=1" };
+    match socket.as_ref().map_or(Ok(()), |socket| send(socket, state.as_bytes())) {
         Ok(()) => tracing::info!("successfully notified init daemon"),
         Err(error) => {
             tracing::error!(%error, ?socket, "failed to notify systemd for readiness: a unit with Type=notify will be stopped")
         }
     }
+}
+
+/// Asks for `more` time from now on to finish the start, and shows `status` in `systemctl status`.
+pub fn extend_start(more: Duration, status: &str) {
+    let state = format!("EXTEND_TIMEOUT_USEC={}\nSTATUS={status}", more.as_micros());
+    if let Some(Err(error)) = socket().map(|socket| send(&socket, state.as_bytes())) {
+        tracing::warn!(%error, "failed to extend systemd's start timeout");
+    }
+    HAS_STATUS.store(true, Ordering::Relaxed);
+}
+
+fn socket() -> Option<OsString> {
+    std::env::var_os(SOCKET).filter(|socket| !socket.is_empty())
 }
 
 fn send(socket: &OsString, state: &[u8]) -> io::Result<()> {

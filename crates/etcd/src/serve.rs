@@ -209,9 +209,10 @@ async fn serve_clients(
     (listeners, secured): (Vec<(Bound, Protocols)>, Option<&TlsAcceptor>),
     stopped: &watch::Receiver<bool>,
 ) -> String {
-    if let Err(reason) = tasks::complete_first_start(&handle, disk).await {
+    if let Err(reason) = boot::v2_keys::complete_first_start(config, &handle, disk).await {
         return reason;
     }
+    tokio::spawn(boot::v2_keys::warn_of_new_keys(handle.clone()));
     tasks::publish(&handle, &config.name, &config.advertise_client_urls).await;
     tasks::await_version(&handle).await;
     let mut serving = tokio::task::JoinSet::new();

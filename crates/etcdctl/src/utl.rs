@@ -7,8 +7,11 @@ mod args;
 mod compare;
 mod completion;
 pub(crate) mod defrag;
+mod export;
 mod hash_kv;
+mod import;
 mod migrate;
+mod progress;
 pub(crate) mod show;
 pub(crate) mod snapshot;
 mod version;
@@ -37,6 +40,8 @@ pub(crate) static ETCDUTL: Program = Program {
             completion::COMMAND,
             migrate::COMMAND,
             compare::COMMAND,
+            import::COMMAND,
+            export::COMMAND,
             HELP,
         ],
     }],
@@ -67,6 +72,8 @@ fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
         ["snapshot", "restore"] => snapshot::restore(matches),
         ["hashkv"] => hash_kv::run(&ETCDUTL, path, matches),
         ["compare"] => compare::run(&ETCDUTL, path, matches),
+        ["import"] => import::run(&ETCDUTL, path, matches),
+        ["export"] => export::run(&ETCDUTL, path, matches),
         ["version"] => version::run(),
         ["completion"] => completion::run(&ETCDUTL, path, matches),
         ["migrate"] => migrate::run(&ETCDUTL, path, matches),

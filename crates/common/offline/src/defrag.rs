@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use member::boot::dirs;
+use member::migration::DATABASE;
 
 use crate::Error;
-use crate::location::{DATABASE, Location, LockTimeout, open_member};
+use crate::location::{Location, LockTimeout, open_member};
 
 /// Bytes scanned per step.
 const STEP_BYTES: u64 = 64 << 20;

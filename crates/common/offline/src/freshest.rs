@@ -6,8 +6,8 @@
 use std::path::{Path, PathBuf};
 
 use disk::OsDisk;
-use member::boot::import;
 use member::log::Identity;
+use member::migration;
 use store::snapshot;
 
 use crate::Error;
@@ -73,7 +73,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
             let backup = open_image(&database, lock_timeout)?;
             let position = snapshot::position(&backup)?;
             let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
-            let (identity, entries) = import::entries_after(&disk, position.applied)?;
+            let (identity, entries) = migration::entries_after(&disk, position.applied)?;
             let last = entries.last().map_or((position.applied, position.term), |entry| (entry.index, entry.term));
             Ok(Survivor {
                 dir: dir.to_owned(),

@@ -4,6 +4,7 @@
 //!   backup (bbolt image) ──▶ status, hash_kv
 //!                        ──▶ restore ──▶ data directory of a new cluster's member
 //!   data directories     ──▶ status, hash_kv, defrag, freshest
+//!                        ──▶ export ──▶ data directory of etcd ──▶ dry_run of its import
 //! ```
 //!
 //! A path may name a backup, an etcd database file, or a Quorate or etcd data directory. A directory in use is refused
@@ -12,22 +13,28 @@
 
 pub mod cluster;
 mod defrag;
+mod dry_run;
 mod error;
+mod export;
 mod file;
 mod foreign;
 mod freshest;
 mod hash_kv;
 pub mod links;
 mod location;
+mod ownership;
 mod restore;
 mod source;
 mod status;
 
 pub use defrag::{Usage, defrag};
+pub use dry_run::{DryRun, Space, dry_run};
 pub use error::Error;
+pub use export::{Exported, Summary, export};
 pub use freshest::{Survivor, freshest};
 pub use hash_kv::hash_kv;
 pub use location::{Location, LockTimeout};
+pub use member::migration::{Progress, Rules};
 pub use restore::{Restore, Restored, restore};
 pub use status::{Status, status};
 pub use store::HashKv;

@@ -12,10 +12,8 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk, is_same_directory};
-use member::boot::dirs;
+use member::boot::dirs::{self, OWNER};
 
-/// The name of the file with the path of the data directory. `owner.new` is its temporary name.
-const OWNER: &str = "owner";
 /// The number of directories that are searched for an owner whose place is unknown.
 const NEIGHBOURS_MAX: usize = 1000;
 
@@ -31,7 +29,7 @@ pub fn linked(data: &Path) -> Vec<&'static str> {
         .collect()
 }
 
-/// Whether a file is the record of an owner, and not data.
+/// Whether a file is the record of an owner or its temporary file, and not data.
 pub fn is_record(path: &Path) -> bool {
     path.file_stem() == Some(OsStr::new(OWNER))
 }

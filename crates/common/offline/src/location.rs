@@ -8,13 +8,12 @@ use disk::{DirectoryLock, Disk, OsDisk, Overlay};
 use member::boot::dirs;
 use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{Log, Recovered};
+use member::migration::{DATABASE, IMPORT_BEGUN, WAL};
 use store::{Settings, Store};
 
 use crate::file::Backup;
 use crate::{Error, links};
 
-/// The path of etcd's database, relative to its data directory.
-pub(crate) const DATABASE: &str = "member/snap/db";
 /// The interval between attempts to take a lock. The OS offers no blocking lock with a timeout.
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
@@ -33,7 +32,6 @@ pub enum Location {
 impl Location {
     /// Identifies the data at `path`. `DIR/member/snap/db` means `DIR` if that is a Quorate data directory.
     pub fn of(path: &Path) -> Location {
-        let is_ours = |path: &Path| path.join(dirs::STORE).is_dir();
         if is_ours(path) {
             return Location::Member(path.to_owned());
         }
@@ -44,10 +42,18 @@ impl Location {
         // A relative path that starts inside `member` lacks the suffix and is treated as a file name.
         let above = path.ends_with(DATABASE).then(|| path.ancestors().nth(Path::new(DATABASE).iter().count()));
         match above.flatten().map(|above| if above.as_os_str().is_empty() { Path::new(".") } else { above }) {
-            Some(above) if !path.exists() && is_ours(above) => Location::Member(above.to_owned()),
+            Some(above) if !path.is_file() && is_ours(above) => Location::Member(above.to_owned()),
             _ => Location::Image(path.to_owned()),
         }
     }
+}
+
+/// Whether Quorate's files are the valid ones in a data directory.
+fn is_ours(dir: &Path) -> bool {
+    let Ok(store) = std::fs::read_dir(dir.join(dirs::STORE)) else { return dir.join(dirs::STORE).is_dir() };
+    // An export leaves the directory behind if it is a link or a mount point.
+    let is_exported = || !store.flatten().any(|entry| entry.path().is_file() && !links::is_record(&entry.path()));
+    !(dir.join(IMPORT_BEGUN).exists() || dir.join(DATABASE).is_file() && is_exported())
 }
 
 /// Opens an image for reading, and keeps a running etcd from changing it meanwhile.
@@ -69,6 +75,20 @@ pub(crate) fn open_image(path: &Path, lock_timeout: LockTimeout) -> Result<Backu
         Err(TryLockError::Error(error)) => Err(Error::file("lock", path)(error)),
     })?;
     Backup::new(file, path)
+}
+
+/// Opens an existing data directory, with etcd's log in `wal_dir` if that is given.
+pub(crate) fn open_for_etcd(dir: &Path, wal_dir: Option<&Path>) -> Result<OsDisk, Error> {
+    std::fs::metadata(dir).map_err(Error::file("stat", dir))?;
+    if !dir.join("member").is_dir() {
+        let shown = dir.display();
+        return Err(Error::Refused(format!(
+            "{shown} is not a data directory: give the directory that contains `member`"
+        )));
+    }
+    let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
+    let Some(wal_dir) = wal_dir else { return Ok(disk) };
+    Ok(disk.with_directory(WAL, std::path::absolute(wal_dir).map_err(Error::file("find", wal_dir))?))
 }
 
 /// A Quorate data directory that this process has locked.
@@ -132,7 +152,7 @@ pub(crate) fn lock(dir: &Path, lock_timeout: LockTimeout) -> Result<DirectoryLoc
     wait_for_lock(dir, lock_timeout, || OsDisk::lock(dir))
 }
 
-fn wait_for_lock(
+pub(crate) fn wait_for_lock(
     dir: &Path,
     lock_timeout: LockTimeout,
     take: impl Fn() -> std::io::Result<DirectoryLock>,

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use disk::{Disk, OsDisk};
 use member::boot::dirs;
 use member::log::Identity;
+use member::migration::guard;
 use store::{RestoredCluster, Settings};
 
 use crate::cluster::Cluster;
@@ -108,6 +109,7 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     for dir in dirs::EXPECTED {
         disk.create_dir(dir).map_err(Error::file("mkdir", &partial.path.join(dir)))?;
     }
+    guard::place(&disk)?;
     let view = store.view();
     partial.finish(&disk)?;
     Ok(Restored { cluster, revision: view.revision(), compacted: view.compacted() })

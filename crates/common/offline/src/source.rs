@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use disk::{Disk, OsDisk, Overlay};
-use member::boot::import;
+use member::migration;
 use store::snapshot::{self, WriteError};
 use store::{Entry, EntryKind, Settings, Store, View};
 
@@ -49,7 +49,7 @@ impl Source {
             // This is an etcd data directory. Its database has no hash.
             let applied = snapshot::position(&backup)?.applied;
             let disk = OsDisk::new(path).map_err(Error::file("open", path))?;
-            let (_, entries) = import::entries_after(&disk, applied)?;
+            let (_, entries) = migration::entries_after(&disk, applied)?;
             return Ok(Source { state: State::Image(backup), entries });
         }
         if !skip_hash_check && !backup.check_hash(&database)? {

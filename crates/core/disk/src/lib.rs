@@ -55,7 +55,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// Opens the file at `path`. A missing file is `NotFound` (a missing directory too).
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<Self::File>;
 
-    /// Renames a file (not a directory), replacing any file at `to`.
+    /// Renames a file or a symbolic link (not a directory), replacing any file at `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
     /// Removes a file. Open handles remain usable.
@@ -77,6 +77,9 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
     /// Creates a directory and its parents, durably. Succeeds if it already exists.
     fn create_dir(&self, dir: &str) -> io::Result<()>;
+
+    /// Removes an empty directory, durably.
+    fn remove_dir(&self, dir: &str) -> io::Result<()>;
 
     /// Makes the directory entries of `dir` durable.
     fn sync_dir(&self, dir: &str) -> io::Result<()>;

@@ -229,7 +229,7 @@ impl Disk for OsDisk {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let (source, target) = (self.locate(from, false)?, self.locate(to, false)?);
-        if source.is_dir() {
+        if source.is_dir() && source.link().is_none() {
             return Err(self.with_path(from)(io::ErrorKind::IsADirectory.into()));
         }
         let _names = self.names.read();
@@ -279,6 +279,14 @@ impl Disk for OsDisk {
             Ok(below) => named(Some(&self.root), &below.to_string_lossy(), error),
             Err(_) => named(None, &path.to_string_lossy(), error),
         })
+    }
+
+    fn remove_dir(&self, dir: &str) -> io::Result<()> {
+        let at = self.locate(parent(dir), true)?;
+        let at = at.with(at.below.join(dir.rsplit('/').next().unwrap_or(dir)));
+        rustix::fs::unlinkat(at.fd(), at.name(), AtFlags::REMOVEDIR)
+            .map_err(|error| self.with_path(dir)(error.into()))?;
+        self.sync_dir(parent(dir))
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {

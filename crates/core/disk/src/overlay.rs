@@ -1,32 +1,46 @@
-//! The files of an [`OsDisk`], with changes that are kept in memory.
+//! The files of another disk, with changes that are kept in memory.
 //!
 //! Opening a log repairs its tail, removes obsolete files and rewrites data that may not be durable. Read-only tools
 //! open it through an [`Overlay`]: they see the repaired log, and the files stay unchanged. The files may be evidence
 //! of a fault, or be on a read-only file system.
 //!
-//! Files and directories cannot be created.
+//! Directories cannot be created or removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::{Disk, DiskFile, OpenMode, OsDisk, OsFile};
+use crate::{Disk, DiskFile, OpenMode, OsDisk, parent};
 
 /// A disk that keeps all changes in memory.
-#[derive(Debug, Clone)]
-pub struct Overlay {
-    disk: OsDisk,
-    /// By path. `None`: the file was removed.
-    files: Arc<Mutex<BTreeMap<String, Option<OverlayFile>>>>,
+pub struct Overlay<D: Disk = OsDisk> {
+    disk: D,
+    files: Arc<Mutex<Files<D::File>>>,
+}
+
+/// By path. `None`: the file was removed.
+type Files<F> = BTreeMap<String, Option<OverlayFile<F>>>;
+
+impl<D: Disk> Clone for Overlay<D> {
+    fn clone(&self) -> Self {
+        Overlay { disk: self.disk.clone(), files: self.files.clone() }
+    }
 }
 
 /// An open file of an [`Overlay`].
-#[derive(Debug, Clone)]
-pub struct OverlayFile(Arc<Shared>);
+#[derive(Debug)]
+pub struct OverlayFile<F>(Arc<Shared<F>>);
+
+impl<F> Clone for OverlayFile<F> {
+    fn clone(&self) -> Self {
+        OverlayFile(self.0.clone())
+    }
+}
 
 #[derive(Debug)]
-struct Shared {
-    file: OsFile,
+struct Shared<F> {
+    /// `None` if the file exists only in memory.
+    file: Option<F>,
     changes: Mutex<Changes>,
 }
 
@@ -39,13 +53,13 @@ struct Changes {
     writes: Vec<(u64, Vec<u8>)>,
 }
 
-impl Overlay {
+impl<D: Disk> Overlay<D> {
     /// The files of this disk as they are now.
-    pub fn new(disk: OsDisk) -> Overlay {
+    pub fn new(disk: D) -> Overlay<D> {
         Overlay { disk, files: Arc::default() }
     }
 
-    fn files(&self) -> MutexGuard<'_, BTreeMap<String, Option<OverlayFile>>> {
+    fn files(&self) -> MutexGuard<'_, Files<D::File>> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -54,28 +68,28 @@ fn refused(path: &str) -> io::Error {
     io::Error::new(io::ErrorKind::ReadOnlyFilesystem, format!("{path}: opened for reading only"))
 }
 
-impl Disk for Overlay {
-    type File = OverlayFile;
+impl<D: Disk> Disk for Overlay<D> {
+    type File = OverlayFile<D::File>;
 
-    fn open(&self, path: &str, mode: OpenMode) -> io::Result<OverlayFile> {
-        if mode == OpenMode::Create {
-            return Err(refused(path));
-        }
-        match self.files().get(path) {
-            Some(Some(file)) => return Ok(file.clone()),
-            Some(None) => return Err(io::ErrorKind::NotFound.into()),
-            None => {}
-        }
-        let file = self.disk.open(path, OpenMode::Read)?;
-        let len = file.len()?;
+    fn open(&self, path: &str, mode: OpenMode) -> io::Result<Self::File> {
+        let known = self.files().get(path).cloned();
+        let file = match (mode, known) {
+            (OpenMode::Create, _) if self.exists(path)? => return Err(io::ErrorKind::AlreadyExists.into()),
+            (OpenMode::Create, _) => None,
+            (_, Some(known)) => return known.ok_or_else(|| io::ErrorKind::NotFound.into()),
+            (_, None) => Some(self.disk.open(path, OpenMode::Read)?),
+        };
+        let len = file.as_ref().map_or(Ok(0), DiskFile::len)?;
         let changes = Mutex::new(Changes { kept: len, len, writes: Vec::new() });
         let file = OverlayFile(Arc::new(Shared { file, changes }));
         self.files().insert(path.to_owned(), Some(file.clone()));
         Ok(file)
     }
 
-    fn rename(&self, from: &str, _: &str) -> io::Result<()> {
-        Err(refused(from))
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let file = self.open(from, OpenMode::Read)?;
+        self.files().extend([(from.to_owned(), None), (to.to_owned(), Some(file))]);
+        Ok(())
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
@@ -91,17 +105,23 @@ impl Disk for Overlay {
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        let mut names = self.disk.list(dir)?;
-        let files = self.files();
-        names.retain(|name| {
-            let path = if dir.is_empty() { name.clone() } else { format!("{dir}/{name}") };
-            !matches!(files.get(&path), Some(None))
-        });
-        Ok(names)
+        let mut names: BTreeSet<String> = self.disk.list(dir)?.into_iter().collect();
+        for (path, file) in self.files().iter().filter(|(path, _)| parent(path) == dir) {
+            let name = path[dir.len()..].trim_start_matches('/');
+            match file {
+                Some(_) => names.insert(name.to_owned()),
+                None => names.remove(name),
+            };
+        }
+        Ok(names.into_iter().collect())
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
         if self.disk.exists(dir)? { Ok(()) } else { Err(refused(dir)) }
+    }
+
+    fn remove_dir(&self, dir: &str) -> io::Result<()> {
+        Err(refused(dir))
     }
 
     fn sync_dir(&self, _: &str) -> io::Result<()> {
@@ -116,7 +136,7 @@ impl Disk for Overlay {
     }
 }
 
-impl OverlayFile {
+impl<F: DiskFile> OverlayFile<F> {
     fn changes(&self) -> MutexGuard<'_, Changes> {
         self.0.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -124,7 +144,7 @@ impl OverlayFile {
     fn read(&self, changes: &Changes, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let within = |end: u64| usize::try_from(end.saturating_sub(offset)).unwrap_or(usize::MAX).min(buffer.len());
         let (count, kept) = (within(changes.len), within(changes.kept));
-        let read = self.0.file.read_at(offset, &mut buffer[..kept])?;
+        let read = self.0.file.as_ref().map_or(Ok(0), |file| file.read_at(offset, &mut buffer[..kept]))?;
         buffer[read..count].fill(0);
         for (at, bytes) in &changes.writes {
             let (from, to) = (offset.max(*at), (offset + count as u64).min(at + bytes.len() as u64));
@@ -137,7 +157,7 @@ impl OverlayFile {
     }
 }
 
-impl DiskFile for OverlayFile {
+impl<F: DiskFile> DiskFile for OverlayFile<F> {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.read(&self.changes(), offset, buffer)
     }
@@ -184,7 +204,7 @@ mod tests {
         std::fs::write(scratch.path().join("b"), b"").unwrap();
         let disk = Overlay::new(OsDisk::new(&scratch).unwrap());
         let (reader, writer) = (disk.open("a", OpenMode::Read).unwrap(), disk.open("a", OpenMode::ReadWrite).unwrap());
-        let text = |file: &OverlayFile| {
+        let text = |file: &OverlayFile<crate::OsFile>| {
             let mut buffer = [b'-'; 20];
             let count = file.read_at(1, &mut buffer).unwrap();
             String::from_utf8(buffer[..count].to_vec()).unwrap()
@@ -199,7 +219,11 @@ mod tests {
         disk.remove("b").unwrap();
         assert_eq!((disk.list("").unwrap(), disk.exists("b").unwrap()), (vec!["a".to_owned()], false));
         assert_eq!(disk.open("b", OpenMode::Read).unwrap_err().kind(), io::ErrorKind::NotFound);
-        assert_eq!(disk.open("c", OpenMode::Create).unwrap_err().kind(), io::ErrorKind::ReadOnlyFilesystem);
+        disk.open("c", OpenMode::Create).unwrap().write_at(0, &[b"new"]).unwrap();
+        disk.rename("c", "d").unwrap();
+        assert_eq!(disk.list("").unwrap(), ["a", "d"]);
+        assert_eq!(text(&disk.open("d", OpenMode::Read).unwrap()), "ew");
+        assert_eq!(std::fs::read_dir(&scratch).unwrap().count(), 2);
         assert_eq!(std::fs::read(scratch.path().join("a")).unwrap(), b"0123456789");
         assert!(scratch.path().join("b").exists());
     }

@@ -5,10 +5,9 @@
 //! end` therefore holds. The exception is a snapshot that is being installed; its file is then still on disk.
 
 pub mod dirs;
-mod force_new;
-pub mod import;
-mod received;
-mod restore;
+pub(crate) mod force_new;
+pub(crate) mod received;
+pub(crate) mod restore;
 
 use crate::core::{self, Core};
 use crate::ids::Index;
@@ -67,7 +66,7 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
 pub fn roster<D: Disk>(disk: D, settings: store::Settings) -> Result<store::roster::Roster, Fault> {
     let (_, Recovered { mut entries, hard_state, .. }) = Log::open(disk.clone(), dirs::LOG, 0)?;
     entries.retain(|entry| entry.index <= hard_state.commit);
-    Ok(force_new::roster_after(&Store::open(disk, dirs::STORE, settings)?, &entries))
+    Ok(force_new::store_roster_after(&Store::open(disk, dirs::STORE, settings)?, &entries))
 }
 
 /// Opens the data on `disk`, or creates it. Existing data overrides `identity` and `start`, except for
@@ -184,14 +183,13 @@ fn bootstrap<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<
 }
 
 /// Installs a snapshot that the log recorded but Store did not install before a crash.
-fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovered) -> Result<(), Fault> {
+pub(crate) fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovered) -> Result<(), Fault> {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
     if index > applied {
         // The log records only the position. The configuration is in the image.
-        let image = open_snapshot(disk, index)?;
-        let reader = store::snapshot::Reader::open(image)?;
-        let conf_state = raft_conf_state(reader.metadata().roster.conf_state());
+        let conf_state = store::snapshot::conf_state(open_snapshot(disk, index)?, &read_sidecar(disk, index)?)?;
+        let conf_state = raft_conf_state(&conf_state);
         if conf_state.voters.is_empty() {
             let path = snapshot_path(index);
             return Err(Fault::incomplete(&format!("{path} lists no voters")));
@@ -203,7 +201,7 @@ fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered: &Recovere
     Ok(())
 }
 
-fn check<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> {
+pub(crate) fn check<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> {
     let (base, _) = recovered.base;
     let (applied, _) = store.applied();
     let last = base + recovered.entries.len() as u64;

@@ -26,6 +26,14 @@ pub enum Fault {
         /// The I/O error.
         source: std::io::Error,
     },
+    /// Another file of the data directory could not be read or written.
+    #[error("{}", disk::path_and_reason(path, source))]
+    File {
+        /// File or directory, relative to the data directory.
+        path: String,
+        /// The I/O error.
+        source: std::io::Error,
+    },
     /// The write-ahead log is damaged in a place that a crash cannot explain.
     #[error("write-ahead log is corrupt: {0}")]
     Corrupt(String),
@@ -47,7 +55,9 @@ impl Fault {
     pub fn disk_error(&self) -> Option<disk::PathAndReason<'_>> {
         match self {
             Fault::Store(fault) => fault.io_error(),
-            Fault::Log { path, source } | Fault::Segment(disk::SegmentError::Io { file: path, source }) => {
+            Fault::Log { path, source }
+            | Fault::File { path, source }
+            | Fault::Segment(disk::SegmentError::Io { file: path, source }) => {
                 Some(disk::path_and_reason(path, source))
             }
             _ => None,
@@ -58,7 +68,7 @@ impl Fault {
     pub fn is_full(&self) -> bool {
         match self {
             Fault::Store(fault) => fault.is_full(),
-            Fault::Log { source, .. } => disk::is_full(source),
+            Fault::Log { source, .. } | Fault::File { source, .. } => disk::is_full(source),
             _ => false,
         }
     }

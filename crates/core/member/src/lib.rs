@@ -36,6 +36,7 @@ pub mod ids;
 pub mod keeper;
 pub mod limits;
 pub mod log;
+pub mod migration;
 pub mod store_driver;
 
 pub use fault::Fault;

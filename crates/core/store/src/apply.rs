@@ -221,7 +221,11 @@ impl<F: DiskFile> Applier<'_, F> {
             Command::Legacy(LegacyChange::Attributes { id, name, client_urls }) => {
                 Ok(self.attributes(entry, *id, name.clone(), client_urls.clone()))
             }
-            Command::Legacy(LegacyChange::Nothing) | Command::Nothing => Ok(Reply::Done),
+            Command::Legacy(LegacyChange::Keys(request)) => {
+                Arc::make_mut(&mut self.state.etcd_v2_keys).apply(request);
+                Ok(Reply::Done)
+            }
+            Command::Nothing => Ok(Reply::Done),
         };
         // The entry was applied here as on every member. Exceeding the local quota changes only the response.
         Ok(if fits { outcome } else { outcome.and(Err(Refusal::NoSpace)) })

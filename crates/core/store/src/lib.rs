@@ -73,7 +73,6 @@ pub use fault::{Fault, WaitForSpace};
 pub use hash::HashKv;
 pub use history::History;
 pub use ids::{Index, LeaseId, MemberId, RequestId, Term};
-pub use import::Published;
 pub use lease::{Lease, Leases};
 pub use long_range::LongRange;
 pub use read_error::ReadError;

@@ -187,6 +187,21 @@ impl Roster {
         &self.conf_state
     }
 
+    /// The first of this roster's configuration and `other` that consists of exactly its members, or else one that is
+    /// made of them. The configuration in etcd's database may belong to another cluster, because `etcdutl snapshot
+    /// restore` does not update it.
+    pub fn fitting_conf_state(&self, other: Option<ConfState>) -> ConfState {
+        let fits = |state: &ConfState| {
+            let configured: BTreeSet<&u64> = state.voters.iter().chain(&state.learners).collect();
+            configured.into_iter().eq(self.members.keys())
+        };
+        let ids = |is_learner| {
+            self.members().filter(|member| member.is_learner == is_learner).map(|member| member.id).collect()
+        };
+        let fitting = [Some(self.conf_state.clone()), other].into_iter().flatten().find(fits);
+        fitting.unwrap_or_else(|| ConfState { voters: ids(false), learners: ids(true), ..ConfState::default() })
+    }
+
     /// Whether enough voters have started (published a name) to promote a learner. As in etcd, the learner counts as
     /// started.
     pub fn can_promote_learner(&self) -> bool {

@@ -8,6 +8,7 @@ use crate::chain::{Chain, Link};
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
 use crate::lease::Leases;
+use crate::legacy::V2Keys;
 use crate::roster::Roster;
 
 /// The revision of a store without changes.
@@ -31,6 +32,8 @@ pub(crate) struct State {
     pub(crate) applied: Index,
     pub(crate) term: Term,
     pub(crate) chain: Chain,
+    /// Not replicated or stored: it covers only the snapshot and the entries since the store was opened.
+    pub(crate) etcd_v2_keys: Arc<V2Keys>,
 }
 
 impl State {
@@ -58,6 +61,7 @@ impl State {
             applied: 0,
             term: 0,
             chain: Chain::default(),
+            etcd_v2_keys: Arc::default(),
         }
     }
 }

@@ -142,8 +142,8 @@ impl<D: Disk> Store<D> {
         self.install_with(image, index, term, conf_state, &[])
     }
 
-    /// [`Store::install`] with the v2 store that was sent with the image. etcd 3.5 keeps member attributes there. A
-    /// member that applied the entries up to `index` has the same attributes.
+    /// [`Store::install`] with the v2 store that was sent with the image. etcd 3.5 keeps the true membership
+    /// there.
     pub fn install_with<S: bolt::ReadAt>(
         &mut self,
         image: S,

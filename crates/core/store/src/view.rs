@@ -299,6 +299,12 @@ impl<D: Disk> View<D> {
         &self.inner.state.roster
     }
 
+    /// The number of v2 keys that etcd members have written, as far as this store has seen since it was opened. The
+    /// store does not keep them.
+    pub fn etcd_v2_keys(&self) -> usize {
+        self.inner.state.etcd_v2_keys.count()
+    }
+
     /// The users and roles.
     pub fn auth(&self) -> &Auth {
         &self.inner.state.auth

@@ -1,19 +1,33 @@
-//! Imports a data directory that etcd has written. The member keeps its identity (`member::boot::import`).
+//! Imports a data directory that etcd has written (`member::migration`), and keeps etcd from starting on it afterwards.
 
-use super::data_dir;
 use super::errors::{unreadable, unusable};
+use super::refusals::refuse_many_learners;
+use super::{data_dir, writable};
+use crate::notify;
 use config::Config;
 use disk::OsDisk;
-use member::boot::import::{self, ARCHIVE, DATABASE, Found};
 use member::log::Identity;
+use member::migration::{self, DATABASE, Found, Progress, Rules, Source, export, guard, import};
+use std::cell::Cell;
 use std::fs::{File, TryLockError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-/// Refuses etcd data that cannot be imported. Writes nothing.
+/// The interval between reports of progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// How long systemd is asked to wait after each report. The last one also covers opening the imported data.
+const START_EXTENSION: Duration = Duration::from_secs(300);
+
+/// Refuses etcd files that cannot be imported. Writes nothing.
 pub fn check(config: &Config) -> Result<(), String> {
     let data_dir = config.data_dir.display();
-    match find(config)?.1 {
-        Found::Nothing | Found::Member => Ok(()),
+    let Some(disk) = open(config)? else { return Ok(()) };
+    guard::check(&disk).map_err(|fault| unreadable(config, &fault))?;
+    match migration::find(&disk).map_err(|fault| unreadable(config, &fault))? {
+        Found::Nothing | Found::Member | Found::Importing => Ok(()),
+        Found::Exporting => Err(format!(
+            "--data-dir {data_dir} holds an export that was interrupted: run `etcdutl export` again. Afterwards etcd or \
+             Quorate can start on it"
+        )),
         Found::Mixed(foreign) => Err(format!(
             "--data-dir {data_dir} holds the data of this member (member/log, member/store) and also that of an etcd member \
              ({foreign}), as if etcd had been started on it: nothing is lost; if what that etcd wrote is not needed, move \
@@ -26,46 +40,97 @@ pub fn check(config: &Config) -> Result<(), String> {
     }
 }
 
-/// The identity of the etcd member to import, if there is one.
+/// The identity of the etcd member to import, if there is one. Refuses a member that could not start after its import.
+/// Writes nothing.
 pub fn identity(config: &Config) -> Result<Option<Identity>, String> {
-    match find(config)? {
-        (Some(disk), Found::Member) => import::identity(&disk).map(Some).map_err(|fault| unreadable(config, &fault)),
-        _ => Ok(None),
-    }
+    let Some(disk) = open(config)? else { return Ok(None) };
+    // Another process may be importing these files.
+    let _lock = data_dir::lock(config)?;
+    Ok(inspect(config, &disk)?.map(|pending| pending.identity))
 }
 
-/// Imports the etcd member's data, if there is any.
+/// Imports the etcd member's data, if there is any. Leaves the guard in every data directory.
 pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Result<(), String> {
-    if import::find(disk).map_err(|fault| unreadable(config, &fault))? != Found::Member {
+    let Some(Pending { source, _lock, .. }) = inspect(config, disk)? else {
+        // A member must be able to start on a full disk.
+        if let Err(error) = export::discard(disk).and_then(|()| guard::place(disk)) {
+            tracing::warn!(%error, "cannot create the directory {DATABASE}; never start etcd on this data directory");
+        }
         return Ok(());
-    }
-    let _lock = lock_database(config)?;
+    };
+    writable::check_before_import(config, disk)?;
     tracing::info!(data_dir = %config.data_dir.display(), "taking over the data of an etcd member");
     let started = Instant::now();
-    let imported = import::import(disk, settings).map_err(|fault| unreadable(config, &fault))?;
-    if let Some((file, offset)) = imported.as_ref().and_then(|imported| imported.torn.as_ref()) {
-        tracing::warn!(file, offset, "the end of etcd's write-ahead log was torn by a crash and has been skipped");
+    if let Some(source) = &source {
+        log_findings(source);
+        import::convert(disk, source, settings, &reporter()).map_err(|fault| unreadable(config, &fault))?;
     }
-    let aside = config.data_dir.join(ARCHIVE);
+    let archive = import::finish(disk).map_err(|fault| unreadable(config, &fault))?;
     tracing::warn!(
         took = ?started.elapsed(),
-        applied_index = imported.as_ref().map(|imported| imported.applied),
-        last_index = imported.as_ref().map(|imported| imported.last),
-        old_files = %aside.display(),
+        applied_index = source.as_ref().map(|source| source.applied),
+        last_index = source.as_ref().map(Source::last),
+        old_files = %config.data_dir.join(archive).display(),
         "took over the data of an etcd member; its old files are kept aside: remove them when you have a new backup, and never start \
-         etcd on them again, because this member continues under the same identity"
+         etcd on them again, because this member continues under the same identity. To return to etcd, use `etcdutl export`"
     );
     Ok(())
 }
 
-/// Looks for etcd data. Also returns the disk if the `member` directory exists.
-fn find(config: &Config) -> Result<(Option<OsDisk>, Found), String> {
-    if !config.data_dir.join("member").is_dir() {
-        return Ok((None, Found::Nothing));
+/// An import that has passed all checks.
+struct Pending {
+    identity: Identity,
+    /// `None` if an earlier import has only left files to archive.
+    source: Option<Source>,
+    _lock: Option<File>,
+}
+
+fn inspect(config: &Config, disk: &OsDisk) -> Result<Option<Pending>, String> {
+    let refusal = |fault| unreadable(config, &fault);
+    if !matches!(migration::find(disk).map_err(refusal)?, Found::Member | Found::Importing) {
+        return Ok(None);
     }
-    let disk = data_dir::open(config)?;
-    let found = import::find(&disk).map_err(|fault| unreadable(config, &fault))?;
-    Ok((Some(disk), found))
+    let _lock = lock_database(config)?;
+    if let Some(identity) = import::converted(disk).map_err(refusal)? {
+        return Ok(Some(Pending { identity, source: None, _lock }));
+    }
+    let source = Source::read(disk, config.max_learners).map_err(refusal)?;
+    let rules = Rules { discards_v2_keys: config.discard_v2_keys, forces_new_cluster: config.force_new_cluster };
+    source.check(rules).map_err(refusal)?;
+    if !config.force_new_cluster {
+        refuse_many_learners(config, source.roster.members())?;
+    }
+    Ok(Some(Pending { identity: source.identity, source: Some(source), _lock }))
+}
+
+fn log_findings(source: &Source) {
+    if let Some((file, offset)) = &source.torn {
+        tracing::warn!(file, offset, "the end of etcd's write-ahead log was torn by a crash and has been skipped");
+    }
+    if source.has_stale_members {
+        tracing::warn!("the member list in etcd's database is stale; using the one in its v2 store, as etcd 3.5 does");
+    }
+    if source.v2_keys > 0 {
+        tracing::warn!(keys = source.v2_keys, "discarding etcd's keys of API version 2 (--discard-v2-keys)");
+    }
+}
+
+/// Logs the progress, and keeps systemd from ending the start.
+fn reporter() -> impl Fn(Progress) {
+    let next = Cell::new(Instant::now());
+    move |Progress { done_bytes, total_bytes, .. }| {
+        if Instant::now() >= next.get() {
+            next.set(Instant::now() + PROGRESS_INTERVAL);
+            tracing::info!(done_bytes, total_bytes, "importing etcd's database");
+            let percent = done_bytes * 100 / total_bytes.max(1);
+            notify::extend_start(START_EXTENSION, &format!("Importing etcd's database: {percent}%"));
+        }
+    }
+}
+
+/// Opens the data directory if it has a `member` directory.
+fn open(config: &Config) -> Result<Option<OsDisk>, String> {
+    config.data_dir.join("member").is_dir().then(|| data_dir::open(config)).transpose()
 }
 
 /// Takes etcd's database lock, which fails while an etcd is running. The lock survives renaming the file.

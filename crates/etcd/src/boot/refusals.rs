@@ -4,7 +4,7 @@
 
 use super::errors::{lost_data_message, with_flag};
 use super::tuning::store_settings;
-use super::{data_dir, import, wal_dir};
+use super::{data_dir, import, v2_keys, wal_dir};
 use config::Config;
 use disk::Overlay;
 use futures_util::future::select_ok;
@@ -44,6 +44,7 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
         ));
     }
     import::check(config)?;
+    v2_keys::check(config)?;
     wal_dir::check(config)
 }
 

@@ -10,9 +10,10 @@
 use super::first_start;
 use config::Config;
 use disk::OsDisk;
-use member::boot::{dirs, import};
+use member::boot::dirs;
 use member::fault::LOSS_ADVICE;
 use member::log::{Identity, Log};
+use member::migration::{self, import};
 use offline::links;
 use std::path::{Path, PathBuf};
 
@@ -118,7 +119,7 @@ fn contains_all(copy: &Path, original: &Path) -> bool {
 fn check_log_exists(config: &Config, log: &str) -> Result<(), String> {
     let data = &config.data_dir;
     // An interrupted first start or import from etcd is repeated.
-    let is_initializing = first_start::is_marked(data) || data.join(import::DATABASE).exists();
+    let is_initializing = first_start::is_marked(data) || data.join(migration::IMPORT_BEGUN).exists();
     if is_initializing || holds_files(&self::log(config)) || !holds_files(&data.join(dirs::STORE)) {
         return Ok(());
     }
@@ -157,7 +158,7 @@ fn missing(config: &Config, log: &Path) -> String {
 
 fn files(dir: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).filter(|path| !links::is_record(path))
+    entries.map(|entry| entry.path()).filter(|path| path.is_file() && !links::is_record(path))
 }
 
 fn holds_files(dir: &Path) -> bool {
@@ -175,15 +176,15 @@ pub fn place(config: &Config, disk: OsDisk) -> OsDisk {
     let disk = disk.with_directory(dirs::LOG, log(config));
     // An etcd that was given the flag later may have a stale log in its data directory. An etcd without the flag has
     // its only log there. Imported files are moved to `before-import` next to their original location
-    // (`member::boot::import`).
-    let old = config.data_dir.join(import::WAL);
-    let is_etcds = has_etcd_log(config) || dir.join("before-import").exists() || !old.exists();
+    // (`member::migration`).
+    let old = config.data_dir.join(migration::WAL);
+    let is_etcds = has_etcd_log(config) || dir.join(import::ARCHIVE).exists() || !old.exists();
     if !is_etcds {
         return disk;
     }
     let has_old = !disk::is_same_directory(&dir, &old);
-    let disk = disk.with_directory(import::WAL, dir);
-    if has_old { disk.with_directory(import::OLD_WAL, old) } else { disk }
+    let disk = disk.with_directory(migration::WAL, dir);
+    if has_old { disk.with_directory(migration::OLD_WAL, old) } else { disk }
 }
 
 /// The error message for a log that cannot be locked.

@@ -8,6 +8,7 @@ use config::Config;
 use disk::{Disk, OpenMode, OsDisk};
 use member::boot::dirs;
 use member::limits::LOG_SEGMENT_BYTES;
+use member::migration;
 use rustix::process::{Resource, getrlimit};
 use std::io;
 
@@ -54,6 +55,13 @@ pub fn check_directories(config: &Config, disk: &OsDisk, is_first_start: bool) -
         tracing::warn!(error, "snapshots cannot be stored: this member cannot catch up if it falls far behind");
     }
     Ok(())
+}
+
+/// Refuses an import that could not move etcd's files.
+pub fn check_before_import(config: &Config, disk: &OsDisk) -> Result<(), String> {
+    let check = |dir: &str| if disk.exists(dir)? { probe(disk, dir) } else { Ok(()) };
+    let moved = [disk::parent(dirs::LOG), dirs::SNAPSHOTS, migration::WAL, migration::OLD_WAL];
+    moved.into_iter().try_for_each(check).map_err(|error| unusable(config, &error))
 }
 
 /// Creates and removes a file in `dir`. A full disk passes, because a running member waits for space.

@@ -25,6 +25,11 @@ pub fn lock_timeout(matches: &ArgMatches) -> Option<Duration> {
     Some(TIMEOUT.duration(matches).to_std()).filter(|lock_timeout| !lock_timeout.is_zero())
 }
 
+/// The value of a flag as a path. `None` if it is empty.
+pub fn optional_path(flag: &Flag, matches: &ArgMatches) -> Option<PathBuf> {
+    Some(flag.value(matches)).filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
 /// The arguments as paths.
 pub fn paths(matches: &ArgMatches) -> Vec<PathBuf> {
     use std::os::unix::ffi::OsStringExt;

@@ -57,7 +57,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         Ordering::Equal => {}
         Ordering::Less => out::warning(&format!(
             "nothing was changed: Quorate has one format for all versions, and etcd {target} cannot read it. To move \
-             to etcd, save a snapshot and restore it with etcd's own etcdutl"
+             to etcd, use `etcdutl export`"
         )),
         Ordering::Greater => out::warning(&format!(
             "nothing was changed: version {target} is newer than this etcdutl. Check --target-version"

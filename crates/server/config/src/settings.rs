@@ -108,6 +108,8 @@ pub struct Config {
     pub auto_disarm_nospace: bool,
     /// As leader, promote learners that have caught up.
     pub auto_promote_learners: bool,
+    /// Import or join although etcd has keys of API version 2.
+    pub discard_v2_keys: bool,
     /// Reject membership changes that risk a loss of quorum.
     pub strict_reconfig_check: bool,
     /// The maximum number of open streams per client connection.

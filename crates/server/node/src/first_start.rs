@@ -9,7 +9,7 @@ use disk::{Disk, DiskFile, OpenMode, OsDisk};
 use std::io;
 use std::path::Path;
 
-const MARKER: &str = "member/first-start";
+const MARKER: &str = member::boot::dirs::FIRST_START;
 const CONTENTS: &str = "This member has not been through its first start yet. It removes this file itself.\n";
 
 /// Whether the first start is in progress.

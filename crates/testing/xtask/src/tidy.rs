@@ -21,7 +21,7 @@ const LAYERS: [(&str, &str); 33] = [
     ("disk", "os"),
     ("store", "disk proto bolt"),
     ("member", "raft store disk proto bolt"),
-    ("offline", "member store raft disk proto bolt syntax"),
+    ("offline", "member store raft disk proto bolt v2keys syntax"),
     ("telemetry", "os syntax proto"),
     ("net", "telemetry os tls"),
     ("auth", "telemetry os tls store"),

@@ -106,7 +106,7 @@ fn a_backup_becomes_a_member() {
     assert_eq!((restored.revision, restored.compacted, restored.cluster.members.len()), (6, -1, 2));
     assert_eq!(fs::read_dir(&data).unwrap().count(), 1, "only the member directory remains");
     assert!(data.join("member/snap").is_dir() && data.join("member/wal").is_dir());
-    assert_eq!(boot::import::find(&OsDisk::new(&data).unwrap()).unwrap(), boot::import::Found::Nothing);
+    assert_eq!(member::migration::find(&OsDisk::new(&data).unwrap()).unwrap(), member::migration::Found::Nothing);
     assert_eq!(offline::Location::of(&data), offline::Location::Member(data.clone()));
     let opened = open(&data);
     assert_eq!(opened.identity.member_id, restored.cluster.me);

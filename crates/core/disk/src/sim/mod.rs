@@ -253,6 +253,18 @@ impl Disk for SimDisk {
         state.end_operation(power)
     }
 
+    fn remove_dir(&self, dir: &str) -> io::Result<()> {
+        check_path(dir, false)?;
+        if !self.list(dir)?.is_empty() {
+            return Err(io::ErrorKind::DirectoryNotEmpty.into());
+        }
+        let mut state = self.locked();
+        let power = state.begin_operation()?;
+        let dropped = state.names.remove_dir(dir);
+        state.collect(dropped);
+        state.end_operation(power)
+    }
+
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
         check_path(dir, true)?;
         let mut state = self.locked();

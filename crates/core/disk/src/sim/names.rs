@@ -101,6 +101,12 @@ impl Names {
         Ok(())
     }
 
+    /// Removes an empty directory. Returns the files that may have lost their last name.
+    pub fn remove_dir(&mut self, dir: &str) -> Vec<u64> {
+        self.dirs.remove(dir);
+        self.sync_dir(dir)
+    }
+
     pub fn create(&mut self, path: &str, inode: u64) {
         self.change(Change::Create { path: path.to_owned(), inode });
     }

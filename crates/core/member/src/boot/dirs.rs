@@ -1,4 +1,4 @@
-//! The subdirectories of a member's data directory.
+//! The parts of a member's data directory.
 
 /// The write-ahead log.
 pub const LOG: &str = "member/log";
@@ -8,3 +8,7 @@ pub const STORE: &str = "member/store";
 pub const SNAPSHOTS: &str = "member/snap";
 /// Start scripts take a data directory without these for an empty one. The second is the place of etcd's log.
 pub const EXPECTED: [&str; 2] = [SNAPSHOTS, "member/wal"];
+/// The marker of an incomplete first start.
+pub const FIRST_START: &str = "member/first-start";
+/// The name of the file in a linked directory that records which data directory uses it.
+pub const OWNER: &str = "owner";

@@ -8,7 +8,7 @@
 
 use crate::Fault;
 use crate::core::entry::{check_supported, store_entry};
-use crate::ids::MemberId;
+use crate::ids::{Index, MemberId};
 use crate::log::{Log, Recovered};
 use bytes::Bytes;
 use disk::Disk;
@@ -22,7 +22,7 @@ use store::roster::{self, Command, Roster};
 const APPLY_BATCH: usize = 1_000;
 
 /// Makes this member the only one, unless it already is.
-pub(super) fn make_sole_member<D: Disk>(
+pub(crate) fn make_sole_member<D: Disk>(
     log: &mut Log<D>,
     store: &mut Store<D>,
     recovered: &mut Recovered,
@@ -45,7 +45,7 @@ pub(super) fn make_sole_member<D: Disk>(
     let term = last_term + u64::from(first_changed < entries.len());
     entries[first_changed..].iter_mut().for_each(|entry| entry.term = term);
     let vote = if term == hard_state.term { hard_state.vote } else { 0 };
-    for data in changes(&roster_after(store, entries), me)? {
+    for data in changes(&store_roster_after(store, entries), me)? {
         let index = *base + entries.len() as u64 + 1;
         entries.push(Entry { kind: EntryKind::ConfChange, term, index, data: data.into() });
     }
@@ -73,7 +73,7 @@ fn is_dropped(entry: &Entry, me: MemberId) -> bool {
 }
 
 /// The configuration change in an entry, if it has a valid one.
-fn command(entry: &Entry) -> Option<Command> {
+pub(crate) fn command(entry: &Entry) -> Option<Command> {
     match entry.kind {
         EntryKind::Normal => None,
         EntryKind::ConfChange => Command::decode(&entry.data).ok(),
@@ -82,18 +82,35 @@ fn command(entry: &Entry) -> Option<Command> {
 }
 
 /// The members that Store will have when it has applied `entries`.
-pub(super) fn roster_after<D: Disk>(store: &Store<D>, entries: &[Entry]) -> Roster {
+pub(super) fn store_roster_after<D: Disk>(store: &Store<D>, entries: &[Entry]) -> Roster {
     let (applied, _) = store.applied();
-    let mut roster = store.view().roster().clone();
-    for command in entries.iter().filter(|entry| entry.index > applied).filter_map(command) {
+    let new = entries.iter().filter(|entry| entry.index > applied);
+    roster_after(store.view().roster().clone(), new, store.settings().learners_max)
+}
+
+/// The members after these entries.
+fn roster_after<'a>(mut roster: Roster, entries: impl Iterator<Item = &'a Entry>, learners_max: usize) -> Roster {
+    for command in entries.filter_map(command) {
         // Store refuses the same changes.
-        let _ = roster.apply(&command, store.settings().learners_max);
+        let _ = roster.apply(&command, learners_max);
     }
     roster
 }
 
+/// Fails as [`make_sole_member`] would for a member with this roster and these unapplied entries.
+pub(crate) fn check(
+    roster: &Roster,
+    entries: &[Entry],
+    commit: Index,
+    me: MemberId,
+    learners_max: usize,
+) -> Result<(), Fault> {
+    let kept = entries.iter().filter(|entry| entry.index <= commit || !is_dropped(entry, me));
+    changes(&roster_after(roster.clone(), kept, learners_max), me).map(drop)
+}
+
 /// Applies the entries that Store has not applied yet.
-fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> {
+pub(crate) fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<(), Fault> {
     let (applied, _) = store.applied();
     let new: Vec<store::Entry> =
         entries.iter().filter(|entry| entry.index > applied).cloned().map(store_entry).collect();

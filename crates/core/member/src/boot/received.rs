@@ -16,7 +16,7 @@ pub fn snapshot_path(index: Index) -> String {
 }
 
 /// The sidecar file of a received snapshot. It holds the data of the snapshot message. etcd 3.5 puts its v2 store
-/// there, which has the members' names and client URLs.
+/// there, which has the true membership.
 pub fn sidecar_path(index: Index) -> String {
     format!("{}/{index:016x}.snap.v2", dirs::SNAPSHOTS)
 }
@@ -146,7 +146,7 @@ pub fn check_image<D: Disk>(disk: &D, path: &str, sidecar: &[u8]) -> Result<(), 
 }
 
 /// Removes the received snapshots up to `index`.
-pub(super) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fault> {
+pub(crate) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fault> {
     let fault = |source| Fault::Log { path: dirs::SNAPSHOTS.to_owned(), source };
     let names = match disk.list(dirs::SNAPSHOTS) {
         Ok(names) => names,
@@ -171,7 +171,7 @@ fn discard_snapshot<D: Disk>(disk: &D, index: Index) -> std::io::Result<()> {
 }
 
 /// An open snapshot file, as bolt reads it.
-pub(super) struct Image<F>(pub(super) F);
+pub(crate) struct Image<F>(pub(crate) F);
 
 impl<F: DiskFile> bolt::ReadAt for Image<F> {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> std::io::Result<()> {

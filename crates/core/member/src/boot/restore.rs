@@ -34,7 +34,7 @@ pub fn restore<D: Disk, S: ReadAt>(
 }
 
 /// Writes a log that starts at a position that the store has already reached.
-pub(super) fn begin_log<D: Disk>(
+pub(crate) fn begin_log<D: Disk>(
     disk: &D,
     identity: Identity,
     position: SnapshotMeta,

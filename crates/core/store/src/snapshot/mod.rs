@@ -41,7 +41,7 @@ use crate::chain::{Chain, SnapshotChain};
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
-use crate::legacy::{self, LegacyChange};
+use crate::legacy::{self, V2Store};
 use crate::state::State;
 
 pub use hash_kv::{Position, hash_kv, position};
@@ -58,17 +58,27 @@ pub(crate) fn state(
     snapshot_data: &[u8],
 ) -> State {
     let Metadata { revision, compacted, leases, mut roster, alarms, auth, .. } = metadata;
-    let known = Arc::make_mut(&mut roster);
-    if let Some(conf_state) = conf_state {
-        known.set_conf_state(conf_state);
+    let conf_state = conf_state.unwrap_or_else(|| roster.conf_state().clone());
+    let mut etcd_v2_keys = Arc::default();
+    // The image of a sender with a hash chain is exact.
+    if legacy::chain_in_store(snapshot_data).is_none()
+        && let Some(v2_store) = V2Store::parse(snapshot_data, ConfState::default())
+    {
+        roster = Arc::new(v2_store.correct(&roster));
+        etcd_v2_keys = Arc::new(v2_store.keys);
     }
-    for change in legacy::attributes_in_store(snapshot_data) {
-        if let LegacyChange::Attributes { id, name, client_urls } = change {
-            known.set_attributes(id, name, client_urls);
-        }
-    }
+    Arc::make_mut(&mut roster).set_conf_state(conf_state);
     let (keys, chain) = (Keys::new(), Chain::default());
-    State { keys, leases, roster, alarms, auth, revision, compacted, applied, term, chain }
+    State { keys, leases, roster, alarms, auth, revision, compacted, applied, term, chain, etcd_v2_keys }
+}
+
+/// Raft's configuration in a received snapshot whose message is lost.
+///
+/// # Errors
+/// [`Fault::Image`] if the image is invalid.
+pub fn conf_state<S: bolt::ReadAt>(source: S, snapshot_data: &[u8]) -> Result<ConfState, Fault> {
+    let metadata = Reader::open(source)?.metadata().clone();
+    Ok(state(metadata, 0, 0, None, snapshot_data).roster.fitting_conf_state(None))
 }
 
 /// The hash chain of such a state, whose rows add `sum` to it.

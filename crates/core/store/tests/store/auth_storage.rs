@@ -72,7 +72,7 @@ fn installing_importing_and_restoring_keep_permissions() {
         apply(&mut store, add_user("replaced")).unwrap();
         match way {
             "install" => store.install_with(&image[..], view.applied(), view.term(), view.conf_state(), &data),
-            "import" => store.import(&image[..], None, Default::default()).map(|_| ()),
+            "import" => store.import(&image[..], view.roster().clone(), view.term()),
             _ => store.restore(&image[..], &RestoredCluster { index: 1, term: 1, ..Default::default() }),
         }
         .unwrap();

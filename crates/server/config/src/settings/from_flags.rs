@@ -72,6 +72,7 @@ impl Config {
             is_retention_given: values.is_given("auto-compaction-retention"),
             auto_disarm_nospace: values.boolean("auto-disarm-nospace"),
             auto_promote_learners: values.boolean("auto-promote-learners"),
+            discard_v2_keys: values.boolean("discard-v2-keys"),
             strict_reconfig_check: values.boolean("strict-reconfig-check"),
             max_concurrent_streams: u32::try_from(values.uint("max-concurrent-streams")).unwrap_or(u32::MAX),
             keepalive: keepalive(values),

@@ -44,7 +44,8 @@ async fn first_line(stream: TcpStream) -> String {
 
 /// The number of received snapshot files on the member's disk.
 fn snapshots(member: &Member) -> usize {
-    std::fs::read_dir(member.data.join("member/snap")).map_or(0, |files| files.count())
+    let files = std::fs::read_dir(member.data.join("member/snap")).into_iter().flatten().flatten();
+    files.filter(|entry| entry.path().is_file()).count()
 }
 
 /// Snapshots that are never installed cannot fill the disk.

@@ -14,6 +14,7 @@ mod full_range;
 mod keys;
 mod large_responses;
 mod leases;
+mod migration;
 mod permissions;
 mod prefixes;
 mod pressure;

@@ -1,16 +1,22 @@
-//! Quorate takes over the data directories and backups of etcd, and restores a cluster from its surviving members.
+//! Quorate takes over the data directories and backups of etcd, returns them to etcd, and restores a cluster from its
+//! surviving members.
 
+mod round_trip;
 mod survivors;
 
 mod with_etcd {
+    mod exported;
+    mod members_of_3_5;
     mod pending;
     mod restored;
     mod taken_over;
+    mod v2_keys;
 }
 
 use offline::Restore;
+use rustix::process::Signal;
 use std::path::Path;
-use testkit::{Cluster, TIMEOUT, command};
+use testkit::{Cluster, Member, TIMEOUT, command};
 
 /// Restores the backup for one member of an unstarted cluster, with etcd's or Quorate's etcdutl.
 fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Option<&Path>, bump: u64) {
@@ -47,4 +53,39 @@ fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Opt
         arguments.extend(["--bump-revision", &bump, "--mark-compacted"]);
     }
     command::succeed(command::new(etcdutl).args(arguments), b"");
+}
+
+/// Runs Quorate's etcdutl on a member's data directory. Returns the exit code and all output.
+fn etcdutl(member: &Member, arguments: &[&str]) -> (i32, String) {
+    let mut etcdutl = command::new(testkit::ours("etcdutl"));
+    let output = command::run(etcdutl.args(arguments).arg("--data-dir").arg(&member.data), b"");
+    (
+        output.status.code().expect("an exit code"),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
+}
+
+/// Asserts the exit code of [`etcdutl`], and a part of its output.
+#[track_caller]
+fn expect_etcdutl(member: &Member, arguments: &[&str], code: i32, part: &str) {
+    let (found, output) = etcdutl(member, arguments);
+    assert!(found == code && output.contains(part), "{arguments:?} exited with {found}: {output}");
+}
+
+/// Starts a member that must exit with an error. Returns its new output.
+async fn refused(member: &mut Member) -> String {
+    let before = member.output().len();
+    member.start();
+    assert!(!member.ended().await.success());
+    member.output().split_off(before)
+}
+
+async fn stop(member: &mut Member) {
+    member.signal(Signal::TERM);
+    member.ended().await;
+}
+
+/// The paths, sizes and times of change of all files below a directory.
+fn files(dir: &Path) -> String {
+    command::succeed(command::new("find").arg(dir).args(["-printf", "%p %s %C@\\n"]), b"")
 }

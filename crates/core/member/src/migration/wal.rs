@@ -1,4 +1,4 @@
-//! Reads etcd's write-ahead log. Changes nothing.
+//! Reads and encodes etcd's write-ahead log.
 //!
 //! ```text
 //!   SEQUENCE-INDEX.wal   length u64 LE, walpb.Record, padding to 8 bytes │ the same │ … │ zeros to the end
@@ -8,10 +8,11 @@
 //! Each record has the running CRC-32C of the data of all records since the last checksum record. A torn write in the
 //! last file ends the log, as in etcd's own repair. Any other verification failure is a [`Fault`].
 
+use super::files;
 use crate::Fault;
 use crate::log::Identity;
 use bytes::Bytes;
-use disk::{Disk, DiskFile, OpenMode};
+use disk::Disk;
 use prost::Message;
 use proto::{etcdserverpb, raftpb, walpb};
 use raft::{Entry, EntryKind, HardState};
@@ -38,11 +39,7 @@ pub enum Record {
 /// # Errors
 /// If the directory cannot be listed. A missing one has no files.
 pub fn files<D: Disk>(disk: &D, dir: &str) -> Result<Vec<String>, Fault> {
-    let names = match disk.list(dir) {
-        Ok(names) => names,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(source) => return Err(Fault::Log { path: dir.to_owned(), source }),
-    };
+    let names = files::list(disk, dir)?.unwrap_or_default();
     let mut found: Vec<(u64, String)> = names.into_iter().filter_map(|name| Some((sequence(&name)?, name))).collect();
     found.sort_unstable();
     let gap = found.windows(2).rposition(|pair| pair[0].0 + 1 != pair[1].0);
@@ -67,9 +64,10 @@ pub fn read<D: Disk>(
 ) -> Result<Option<(String, u64)>, Fault> {
     let files = files(disk, dir)?;
     let mut crc = 0;
+    // Each file is read into memory. It is not much longer than 64 MB.
     for (number, name) in files.iter().enumerate() {
         let path = format!("{dir}/{name}");
-        let mut file = File { bytes: read_file(disk, &path)?, path, offset: 0, is_last: number + 1 == files.len() };
+        let mut file = File { bytes: files::read(disk, &path)?, path, offset: 0, is_last: number + 1 == files.len() };
         while let Some(record) = file.next(&mut crc)? {
             match record {
                 Step::Record(record) => each(record)?,
@@ -79,16 +77,6 @@ pub fn read<D: Disk>(
         }
     }
     Ok(None)
-}
-
-/// Reads a file into memory. Log files are not much longer than 64 MB.
-fn read_file<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
-    let fault = |source| Fault::Log { path: path.to_owned(), source };
-    let file = disk.open(path, OpenMode::Read).map_err(fault)?;
-    let mut bytes = vec![0; file.len().map_err(fault)? as usize];
-    let read = file.read_at(0, &mut bytes).map_err(fault)?;
-    bytes.truncate(read);
-    Ok(bytes.into())
 }
 
 struct File {
@@ -163,37 +151,62 @@ impl File {
     }
 }
 
-/// The type of a record that has no data.
+// The types of records. A checksum record has no data.
+const METADATA: i64 = 1;
+const ENTRY: i64 = 2;
+const HARD_STATE: i64 = 3;
 const CHECKSUM: i64 = 4;
+const SNAPSHOT: i64 = 5;
 
 fn decode(record: walpb::Record) -> Result<Record, String> {
     let describe = |error: prost::DecodeError| error.to_string();
     let data = record.data;
     Ok(match record.r#type {
-        1 => {
+        METADATA => {
             let metadata = etcdserverpb::Metadata::decode(data).map_err(describe)?;
             Record::Identity(Identity { member_id: metadata.node_id, cluster_id: metadata.cluster_id })
         }
-        2 => {
+        ENTRY => {
             let raftpb::Entry { r#type, term, index, data } = raftpb::Entry::decode(data).map_err(describe)?;
             let kind = EntryKind::try_from(r#type).map_err(|error| error.to_string())?;
             Record::Entry(Entry { kind, term, index, data })
         }
-        3 => {
+        HARD_STATE => {
             let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data).map_err(describe)?;
             Record::HardState(HardState { term, vote, commit })
         }
-        5 => Record::Snapshot(walpb::Snapshot::decode(data).map_err(describe)?),
+        SNAPSHOT => Record::Snapshot(walpb::Snapshot::decode(data).map_err(describe)?),
         other => return Err(format!("a record of unknown type {other}")),
     })
 }
 
-/// A record as etcd writes it, for tests.
-#[cfg(test)]
-pub(super) fn encode(kind: i64, data: Vec<u8>, crc: &mut u32) -> Vec<u8> {
-    if kind != CHECKSUM {
-        *crc = crc32c::crc32c_append(*crc, &data);
+/// The name of the first file of a log.
+pub const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
+
+/// The contents of a first file with these records.
+pub fn encode(records: impl IntoIterator<Item = Record>) -> Vec<u8> {
+    let mut crc = 0;
+    let mut bytes = frame(CHECKSUM, Vec::new(), &mut crc);
+    for record in records {
+        let (kind, data) = match record {
+            Record::Identity(Identity { member_id, cluster_id }) => {
+                (METADATA, etcdserverpb::Metadata { node_id: member_id, cluster_id }.encode_to_vec())
+            }
+            Record::Entry(Entry { kind, term, index, data }) => {
+                (ENTRY, raftpb::Entry { r#type: kind as i32, term, index, data }.encode_to_vec())
+            }
+            Record::HardState(HardState { term, vote, commit }) => {
+                (HARD_STATE, raftpb::HardState { term, vote, commit }.encode_to_vec())
+            }
+            Record::Snapshot(snapshot) => (SNAPSHOT, snapshot.encode_to_vec()),
+        };
+        bytes.extend(frame(kind, data, &mut crc));
     }
+    bytes
+}
+
+fn frame(kind: i64, data: Vec<u8>, crc: &mut u32) -> Vec<u8> {
+    *crc = crc32c::crc32c_append(*crc, &data);
     let body = walpb::Record { r#type: kind, crc: *crc, data: data.into() }.encode_to_vec();
     let padding = (8 - body.len() % 8) % 8;
     let mark = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };

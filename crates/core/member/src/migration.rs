@@ -1,0 +1,31 @@
+//! Converts the data directory of an etcd member to Quorate's format, and back. The member keeps its identity, its
+//! vote and its log.
+//!
+//! ```text
+//!   member/snap/db, *.snap  ◀── export ──  member/store
+//!   member/wal              ── import ──▶  member/log
+//! ```
+//!
+//! Both directions write the new files beside the old ones, switch over with one atomic step, and then move the old
+//! files aside. At any interruption, each program either refuses to start or runs with all data. The [`guard`] keeps
+//! etcd from starting.
+//!
+//! The caller must lock the directory, and check that etcd is not running on it.
+
+mod archive;
+pub mod export;
+mod files;
+pub mod guard;
+pub mod import;
+mod layout;
+mod progress;
+mod snap;
+mod source;
+mod wal;
+
+pub use layout::{DATABASE, Found, IMPORT_BEGUN, OLD_WAL, WAL, find};
+pub use progress::Progress;
+pub use source::{Rules, Source, entries_after, v2_keys_refusal};
+
+#[cfg(test)]
+mod tests;

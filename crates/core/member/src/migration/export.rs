@@ -1,0 +1,208 @@
+//! Exports the data directory of a member to etcd's format.
+//!
+//! | step | Quorate, if it is started now | etcd | the next export |
+//! |---|---|---|---|
+//! | [`stage`] writes etcd's files under temporary names | runs | exits | starts again |
+//! | [`commit`] renames the database to `db.exported` | exits | exits | continues |
+//! | [`finish`] renames the other files, archives Quorate's, and removes the guard | exits | exits | continues |
+//! | the database gets its name | imports | runs | has nothing to do |
+//!
+//! etcd gets one snapshot at the commit index, and the entries after it.
+
+use super::archive::Archive;
+use super::files::{self, at, exists};
+use super::layout::{DATABASE, EXPORTED_DATABASE, WAL};
+use super::progress::{Meter, Metered, Progress};
+use super::wal::{self, Record};
+use super::{guard, snap, source};
+use crate::Fault;
+use crate::boot::{self, dirs, force_new};
+use crate::ids::Index;
+use crate::log::{Identity, Log, Recovered};
+use disk::{Disk, DiskFile, Overlay};
+use proto::walpb;
+use raft::{Entry, HardState};
+use store::roster::ChangeKind;
+use store::snapshot::WriteError;
+use store::{ImagePlan, Settings, Store, View};
+
+/// The name of the directory for Quorate's files.
+pub const ARCHIVE: &str = "before-export";
+/// The suffix of the snapshot file and the log until they are committed.
+const STAGED: &str = ".staged";
+/// The database until it is committed.
+const STAGED_DATABASE: &str = "member/snap/db.staged";
+/// The size of the writes to the database.
+const WRITE_BYTES: usize = 1 << 20;
+
+/// What [`stage`] has written.
+pub struct Staged<D: Disk> {
+    /// The member and its cluster.
+    pub identity: Identity,
+    /// The state in the database.
+    pub view: View<Overlay<D>>,
+    /// The term, the vote and the commit index.
+    pub hard_state: HardState,
+    /// The number of entries after the database.
+    pub tail: usize,
+}
+
+/// Writes and verifies etcd's files under temporary names.
+///
+/// # Errors
+/// If a disk operation fails, the data is damaged, or the member is not part of a cluster. The member can still run.
+pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, Fault> {
+    guard::check(disk)?;
+    let (store, Recovered { identity, hard_state, entries, .. }) = recover(disk)?;
+    let view = store.view();
+    if view.roster().get(identity.member_id).is_none() || exists(disk, dirs::FIRST_START)? {
+        let why = match view.roster().is_removed(identity.member_id) {
+            true => "was removed from its cluster",
+            false => "has not received its cluster's data yet",
+        };
+        return Err(Fault::Mismatch(format!(
+            "member {:x} {why}, so there is nothing to export: add an etcd member with an empty data directory instead",
+            identity.member_id
+        )));
+    }
+    guard::place(disk)?;
+    discard(disk)?;
+    let tail: Vec<Entry> = entries.into_iter().filter(|entry| entry.index > view.applied()).collect();
+    let staged = Staged { identity, view, hard_state, tail: tail.len() };
+    match write(disk, &staged, tail, report).and_then(|()| Archive::begin(disk, ARCHIVE)) {
+        Ok(_) => Ok(staged),
+        Err(fault) => {
+            // The next export or start removes what remains.
+            let _ = discard(disk);
+            Err(fault)
+        }
+    }
+}
+
+/// Makes the staged files the valid ones. [`finish`] must follow.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn commit<D: Disk>(disk: &D) -> Result<(), Fault> {
+    files::rename(disk, STAGED_DATABASE, EXPORTED_DATABASE)
+}
+
+/// Completes a committed export. Returns the directory that has Quorate's files.
+///
+/// # Errors
+/// If a disk operation fails, or the log was staged in another directory. The call can be repeated.
+pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
+    guard::check(disk)?;
+    for path in staged(disk)? {
+        files::rename(disk, &path, path.trim_end_matches(STAGED))?;
+    }
+    if wal::files(disk, WAL)?.is_empty() {
+        return Err(Fault::Mismatch(format!(
+            "an interrupted export has written etcd's log to another directory than {WAL}: give the same --wal-dir as then"
+        )));
+    }
+    let archive = Archive::last(disk, ARCHIVE)?;
+    for dir in [dirs::LOG, dirs::STORE] {
+        archive.take(disk, dir)?;
+        // A link, a mount point or a directory with an archive remains.
+        let _ = disk.remove_dir(dir);
+    }
+    boot::received::sweep_snapshots(disk, Index::MAX)?;
+    guard::remove(disk)?;
+    // If etcd is started before this, it creates an empty database and exits. The rename replaces that.
+    files::rename(disk, EXPORTED_DATABASE, DATABASE)?;
+    Ok(archive.path())
+}
+
+/// Removes the files of an export that was not committed.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn discard<D: Disk>(disk: &D) -> Result<(), Fault> {
+    staged(disk)?.iter().try_for_each(|path| files::remove(disk, path))
+}
+
+fn staged<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
+    let mut paths = Vec::new();
+    for dir in [dirs::SNAPSHOTS, WAL] {
+        let names = files::list(disk, dir)?.into_iter().flatten();
+        paths.extend(names.filter(|name| name.ends_with(STAGED)).map(|name| format!("{dir}/{name}")));
+    }
+    Ok(paths)
+}
+
+/// Opens both logs, and applies the committed entries. They are applied in memory, because the member's flags are
+/// unknown here, and it may still run again.
+fn recover<D: Disk>(disk: &D) -> Result<(Store<Overlay<D>>, Recovered), Fault> {
+    let (_, mut recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
+    let open = || Store::open(Overlay::new(disk.clone()), dirs::STORE, Settings::default());
+    let mut store = open()?;
+    if recovered.base.0 > store.applied().0 {
+        drop(store);
+        boot::install_pending(disk, &mut Store::open(disk.clone(), dirs::STORE, Settings::default())?, &recovered)?;
+        store = open()?;
+    }
+    boot::check(&store, &recovered)?;
+    let Recovered { base: (base, base_term), entries, hard_state, .. } = &mut recovered;
+    hard_state.commit = hard_state.commit.max(store.applied().0);
+    // A crash can keep the entries of a new term and lose the hard state that follows them.
+    let last_term = entries.last().map_or(*base_term, |entry| entry.term);
+    if last_term > hard_state.term {
+        (hard_state.term, hard_state.vote) = (last_term, 0);
+    }
+    let committed = &entries[(store.applied().0 - *base) as usize..(hard_state.commit - *base) as usize];
+    let adds_learner =
+        |entry: &Entry| force_new::command(entry).is_some_and(|change| change.kind == ChangeKind::AddLearner);
+    for run in committed.chunk_by(|_, next| !adds_learner(next)) {
+        // `--max-learners` decides about a second learner, so etcd applies the entries from there on.
+        if adds_learner(&run[0]) && store.view().roster().members().any(|member| member.is_learner) {
+            break;
+        }
+        force_new::apply(&mut store, run)?;
+    }
+    store.flush()?;
+    Ok((store, recovered))
+}
+
+fn write<D: Disk>(disk: &D, staged: &Staged<D>, tail: Vec<Entry>, report: &dyn Fn(Progress)) -> Result<(), Fault> {
+    let Staged { identity, view, hard_state, .. } = staged;
+    let plan = view.image()?;
+    let snapshot = walpb::Snapshot { index: view.applied(), term: view.term(), conf_state: Some(view.conf_state()) };
+    let v2_store = plan.snapshot_data();
+    let records = [Record::Identity(*identity), Record::Snapshot(snapshot.clone())];
+    let records =
+        records.into_iter().chain(tail.into_iter().map(Record::Entry)).chain([Record::HardState(*hard_state)]);
+    files::write(disk, &format!("{WAL}/{}{STAGED}", wal::FIRST_FILE), &wal::encode(records))?;
+    files::write(disk, &format!("{}{STAGED}", snap::path(&snapshot)), &snap::encode(&snapshot, v2_store.clone()))?;
+    write_database(disk, &plan, report)?;
+    // The v2 store has the member's hash chain, which covers all replicated state.
+    Ok(store::snapshot::check(Metered::new(source::open(disk, STAGED_DATABASE)?, "verifying", report), &v2_store)?)
+}
+
+fn write_database<D: Disk>(disk: &D, plan: &ImagePlan<Overlay<D>>, report: &dyn Fn(Progress)) -> Result<(), Fault> {
+    let needed = plan.size_bytes();
+    if let Some(free) = disk.free_bytes(dirs::SNAPSHOTS).map_err(at(dirs::SNAPSHOTS))?.filter(|free| *free < needed) {
+        return Err(Fault::Mismatch(format!(
+            "etcd's database needs {needed} bytes, but only {free} are free: free some space, for example by deleting \
+             member/before-import, or compact the history"
+        )));
+    }
+    let file = files::create(disk, STAGED_DATABASE)?;
+    let meter = Meter::begin("writing", needed, report);
+    let (mut buffer, mut offset) = (Vec::new(), 0);
+    let written = plan.write(&mut |bytes| {
+        buffer.extend_from_slice(bytes);
+        meter.add(bytes.len());
+        if buffer.len() >= WRITE_BYTES {
+            file.write_at(offset, &[&buffer])?;
+            offset += buffer.len() as u64;
+            buffer.clear();
+        }
+        Ok(())
+    });
+    written.map_err(|error| match error {
+        WriteError::Sink(error) => at(STAGED_DATABASE)(error),
+        WriteError::Fault(fault) => fault.into(),
+    })?;
+    file.write_at(offset, &[&buffer]).and_then(|()| file.sync()).map_err(at(STAGED_DATABASE))
+}

@@ -1,0 +1,56 @@
+//! Durable file operations with errors that name the path.
+
+use crate::Fault;
+use bytes::Bytes;
+use disk::{Disk, DiskFile, OpenMode};
+use std::io::{self, ErrorKind};
+
+/// For `map_err`.
+pub fn at(path: &str) -> impl Fn(io::Error) -> Fault {
+    move |source| Fault::File { path: path.to_owned(), source }
+}
+
+pub fn exists<D: Disk>(disk: &D, path: &str) -> Result<bool, Fault> {
+    disk.exists(path).map_err(at(path))
+}
+
+/// The names in a directory. `None` if `dir` is missing or a file.
+pub fn list<D: Disk>(disk: &D, dir: &str) -> Result<Option<Vec<String>>, Fault> {
+    match disk.list(dir) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
+        listed => listed.map(Some).map_err(at(dir)),
+    }
+}
+
+pub fn read<D: Disk>(disk: &D, path: &str) -> Result<Bytes, Fault> {
+    let file = disk.open(path, OpenMode::Read).map_err(at(path))?;
+    let mut bytes = vec![0; file.len().map_err(at(path))? as usize];
+    let read = file.read_at(0, &mut bytes).map_err(at(path))?;
+    bytes.truncate(read);
+    Ok(bytes.into())
+}
+
+/// Creates an empty file and its directory. Replaces an existing file.
+pub fn create<D: Disk>(disk: &D, path: &str) -> Result<D::File, Fault> {
+    let cleared = disk.create_dir(disk::parent(path)).and_then(|()| disk.remove_if_exists(path));
+    cleared.and_then(|()| disk.open(path, OpenMode::Create)).map_err(at(path))
+}
+
+pub fn write<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> Result<(), Fault> {
+    let file = create(disk, path)?;
+    let written = file.write_at(0, &[bytes]).and_then(|()| file.sync());
+    written.and_then(|()| disk.sync_dir(disk::parent(path))).map_err(at(path))
+}
+
+/// Renames a file within its directory.
+pub fn rename<D: Disk>(disk: &D, from: &str, to: &str) -> Result<(), Fault> {
+    disk.rename(from, to).and_then(|()| disk.sync_dir(disk::parent(to))).map_err(at(from))
+}
+
+/// Removes a file if it exists.
+pub fn remove<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
+    match exists(disk, path)? {
+        true => disk.remove(path).and_then(|()| disk.sync_dir(disk::parent(path))).map_err(at(path)),
+        false => Ok(()),
+    }
+}

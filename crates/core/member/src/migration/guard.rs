@@ -1,0 +1,58 @@
+//! The guard: an empty directory with the name of etcd's database.
+//!
+//! etcd 3.4 to 3.7 exit when they cannot open that file. Without the guard, etcd would take Quorate's data directory
+//! for an empty one, and serve an empty store under the same cluster id.
+
+use super::files::{self, at};
+use super::layout::DATABASE;
+use crate::Fault;
+use disk::Disk;
+
+/// The file that explains the guard.
+const NOTE: &str = "member/README.txt";
+const TEXT: &str = "\
+This data directory belongs to Quorate. etcd cannot read it.
+
+snap/db is an empty directory on purpose. It makes etcd exit, which would
+otherwise serve an empty store from here. Do not remove it or copy into it.
+
+Back up:        etcdctl snapshot save FILE
+Return to etcd: stop the member, then run Quorate's
+                etcdutl export --data-dir DIR
+";
+
+/// Creates the guard and its explanation, unless they exist.
+///
+/// # Errors
+/// If a disk operation fails, or etcd's database is in its place.
+pub fn place<D: Disk>(disk: &D) -> Result<(), Fault> {
+    disk.create_dir(DATABASE).map_err(at(DATABASE))?;
+    if files::read(disk, NOTE).is_ok_and(|text| text == TEXT) {
+        Ok(())
+    } else {
+        files::write(disk, NOTE, TEXT.as_bytes())
+    }
+}
+
+/// Refuses a guard that is not empty: somebody has tried to replace the database.
+///
+/// # Errors
+/// The cause and the remedy.
+pub fn check<D: Disk>(disk: &D) -> Result<(), Fault> {
+    let Some(name) = files::list(disk, DATABASE)?.into_iter().flatten().next() else { return Ok(()) };
+    Err(Fault::Mismatch(format!(
+        "{DATABASE} must be an empty directory, but it contains {name}. Copying a backup there does not restore it: use \
+         `etcdutl snapshot restore` (docs/guides/backup.md). To keep the current data, move {DATABASE}/{name} elsewhere"
+    )))
+}
+
+/// Whether the guard exists.
+pub(super) fn exists<D: Disk>(disk: &D) -> Result<bool, Fault> {
+    Ok(files::list(disk, DATABASE)?.is_some())
+}
+
+/// Removes the guard, if it exists.
+pub(super) fn remove<D: Disk>(disk: &D) -> Result<(), Fault> {
+    files::remove(disk, NOTE)?;
+    if exists(disk)? { disk.remove_dir(DATABASE).map_err(at(DATABASE)) } else { Ok(()) }
+}

@@ -1,0 +1,270 @@
+//! Reads the state of a stopped etcd member as etcd would recover it, and checks that it can be imported. Changes
+//! nothing.
+
+pub(super) mod log;
+
+use super::files::{at, exists};
+use super::layout::{DATABASE, MOVED_DATABASE, has_database};
+use super::progress::{Metered, Progress};
+use super::snap;
+use crate::boot::received::Image;
+use crate::boot::{force_new, snapshot_path};
+use crate::core::entry::{check_supported, store_entry};
+use crate::ids::{Index, Term};
+use crate::log::Identity;
+use crate::{Fault, limits};
+use bolt::ReadAt;
+use disk::{Disk, OpenMode};
+use log::Outline;
+use raft::{Entry, HardState};
+use store::legacy::V2Store;
+use store::roster::Roster;
+use store::snapshot::{Metadata, Reader};
+
+/// The bytes that the revision log needs for a row besides its key and value.
+const ROW_OVERHEAD_BYTES: u64 = 20;
+/// Cluster versions whose members exit at the entries that Quorate writes. A new cluster has 3.0 at first.
+const TOO_OLD: [&str; 4] = ["3.1.", "3.2.", "3.3.", "3.4."];
+
+/// The flags that decide whether a member can be imported.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rules {
+    /// `--discard-v2-keys`.
+    pub discards_v2_keys: bool,
+    /// `--force-new-cluster`.
+    pub forces_new_cluster: bool,
+}
+
+/// An etcd member.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// The member and its cluster.
+    pub identity: Identity,
+    /// The last entry that the database has applied.
+    pub applied: Index,
+    /// The members after that entry.
+    pub roster: Roster,
+    /// Whether the database lists other members, peer URLs or learners than `roster`.
+    pub has_stale_members: bool,
+    /// The cluster version after all committed entries.
+    pub cluster_version: Option<String>,
+    /// The number of v2 keys after all entries.
+    pub v2_keys: usize,
+    /// The file and offset of a torn tail of the log. The torn data was never acknowledged.
+    pub torn: Option<(String, u64)>,
+    pub(super) database: String,
+    /// The term of the entry at `applied`.
+    pub(super) term: Term,
+    pub(super) hard_state: HardState,
+    /// The entries after `applied`.
+    pub(super) entries: Vec<Entry>,
+    learners_max: usize,
+}
+
+impl Source {
+    /// Reads everything but the keys.
+    ///
+    /// # Errors
+    /// If the files cannot be read, are damaged, or do not belong together.
+    pub fn read<D: Disk>(disk: &D, learners_max: usize) -> Result<Source, Fault> {
+        let outline = Outline::read(disk)?;
+        let (database, stored) = newest_database(disk, outline.snapshot_index())?;
+        let applied = stored.applied;
+        let base = newest_v2_store(disk, &outline, applied)?;
+        let from = base.as_ref().map_or(applied, |(index, _)| *index);
+        let (history, entries) = log::entries(disk, from, applied)?;
+        // After `--force-new-cluster`, etcd 3.5 can have replaced entries that its database had applied.
+        let term = history.last().filter(|entry| entry.index == applied).map_or(stored.term, |entry| entry.term);
+        let commit = outline.hard_state.commit.max(applied);
+        check_log(&database, (applied, term), commit, &entries)?;
+
+        let is_complete = from == applied || history.first().is_some_and(|first| first.index <= from + 1);
+        let base = base.filter(|_| is_complete);
+        let has_base = base.is_some();
+        let mut v2_store = base.map(|(_, store)| store).unwrap_or_default();
+        let replay = |store: &mut V2Store, entries: &[Entry]| {
+            let new = entries.iter().filter(|entry| entry.index > from && !entry.data.is_empty());
+            new.for_each(|entry| store.apply(&store_entry(entry.clone()), learners_max));
+        };
+        replay(&mut v2_store, &history);
+        let mut roster = if has_base { v2_store.correct(&stored.roster) } else { Roster::clone(&stored.roster) };
+        let recorded = outline.snapshots_upto(applied).next().and_then(|snapshot| snapshot.conf_state.clone());
+        roster.set_conf_state(roster.fitting_conf_state(recorded));
+        let (committed, uncommitted) = entries.split_at((commit - applied) as usize);
+        let before = v2_store.cluster_version().map(str::to_owned);
+        replay(&mut v2_store, committed);
+        let newer = v2_store.cluster_version().filter(|version| Some(*version) != before.as_deref());
+        let cluster_version = newer.or(roster.cluster_version()).map(str::to_owned);
+        replay(&mut v2_store, uncommitted);
+
+        let peers = |roster: &Roster| -> Vec<_> {
+            roster.members().map(|member| (member.id, member.is_learner, member.peer_urls.clone())).collect()
+        };
+        Ok(Source {
+            identity: outline.identity,
+            applied,
+            has_stale_members: peers(&roster) != peers(&stored.roster),
+            roster,
+            cluster_version,
+            v2_keys: v2_store.keys.count(),
+            torn: outline.torn,
+            database,
+            term,
+            hard_state: HardState { commit, ..outline.hard_state },
+            entries,
+            learners_max,
+        })
+    }
+
+    /// The last entry of the log.
+    pub fn last(&self) -> Index {
+        self.applied + self.entries.len() as u64
+    }
+
+    /// Refuses a member that would lose data or could not run.
+    ///
+    /// # Errors
+    /// The cause and the remedy.
+    pub fn check(&self, rules: Rules) -> Result<(), Fault> {
+        let is_too_old = |version: &&String| TOO_OLD.iter().any(|prefix| version.starts_with(prefix));
+        if rules.forces_new_cluster {
+            let Source { roster, entries, hard_state, identity, learners_max, .. } = self;
+            force_new::check(roster, entries, hard_state.commit, identity.member_id, *learners_max)?;
+        } else if let Some(version) = self.cluster_version.as_ref().filter(is_too_old) {
+            return Err(Fault::Mismatch(format!(
+                "the cluster version is {version}: upgrade all members to etcd 3.5 first"
+            )));
+        }
+        if self.v2_keys > 0 && !rules.discards_v2_keys {
+            return Err(Fault::Mismatch(v2_keys_refusal(self.v2_keys)));
+        }
+        Ok(())
+    }
+
+    /// Reads and checks all keys. Returns the disk space that the revision log will need.
+    ///
+    /// # Errors
+    /// If the database is damaged.
+    pub fn measure<D: Disk>(&self, disk: &D, report: &dyn Fn(Progress)) -> Result<u64, Fault> {
+        let mut bytes = 0;
+        if self.applied > 0 {
+            Reader::open(Metered::new(open(disk, &self.database)?, "checking", report))?.rows(|row| {
+                bytes += row.kv.len() as u64 + ROW_OVERHEAD_BYTES;
+                Ok(())
+            })?;
+        }
+        Ok(bytes)
+    }
+
+    /// The size of the database. The revision log needs at most about as much.
+    ///
+    /// # Errors
+    /// If the file cannot be opened.
+    pub fn database_bytes<D: Disk>(&self, disk: &D) -> Result<u64, Fault> {
+        Ok(open(disk, &self.database)?.len())
+    }
+
+    /// The disk space that the write-ahead log will need.
+    pub fn log_bytes(&self) -> u64 {
+        limits::LOG_SEGMENT_BYTES + self.entries.iter().map(|entry| entry.data.len() as u64).sum::<u64>()
+    }
+}
+
+/// The error message for a cluster whose etcd members have v2 keys.
+pub fn v2_keys_refusal(count: usize) -> String {
+    format!(
+        "etcd has {count} {} of API version 2, which Quorate would lose. Copy them with `etcdctl copy-v2` while an etcd member \
+         serves them (docs/guides/v2.md, \"Copy the keys of etcd\"). Then, or if they are not needed, start with \
+         --discard-v2-keys (ETCD_DISCARD_V2_KEYS=true)",
+        if count == 1 { "key" } else { "keys" }
+    )
+}
+
+/// Returns the identity of an etcd member and its log entries after `applied`.
+///
+/// # Errors
+/// If the log cannot be read.
+pub fn entries_after<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec<Entry>), Fault> {
+    let outline = Outline::read(disk)?;
+    let snapshot = outline.snapshot_index();
+    if snapshot > applied {
+        return Err(Fault::Mismatch(format!(
+            "etcd's database is at index {applied}, and a snapshot of index {snapshot} from a leader is not installed yet: \
+             start the member once, and stop it"
+        )));
+    }
+    Ok((outline.identity, log::entries(disk, snapshot, applied)?.1))
+}
+
+/// The path and the metadata of the database that has applied the most entries. The log begins at `snapshot`.
+///
+/// There are several after a crash. etcd may have received a snapshot without installing it, or created a database
+/// while an interrupted import had moved the old one.
+fn newest_database<D: Disk>(disk: &D, snapshot: Index) -> Result<(String, Metadata), Fault> {
+    let received = snapshot_path(snapshot);
+    let (mut newest, mut failure): (Option<(String, Metadata)>, _) = (None, None);
+    for path in [MOVED_DATABASE, DATABASE, &received] {
+        if !(if path == DATABASE { has_database(disk) } else { exists(disk, path) })? {
+            continue;
+        }
+        match metadata(disk, path) {
+            Ok(found) if newest.as_ref().is_some_and(|(_, known)| known.applied >= found.applied) => {}
+            Ok(found) => newest = Some((path.to_owned(), found)),
+            Err(fault) => failure = failure.or(Some(fault)),
+        }
+    }
+    let applied = newest.as_ref().map_or(0, |(_, found)| found.applied);
+    newest.filter(|_| applied >= snapshot).ok_or_else(|| {
+        failure.unwrap_or_else(|| {
+            Fault::Mismatch(format!(
+                "etcd's {DATABASE} is at index {applied}, its log at a snapshot of index {snapshot}, and {received} is missing"
+            ))
+        })
+    })
+}
+
+fn metadata<D: Disk>(disk: &D, path: &str) -> Result<Metadata, Fault> {
+    // A database has no term until it has applied an entry.
+    if Reader::open_backup(open(disk, path)?)?.metadata().applied == 0 {
+        return Ok(Metadata::default());
+    }
+    Ok(Reader::open(open(disk, path)?)?.metadata().clone())
+}
+
+/// The index and the v2 store of the newest snapshot up to `applied` that has a valid file. etcd 3.7 may have none.
+fn newest_v2_store<D: Disk>(disk: &D, outline: &Outline, applied: Index) -> Result<Option<(Index, V2Store)>, Fault> {
+    for recorded in outline.snapshots_upto(applied) {
+        if recorded.index == 0 {
+            return Ok(Some((0, V2Store::default())));
+        }
+        let Some(snapshot) = snap::read(disk, recorded)? else { continue };
+        let conf_state = snapshot.metadata.and_then(|metadata| metadata.conf_state).unwrap_or_default();
+        if let Some(store) = V2Store::parse(&snapshot.data, conf_state) {
+            return Ok(Some((recorded.index, store)));
+        }
+    }
+    Ok(None)
+}
+
+/// Checks that the entries after a database's position continue it up to the commit index, and can be applied.
+fn check_log(database: &str, (applied, term): (Index, Term), commit: Index, entries: &[Entry]) -> Result<(), Fault> {
+    let last = applied + entries.len() as u64;
+    if commit > last {
+        return Err(Fault::Mismatch(format!(
+            "etcd's log ends at index {last}, but index {commit} was committed: its end is missing"
+        )));
+    }
+    if entries.first().is_some_and(|first| first.term < term) {
+        return Err(Fault::Mismatch(format!(
+            "{database} and etcd's log come from different members or different times"
+        )));
+    }
+    entries.iter().try_for_each(|entry| {
+        let refusal = |why| Fault::Mismatch(format!("entry {} in etcd's log is not supported: {why}", entry.index));
+        check_supported(entry).map_err(refusal)
+    })
+}
+
+pub(super) fn open<D: Disk>(disk: &D, path: &str) -> Result<Image<D::File>, Fault> {
+    disk.open(path, OpenMode::Read).map(Image).map_err(at(path))
+}

@@ -1,0 +1,23 @@
+//! Reports the progress of reading or writing a database on standard error.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use offline::Progress;
+
+use crate::go::size::si;
+use crate::out;
+
+/// The interval between lines within a step.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Prints a line when a step begins, and further ones while it lasts.
+pub fn reporter() -> impl Fn(Progress) {
+    let last = Cell::new(Instant::now());
+    move |Progress { step, done_bytes, total_bytes }| {
+        if done_bytes == 0 || last.get().elapsed() >= INTERVAL {
+            last.set(Instant::now());
+            out::error_line(format_args!("{step} the database: {} of {}", si(done_bytes), si(total_bytes)));
+        }
+    }
+}
