@@ -33,6 +33,14 @@ pub async fn etcdctl(member: &Member, line: &str, code: i32, fragments: &[&str])
     text
 }
 
+fn restore(cluster: &Cluster, number: usize, file: &Path) {
+    let (member, pairs) = (&cluster.members[number], cluster.members.iter().map(Member::pair).collect::<Vec<_>>());
+    let mut etcdutl = command::new(ours("etcdutl"));
+    etcdutl.args(["snapshot", "restore"]).arg(file).arg("--data-dir").arg(&member.data);
+    etcdutl.args(["--name", &member.name, "--initial-cluster", &pairs.join(",")]);
+    command::succeed(etcdutl.args(["--initial-advertise-peer-urls", &member.peer_url()]), b"");
+}
+
 /// Saves a backup with the cluster version 3.6 and the record of a downgrade that has ended.
 async fn save_backup_of_3_6(file: &Path) {
     let mut cluster = Cluster::start("backup-3.6", 1, &[]).await;
@@ -55,13 +63,7 @@ async fn a_version_of_3_6_is_held_until_the_migration_is_finished() {
     let mut cluster = Cluster::plan("held", 3, &testkit::ELECTIONS);
     let file = cluster.directory.join("backup.db");
     save_backup_of_3_6(&file).await;
-    let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
-    for member in &cluster.members {
-        let mut etcdutl = command::new(ours("etcdutl"));
-        etcdutl.args(["snapshot", "restore"]).arg(&file).arg("--data-dir").arg(&member.data);
-        etcdutl.args(["--name", &member.name, "--initial-cluster", &pairs]);
-        command::succeed(etcdutl.args(["--initial-advertise-peer-urls", &member.peer_url()]), b"");
-    }
+    (0..3).for_each(|number| restore(&cluster, number, &file));
     cluster.start_all();
     etcdctl(&cluster.members[cluster.leader().await], "downgrade cancel", 0, &[]).await;
     for number in [0, 1] {
@@ -150,4 +152,18 @@ async fn member_lists_that_differ_are_reported() {
     let problem = format!("the member list of m2 differs from that of m1: {lacks}");
     etcdctl(&cluster.members[0], "migration status", 1, &[&problem]).await;
     assert!(cluster.members.iter().all(|member| member.output().matches(DIFFERS).count() == 1));
+}
+
+#[tokio::test]
+async fn hashes_that_differ_are_reported() {
+    let mut cluster = Cluster::plan("hashes-differ", 2, &testkit::ELECTIONS);
+    for number in [0, 1] {
+        let (source, file) = (Cluster::start("hash-source", 1, &[]).await, cluster.directory.join("backup.db"));
+        etcdctl(&source.members[0], &format!("put a {number}"), 0, &[]).await;
+        etcdctl(&source.members[0], &format!("snapshot save {}", file.display()), 0, &[]).await;
+        restore(&cluster, number, &file);
+    }
+    cluster.start_all();
+    cluster.wait_for_membership().await;
+    etcdctl(&cluster.members[0], "migration status", 1, &["hash of m2 differs from that of m1 at revision 2"]).await;
 }
