@@ -233,12 +233,16 @@ fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
     (index, image)
 }
 
-/// A sidecar as etcd 3.5 sends it, with the published attributes of this member and of one that is not in the roster.
+/// A sidecar as etcd 3.5 sends it. It lists a learner that the database lacks.
 fn v2_sidecar() -> String {
-    let published = r#""{\"name\":\"renamed\",\"clientURLs\":[\"http://a:2379\"]}""#;
-    let attributes = |id: u64| format!(r#""{id:x}":{{"Children":{{"attributes":{{"Value":{published}}}}}}}"#);
+    let published = r#""attributes":{"Value":"{\"name\":\"renamed\",\"clientURLs\":[\"http://a:2379\"]}"}"#;
+    let member = |id: u64, is_learner: bool| {
+        format!(
+            r#""{id:x}":{{"Children":{{{published},"raftAttributes":{{"Value":"{{\"isLearner\":{is_learner}}}"}}}}}}"#
+        )
+    };
     let members =
-        format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, attributes(IDENTITY.member_id), attributes(0xabcd));
+        format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, member(IDENTITY.member_id, false), member(0xabcd, true));
     format!(r#"{{"Root":{{"Children":{{"0":{{"Children":{members}}}}}}}}}"#)
 }
 
@@ -256,7 +260,7 @@ fn a_pending_snapshot_is_installed_at_start() {
     assert_eq!(open(&disk).store.view().revision(), 52);
 }
 
-/// etcd 3.5 sends the members' attributes in the sidecar. A crash before the installation does not lose them.
+/// etcd 3.5 sends the true membership in the sidecar. A crash before the installation does not lose it.
 #[test]
 fn the_sidecar_is_installed_with_its_snapshot() {
     let disk = disk();
@@ -272,7 +276,7 @@ fn the_sidecar_is_installed_with_its_snapshot() {
         let view = open(&disk).store.view();
         let member = view.roster().get(IDENTITY.member_id).unwrap();
         assert_eq!((member.name.as_str(), &member.client_urls[..]), ("renamed", &["http://a:2379".to_owned()][..]));
-        assert_eq!(view.roster().get(0xabcd), None);
+        assert_eq!((view.conf_state().voters, view.conf_state().learners), (vec![IDENTITY.member_id], vec![0xabcd]));
         assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the files are removed");
     }
 }

@@ -72,7 +72,7 @@ async fn in_a_snapshot() {
     cluster.members[3].start();
     cluster.leader().await;
     assert_eq!(list(&cluster, 3).await, list(&cluster, 0).await);
-    assert!(cluster.members[..3].iter().any(|member| member.output().contains("sent merged snapshot")));
+    assert!(cluster.members[..3].iter().any(|member| member.output().contains("sending merged snapshot")));
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ async fn import_and_join(title: &str, snapshot: bool) {
     cluster.members[1].flags(&["--discard-v2-keys"]);
     cluster.members[1].start();
     cluster.leader().await;
-    assert_eq!(cluster.members[0].output().contains("sent merged snapshot"), snapshot);
+    assert_eq!(cluster.members[0].output().contains("sending merged snapshot"), snapshot);
 
     let member = &mut cluster.members[0];
     stop(member).await;
