@@ -8,6 +8,7 @@ mod errors;
 mod identity;
 mod ignored;
 mod import;
+mod learners;
 mod old_etcd;
 mod refusals;
 mod tuning;
@@ -23,9 +24,9 @@ use config::Config;
 use disk::{DirectoryLock, OsDisk};
 use errors::{unreadable, unusable};
 use identity::resolve;
+use learners::refuse_many_learners;
 use member::boot::Opened;
 use node::{Settings, first_start};
-use refusals::refuse_many_learners;
 use store::roster::Member;
 use tuning::{core_config, store_settings};
 

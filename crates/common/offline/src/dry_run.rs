@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use disk::{Disk, OsDisk};
+use member::boot::dirs;
 use member::migration::{self, DATABASE, Found, Progress, Rules, Source, WAL, guard, import};
 use store::Settings;
 
 use crate::Error;
-use crate::location::{open_for_etcd, open_image};
+use crate::location::{incomplete_etcd, open_for_etcd, open_image};
 
-/// How often the files of a running etcd are read before an error is believed.
+/// How often the files of a running etcd are read before an error is reported.
 const ATTEMPTS_WHILE_RUNNING: usize = 3;
 
 /// The findings of a dry run.
@@ -44,7 +45,7 @@ pub struct Space {
 /// If the directory holds no etcd member, or its files are damaged.
 pub fn dry_run(dir: &Path, wal_dir: Option<&Path>, rules: Rules, report: &dyn Fn(Progress)) -> Result<DryRun, Error> {
     let disk = open_for_etcd(dir, wal_dir)?;
-    check(dir, &disk)?;
+    check(dir, wal_dir, &disk)?;
     let database = dir.join(DATABASE);
     // The lock keeps etcd from starting meanwhile.
     let lock = database.is_file().then(|| open_image(&database, Some(Duration::ZERO)));
@@ -52,13 +53,12 @@ pub fn dry_run(dir: &Path, wal_dir: Option<&Path>, rules: Rules, report: &dyn Fn
     let read = || Source::read(&disk, Settings::default().learners_max);
     let retries = if is_running { ATTEMPTS_WHILE_RUNNING - 1 } else { 0 };
     let source = (0..retries).fold(read(), |last, _| last.or_else(|_| read()))?;
-    let keys_bytes = if is_running { source.database_bytes(&disk) } else { source.measure(&disk, report) }?;
+    let store_bytes = if is_running { source.database_bytes(&disk) } else { source.measure(&disk, report) }?;
 
     let space = |dir: &Path, on_disk: &str, needed_bytes| {
         let free_bytes = disk.free_bytes(on_disk).map_err(Error::file("stat", dir))?;
         Ok::<_, Error>(Space { dir: dir.to_owned(), needed_bytes, free_bytes })
     };
-    let store_bytes = keys_bytes + Settings::default().segment_bytes;
     let device = |dir: &Path| std::fs::metadata(dir).ok().map(|found| found.dev());
     let space = match wal_dir.filter(|wal_dir| device(wal_dir) != device(&dir.join("member"))) {
         Some(wal_dir) => vec![space(dir, "member", store_bytes)?, space(wal_dir, WAL, source.log_bytes())?],
@@ -72,20 +72,21 @@ pub fn dry_run(dir: &Path, wal_dir: Option<&Path>, rules: Rules, report: &dyn Fn
     Ok(DryRun { source, is_running, space, problems })
 }
 
-fn check(dir: &Path, disk: &OsDisk) -> Result<(), Error> {
+fn check(dir: &Path, wal_dir: Option<&Path>, disk: &OsDisk) -> Result<(), Error> {
     guard::check(disk)?;
     let problem = match migration::find(disk)? {
         Found::Member => return Ok(()),
         Found::Importing if import::converted(disk)?.is_none() => return Ok(()),
         Found::Importing => "holds an import that is nearly complete: start Quorate on it".to_owned(),
         Found::Exporting => "holds an export that was interrupted: run `etcdutl export` again".to_owned(),
+        Found::Nothing if dir.join(dirs::STORE).is_dir() => {
+            "is already Quorate's, so there is nothing to import".to_owned()
+        }
         Found::Nothing => "holds no data of an etcd member, so there is nothing to import".to_owned(),
         Found::Mixed(foreign) => {
             format!("holds the data of a Quorate member and also that of an etcd member ({foreign})")
         }
-        Found::Incomplete { present, missing } => format!(
-            "holds the data of an etcd member ({present}), but no {missing}. If that etcd has --wal-dir, give the same flag here"
-        ),
+        Found::Incomplete { present, missing } => incomplete_etcd(present, missing, wal_dir),
     };
     Err(Error::Refused(format!("{} {problem}", dir.display())))
 }

@@ -1,17 +1,18 @@
 //! Turns the data directory of a stopped member into one that etcd starts on (`member::migration::export`).
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use disk::{OsDisk, is_same_directory};
 use member::boot::dirs;
 use member::log::Identity;
 use member::migration::export::{self, Staged};
-use member::migration::{self, DATABASE, Found, Progress, WAL};
+use member::migration::{self, Found, Progress, WAL};
 use store::HashKv;
 use store::keys::KeyRange;
 
-use crate::location::{LockTimeout, open_for_etcd, wait_for_lock};
-use crate::ownership::Ownership;
+use crate::location::{LockTimeout, etcd_files, incomplete_etcd, open_for_etcd, wait_for_lock};
+use crate::ownership::give_to_owner;
 use crate::{Error, links};
 
 /// What etcd gets.
@@ -36,8 +37,8 @@ pub struct Summary {
 pub enum Exported {
     /// The directory already was etcd's.
     Before,
-    /// Quorate's files are now in this directory.
-    Now(PathBuf),
+    /// Quorate's files are now in these directories. There are several if they are on several file systems.
+    Now(Vec<PathBuf>),
 }
 
 /// Exports a data directory, or continues an interrupted export. `wal_dir` is the `--wal-dir` that etcd will get.
@@ -63,61 +64,65 @@ pub fn export(
         links::check_link(dir, part).map_err(Error::Refused)?;
         locks.push(wait_for_lock(&dir.join(part), lock_timeout, || OsDisk::lock(dir.join(part)))?);
     }
-    let roots = [dir.join("member")].into_iter().chain(wal_dir.map(Path::to_owned)).collect();
-    let ownership = Ownership::record(&dir.join("member"), roots)?;
     if found == Found::Nothing {
         let staged = export::stage(&disk, report);
-        ownership.restore()?;
+        give_to_owner(dir, wal_dir)?;
         verified(&summary(&staged?)?);
         export::commit(&disk)?;
     }
+    let parts = [dirs::LOG, dirs::STORE].map(|part| dir.join(part).canonicalize().ok());
     let archive = export::finish(&disk);
-    ownership.restore()?;
-    Ok(Exported::Now(dir.join(archive?)))
+    give_to_owner(dir, wal_dir)?;
+    let archive = dir.join(archive?);
+    if let Some(wal_dir) = wal_dir {
+        // etcd warns about unknown names there. This fails if the archive is inside.
+        let _ = std::fs::remove_dir(wal_dir.join("log"));
+    }
+    let elsewhere = parts.into_iter().flatten().filter_map(|part| Some(part.join(archive.file_name()?)));
+    Ok(Exported::Now([archive.clone()].into_iter().chain(elsewhere.filter(|path| path.is_dir())).collect()))
 }
 
 fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> {
     let (shown, log) = (dir.display(), dir.join(dirs::LOG));
+    let device = |path: &Path| std::fs::metadata(path).ok().map(|found| found.dev());
+    let is_elsewhere = log.is_symlink() || log.is_dir() && device(&log) != device(&dir.join("member"));
+    let is_default = |wal_dir: &Path| {
+        wal_dir.ends_with("wal")
+            && wal_dir.parent().is_some_and(|parent| is_same_directory(parent, &dir.join("member")))
+    };
+    let wrong_wal_dir = || {
+        let target = log.canonicalize().map_err(Error::file("stat", &log))?;
+        let usual = match target.parent() {
+            Some(wal_dir) if log.is_symlink() && target.ends_with("log") => {
+                format!("give --wal-dir {}", wal_dir.display())
+            }
+            _ if is_elsewhere => "give the --wal-dir that the member has".to_owned(),
+            _ => return Ok(format!("the write-ahead log of {shown} is inside it: omit --wal-dir")),
+        };
+        Ok::<_, Error>(format!(
+            "the write-ahead log of {shown} is in {}: {usual}, here and to etcd. If etcd will have no such flag, give --wal-dir {}",
+            target.display(),
+            dir.join(WAL).display()
+        ))
+    };
     let refusal = match (found, wal_dir) {
         (Found::Member | Found::Exporting, _) => return Ok(()),
         (Found::Importing, _) => {
             format!("{shown} holds an import that was interrupted: start Quorate on it once, stop it, and export then")
         }
-        (Found::Mixed(WAL), Some(wal_dir)) => {
-            format!(
-                "--wal-dir {} already has the log of an etcd member: give this member's own --wal-dir",
-                wal_dir.display()
-            )
-        }
-        (Found::Mixed(foreign), _) => format!(
-            "{shown} holds the data of a Quorate member and also that of an etcd member ({foreign}): if what that etcd \
-             wrote is not needed, move {WAL} and {DATABASE} away"
+        (Found::Mixed(_), _) => format!(
+            "{shown} holds the data of a Quorate member, and there are also files of an etcd member. Check --wal-dir. If what \
+             that etcd wrote is not needed, move {} away",
+            etcd_files(dir, wal_dir)
         ),
         (Found::Incomplete { present, missing }, _) => {
-            format!(
-                "{shown} holds the data of an etcd member ({present}), but no {missing}: check --data-dir and --wal-dir"
-            )
+            format!("{shown} {}", incomplete_etcd(present, missing, wal_dir))
         }
         (Found::Nothing, _) if !dir.join(dirs::STORE).is_dir() => format!("{shown} holds no member: check --data-dir"),
         // With its database and without its log, etcd would start a new cluster.
-        (Found::Nothing, None) if links::linked(dir).contains(&dirs::LOG) => {
-            let target = log.canonicalize().map_err(Error::file("stat", &log))?;
-            format!(
-                "the write-ahead log of {shown} is in {}: give the --wal-dir that etcd will be started with, such as {}. If \
-                 etcd will have no such flag, give --wal-dir {}",
-                target.display(),
-                target.parent().unwrap_or(&target).display(),
-                dir.join(WAL).display()
-            )
-        }
-        (Found::Nothing, Some(wal_dir))
-            if wal_dir.join("log").exists() && !is_same_directory(&wal_dir.join("log"), &log) =>
-        {
-            format!(
-                "--wal-dir {} has a write-ahead log that {shown} does not link to: give this member's own --wal-dir. If both \
-             directories were copied or moved, start Quorate on them once",
-                wal_dir.display()
-            )
+        (Found::Nothing, None) if is_elsewhere => wrong_wal_dir()?,
+        (Found::Nothing, Some(wal_dir)) if !is_same_directory(&wal_dir.join("log"), &log) && !is_default(wal_dir) => {
+            wrong_wal_dir()?
         }
         (Found::Nothing, _) => return Ok(()),
     };

@@ -8,7 +8,7 @@ use disk::{DirectoryLock, Disk, OsDisk, Overlay};
 use member::boot::dirs;
 use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{Log, Recovered};
-use member::migration::{DATABASE, IMPORT_BEGUN, WAL};
+use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN, WAL};
 use store::{Settings, Store};
 
 use crate::file::Backup;
@@ -53,12 +53,47 @@ fn is_ours(dir: &Path) -> bool {
     let Ok(store) = std::fs::read_dir(dir.join(dirs::STORE)) else { return dir.join(dirs::STORE).is_dir() };
     // An export leaves the directory behind if it is a link or a mount point.
     let is_exported = || !store.flatten().any(|entry| entry.path().is_file() && !links::is_record(&entry.path()));
-    !(dir.join(IMPORT_BEGUN).exists() || dir.join(DATABASE).is_file() && is_exported())
+    let is_converting = [IMPORT_BEGUN, EXPORTED_DATABASE].iter().any(|marker| dir.join(marker).exists());
+    !(is_converting || dir.join(DATABASE).is_file() && is_exported())
+}
+
+/// Names the files of etcd that a member with these directories would find, for an error message.
+pub fn etcd_files(dir: &Path, wal_dir: Option<&Path>) -> String {
+    let has_log = |dir: &Path| {
+        let mut entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+        entries.any(|entry| entry.path().extension().is_some_and(|extension| extension == "wal"))
+    };
+    let elsewhere = wal_dir.filter(|dir| has_log(dir)).map(|dir| format!("{}/*.wal", dir.display()));
+    let inside = [(WAL, has_log(&dir.join(WAL))), (DATABASE, dir.join(DATABASE).is_file())];
+    let inside = inside.into_iter().filter(|(_, exists)| *exists).map(|(path, _)| path.to_owned());
+    inside.chain(elsewhere).collect::<Vec<_>>().join(" and ")
+}
+
+/// Says of a data directory that it lacks a part of an etcd member, for an error message.
+pub fn incomplete_etcd(present: &str, missing: &str, wal_dir: Option<&Path>) -> String {
+    match wal_dir {
+        Some(dir) if missing == WAL => {
+            format!(
+                "holds the data of an etcd member ({present}), but there is no log of etcd in --wal-dir {}",
+                dir.display()
+            )
+        }
+        _ => format!(
+            "holds the data of an etcd member ({present}), but no {missing}: nothing was changed. If that etcd was started \
+             with --wal-dir, give the same flag here"
+        ),
+    }
 }
 
 /// Opens an image for reading, and keeps a running etcd from changing it meanwhile.
 pub(crate) fn open_image(path: &Path, lock_timeout: LockTimeout) -> Result<Backup, Error> {
     let found = std::fs::metadata(path).map_err(Error::file("stat", path))?;
+    if found.is_dir() && path.ends_with(DATABASE) {
+        return Err(Error::Refused(format!(
+            "{} is a directory, and there is no complete data beside it: if an import or an export was interrupted, run it again",
+            path.display()
+        )));
+    }
     if found.is_dir() {
         return Err(Error::Refused(format!(
             "{} is a directory without {} or {DATABASE}: give a backup, or the directory that contains `member`",

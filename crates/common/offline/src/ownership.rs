@@ -1,47 +1,41 @@
 //! Gives the files that root creates in a data directory to the user that runs the member.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use crate::Error;
 
-/// The deepest files are those of an archive.
+/// The deepest files below `member` are those of an archive.
 const DEPTH_MAX: usize = 3;
 
-/// The owner of a data directory, and the paths that existed before it was changed.
-pub(crate) struct Ownership {
-    owner: (u32, u32),
-    roots: Vec<PathBuf>,
-    known: BTreeSet<PathBuf>,
-}
-
-impl Ownership {
-    /// Records the owner of `owned`, and the paths in `roots`.
-    pub(crate) fn record(owned: &Path, roots: Vec<PathBuf>) -> Result<Ownership, Error> {
-        let found = fs::metadata(owned).map_err(Error::file("stat", owned))?;
-        Ok(Ownership { owner: (found.uid(), found.gid()), known: paths(&roots), roots })
+/// Gives root's files in `dir/member`, and etcd's log in `wal_dir`, to the owner of `member`. That includes the files of
+/// an earlier run that was killed.
+pub(crate) fn give_to_owner(dir: &Path, wal_dir: Option<&Path>) -> Result<(), Error> {
+    let member = dir.join("member");
+    let owner = fs::metadata(&member).map_err(Error::file("stat", &member))?;
+    if owner.uid() == 0 {
+        return Ok(());
     }
-
-    /// Gives the new paths that belong to root to the owner.
-    pub(crate) fn restore(&self) -> Result<(), Error> {
-        let (user, group) = self.owner;
-        for path in paths(&self.roots).difference(&self.known) {
-            if user != 0 && fs::symlink_metadata(path).is_ok_and(|found| found.uid() == 0) {
-                lchown(path, Some(user), Some(group)).map_err(Error::file("chown", path))?;
-            }
+    let mut level = entries(&member);
+    let mut paths = level.clone();
+    for _ in 1..DEPTH_MAX {
+        level = level.iter().filter(|path| !path.is_symlink()).flat_map(|path| entries(path)).collect();
+        paths.extend(level.clone());
+    }
+    let is_log = |path: &PathBuf| path.to_string_lossy().trim_end_matches(".staged").ends_with(".wal");
+    paths.extend(wal_dir.into_iter().flat_map(entries).filter(is_log));
+    let is_roots = |path: &&PathBuf| fs::symlink_metadata(path).is_ok_and(|found| found.uid() == 0);
+    for path in paths.iter().filter(is_roots).filter(|path| !path.ends_with("lost+found")) {
+        match lchown(path, Some(owner.uid()), Some(owner.gid())) {
+            // Only root can do this, and only root creates such files.
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {}
+            changed => changed.map_err(Error::file("chown", path))?,
         }
-        Ok(())
     }
+    Ok(())
 }
 
-fn paths(roots: &[PathBuf]) -> BTreeSet<PathBuf> {
-    let mut level: Vec<PathBuf> = roots.iter().filter(|root| root.exists()).cloned().collect();
-    let mut all = BTreeSet::from_iter(level.clone());
-    for _ in 0..DEPTH_MAX {
-        level = level.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path()).collect();
-        all.extend(level.clone());
-    }
-    all
+fn entries(dir: &Path) -> Vec<PathBuf> {
+    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
 }

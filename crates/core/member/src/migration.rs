@@ -23,7 +23,7 @@ mod snap;
 mod source;
 mod wal;
 
-pub use layout::{DATABASE, Found, IMPORT_BEGUN, OLD_WAL, WAL, find};
+pub use layout::{DATABASE, EXPORTED_DATABASE, Found, IMPORT_BEGUN, IMPORT_DONE, OLD_WAL, WAL, find};
 pub use progress::Progress;
 pub use source::{Rules, Source, entries_after, v2_keys_refusal};
 

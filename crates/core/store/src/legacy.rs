@@ -8,7 +8,6 @@
 mod json;
 mod keys;
 mod request;
-mod v2_store;
 
 use prost::Message;
 use serde::Deserialize;
@@ -19,7 +18,6 @@ use crate::roster::Malformed;
 pub(crate) use json::{chain_in_store, store_with};
 pub use keys::V2Keys;
 pub use request::Request;
-pub use v2_store::V2Store;
 
 /// What a v2 request changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,12 +37,13 @@ pub enum LegacyChange {
     Keys(Box<Request>),
 }
 
+/// What a member publishes.
 #[derive(Deserialize)]
-struct AttributesJson {
+pub(crate) struct AttributesJson {
     #[serde(default)]
-    name: String,
+    pub(crate) name: String,
     #[serde(rename = "clientURLs", default)]
-    client_urls: Option<Vec<String>>,
+    pub(crate) client_urls: Option<Vec<String>>,
 }
 
 /// Decodes a v2 request into its request id and its change.

@@ -60,6 +60,7 @@ mod stats;
 mod storage;
 mod store;
 mod txn;
+mod v2_store;
 mod view;
 mod write;
 
@@ -89,4 +90,5 @@ pub use settings::Settings;
 pub use stats::Stats;
 pub use storage::BlockedSweep;
 pub use store::Store;
+pub use v2_store::V2Store;
 pub use view::{ImagePlan, View};

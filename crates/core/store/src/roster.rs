@@ -353,5 +353,13 @@ impl Roster {
     }
 }
 
+/// The etcd storage version of a database. Since 3.6 it is the cluster version; older versions have no such field.
+pub fn storage_version(cluster_version: Option<&str>) -> Option<&str> {
+    let version = cluster_version?;
+    let mut parts = version.split('.').map(|part| part.parse::<u32>().ok());
+    let (major, minor) = (parts.next()??, parts.next()??);
+    ((major, minor) >= (3, 6)).then_some(version)
+}
+
 #[cfg(test)]
 mod tests;

@@ -3,10 +3,9 @@
 //! This module writes nothing.
 
 use super::errors::{unreadable, with_cluster_hint};
+use super::learners::refuse_many_learners;
 use super::old_etcd::refuse_old_etcd;
-use super::refusals::{
-    PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost, refuse_many_learners,
-};
+use super::refusals::{PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost};
 use super::{data_dir, import, wal_dir};
 use config::{ClusterState, Config, InitialCluster};
 use futures_util::future::{join_all, try_join, try_join_all};

@@ -1,7 +1,7 @@
 //! Imports a data directory that etcd has written (`member::migration`), and keeps etcd from starting on it afterwards.
 
 use super::errors::{unreadable, unusable};
-use super::refusals::refuse_many_learners;
+use super::learners::refuse_many_learners;
 use super::{data_dir, writable};
 use crate::notify;
 use config::Config;
@@ -28,14 +28,15 @@ pub fn check(config: &Config) -> Result<(), String> {
             "--data-dir {data_dir} holds an export that was interrupted: run `etcdutl export` again. Afterwards etcd or \
              Quorate can start on it"
         )),
-        Found::Mixed(foreign) => Err(format!(
-            "--data-dir {data_dir} holds the data of this member (member/log, member/store) and also that of an etcd member \
-             ({foreign}), as if etcd had been started on it: nothing is lost; if what that etcd wrote is not needed, move \
-             member/wal and member/snap/db away and start again"
+        Found::Mixed(_) => Err(format!(
+            "--data-dir {data_dir} holds the data of this member (member/log, member/store) and also files of an etcd member, as \
+             if etcd had been started on it: nothing was changed. If what that etcd wrote is not needed, move {} away and \
+             start again",
+            offline::etcd_files(&config.data_dir, config.wal_dir.as_deref())
         )),
         Found::Incomplete { present, missing } => Err(format!(
-            "--data-dir {data_dir} holds the data of an etcd member ({present}), but no {missing}: nothing was changed. If that \
-             etcd was started with --wal-dir, give the same flag here"
+            "--data-dir {data_dir} {}",
+            offline::incomplete_etcd(present, missing, config.wal_dir.as_deref())
         )),
     }
 }
@@ -53,8 +54,11 @@ pub fn identity(config: &Config) -> Result<Option<Identity>, String> {
 pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Result<(), String> {
     let Some(Pending { source, _lock, .. }) = inspect(config, disk)? else {
         // A member must be able to start on a full disk.
-        if let Err(error) = export::discard(disk).and_then(|()| guard::place(disk)) {
+        if let Err(error) = guard::place(disk) {
             tracing::warn!(%error, "cannot create the directory {DATABASE}; never start etcd on this data directory");
+        }
+        if let Err(error) = export::discard(disk) {
+            tracing::warn!(%error, "cannot remove the files of an interrupted export");
         }
         return Ok(());
     };
@@ -94,6 +98,7 @@ fn inspect(config: &Config, disk: &OsDisk) -> Result<Option<Pending>, String> {
     if let Some(identity) = import::converted(disk).map_err(refusal)? {
         return Ok(Some(Pending { identity, source: None, _lock }));
     }
+    notify::extend_start(START_EXTENSION, "Reading etcd's log");
     let source = Source::read(disk, config.max_learners).map_err(refusal)?;
     let rules = Rules { discards_v2_keys: config.discard_v2_keys, forces_new_cluster: config.force_new_cluster };
     source.check(rules).map_err(refusal)?;

@@ -69,20 +69,6 @@ pub async fn refuse_bootstrapped(
     Ok(())
 }
 
-/// Refuses a cluster with more learners than `--max-learners`. Members with different limits would accept different
-/// membership changes, and then disagree about the quorum.
-pub fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &'a Member>) -> Result<(), String> {
-    let learners = members.filter(|member| member.is_learner).count();
-    if learners <= config.max_learners {
-        return Ok(());
-    }
-    Err(format!(
-        "membership: too many learner members in cluster: it has {learners}, and --max-learners is {}: give this member the \
-         value that the others have",
-        config.max_learners
-    ))
-}
-
 /// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.
 ///
 /// The member's own data and a peer of its cluster must agree, because either can be out of date.

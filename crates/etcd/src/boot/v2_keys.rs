@@ -6,20 +6,20 @@
 
 use config::Config;
 use disk::OsDisk;
+use member::boot::dirs::V2_KEYS;
 use member::migration::v2_keys_refusal;
 use node::{Handle, tasks};
 use std::fs;
 use std::time::Duration;
 
-const MARKER: &str = "member/v2-keys";
 /// The intervals at which the keys are counted, during the first start and after it.
 const FIRST_START_INTERVAL: Duration = Duration::from_millis(20);
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Repeats the refusal of an earlier start. Writes nothing.
 pub fn check(config: &Config) -> Result<(), String> {
-    match fs::read_to_string(config.data_dir.join(MARKER)) {
-        Ok(count) if !config.discard_v2_keys => Err(v2_keys_refusal(count.trim().parse().unwrap_or(1))),
+    match fs::read_to_string(config.data_dir.join(V2_KEYS)) {
+        Ok(count) if !config.discard_v2_keys => Err(refusal(count.trim().parse().unwrap_or(1))),
         _ => Ok(()),
     }
 }
@@ -29,7 +29,7 @@ pub fn check(config: &Config) -> Result<(), String> {
 /// # Errors
 /// One line that names the cause and the flag.
 pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDisk) -> Result<(), String> {
-    let marker = config.data_dir.join(MARKER);
+    let marker = config.data_dir.join(V2_KEYS);
     let mut completed = std::pin::pin!(tasks::complete_first_start(handle, disk));
     let must_count = handle.peers().is_checking_first_start() && !config.discard_v2_keys;
     let mut recorded = 0;
@@ -41,7 +41,7 @@ pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDis
             recorded = count;
         }
         match outcome {
-            Some(()) if count > 0 => return Err(v2_keys_refusal(count)),
+            Some(()) if count > 0 => return Err(refusal(count)),
             Some(()) => break,
             None => {}
         }
@@ -49,6 +49,14 @@ pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDis
     // The file is usually absent. If it cannot be removed, the next start names the flag.
     let _ = fs::remove_file(marker);
     Ok(())
+}
+
+fn refusal(count: usize) -> String {
+    format!(
+        "{}. This member is already in the member list. If the cluster has no quorum without it, give the flag first: the \
+         etcd members keep their keys, so they can be copied afterwards",
+        v2_keys_refusal(count)
+    )
 }
 
 /// Warns once if clients write v2 keys through an etcd member.

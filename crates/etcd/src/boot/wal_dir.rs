@@ -178,7 +178,8 @@ pub fn place(config: &Config, disk: OsDisk) -> OsDisk {
     // its only log there. Imported files are moved to `before-import` next to their original location
     // (`member::migration`).
     let old = config.data_dir.join(migration::WAL);
-    let is_etcds = has_etcd_log(config) || dir.join(import::ARCHIVE).exists() || !old.exists();
+    let is_archiving = dir.join(import::ARCHIVE).exists() && config.data_dir.join(migration::IMPORT_DONE).exists();
+    let is_etcds = has_etcd_log(config) || is_archiving || !old.exists();
     if !is_etcds {
         return disk;
     }

@@ -14,7 +14,7 @@ use crate::utl::args::{lock_timeout, optional_path, require};
 use crate::utl::progress::reporter;
 
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Required. The data directory of a stopped member.");
-const WAL_DIR: Flag = Flag::text("wal-dir", "", "The --wal-dir that etcd will be started with.");
+const WAL_DIR: Flag = Flag::text("wal-dir", "", "The --wal-dir of that member. etcd must get the same one.");
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -41,7 +41,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         }
         summary = Some(verified.clone());
     })?;
-    let Exported::Now(archive) = exported else {
+    let Exported::Now(archives) = exported else {
         return out::line(&format!("{} is already a data directory of etcd. Nothing was changed.", dir.display()));
     };
     let (what, etcd) = match &summary {
@@ -52,7 +52,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     out::line(&format!(
         "{what}\nStart {etcd} on {}{flag}.\nQuorate's files are in {}. Delete them when etcd runs, and never put them back.",
         dir.display(),
-        archive.display()
+        archives.iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(" and ")
     ))
 }
 

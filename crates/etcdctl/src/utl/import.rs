@@ -39,7 +39,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         ));
     }
     let (dir, wal_dir) = (PathBuf::from(DATA_DIR.value(matches)), optional_path(&WAL_DIR, matches));
-    let rules = Rules { discards_v2_keys: DISCARD_V2_KEYS.is_on(matches), ..Rules::default() };
+    let in_environment = std::env::var("ETCD_DISCARD_V2_KEYS").is_ok_and(|value| value == "true");
+    let rules = Rules { discards_v2_keys: DISCARD_V2_KEYS.is_on(matches) || in_environment, ..Rules::default() };
     let found = offline::dry_run(&dir, wal_dir.as_deref(), rules, &reporter())?;
     out::line(&describe(&found).join("\n"))?;
     match found.problems.is_empty() {
@@ -58,6 +59,10 @@ fn describe(DryRun { source, is_running, space, .. }: &DryRun) -> Vec<String> {
         let kind = if member.is_learner { "learner" } else { "voter" };
         format!("{kind} {:x} {} {}", member.id, member.name, member.peer_urls.join(","))
     }));
+    let learners = source.roster.members().filter(|member| member.is_learner).count();
+    if learners > 1 {
+        lines.push(format!("the member needs --max-learners {learners} or more"));
+    }
     if source.has_stale_members {
         lines.push("the member list in etcd's database is stale; the import uses the one above".to_owned());
     }

@@ -15,9 +15,13 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub fn reporter() -> impl Fn(Progress) {
     let last = Cell::new(Instant::now());
     move |Progress { step, done_bytes, total_bytes }| {
-        if done_bytes == 0 || last.get().elapsed() >= INTERVAL {
-            last.set(Instant::now());
+        if done_bytes == 0 {
+            out::error_line(format_args!("{step} the database ({})", si(total_bytes)));
+        } else if last.get().elapsed() >= INTERVAL {
             out::error_line(format_args!("{step} the database: {} of {}", si(done_bytes), si(total_bytes)));
+        } else {
+            return;
         }
+        last.set(Instant::now());
     }
 }

@@ -12,3 +12,5 @@ pub const EXPECTED: [&str; 2] = [SNAPSHOTS, "member/wal"];
 pub const FIRST_START: &str = "member/first-start";
 /// The name of the file in a linked directory that records which data directory uses it.
 pub const OWNER: &str = "owner";
+/// The marker of a join that was refused because etcd has keys of API version 2. It contains their number.
+pub const V2_KEYS: &str = "member/v2-keys";

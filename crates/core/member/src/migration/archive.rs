@@ -43,10 +43,9 @@ impl Archive {
         if !exists(disk, dir)? {
             return Ok(());
         }
-        match move_files(disk, dir, &self.place_of(dir)) {
-            Err(error) if error.kind() == ErrorKind::CrossesDevices => {
-                move_files(disk, dir, &format!("{dir}/{}", self.name))
-            }
+        let [here, beside] = self.places_of(dir);
+        match move_files(disk, dir, &here) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => move_files(disk, dir, &beside),
             moved => moved,
         }
         .map_err(at(dir))
@@ -56,15 +55,16 @@ impl Archive {
     /// may share its target.
     pub fn take_link_or_files<D: Disk>(&self, disk: &D, dir: &str) -> Result<(), Fault> {
         disk.create_dir(&self.path()).map_err(at(&self.path()))?;
-        match disk.rename(dir, &self.place_of(dir)) {
+        match disk.rename(dir, &self.places_of(dir)[0]) {
             Ok(()) => disk.sync_dir(&self.path()).and_then(|()| disk.sync_dir(disk::parent(dir))).map_err(at(dir)),
             Err(error) if matches!(error.kind(), ErrorKind::IsADirectory | ErrorKind::NotFound) => self.take(disk, dir),
             Err(error) => Err(at(dir)(error)),
         }
     }
 
-    fn place_of(&self, dir: &str) -> String {
-        format!("{}/{}", self.path(), dir.rsplit('/').next().unwrap_or(dir))
+    /// The place for the files of `dir`, and the one for those on another file system.
+    pub fn places_of(&self, dir: &str) -> [String; 2] {
+        [format!("{}/{}", self.path(), dir.rsplit('/').next().unwrap_or(dir)), format!("{dir}/{}", self.name)]
     }
 }
 

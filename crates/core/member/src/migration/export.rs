@@ -65,6 +65,13 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
             identity.member_id
         )));
     }
+    if exists(disk, dirs::V2_KEYS)? {
+        return Err(Fault::Mismatch(format!(
+            "member {:x} lacks the keys of API version 2 that its cluster has: remove it from the cluster, and add an etcd \
+             member with an empty data directory instead",
+            identity.member_id
+        )));
+    }
     guard::place(disk)?;
     discard(disk)?;
     let tail: Vec<Entry> = entries.into_iter().filter(|entry| entry.index > view.applied()).collect();
@@ -104,9 +111,12 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     let archive = Archive::last(disk, ARCHIVE)?;
     for dir in [dirs::LOG, dirs::STORE] {
         archive.take(disk, dir)?;
+        files::remove(disk, &format!("{dir}/{}", dirs::OWNER))?;
         // A link, a mount point or a directory with an archive remains.
         let _ = disk.remove_dir(dir);
     }
+    // A link to `--wal-dir` would make a later import look for the log there. This fails for a directory.
+    let _ = files::remove(disk, dirs::LOG);
     boot::received::sweep_snapshots(disk, Index::MAX)?;
     guard::remove(disk)?;
     // If etcd is started before this, it creates an empty database and exits. The rename replaces that.

@@ -39,7 +39,7 @@ pub fn converted<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
     if !guard::exists(disk)? && !wal::files(disk, WAL)?.is_empty() {
         let theirs = Outline::read(disk)?;
         let last = ours.base.0 + ours.entries.len() as u64;
-        if theirs.hard_state.term != ours.hard_state.term || theirs.last_written.max(theirs.snapshot_index()) != last {
+        if theirs.hard_state.term != ours.hard_state.term || theirs.last() != last {
             return Err(Fault::Mismatch(format!(
                 "an import was interrupted ({IMPORT_DONE}), and etcd has run on the directory since then. If member/{ARCHIVE} \
                  contains no file, rename that marker to {IMPORT_BEGUN} to import again. Otherwise replace this member \
@@ -91,9 +91,11 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     archive.take(disk, OLD_WAL)?;
     archive.take_link_or_files(disk, WAL)?;
     archive.take(disk, dirs::SNAPSHOTS)?;
-    let archived = |path: &str| path.replacen("member", &archive.path(), 1);
-    if exists(disk, &archived(MOVED_DATABASE))? {
-        files::rename(disk, &archived(MOVED_DATABASE), &archived(DATABASE))?;
+    for dir in archive.places_of(dirs::SNAPSHOTS) {
+        let [from, to] = [MOVED_DATABASE, DATABASE].map(|path| path.replacen(dirs::SNAPSHOTS, &dir, 1));
+        if exists(disk, &from)? {
+            files::rename(disk, &from, &to)?;
+        }
     }
     guard::place(disk)?;
     files::remove(disk, IMPORT_DONE)?;

@@ -20,7 +20,7 @@ pub const OLD_WAL: &str = "member/wal.before-wal-dir";
 pub const IMPORT_BEGUN: &str = "member/import.begun";
 /// While this marker exists, Quorate's files are valid and etcd's are being archived.
 pub const IMPORT_DONE: &str = "member/import.done";
-/// etcd's database, after an import has made room for the guard.
+/// etcd's database, after an import has freed its name for the guard.
 pub const MOVED_DATABASE: &str = "member/snap/db.imported";
 /// The database that an export has written. While it exists, etcd's files are valid and Quorate's are being archived.
 pub const EXPORTED_DATABASE: &str = "member/snap/db.exported";

@@ -10,14 +10,14 @@ use super::snap;
 use crate::boot::received::Image;
 use crate::boot::{force_new, snapshot_path};
 use crate::core::entry::{check_supported, store_entry};
-use crate::ids::{Index, Term};
+use crate::ids::{Index, MemberId, Term};
 use crate::log::Identity;
 use crate::{Fault, limits};
 use bolt::ReadAt;
 use disk::{Disk, OpenMode};
 use log::Outline;
 use raft::{Entry, HardState};
-use store::legacy::V2Store;
+use store::V2Store;
 use store::roster::Roster;
 use store::snapshot::{Metadata, Reader};
 
@@ -70,6 +70,7 @@ impl Source {
         let outline = Outline::read(disk)?;
         let (database, stored) = newest_database(disk, outline.snapshot_index())?;
         let applied = stored.applied;
+        check_not_stale(&outline, &stored)?;
         let base = newest_v2_store(disk, &outline, applied)?;
         let from = base.as_ref().map_or(applied, |(index, _)| *index);
         let (history, entries) = log::entries(disk, from, applied)?;
@@ -89,6 +90,9 @@ impl Source {
         replay(&mut v2_store, &history);
         let mut roster = if has_base { v2_store.correct(&stored.roster) } else { Roster::clone(&stored.roster) };
         let recorded = outline.snapshots_upto(applied).next().and_then(|snapshot| snapshot.conf_state.clone());
+        let logged = v2_store.correct(&Roster::default());
+        let voters = recorded.iter().flat_map(|state| state.voters.iter().copied());
+        check_same_cluster(&stored.roster, logged.members().map(|member| member.id).chain(voters).collect())?;
         roster.set_conf_state(roster.fitting_conf_state(recorded));
         let (committed, uncommitted) = entries.split_at((commit - applied) as usize);
         let before = v2_store.cluster_version().map(str::to_owned);
@@ -244,6 +248,29 @@ fn newest_v2_store<D: Disk>(disk: &D, outline: &Outline, applied: Index) -> Resu
         }
     }
     Ok(None)
+}
+
+/// Refuses a log that is older than the database, such as the one that etcd left when it got `--wal-dir`.
+fn check_not_stale(outline: &Outline, stored: &Metadata) -> Result<(), Fault> {
+    let (term, last) = (outline.hard_state.term, outline.last());
+    // `--force-new-cluster` in etcd 3.5 can drop applied entries. The log then continues in a new term.
+    if term > stored.term || term == stored.term && last >= stored.applied {
+        return Ok(());
+    }
+    Err(Fault::Mismatch(format!(
+        "etcd's log ends at index {last} in term {term}, but its database has applied index {} of term {}. If etcd has \
+         --wal-dir, give the same flag. Otherwise start etcd once more, and stop it when it has caught up",
+        stored.applied, stored.term
+    )))
+}
+
+/// Refuses a log that names members, but none that the database has ever had.
+fn check_same_cluster(stored: &Roster, logged: Vec<MemberId>) -> Result<(), Fault> {
+    let is_known = |id: &MemberId| stored.get(*id).is_some() || stored.is_removed(*id);
+    if logged.is_empty() || stored.members().len() == 0 || logged.iter().any(is_known) {
+        return Ok(());
+    }
+    Err(Fault::Mismatch("etcd's log and its database belong to different clusters: check --wal-dir".to_owned()))
 }
 
 /// Checks that the entries after a database's position continue it up to the commit index, and can be applied.

@@ -33,7 +33,7 @@ impl V2Keys {
     }
 
     /// Sets a key, or a directory if there is no value. An `expiration` of 0 means none.
-    pub(super) fn set(&mut self, path: &[u8], value: Option<&[u8]>, expiration: i64) {
+    pub(crate) fn set(&mut self, path: &[u8], value: Option<&[u8]>, expiration: i64) {
         match value {
             Some(value) => self.values.insert(path.to_vec(), XxHash3_64::oneshot(value)),
             None => self.values.remove(path),

@@ -4,29 +4,29 @@
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Request {
     #[prost(uint64, tag = "1")]
-    pub(super) id: u64,
+    pub(crate) id: u64,
     #[prost(string, tag = "2")]
-    pub(super) method: String,
+    pub(crate) method: String,
     #[prost(bytes = "vec", tag = "3")]
-    pub(super) path: Vec<u8>,
+    pub(crate) path: Vec<u8>,
     #[prost(bytes = "vec", tag = "4")]
-    pub(super) value: Vec<u8>,
+    pub(crate) value: Vec<u8>,
     #[prost(bool, tag = "5")]
-    pub(super) is_dir: bool,
+    pub(crate) is_dir: bool,
     #[prost(bytes = "vec", tag = "6")]
-    pub(super) previous_value: Vec<u8>,
+    pub(crate) previous_value: Vec<u8>,
     #[prost(uint64, tag = "7")]
-    pub(super) previous_index: u64,
+    pub(crate) previous_index: u64,
     #[prost(bool, optional, tag = "8")]
-    pub(super) must_exist: Option<bool>,
+    pub(crate) must_exist: Option<bool>,
     /// In nanoseconds since 1970, or 0.
     #[prost(int64, tag = "9")]
-    pub(super) expiration: i64,
+    pub(crate) expiration: i64,
     #[prost(bool, tag = "12")]
-    pub(super) is_recursive: bool,
+    pub(crate) is_recursive: bool,
     /// The leader's clock in a `SYNC` request.
     #[prost(int64, tag = "15")]
-    pub(super) time: i64,
+    pub(crate) time: i64,
     #[prost(bool, tag = "17")]
-    pub(super) is_refresh: bool,
+    pub(crate) is_refresh: bool,
 }

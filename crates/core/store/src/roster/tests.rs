@@ -167,3 +167,13 @@ fn conf_change_v2_must_hold_a_single_change() {
     change.changes.push(one);
     assert!(Command::decode_v2(&change.encode_to_vec()).is_err());
 }
+
+#[test]
+fn storage_versions_begin_with_3_6() {
+    assert_eq!(storage_version(Some("3.5.0")), None);
+    assert_eq!(storage_version(Some("3.6.0")), Some("3.6.0"));
+    assert_eq!(storage_version(Some("3.10.0")), Some("3.10.0"));
+    assert_eq!(storage_version(Some("4.0.0")), Some("4.0.0"));
+    assert_eq!(storage_version(Some("no version")), None);
+    assert_eq!(storage_version(None), None);
+}

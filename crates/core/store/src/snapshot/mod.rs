@@ -41,13 +41,14 @@ use crate::chain::{Chain, SnapshotChain};
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
-use crate::legacy::{self, V2Store};
+use crate::legacy;
 use crate::state::State;
+use crate::v2_store::V2Store;
 
 pub use hash_kv::{Position, hash_kv, position};
 pub use metadata::Metadata;
 pub use read::Reader;
-pub use write::{Pair, Plan, WriteError, hash, pairs, storage_version};
+pub use write::{Pair, Plan, WriteError, hash, pairs};
 
 /// The state of an image, without its keys. `snapshot_data` is the raft snapshot data sent with it.
 pub(crate) fn state(

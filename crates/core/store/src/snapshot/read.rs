@@ -44,7 +44,9 @@ impl<S: ReadAt> Reader<S> {
     /// [`Fault::Image`] when the bytes are not an image of etcd 3.5 or later.
     pub fn open(source: S) -> Result<Reader<S>, Fault> {
         Reader::open_with(source, |term| {
-            term.ok_or_else(|| malformed("it has no term, so it was written by an etcd older than 3.5"))
+            term.ok_or_else(|| {
+                malformed("it has no term, so it was written by an etcd older than 3.5: upgrade it to 3.5 first")
+            })
         })
     }
 

@@ -248,13 +248,3 @@ fn the_database_hash_ignores_the_position() {
     assert_ne!(hash(&Metadata { compacted: 4, ..metadata() }, stream(&rows())).unwrap(), number);
     assert_ne!(hash(&metadata(), stream(&rows()[1..])).unwrap(), number);
 }
-
-#[test]
-fn storage_versions_begin_with_3_6() {
-    assert_eq!(storage_version(Some("3.5.0")), None);
-    assert_eq!(storage_version(Some("3.6.0")), Some("3.6.0"));
-    assert_eq!(storage_version(Some("3.10.0")), Some("3.10.0"));
-    assert_eq!(storage_version(Some("4.0.0")), Some("4.0.0"));
-    assert_eq!(storage_version(Some("no version")), None);
-    assert_eq!(storage_version(None), None);
-}

@@ -17,7 +17,7 @@ use crate::hash::{ROW_KEY_LENGTH, append_pair, row_key};
 use crate::ids::MemberId;
 use crate::records::Record;
 use crate::revision::Revision;
-use crate::roster::{conf_state_to_json, downgrade_to_json, member_to_json};
+use crate::roster::{conf_state_to_json, downgrade_to_json, member_to_json, storage_version};
 use crate::state::NEVER_COMPACTED;
 
 /// Why writing an image failed.
@@ -125,14 +125,6 @@ pub fn pairs(
         Err(WriteError::Fault(fault)) => Err(fault),
         Err(WriteError::Sink(error)) => unreachable!("listing has no sink: {error}"),
     }
-}
-
-/// The etcd storage version of a new image. Since 3.6 it is the cluster version; older versions have no such field.
-pub fn storage_version(cluster_version: Option<&str>) -> Option<&str> {
-    let version = cluster_version?;
-    let mut parts = version.split('.').map(|part| part.parse::<u32>().ok());
-    let (major, minor) = (parts.next()??, parts.next()??);
-    ((major, minor) >= (3, 6)).then_some(version)
 }
 
 /// Receives the buckets and pairs of a walk.

@@ -82,6 +82,12 @@ fn cluster(survey: &Survey) -> Vec<String> {
     if let Some(version) = survey.cluster_version().filter(|version| *version < OLDEST_ETCD) {
         problems.push(format!("the cluster version is {version}; it rises when all members run etcd 3.5 or later"));
     }
+    if let Some(target) = downgrade_target(survey).filter(|target| Version::parse(target) != survey.cluster_version()) {
+        problems.push(format!(
+            "the downgrade to {target} has not taken effect; if it does not within seconds, run `etcdctl downgrade cancel`. \
+             Only members of etcd 3.6 can be downgraded to 3.5"
+        ));
+    }
     // Every member reports all alarms.
     let mut alarms = BTreeSet::new();
     for (member, answers) in survey.reachable() {
@@ -145,20 +151,25 @@ fn most_frequent<T: PartialEq>(all: &[(String, T)]) -> Option<&(String, T)> {
     all.iter().rev().max_by_key(|(_, value)| all.iter().filter(|(_, other)| other == value).count())
 }
 
+fn downgrade_target(survey: &Survey) -> Option<&str> {
+    let downgrade = survey.reachable().find_map(|(_, it)| it.status.downgrade_info.as_ref().filter(|it| it.enabled));
+    downgrade.map(|downgrade| downgrade.target_version.as_str())
+}
+
 fn next_step(survey: &Survey, is_safe: bool) -> String {
     let etcd = survey.reachable().filter(|(_, answers)| !answers.is_quorate);
     let etcd = etcd.map(|(member, _)| name(member)).collect::<Vec<_>>().join(", ");
-    let downgrade = survey.reachable().find_map(|(_, it)| it.status.downgrade_info.as_ref().filter(|it| it.enabled));
     let own = Version::parse(version::SERVER).map(Version::cluster);
-    match (survey.cluster_version(), downgrade) {
+    match (survey.cluster_version(), downgrade_target(survey)) {
         _ if !is_safe && etcd.is_empty() => "solve the problems above.".to_owned(),
         _ if !is_safe => format!("solve the problems above. These members still run etcd: {etcd}."),
-        (_, Some(downgrade)) => format!(
-            "a downgrade to {} is in progress. Switch the members to etcd of that version, or run `etcdctl downgrade \
-             cancel`.",
-            downgrade.target_version
+        (_, Some(target)) => format!(
+            "a downgrade to {target} is in progress. Switch the members to etcd of that version, or run `etcdctl downgrade \
+             cancel`."
         ),
-        _ if !etcd.is_empty() => format!("switch one member to Quorate. These members still run etcd: {etcd}."),
+        _ if !etcd.is_empty() => {
+            format!("switch one member to Quorate, or back to etcd. These members still run etcd: {etcd}.")
+        }
         (Some(held @ Version { major, minor, .. }), _) if Some(held) < own => format!(
             "all members run Quorate. Run `etcdctl migration finish` when you no longer need to return to etcd \
              {major}.{minor}: afterwards that version can neither rejoin nor restore new backups."

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use disk::Disk;
 use proto::walpb;
 use raft::{Entry, HardState};
-use store::legacy::V2Store;
+use store::V2Store;
 
 /// The contents of the log apart from its entries.
 pub struct Outline {
@@ -19,7 +19,7 @@ pub struct Outline {
     /// The recorded snapshots, newest first. One above the commit index was never accepted.
     pub snapshots: Vec<walpb::Snapshot>,
     /// The index of the last entry that was written, or 0.
-    pub last_written: Index,
+    last_written: Index,
     /// The file and offset of a torn tail. The torn data was never acknowledged.
     pub torn: Option<(String, u64)>,
 }
@@ -48,6 +48,11 @@ impl Outline {
     /// The snapshots up to `index`, newest first.
     pub fn snapshots_upto(&self, index: Index) -> impl Iterator<Item = &walpb::Snapshot> {
         self.snapshots.iter().filter(move |snapshot| snapshot.index <= index)
+    }
+
+    /// The index at which the log ends.
+    pub fn last(&self) -> Index {
+        self.last_written.max(self.snapshot_index())
     }
 
     /// The index of the newest snapshot that was accepted, or 0.

@@ -117,6 +117,8 @@ fn a_refused_export_leaves_the_member_as_it_was() {
     write(&disk, "member/snap/db/backup.db", b"");
     assert!(refusal(&disk).contains("must be an empty directory, but it contains backup.db"));
     disk.remove("member/snap/db/backup.db").unwrap();
+    write(&disk, dirs::V2_KEYS, b"3");
+    assert!(refusal(&disk).contains("lacks the keys of API version 2"));
     write(&disk, dirs::FIRST_START, b"");
     assert!(refusal(&disk).contains("has not received its cluster's data yet"));
 }

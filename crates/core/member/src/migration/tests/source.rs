@@ -61,6 +61,25 @@ fn missing_entries_are_reported() {
     assert!(refusal(&disk).contains("has entry 9 after entry 6"));
 }
 
+/// The database has applied index 13 in term 4, or index 17 in term 5. The log is in term 4.
+#[test]
+fn a_log_that_is_older_than_the_database_is_refused() {
+    let disk = etcd();
+    for applied in [13, 17] {
+        write(&disk, DATABASE, &database((1..=applied).map(entry)));
+        assert!(refusal(&disk).contains("If etcd has --wal-dir, give the same flag"));
+    }
+    // After a forced new cluster, the log has the higher term.
+    write(&disk, DATABASE, &database((1..=11).map(entry)));
+    assert_eq!(Source::read(&disk, 1).unwrap().last(), 11);
+}
+
+#[test]
+fn the_log_of_another_cluster_is_refused() {
+    let other = change(1, ConfChangeAddNode, 8, r#""peerURLs":["http://other:1"]"#);
+    assert!(refusal(&member(&[entry(1), entry(2)], &[other, entry(2)])).contains("belong to different clusters"));
+}
+
 #[test]
 fn users_that_only_the_log_has_are_imported_unless_a_password_is_not_hashed() {
     let with_user = |user| {

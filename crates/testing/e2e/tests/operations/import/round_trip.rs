@@ -41,7 +41,7 @@ async fn the_guard_is_created_and_must_stay_empty() {
 #[tokio::test]
 async fn an_export_is_checked_and_imported_again() {
     let mut cluster = Cluster::plan("round-trip", 1, &[]);
-    let wal = cluster.directory.join("wal").display().to_string();
+    let wal = cluster.members[0].data.join("wal").display().to_string();
     cluster.members[0].flags(&["--wal-dir", &wal]);
     let (mut cluster, acknowledged) = killed(cluster).await;
     let (export, dry_run) = (["export", "--wal-dir", &wal], ["import", "--dry-run", "--wal-dir", &wal]);
@@ -54,7 +54,9 @@ async fn an_export_is_checked_and_imported_again() {
     for archive in ["before-export.", "before-export.2."] {
         let member = &cluster.members[0];
         expect_etcdutl(member, &dry_run, 1, "nothing to import");
-        expect_etcdutl(member, &["export"], 1, "give the --wal-dir that etcd will be started with");
+        for wrong in [&export[..1], &["export", "--wal-dir", &format!("{wal}-typo")]] {
+            expect_etcdutl(member, wrong, 1, "wal, here and to etcd");
+        }
         expect_etcdutl(member, &export, 0, archive);
         let exported = files(&cluster.directory);
         expect_etcdutl(member, &export, 0, "already a data directory of etcd");

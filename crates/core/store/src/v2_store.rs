@@ -9,12 +9,11 @@ use proto::raftpb::ConfState;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{AttributesJson, LegacyChange, V2Keys};
 use crate::command::{self, Command};
 use crate::entry::{Entry, EntryKind};
 use crate::ids::MemberId;
-use crate::roster::{self, Member, Roster};
-use crate::snapshot::storage_version;
+use crate::legacy::{AttributesJson, LegacyChange, V2Keys};
+use crate::roster::{self, Member, Roster, storage_version};
 
 /// The contents of a v2 store. The default is the store before the first entry.
 #[derive(Clone, Debug, Default)]
