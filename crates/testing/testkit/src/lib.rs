@@ -31,5 +31,5 @@ pub use member::Member;
 pub use paths::{Scratch, new_directory, project_root};
 pub use ports::Ports;
 pub use process::Process;
-pub use programs::{etcd_3_5, etcd_3_7, our_program, ours};
+pub use programs::{etcd_3_5, etcd_3_5_newest, etcd_3_6, etcd_3_7, our_program, ours};
 pub use wait::{POLL, TIMEOUT, assert_in_time, in_time, poll, until, within};

@@ -96,7 +96,11 @@ pub enum Task {
         rate: Option<u32>,
     },
     /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints their directories
-    RealEtcd,
+    RealEtcd {
+        /// Also build 3.5.37 and 3.6.18
+        #[arg(long)]
+        all: bool,
+    },
 }
 
 /// Parses the cluster size for `chaos`.

@@ -44,8 +44,9 @@ fn main() -> Result<()> {
             chaos::run(&[chaos::Options { minutes, seed, members, leaders, ..Default::default() }])
         }
         Task::Soak { minutes, rate } => soak::run(minutes, rate),
-        Task::RealEtcd => {
-            real_etcd::both()?.iter().for_each(|directory| println!("{}", directory.display()));
+        Task::RealEtcd { all } => {
+            let directories = if all { real_etcd::all()?.to_vec() } else { real_etcd::both()?.to_vec() };
+            directories.iter().for_each(|directory| println!("{}", directory.display()));
             Ok(())
         }
     }
