@@ -1,6 +1,6 @@
 //! The command line of `cargo x`.
 
-use crate::compat;
+use crate::{compat, migrate};
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -95,6 +95,8 @@ pub enum Task {
         #[arg(long)]
         rate: Option<u32>,
     },
+    /// Gives clusters of the real etcd a random history, and moves them to Quorate and back under load
+    Migrate(migrate::Options),
     /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints their directories
     RealEtcd {
         /// Also build 3.5.37 and 3.6.18

@@ -1,6 +1,6 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
-use crate::{build, chaos, clients, compat, e2e, real_etcd, shell, tidy};
+use crate::{build, chaos, clients, compat, e2e, migrate, real_etcd, shell, tidy};
 use anyhow::{Context, Result, bail};
 use std::process::Command;
 use std::time::Instant;
@@ -66,7 +66,7 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 10] = [
+const FURTHER: [Step; 11] = [
     ("client-lints", clients::lint),
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),
@@ -76,6 +76,7 @@ const FURTHER: [Step; 10] = [
     ("scale", e2e::scale),
     ("compat", || compat::differential(compat::Options::default())),
     ("clients", || clients::run(None)),
+    ("migrate", migrate::check),
     ("chaos", inject_faults),
 ];
 

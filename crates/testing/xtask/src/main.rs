@@ -13,6 +13,7 @@ mod e2e;
 mod fuzz;
 mod go;
 mod imports;
+mod migrate;
 mod outcome;
 mod pages;
 mod real_etcd;
@@ -44,6 +45,7 @@ fn main() -> Result<()> {
             chaos::run(&[chaos::Options { minutes, seed, members, leaders, ..Default::default() }])
         }
         Task::Soak { minutes, rate } => soak::run(minutes, rate),
+        Task::Migrate(options) => migrate::run(options),
         Task::RealEtcd { all } => {
             let directories = if all { real_etcd::all()?.to_vec() } else { real_etcd::both()?.to_vec() };
             directories.iter().for_each(|directory| println!("{}", directory.display()));

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 33] = [
+const LAYERS: [(&str, &str); 34] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
@@ -42,6 +42,7 @@ const LAYERS: [(&str, &str); 33] = [
     ("compat", "client proto testkit"),
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
+    ("migrate", "client proto testkit"),
     ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto syntax tls"),
     ("xtask", ""),
 ];

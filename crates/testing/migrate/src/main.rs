@@ -1,0 +1,115 @@
+//! `migrate` gives a cluster of the real etcd a random history, and moves it to Quorate and back under load.
+//!
+//! ```text
+//!   release, plan                   what a seed determines
+//!   node, cluster                   the processes, and requests that are repeated
+//!   load ─▶ ledger                  the writers and the watch; the events that it has delivered
+//!   founding, membership, data      the steps of a history
+//!   moment ─▶ switch                imports and exports, and when they are killed
+//!   state ─▶ check                  what is compared after each step
+//!   run ─▶ tally                    one seed; the counts of the summary
+//! ```
+//!
+//! A failed request is no failure of a run, because members restart and the machine may stall.
+
+mod check;
+mod cluster;
+mod data;
+mod founding;
+mod ledger;
+mod load;
+mod membership;
+mod moment;
+mod node;
+mod plan;
+mod release;
+mod run;
+mod state;
+mod switch;
+mod tally;
+
+use anyhow::{Result, ensure};
+use clap::Parser;
+use release::Release;
+use std::sync::Mutex;
+use std::time::Instant;
+use tally::Tally;
+use tokio::runtime::Runtime;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+
+/// Moves clusters of the real etcd to Quorate and back. QUORATE_BIN names the directory of Quorate's programs; without
+/// it, they are built.
+#[derive(Parser)]
+struct Arguments {
+    /// The number of runs, with consecutive seeds [default: 1 with --seed, else 4]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: Option<u32>,
+    /// The seed of the first run [default: 0]
+    #[arg(long)]
+    seed: Option<u32>,
+    /// The release of etcd; by default the seed determines it
+    #[arg(long)]
+    release: Option<Release>,
+    /// The number of concurrent runs
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
+    jobs: u32,
+}
+
+fn main() -> Result<()> {
+    let Arguments { runs, seed, release, jobs } = Arguments::parse();
+    let runs = runs.unwrap_or(if seed.is_some() { 1 } else { 4 });
+    let first = u64::from(seed.unwrap_or(0));
+    println!("{runs} runs from seed {first} with {}", testkit::our_program().display());
+    let (runtime, started) = (Runtime::new()?, Instant::now());
+    let interrupted = on_signal(&runtime)?;
+    let seeds = Mutex::new(first..first + u64::from(runs));
+    let next_seed = || seeds.lock().expect("no job panics").next().filter(|_| !*interrupted.borrow());
+    // A job blocks its thread at times. The load continues on the threads of the runtime.
+    let job = || {
+        let (mut tally, mut failed) = (Tally::default(), Vec::new());
+        while let Some(seed) = next_seed() {
+            let (release, started) = (release.unwrap_or(Release::of_seed(seed)), Instant::now());
+            let result = run::run(&runtime, &interrupted, seed, release, &mut tally);
+            let (name, seconds) = (release.name(), started.elapsed().as_secs());
+            tally.count(format!("{}: etcd {name}", if result.is_ok() { "passed" } else { "FAILED" }));
+            match result {
+                Ok(()) => println!("seed {seed}, etcd {name}: passed in {seconds} s"),
+                Err(error) => {
+                    let command = format!("cargo x migrate --seed {seed} --release {name}");
+                    println!("seed {seed}, etcd {name}: FAILED: {error:#}\n  `{command}` repeats it");
+                    failed.push(seed);
+                }
+            }
+        }
+        (tally, failed)
+    };
+    let (mut tally, mut failed) = (Tally::default(), Vec::new());
+    std::thread::scope(|scope| {
+        for thread in (0..jobs).map(|_| scope.spawn(job)).collect::<Vec<_>>() {
+            let (counts, seeds) = thread.join().expect("no job panics");
+            tally.merge(counts);
+            failed.extend(seeds);
+        }
+    });
+    failed.sort_unstable();
+    println!("\nafter {} s; only runs that passed count towards the events:\n{tally}", started.elapsed().as_secs());
+    ensure!(!*interrupted.borrow(), "interrupted");
+    ensure!(failed.is_empty(), "these seeds failed: {failed:?}");
+    Ok(())
+}
+
+/// Becomes true at SIGINT or SIGTERM, so that the runs can kill their members.
+fn on_signal(runtime: &Runtime) -> Result<watch::Receiver<bool>> {
+    let _runtime = runtime.enter();
+    let (sender, receiver) = watch::channel(false);
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    runtime.spawn(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        sender.send_replace(true);
+    });
+    Ok(receiver)
+}

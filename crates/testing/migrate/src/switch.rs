@@ -1,0 +1,168 @@
+//! The steps that move one member to Quorate, or back to etcd.
+
+use crate::check::check;
+use crate::cluster::Cluster;
+use crate::membership;
+use crate::moment::Moment;
+use crate::node::Program;
+use crate::release::Release;
+use anyhow::{Context, Result, bail, ensure};
+use fastrand::Rng;
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::time::Instant;
+use testkit::{POLL, Process, TIMEOUT, command, log};
+
+/// The most kills of one import or export.
+const KILLS_MAX: u32 = 3;
+/// Quorate's log lines at the beginning and at the end of an import.
+const IMPORT_BEGUN: &str = "taking over the data of an etcd member";
+const IMPORT_DONE: &str = "took over the data of an etcd member";
+/// Quorate's log line when it has started, with or without an import.
+const QUORATE_STARTED: &str = "ready to serve client requests";
+/// etcd's log line once it has opened its data, before it contacts other members.
+const ETCD_STARTED: &str = "starting etcd server";
+/// etcd's log line if it has found a write-ahead log.
+const ETCD_RESTARTED: &str = "restarting local member";
+
+/// Starts Quorate in place of an etcd member, after some interrupted imports.
+pub async fn import(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
+    let index = rng.choice(cluster.running(Program::Etcd)).context("an etcd member is left")?;
+    cluster.stop_or_kill(index, rng).await?;
+    membership::miss_writes(cluster, rng).await?;
+    for _ in 0..rng.u32(..=KILLS_MAX) {
+        if !interrupt_import(cluster, index, rng)? {
+            break;
+        }
+        if rng.bool() && try_etcd(cluster, index, "a killed import").await? {
+            cluster.stop_or_kill(index, rng).await?;
+        }
+    }
+    cluster.start(index, Program::Quorate).await?;
+    check(cluster).await?;
+    expect_guard(cluster, index, rng).await
+}
+
+/// Starts Quorate and kills it. Returns whether the import was unfinished.
+fn interrupt_import(cluster: &mut Cluster, index: usize, rng: &mut Rng) -> Result<bool> {
+    let node = &mut cluster.nodes[index];
+    let moment = Moment::choose(node.directories(), rng);
+    node.start(Program::Quorate, &[])?;
+    let member = &mut node.member;
+    let is_done = |output: &str| output.contains(IMPORT_DONE) || output.contains(QUORATE_STARTED);
+    moment.wait(|| member.exit_status().is_some() || is_done(&member.output()))?;
+    if member.exit_status().is_some() {
+        bail!("{}", member.describe_exit().unwrap_or_default());
+    }
+    member.kill();
+    let output = member.output();
+    cluster.tally.count(match (output.contains(IMPORT_BEGUN), is_done(&output)) {
+        (true, false) => format!("kills: inside an import, {}", moment.phase()),
+        _ => "kills: outside an import".to_owned(),
+    });
+    Ok(!is_done(&output))
+}
+
+/// Replaces an etcd member by a Quorate learner that is promoted.
+pub async fn join(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
+    let old = rng.choice(cluster.running(Program::Etcd)).context("an etcd member is left")?;
+    membership::add(cluster, true).await?;
+    check(cluster).await?;
+    membership::remove(cluster, old, rng).await?;
+    expect_guard(cluster, cluster.nodes.len() - 1, rng).await
+}
+
+/// etcd must exit on the directory of a Quorate member, and Quorate must start on it again.
+async fn expect_guard(cluster: &mut Cluster, index: usize, rng: &mut Rng) -> Result<()> {
+    cluster.stop_or_kill(index, rng).await?;
+    let runs = start_etcd(cluster, index).await?;
+    ensure!(!runs, "etcd runs on Quorate's directory: {}", cluster.nodes[index].member.log.display());
+    cluster.tally.count("etcd exits: on Quorate's directory");
+    cluster.start(index, Program::Quorate).await
+}
+
+/// Starts etcd in place of a Quorate member, after some interrupted exports and a complete one.
+pub async fn export(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
+    let index = rng.choice(cluster.running(Program::Quorate)).context("a Quorate member is left")?;
+    cluster.stop_or_kill(index, rng).await?;
+    membership::miss_writes(cluster, rng).await?;
+    for _ in 0..rng.u32(..=KILLS_MAX) {
+        let moment = Moment::choose(cluster.nodes[index].directories(), rng);
+        let (mut process, log) = start_export(cluster, index)?;
+        moment.wait(|| process.exit_status().is_some())?;
+        process.child.kill()?;
+        let status = process.child.wait()?;
+        if status.success() {
+            cluster.tally.count("kills: after an export");
+            break;
+        }
+        ensure!(status.signal() == Some(9), "the export failed with {status}:\n{}", log::read(&log));
+        cluster.tally.count(format!("kills: inside an export, {}", moment.phase()));
+        if rng.bool() && try_etcd(cluster, index, "a killed export").await? {
+            return Ok(());
+        }
+    }
+    let (process, log) = start_export(cluster, index)?;
+    let status = process.wait().context("the export does not end")?;
+    ensure!(status.success(), "the export failed with {status}:\n{}", log::read(&log));
+    cluster.start(index, Program::Etcd).await
+}
+
+/// Returns the process and its log.
+fn start_export(cluster: &mut Cluster, index: usize) -> Result<(Process, PathBuf)> {
+    let node = &mut cluster.nodes[index];
+    let (mut export, log) = (command::new(testkit::ours("etcdutl")), node.next_log("export"));
+    export.args(["export", "--data-dir"]).arg(&node.member.data).args(node.wal_dir_flag());
+    Ok((Process::spawn_logged(&mut export, &log)?, log))
+}
+
+/// Starts etcd, which must exit, or run with all data and accept further writes. Returns whether it runs.
+async fn try_etcd(cluster: &mut Cluster, index: usize, after: &str) -> Result<bool> {
+    let runs = start_etcd(cluster, index).await?;
+    cluster.tally.count(format!("etcd {}: after {after}", if runs { "runs" } else { "exits" }));
+    if runs {
+        let member = &cluster.nodes[index].member;
+        ensure!(member.output().contains(ETCD_RESTARTED), "etcd runs without its log: {}", member.log.display());
+        cluster.wait_until_serving(index).await.with_context(|| format!("etcd has started after {after}"))?;
+        cluster.wait_for_writes(20).await?;
+        check(cluster).await.with_context(|| format!("etcd has started after {after}"))?;
+    }
+    Ok(runs)
+}
+
+/// Starts etcd. Returns false if it exits before it has opened its data; a later exit is not a refusal.
+async fn start_etcd(cluster: &mut Cluster, index: usize) -> Result<bool> {
+    cluster.nodes[index].start(Program::Etcd, &[])?;
+    let (member, deadline) = (&mut cluster.nodes[index].member, Instant::now() + TIMEOUT);
+    loop {
+        let has_exited = member.exit_status().is_some();
+        if member.output().contains(ETCD_STARTED) {
+            return Ok(true);
+        }
+        if has_exited {
+            member.kill();
+            return Ok(false);
+        }
+        ensure!(Instant::now() < deadline, "etcd neither starts nor exits: {}", member.log.display());
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// `etcdctl migration status` must report the next step as safe, unless a member runs etcd 3.5.1.
+pub async fn expect_status(cluster: &mut Cluster) -> Result<()> {
+    let is_too_old = cluster.settings.release == Release::V3_5_1 && !cluster.running(Program::Etcd).is_empty();
+    let endpoints: Vec<String> = cluster.nodes.iter().map(|node| node.member.endpoint()).collect();
+    let mut status = command::new(testkit::ours("etcdctl"));
+    status.args(["migration", "status", "--endpoints", &endpoints.join(",")]).args(cluster.user_flag());
+    let mut ask = || {
+        let output = command::run(&mut status, b"");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let is_expected = output.status.code() == Some(is_too_old.into()) && (!is_too_old || text.contains("3.5.1"));
+        ensure!(is_expected, "it ended with {}:\n{text}", output.status);
+        Ok(())
+    };
+    // An election or a member that lags makes the next step unsafe for a moment.
+    cluster.retry("`etcdctl migration status`", async |_| ask()).await?;
+    cluster.tally.count(if is_too_old { "migration status: not safe" } else { "migration status: safe" });
+    Ok(())
+}
