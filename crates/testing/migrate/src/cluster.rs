@@ -11,6 +11,7 @@ use client::Client;
 use fastrand::Rng;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
 use rustix::process::Signal;
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use testkit::{Member, Ports};
@@ -189,7 +190,10 @@ impl Cluster {
             self.tally.count(format!("stop: {title} by SIGTERM"));
             self.nodes[index].member.signal(Signal::TERM);
             self.load.shared().clients.remove(self.nodes[index].name());
-            self.nodes[index].member.ended().await;
+            let member = &mut self.nodes[index].member;
+            let status = member.ended().await;
+            let is_clean = status.success() || status.signal() == Some(Signal::TERM.as_raw());
+            ensure!(is_clean, "{title} has stopped with {status}: {}", member.log.display());
             return Ok(());
         }
         // After a kill under load, etcd 3.5.1 can lack a write: its database may record an entry as applied before it

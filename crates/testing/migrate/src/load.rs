@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 const WRITERS: u64 = 2;
 /// The pause after each write. It limits the rate, so that several runs can share two cores.
-const PAUSE: Duration = Duration::from_millis(15);
+const PAUSE: Duration = Duration::from_millis(20);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of keys that are overwritten and deleted.
 const HOT_KEYS: u32 = 20;

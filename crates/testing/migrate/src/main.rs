@@ -38,6 +38,9 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
+/// No further run starts after this many failures. Each keeps about a gigabyte, mostly etcd's preallocated logs.
+const FAILURES_MAX: usize = 10;
+
 /// Moves clusters of the real etcd to Quorate and back. QUORATE_BIN names the directory of Quorate's programs; without
 /// it, they are built.
 #[derive(Parser)]
@@ -63,11 +66,14 @@ fn main() -> Result<()> {
     println!("{runs} runs from seed {first} with {}", testkit::our_program().display());
     let (runtime, started) = (Runtime::new()?, Instant::now());
     let interrupted = on_signal(&runtime)?;
-    let seeds = Mutex::new(first..first + u64::from(runs));
-    let next_seed = || seeds.lock().expect("no job panics").next().filter(|_| !*interrupted.borrow());
+    let (seeds, failed) = (Mutex::new(first..first + u64::from(runs)), Mutex::new(Vec::new()));
+    let next_seed = || {
+        let continues = !*interrupted.borrow() && failed.lock().expect("no job panics").len() < FAILURES_MAX;
+        seeds.lock().expect("no job panics").next().filter(|_| continues)
+    };
     // A job blocks its thread at times. The load continues on the threads of the runtime.
     let job = || {
-        let (mut tally, mut failed) = (Tally::default(), Vec::new());
+        let mut tally = Tally::default();
         while let Some(seed) = next_seed() {
             let (release, started) = (release.unwrap_or(Release::of_seed(seed)), Instant::now());
             let result = run::run(&runtime, &interrupted, seed, release, &mut tally);
@@ -78,20 +84,19 @@ fn main() -> Result<()> {
                 Err(error) => {
                     let command = format!("cargo x migrate --seed {seed} --release {name}");
                     println!("seed {seed}, etcd {name}: FAILED: {error:#}\n  `{command}` repeats it");
-                    failed.push(seed);
+                    failed.lock().expect("no job panics").push(seed);
                 }
             }
         }
-        (tally, failed)
+        tally
     };
-    let (mut tally, mut failed) = (Tally::default(), Vec::new());
+    let mut tally = Tally::default();
     std::thread::scope(|scope| {
         for thread in (0..jobs).map(|_| scope.spawn(job)).collect::<Vec<_>>() {
-            let (counts, seeds) = thread.join().expect("no job panics");
-            tally.merge(counts);
-            failed.extend(seeds);
+            tally.merge(thread.join().expect("no job panics"));
         }
     });
+    let mut failed = failed.into_inner().expect("no job panics");
     failed.sort_unstable();
     println!("\nafter {} s; only runs that passed count towards the events:\n{tally}", started.elapsed().as_secs());
     ensure!(!*interrupted.borrow(), "interrupted");

@@ -73,9 +73,13 @@ impl Plan {
         let settings = Settings { release, has_snapshots: rng.bool(), has_wal_dir: rng.u8(..3) == 0 };
 
         let mut steps = vec![Step::Fill, Step::Lease, Step::User];
-        steps.extend((rng.u8(..3) == 0).then_some(Step::EnableAuth));
         steps.extend((0..rng.u8(2..=6)).map(|_| HISTORY[rng.usize(..HISTORY.len())]));
         rng.shuffle(&mut steps);
+        if rng.u8(..3) == 0 {
+            // A member of 3.5.1 that learns of authentication from a snapshot accepts no token until it restarts.
+            let first = if release == Release::V3_5_1 { steps.len() } else { 0 };
+            steps.insert(rng.usize(first..=steps.len()), Step::EnableAuth);
+        }
         steps.insert(0, Step::Bootstrap);
 
         steps.push(Step::Status);

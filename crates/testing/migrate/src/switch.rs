@@ -8,6 +8,7 @@ use crate::node::Program;
 use crate::release::Release;
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
+use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -47,7 +48,8 @@ pub async fn import(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
 fn interrupt_import(cluster: &mut Cluster, index: usize, rng: &mut Rng) -> Result<bool> {
     let node = &mut cluster.nodes[index];
     let moment = Moment::choose(node.directories(), rng);
-    node.start(Program::Quorate, &[])?;
+    // Syncs separate the file operations in time, so that a kill can land between any two.
+    node.start(Program::Quorate, &["--unsafe-no-fsync=false"])?;
     let member = &mut node.member;
     let is_done = |output: &str| output.contains(IMPORT_DONE) || output.contains(QUORATE_STARTED);
     moment.wait(|| member.exit_status().is_some() || is_done(&member.output()))?;
@@ -96,7 +98,11 @@ pub async fn export(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
             cluster.tally.count("kills: after an export");
             break;
         }
-        ensure!(status.signal() == Some(9), "the export failed with {status}:\n{}", log::read(&log));
+        ensure!(
+            status.signal() == Some(Signal::KILL.as_raw()),
+            "the export failed with {status}:\n{}",
+            log::read(&log)
+        );
         cluster.tally.count(format!("kills: inside an export, {}", moment.phase()));
         if rng.bool() && try_etcd(cluster, index, "a killed export").await? {
             return Ok(());
