@@ -11,6 +11,8 @@ use testkit::TIMEOUT;
 
 /// The interval at which the directories are listed.
 const POLL: Duration = Duration::from_micros(50);
+/// About the number of paths that an import or export creates before it moves any.
+const CREATIONS: u32 = 6;
 
 /// A moment in the work of a process that has not started yet.
 pub struct Moment {
@@ -24,9 +26,10 @@ pub struct Moment {
 }
 
 impl Moment {
-    pub fn choose(directories: Vec<PathBuf>, rng: &mut Rng) -> Moment {
+    /// `moves` is about the number of file operations from the first removal of a path to the end.
+    pub fn choose(directories: Vec<PathBuf>, moves: u32, rng: &mut Rng) -> Moment {
         let is_after_removal = rng.bool();
-        let changes = rng.u32(1..=if is_after_removal { 3 } else { 6 });
+        let changes = rng.u32(1..=if is_after_removal { moves } else { CREATIONS });
         Moment { before: list(&directories), directories, is_after_removal, changes }
     }
 

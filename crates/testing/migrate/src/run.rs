@@ -19,8 +19,8 @@ use tokio::sync::watch;
 
 /// How many histories a run tries while etcd fails by itself.
 const ATTEMPTS_MAX: u64 = 5;
-/// A leader that raises the cluster version does so within this time.
-const VERSION_PERIOD: Duration = Duration::from_secs(3);
+/// Longer than the interval at which a leader decides the cluster version.
+const VERSION_PERIOD: Duration = Duration::from_millis(4500);
 /// The log line of etcd and Quorate after a snapshot from the leader.
 const SNAPSHOT_INSTALLED: &str = "\"applied snapshot\"";
 

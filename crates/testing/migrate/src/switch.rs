@@ -16,6 +16,9 @@ use testkit::{POLL, Process, TIMEOUT, command, log};
 
 /// The most kills of one import or export.
 const KILLS_MAX: u32 = 3;
+/// About the number of file operations with which an import and an export end.
+const IMPORT_MOVES: u32 = 4;
+const EXPORT_MOVES: u32 = 8;
 /// Quorate's log lines at the beginning and at the end of an import.
 const IMPORT_BEGUN: &str = "taking over the data of an etcd member";
 const IMPORT_DONE: &str = "took over the data of an etcd member";
@@ -47,7 +50,7 @@ pub async fn import(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
 /// Starts Quorate and kills it. Returns whether the import was unfinished.
 fn interrupt_import(cluster: &mut Cluster, index: usize, rng: &mut Rng) -> Result<bool> {
     let node = &mut cluster.nodes[index];
-    let moment = Moment::choose(node.directories(), rng);
+    let moment = Moment::choose(node.directories(), IMPORT_MOVES, rng);
     // Syncs separate the file operations in time, so that a kill can land between any two.
     node.start(Program::Quorate, &["--unsafe-no-fsync=false"])?;
     let member = &mut node.member;
@@ -89,7 +92,7 @@ pub async fn export(cluster: &mut Cluster, rng: &mut Rng) -> Result<()> {
     cluster.stop_or_kill(index, rng).await?;
     membership::miss_writes(cluster, rng).await?;
     for _ in 0..rng.u32(..=KILLS_MAX) {
-        let moment = Moment::choose(cluster.nodes[index].directories(), rng);
+        let moment = Moment::choose(cluster.nodes[index].directories(), EXPORT_MOVES, rng);
         let (mut process, log) = start_export(cluster, index)?;
         moment.wait(|| process.exit_status().is_some())?;
         process.child.kill()?;
