@@ -37,7 +37,7 @@ pub struct Node {
     pub program: Option<Program>,
     /// The flags that name the initial cluster.
     pub initial_flags: Vec<String>,
-    settings: Settings,
+    pub settings: Settings,
     logs: u32,
 }
 

@@ -40,6 +40,8 @@ pub enum Step {
     Join,
     /// Changes the leader, and gives the new one time to raise the cluster version.
     ChangeLeader,
+    /// Lowers the cluster version from 3.7 to 3.6. etcd 3.6 then takes the place of 3.7.
+    Downgrade,
     /// Exports the directory of a Quorate member, and starts etcd on it.
     Export,
 }
@@ -90,6 +92,9 @@ impl Plan {
         rng.shuffle(&mut on_quorate);
         steps.extend(on_quorate);
 
+        if release == Release::V3_7 && rng.bool() {
+            steps.push(Step::Downgrade);
+        }
         steps.extend([Step::Export; VOTERS]);
         // etcd must also be able to restart on, and to change, what was exported.
         steps.extend([Step::Compact, Step::Restart]);

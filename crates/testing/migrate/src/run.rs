@@ -115,6 +115,7 @@ async fn execute_step(cluster: &mut Cluster, step: Step, rng: &mut Rng) -> Resul
             tokio::time::sleep(VERSION_PERIOD).await;
             Ok(())
         }
+        Step::Downgrade => switch::downgrade(cluster).await,
         Step::Export => switch::export(cluster, rng).await,
     }
 }

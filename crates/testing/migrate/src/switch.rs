@@ -6,6 +6,7 @@ use crate::membership;
 use crate::moment::Moment;
 use crate::node::Program;
 use crate::release::Release;
+use crate::state::cluster_version;
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
 use rustix::process::Signal;
@@ -84,6 +85,22 @@ async fn expect_guard(cluster: &mut Cluster, index: usize, rng: &mut Rng) -> Res
     ensure!(!runs, "etcd runs on Quorate's directory: {}", cluster.nodes[index].member.log.display());
     cluster.tally.count("etcd exits: on Quorate's directory");
     cluster.start(index, Program::Quorate).await
+}
+
+/// Runs `downgrade enable 3.6`, and waits until every member has applied that version.
+pub async fn downgrade(cluster: &mut Cluster) -> Result<()> {
+    cluster.change("a downgrade", Some("downgrade"), async |client| client.downgrade_enable("3.6").await).await?;
+    cluster.settings.release = Release::V3_6;
+    for index in 0..cluster.nodes.len() {
+        cluster.nodes[index].settings.release = Release::V3_6;
+        let is_lowered = async |cluster: &Cluster| {
+            let version = cluster_version(cluster.nodes[index].member.client_port).await?;
+            ensure!(version == Release::V3_6.cluster_version(), "it is {version}");
+            Ok(())
+        };
+        cluster.retry("the cluster version", is_lowered).await?;
+    }
+    Ok(())
 }
 
 /// Starts etcd in place of a Quorate member, after some interrupted exports and a complete one.
