@@ -100,7 +100,8 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
             _ => return Ok(format!("the write-ahead log of {shown} is inside it: omit --wal-dir")),
         };
         Ok::<_, Error>(format!(
-            "the write-ahead log of {shown} is in {}: {usual}, here and to etcd. If etcd will have no such flag, give --wal-dir {}",
+            "the write-ahead log of {shown} is in {}: {usual}, here and to etcd. If etcd will have no such flag, give \
+             --wal-dir {}",
             target.display(),
             dir.join(WAL).display()
         ))
@@ -111,8 +112,8 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
             format!("{shown} holds an import that was interrupted: start Quorate on it once, stop it, and export then")
         }
         (Found::Mixed(_), _) => format!(
-            "{shown} holds the data of a Quorate member, and there are also files of an etcd member. Check --wal-dir. If what \
-             that etcd wrote is not needed, move {} away",
+            "{shown} holds the data of a Quorate member, and there are also files of an etcd member. Check --wal-dir. \
+             If what that etcd wrote is not needed, move {} away",
             etcd_files(dir, wal_dir)
         ),
         (Found::Incomplete { present, missing }, _) => {

@@ -79,8 +79,8 @@ pub fn incomplete_etcd(present: &str, missing: &str, wal_dir: Option<&Path>) -> 
             )
         }
         _ => format!(
-            "holds the data of an etcd member ({present}), but no {missing}: nothing was changed. If that etcd was started \
-             with --wal-dir, give the same flag here"
+            "holds the data of an etcd member ({present}), but no {missing}: nothing was changed. If that etcd was \
+             started with --wal-dir, give the same flag here"
         ),
     }
 }
@@ -90,7 +90,8 @@ pub(crate) fn open_image(path: &Path, lock_timeout: LockTimeout) -> Result<Backu
     let found = std::fs::metadata(path).map_err(Error::file("stat", path))?;
     if found.is_dir() && path.ends_with(DATABASE) {
         return Err(Error::Refused(format!(
-            "{} is a directory, and there is no complete data beside it: if an import or an export was interrupted, run it again",
+            "{} is a directory, and there is no complete data beside it: if an import or an export was interrupted, \
+             run it again",
             path.display()
         )));
     }

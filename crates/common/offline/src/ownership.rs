@@ -9,8 +9,8 @@ use crate::Error;
 /// The deepest files below `member` are those of an archive.
 const DEPTH_MAX: usize = 3;
 
-/// Gives root's files in `dir/member`, and etcd's log in `wal_dir`, to the owner of `member`. That includes the files of
-/// an earlier run that was killed.
+/// Gives root's files in `dir/member`, and etcd's log in `wal_dir`, to the owner of `member`. That includes the files
+/// of an earlier run that was killed.
 pub(crate) fn give_to_owner(dir: &Path, wal_dir: Option<&Path>) -> Result<(), Error> {
     let member = dir.join("member");
     let owner = fs::metadata(&member).map_err(Error::file("stat", &member))?;

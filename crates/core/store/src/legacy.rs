@@ -2,8 +2,8 @@
 //!
 //! A 3.5 leader writes two kinds of cluster state as v2 requests: a member's name and client URLs, and the cluster
 //! version. Such an entry is a bare `etcdserverpb.Request`, which never decodes as an `InternalRaftRequest` because its
-//! field 5 is a number. A member that shares a cluster with 3.5 must apply these two. Requests for v2 keys do not affect
-//! the replicated state, as in etcd 3.6. The keys are only counted ([`V2Keys`]).
+//! field 5 is a number. A member that shares a cluster with 3.5 must apply these two. Requests for v2 keys do not
+//! affect the replicated state, as in etcd 3.6. The keys are only counted ([`V2Keys`]).
 
 mod json;
 mod keys;

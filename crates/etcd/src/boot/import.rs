@@ -25,13 +25,13 @@ pub fn check(config: &Config) -> Result<(), String> {
     match migration::find(&disk).map_err(|fault| unreadable(config, &fault))? {
         Found::Nothing | Found::Member | Found::Importing => Ok(()),
         Found::Exporting => Err(format!(
-            "--data-dir {data_dir} holds an export that was interrupted: run `etcdutl export` again. Afterwards etcd or \
-             Quorate can start on it"
+            "--data-dir {data_dir} holds an export that was interrupted: run `etcdutl export` again. Afterwards etcd \
+             or Quorate can start on it"
         )),
         Found::Mixed(_) => Err(format!(
-            "--data-dir {data_dir} holds the data of this member (member/log, member/store) and also files of an etcd member, as \
-             if etcd had been started on it: nothing was changed. If what that etcd wrote is not needed, move {} away and \
-             start again",
+            "--data-dir {data_dir} holds the data of this member (member/log, member/store) and also files of an etcd \
+             member, as if etcd had been started on it: nothing was changed. If what that etcd wrote is not needed, \
+             move {} away and start again",
             offline::etcd_files(&config.data_dir, config.wal_dir.as_deref())
         )),
         Found::Incomplete { present, missing } => Err(format!(
@@ -75,8 +75,9 @@ pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Resu
         applied_index = source.as_ref().map(|source| source.applied),
         last_index = source.as_ref().map(Source::last),
         old_files = %config.data_dir.join(archive).display(),
-        "took over the data of an etcd member; its old files are kept aside: remove them when you have a new backup, and never start \
-         etcd on them again, because this member continues under the same identity. To return to etcd, use `etcdutl export`"
+        "took over the data of an etcd member; its old files are kept aside: remove them when you have a new backup, \
+         and never start etcd on them again, because this member continues under the same identity. To return to etcd, \
+         use `etcdutl export`"
     );
     Ok(())
 }
@@ -98,7 +99,7 @@ fn inspect(config: &Config, disk: &OsDisk) -> Result<Option<Pending>, String> {
     if let Some(identity) = import::converted(disk).map_err(refusal)? {
         return Ok(Some(Pending { identity, source: None, _lock }));
     }
-    notify::extend_start(START_EXTENSION, "Reading etcd's log");
+    notify::extend_start(START_EXTENSION, "reading etcd's log");
     let source = Source::read(disk, config.max_learners).map_err(refusal)?;
     let rules = Rules { discards_v2_keys: config.discard_v2_keys, forces_new_cluster: config.force_new_cluster };
     source.check(rules).map_err(refusal)?;
@@ -123,12 +124,12 @@ fn log_findings(source: &Source) {
 /// Logs the progress, and keeps systemd from ending the start.
 fn reporter() -> impl Fn(Progress) {
     let next = Cell::new(Instant::now());
-    move |Progress { done_bytes, total_bytes, .. }| {
+    move |Progress { step, done_bytes, total_bytes }| {
         if Instant::now() >= next.get() {
             next.set(Instant::now() + PROGRESS_INTERVAL);
-            tracing::info!(done_bytes, total_bytes, "importing etcd's database");
+            tracing::info!(step, done_bytes, total_bytes, "importing etcd's database");
             let percent = done_bytes * 100 / total_bytes.max(1);
-            notify::extend_start(START_EXTENSION, &format!("Importing etcd's database: {percent}%"));
+            notify::extend_start(START_EXTENSION, &format!("{step} etcd's database: {percent}%"));
         }
     }
 }

@@ -11,8 +11,8 @@ pub fn refuse_many_learners<'a>(config: &Config, members: impl Iterator<Item = &
         return Ok(());
     }
     Err(format!(
-        "membership: too many learner members in cluster: it has {learners}, and --max-learners is {}: give this member the \
-         value that the others have",
+        "membership: too many learner members in cluster: it has {learners}, and --max-learners is {}: give this \
+         member the value that the others have",
         config.max_learners
     ))
 }

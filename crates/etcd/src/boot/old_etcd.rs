@@ -22,8 +22,8 @@ pub async fn refuse_old_etcd(dialer: &Dialer, urls: Vec<&String>) -> Result<(), 
             _ => continue,
         };
         return Err(format!(
-            "the member at {url} (--initial-cluster) {found}, and Quorate cannot be in one cluster with etcd before 3.5: \
-             upgrade all members to etcd 3.5 first"
+            "the member at {url} (--initial-cluster) {found}, and Quorate cannot be in one cluster with etcd before \
+             3.5: upgrade all members to etcd 3.5 first"
         ));
     }
     Ok(())

@@ -53,8 +53,8 @@ pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDis
 
 fn refusal(count: usize) -> String {
     format!(
-        "{}. This member is already in the member list. If the cluster has no quorum without it, give the flag first: the \
-         etcd members keep their keys, so they can be copied afterwards",
+        "{}. This member is already in the member list. If the cluster has no quorum without it, give the flag first: \
+         the etcd members keep their keys, so they can be copied afterwards",
         v2_keys_refusal(count)
     )
 }
@@ -66,7 +66,7 @@ pub async fn warn_of_new_keys(handle: Handle) {
         tokio::time::sleep(INTERVAL).await;
     }
     tracing::warn!(
-        "etcd members have keys of API version 2 that this member does not keep: copy them with `etcdctl copy-v2` before \
-         the last of those members is replaced"
+        "etcd members have keys of API version 2 that this member does not keep: copy them with `etcdctl copy-v2` \
+         before the last of those members is replaced"
     );
 }

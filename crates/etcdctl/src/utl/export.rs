@@ -18,8 +18,9 @@ const WAL_DIR: Flag = Flag::text("wal-dir", "", "The --wal-dir of that member. e
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
-    long: "Converts the data directory of a stopped member, so that etcd of the cluster's version starts on it as the same \
-           member. Quorate's files are kept in member/before-export. If the command is interrupted, run it again.\n",
+    long: "Converts the data directory of a stopped member, so that etcd of the cluster's version starts on it as the \
+           same member. Quorate's files are kept in member/before-export. If the command is interrupted, run it \
+           again.\n",
     ..CommandSpec::new("export", "Converts a data directory to etcd's format")
         .flags(&[DATA_DIR, WAL_DIR])
         .without_arguments()
@@ -50,7 +51,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     };
     let flag = wal_dir.map(|wal_dir| format!(" with --wal-dir {}", wal_dir.display())).unwrap_or_default();
     out::line(&format!(
-        "{what}\nStart {etcd} on {}{flag}.\nQuorate's files are in {}. Delete them when etcd runs, and never put them back.",
+        "{what}\nStart {etcd} on {}{flag}.\nQuorate's files are in {}. Delete them when etcd runs, and never put them \
+         back.",
         dir.display(),
         archives.iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(" and ")
     ))
@@ -58,7 +60,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
 
 fn describe(Summary { identity, applied, tail, hash, .. }: &Summary) -> String {
     format!(
-        "Exported member {:x} of cluster {:x}: revision {}, hash {} (verified), applied index {applied}, later log entries {tail}.",
+        "Exported member {:x} of cluster {:x}: revision {}, hash {} (verified), applied index {applied}, later log \
+         entries {tail}.",
         identity.member_id, identity.cluster_id, hash.hash_revision, hash.hash
     )
 }

@@ -23,8 +23,8 @@ const DISCARD_V2_KEYS: Flag =
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
-    long: "Checks the data directory of an etcd member and the free space, and exits with 1 if the import would fail. The \
-           import itself happens when Quorate's etcd starts on the directory.\n",
+    long: "Checks the data directory of an etcd member and the free space, and exits with 1 if the import would fail. \
+           The import itself happens when Quorate's etcd starts on the directory.\n",
     ..CommandSpec::new("import", "Checks whether a data directory of etcd can be imported")
         .flags(&[DATA_DIR, WAL_DIR, DRY_RUN, DISCARD_V2_KEYS])
         .without_arguments()

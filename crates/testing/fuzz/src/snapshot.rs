@@ -8,6 +8,10 @@ use bolt::Image;
 
 /// Limit on the pairs that are read from a bucket.
 const PAIRS_MAX: usize = 10_000;
+/// The metadata that etcd 3.5 sends: its v2 store, here with a member and a key.
+const V2_STORE: &str = r#"{"Root":{"Children":{
+    "0":{"Children":{"members":{"Children":{"1":{"Children":{"raftAttributes":{"Value":"{\"peerURLs\":[]}"}}}}}}},
+    "1":{"Children":{"a":{"Path":"/1/a","Value":"1","ExpireTime":"2030-01-01T00:00:00Z"}}}}}}"#;
 
 /// Splits an input into metadata and image.
 pub(crate) fn parts(input: &[u8]) -> (&[u8], &[u8]) {
@@ -71,5 +75,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             seeds.push(seed);
         }
     }
+    let of_etcd = [&(V2_STORE.len() as u32).to_le_bytes(), V2_STORE.as_bytes(), parts(&seeds[0]).1].concat();
+    seeds.push(of_etcd);
     seeds
 }

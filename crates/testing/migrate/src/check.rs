@@ -40,7 +40,8 @@ pub async fn check(cluster: &mut Cluster) -> Result<()> {
     state::compare_hashes(&hashes).with_context(|| format!("at revision {revision}"))
 }
 
-/// The state at `revision`, and the keys at the oldest revision. Fails if one of the first `acknowledged` writes is lost.
+/// The state at `revision`, and the keys at the oldest revision. Fails if one of the first `acknowledged` writes is
+/// lost.
 fn expected(cluster: &Cluster, acknowledged: usize, revision: i64) -> Result<State> {
     let shared = cluster.load.shared();
     shared.acknowledged[..acknowledged].iter().try_for_each(|write| shared.ledger.expect(write))?;

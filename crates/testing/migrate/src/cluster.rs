@@ -1,4 +1,5 @@
-//! The cluster of one run: its members, its load and its expected state. Starts and stops members, and repeats requests.
+//! The cluster of one run: its members, its load and its expected state. Starts and stops members, and repeats
+//! requests.
 
 use crate::load::Load;
 use crate::node::{Node, PASSWORD, Program};

@@ -51,8 +51,8 @@ impl Archive {
         .map_err(at(dir))
     }
 
-    /// Like [`Archive::take`]. If `dir` is a symbolic link, only the link is moved, because a copy of the data directory
-    /// may share its target.
+    /// Like [`Archive::take`]. If `dir` is a symbolic link, only the link is moved, because a copy of the data
+    /// directory may share its target.
     pub fn take_link_or_files<D: Disk>(&self, disk: &D, dir: &str) -> Result<(), Fault> {
         disk.create_dir(&self.path()).map_err(at(&self.path()))?;
         match disk.rename(dir, &self.places_of(dir)[0]) {

@@ -67,8 +67,8 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
     }
     if exists(disk, dirs::V2_KEYS)? {
         return Err(Fault::Mismatch(format!(
-            "member {:x} lacks the keys of API version 2 that its cluster has: remove it from the cluster, and add an etcd \
-             member with an empty data directory instead",
+            "member {:x} lacks the keys of API version 2 that its cluster has: remove it from the cluster, and add an \
+             etcd member with an empty data directory instead",
             identity.member_id
         )));
     }
@@ -105,7 +105,8 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     }
     if wal::files(disk, WAL)?.is_empty() {
         return Err(Fault::Mismatch(format!(
-            "an interrupted export has written etcd's log to another directory than {WAL}: give the same --wal-dir as then"
+            "an interrupted export has written etcd's log to another directory than {WAL}: give the same --wal-dir as \
+             then"
         )));
     }
     let archive = Archive::last(disk, ARCHIVE)?;

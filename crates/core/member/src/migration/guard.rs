@@ -41,8 +41,9 @@ pub fn place<D: Disk>(disk: &D) -> Result<(), Fault> {
 pub fn check<D: Disk>(disk: &D) -> Result<(), Fault> {
     let Some(name) = files::list(disk, DATABASE)?.into_iter().flatten().next() else { return Ok(()) };
     Err(Fault::Mismatch(format!(
-        "{DATABASE} must be an empty directory, but it contains {name}. Copying a backup there does not restore it: use \
-         `etcdutl snapshot restore` (docs/guides/backup.md). To keep the current data, move {DATABASE}/{name} elsewhere"
+        "{DATABASE} must be an empty directory, but it contains {name}. Copying a backup there does not restore it: \
+         use `etcdutl snapshot restore` (docs/guides/backup.md). To keep the current data, move {DATABASE}/{name} \
+         elsewhere"
     )))
 }
 

@@ -19,6 +19,7 @@ use super::{guard, wal};
 use crate::Fault;
 use crate::boot::{dirs, raft_conf_state, restore};
 use crate::log::{Identity, Log};
+use bolt::ReadAt;
 use disk::{Disk, Overlay};
 use raft::SnapshotMeta;
 use std::io::ErrorKind;
@@ -26,6 +27,8 @@ use store::Store;
 
 /// The name of the directory for etcd's files.
 pub const ARCHIVE: &str = "before-import";
+/// The size of the reads that bring the database into the cache.
+const READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// Returns the identity of the member if an earlier import has only left files to archive. Changes nothing.
 ///
@@ -41,9 +44,9 @@ pub fn converted<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
         let last = ours.base.0 + ours.entries.len() as u64;
         if theirs.hard_state.term != ours.hard_state.term || theirs.last() != last {
             return Err(Fault::Mismatch(format!(
-                "an import was interrupted ({IMPORT_DONE}), and etcd has run on the directory since then. If member/{ARCHIVE} \
-                 contains no file, rename that marker to {IMPORT_BEGUN} to import again. Otherwise replace this member \
-                 (docs/guides/repair.md, \"A member has lost its data\"), and keep the directory"
+                "an import was interrupted ({IMPORT_DONE}), and etcd has run on the directory since then. If \
+                 member/{ARCHIVE} contains no file, rename that marker to {IMPORT_BEGUN} to import again. Otherwise \
+                 replace this member (docs/guides/repair.md, \"A member has lost its data\"), and keep the directory"
             )));
         }
     }
@@ -117,12 +120,24 @@ fn write_logs<D: Disk>(
 ) -> Result<(), Fault> {
     let mut store = Store::create(disk.clone(), dirs::STORE, settings)?;
     if source.applied > 0 {
-        let image = Metered::new(source::open(disk, &source.database)?, "importing", report);
+        let open = |step| source::open(disk, &source.database).map(|image| Metered::new(image, step, report));
+        read_ahead(&open("reading")?).map_err(at(&source.database))?;
+        let image = open("importing")?;
         store.import(image, source.roster.clone(), source.term)?;
     }
     let conf_state = raft_conf_state(source.roster.conf_state());
     let position = SnapshotMeta { index: source.applied, term: source.term, conf_state };
     restore::begin_log(disk, source.identity, position, source.hard_state, &source.entries)
+}
+
+/// Reads a file in order, so that the operating system caches it. The pages of a database that has been in use are
+/// scattered, and reading them one by one takes minutes on a network disk.
+fn read_ahead(image: &impl ReadAt) -> std::io::Result<()> {
+    let (len, mut buffer) = (image.len(), vec![0; READ_AHEAD_BYTES]);
+    let mut offsets = (0..len).step_by(READ_AHEAD_BYTES);
+    offsets.try_for_each(|offset| {
+        image.read_at(offset, &mut buffer[..(len - offset).min(READ_AHEAD_BYTES as u64) as usize])
+    })
 }
 
 /// Removes the files of an unfinished import. Removes the newest first, so that the remainder is never a complete log.

@@ -177,9 +177,9 @@ impl Source {
 /// The error message for a cluster whose etcd members have v2 keys.
 pub fn v2_keys_refusal(count: usize) -> String {
     format!(
-        "etcd has {count} {} of API version 2, which Quorate would lose. Copy them with `etcdctl copy-v2` while an etcd member \
-         serves them (docs/guides/v2.md, \"Copy the keys of etcd\"). Then, or if they are not needed, start with \
-         --discard-v2-keys (ETCD_DISCARD_V2_KEYS=true)",
+        "etcd has {count} {} of API version 2, which Quorate would lose. Copy them with `etcdctl copy-v2` while an \
+         etcd member serves them (docs/guides/v2.md, \"Copy the keys of etcd\"). Then, or if they are not needed, \
+         start with --discard-v2-keys (ETCD_DISCARD_V2_KEYS=true)",
         if count == 1 { "key" } else { "keys" }
     )
 }
@@ -193,8 +193,8 @@ pub fn entries_after<D: Disk>(disk: &D, applied: Index) -> Result<(Identity, Vec
     let snapshot = outline.snapshot_index();
     if snapshot > applied {
         return Err(Fault::Mismatch(format!(
-            "etcd's database is at index {applied}, and a snapshot of index {snapshot} from a leader is not installed yet: \
-             start the member once, and stop it"
+            "etcd's database is at index {applied}, and a snapshot of index {snapshot} from a leader is not installed \
+             yet: start the member once, and stop it"
         )));
     }
     Ok((outline.identity, log::entries(disk, snapshot, applied)?.1))
@@ -221,7 +221,8 @@ fn newest_database<D: Disk>(disk: &D, snapshot: Index) -> Result<(String, Metada
     newest.filter(|_| applied >= snapshot).ok_or_else(|| {
         failure.unwrap_or_else(|| {
             Fault::Mismatch(format!(
-                "etcd's {DATABASE} is at index {applied}, its log at a snapshot of index {snapshot}, and {received} is missing"
+                "etcd's {DATABASE} is at index {applied}, its log at a snapshot of index {snapshot}, and {received} is \
+                 missing"
             ))
         })
     })

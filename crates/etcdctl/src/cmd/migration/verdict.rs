@@ -84,8 +84,8 @@ fn cluster(survey: &Survey) -> Vec<String> {
     }
     if let Some(target) = downgrade_target(survey).filter(|target| Version::parse(target) != survey.cluster_version()) {
         problems.push(format!(
-            "the downgrade to {target} has not taken effect; if it does not within seconds, run `etcdctl downgrade cancel`. \
-             Only members of etcd 3.6 can be downgraded to 3.5"
+            "the downgrade to {target} has not taken effect; if it does not within seconds, run `etcdctl downgrade \
+             cancel`. Only members of etcd 3.6 can be downgraded to 3.5"
         ));
     }
     // Every member reports all alarms.
@@ -164,8 +164,8 @@ fn next_step(survey: &Survey, is_safe: bool) -> String {
         _ if !is_safe && etcd.is_empty() => "solve the problems above.".to_owned(),
         _ if !is_safe => format!("solve the problems above. These members still run etcd: {etcd}."),
         (_, Some(target)) => format!(
-            "a downgrade to {target} is in progress. Switch the members to etcd of that version, or run `etcdctl downgrade \
-             cancel`."
+            "a downgrade to {target} is in progress. Switch the members to etcd of that version, or run `etcdctl \
+             downgrade cancel`."
         ),
         _ if !etcd.is_empty() => {
             format!("switch one member to Quorate, or back to etcd. These members still run etcd: {etcd}.")

@@ -64,7 +64,8 @@ impl Handle {
             };
             if Instant::now() >= deadline {
                 return Err(Error::Other(format!(
-                    "the cluster version is {version}, but {} has not applied it yet; repeat the command to wait longer",
+                    "the cluster version is {version}, but {} has not applied it yet; repeat the command to wait \
+                     longer",
                     label(member)
                 )));
             }

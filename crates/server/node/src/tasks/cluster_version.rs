@@ -47,7 +47,8 @@ async fn report_cancellations(handle: &Handle, cancelled: watch::Sender<Option<V
     None
 }
 
-/// The leader decides. After a cancellation, so does every member that has seen it, because a later leader may not have.
+/// The leader decides. After a cancellation, so does every member that has seen it, because a later leader may not
+/// have.
 async fn decide(handle: &Handle, mut cancelled: watch::Receiver<Option<Version>>) {
     let (mut leads_since, mut logged) = (None, None);
     let mut changes = handle.status_changes();

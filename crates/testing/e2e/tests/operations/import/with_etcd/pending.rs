@@ -92,3 +92,38 @@ async fn with_an_uninstalled_leader_snapshot() {
     cluster.wait_until_consistent().await;
     assert!(cluster.members[away].output().contains("took over the data of an etcd member"));
 }
+
+/// The database of a new member has no term until its first snapshot is installed.
+#[tokio::test]
+async fn with_an_uninstalled_first_snapshot() {
+    let flags = ["--snapshot-count", "100", "--snapshot-catchup-entries", "10"];
+    let mut cluster = Cluster::plan_of("import-first-snapshot", vec![testkit::etcd_3_7("etcd"); 2], &flags);
+    cluster.start_first(1).await;
+    let load = Load::start(&cluster, "load", 8, &[0]);
+    load.wait_for_writes(300).await;
+    let acknowledged = load.stop().await;
+    // A refused join leaves the empty database.
+    crate::import::refused(&mut cluster.members[1]).await;
+    let (dir, empty) = (cluster.members[1].data.join("member/snap"), cluster.directory.join("empty.db"));
+    std::fs::copy(dir.join("db"), &empty).expect("etcd has created a database");
+    let learner = vec![cluster.members[1].peer_url()];
+    cluster.client_of(&[0]).member_add_as_learner(learner).await.expect("a learner");
+    cluster.members[1].start();
+    cluster.leader().await;
+    cluster.members[1].kill();
+
+    let names = std::fs::read_dir(&dir).expect("a directory").flatten().map(|entry| entry.file_name());
+    let index =
+        names.filter_map(|name| Some(name.to_str()?.strip_suffix(".snap")?.split_once('-')?.1.to_owned())).max();
+    let pending = dir.join(format!("{}.snap.db", index.expect("the member has received a snapshot")));
+    std::fs::rename(dir.join("db"), pending)
+        .and_then(|()| std::fs::rename(empty, dir.join("db")))
+        .expect("both are moved");
+    cluster.members[1].program = testkit::our_program();
+    cluster.members[1].start();
+    cluster.leader().await;
+    let (client, id) = (cluster.client_of(&[0]), cluster.id(1).await);
+    testkit::until("the learner is promoted", async || client.member_promote(id).await.ok()).await;
+    cluster.wait_until_consistent().await;
+    expect_all(&cluster.members[1].client(), "load", &acknowledged).await;
+}
