@@ -30,6 +30,7 @@ async fn requests_are_refused_until_the_last_member_of_3_5_is_replaced() {
     assert!(is_refused(port).await);
 
     cluster.members[0].program = our_program();
+    cluster.members[0].flags(&["--discard-v2-keys"]);
     cluster.start_all();
     cluster.leader().await;
     until("the API is served", async || v2::ask(port, "PUT /a").await.status.is_success().then_some(())).await;

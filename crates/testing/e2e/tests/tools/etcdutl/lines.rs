@@ -8,8 +8,10 @@ use testkit::{etcd_3_7, ours};
 fn same(files: &Files, line: &str) -> Outcome {
     let [mut ours, theirs] =
         [ours("etcdutl"), etcd_3_7("etcdutl")].map(|program| files.run(&directory(), &program, line));
-    // etcd's etcdutl has no `compare`.
-    ours.0 = ours.0.split_inclusive('\n').filter(|line| !line.starts_with("  compare  ")).collect();
+    // etcd's etcdutl lacks these commands.
+    let is_ours =
+        |line: &str| ["compare", "export", "import"].iter().any(|name| line.starts_with(&format!("  {name}  ")));
+    ours.0 = ours.0.split_inclusive('\n').filter(|line| !is_ours(line)).collect();
     assert_eq!(ours, theirs, "etcdutl {line}");
     ours
 }
