@@ -212,7 +212,7 @@ async fn serve_clients(
     if let Err(reason) = boot::v2_keys::complete_first_start(config, &handle, disk).await {
         return reason;
     }
-    tokio::spawn(boot::v2_keys::warn_of_new_keys(handle.clone()));
+    tokio::spawn(boot::v2_keys::warn_of_keys(handle.clone()));
     tasks::publish(&handle, &config.name, &config.advertise_client_urls).await;
     tasks::await_version(&handle).await;
     let mut serving = tokio::task::JoinSet::new();

@@ -33,7 +33,7 @@ pub use error::Error;
 pub use export::{Exported, Summary, export};
 pub use freshest::{Survivor, freshest};
 pub use hash_kv::hash_kv;
-pub use location::{Location, LockTimeout, etcd_files, incomplete_etcd};
+pub use location::{Location, LockTimeout, etcd_files, has_etcd_log, incomplete_etcd};
 pub use member::migration::{Progress, Rules};
 pub use restore::{Restore, Restored, restore};
 pub use status::{Status, status};

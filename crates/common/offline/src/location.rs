@@ -57,14 +57,16 @@ fn is_ours(dir: &Path) -> bool {
     !(is_converting || dir.join(DATABASE).is_file() && is_exported())
 }
 
+/// Whether a directory contains a log written by etcd.
+pub fn has_etcd_log(dir: &Path) -> bool {
+    let mut entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.any(|entry| entry.path().extension().is_some_and(|extension| extension == "wal"))
+}
+
 /// Names the files of etcd that a member with these directories would find, for an error message.
 pub fn etcd_files(dir: &Path, wal_dir: Option<&Path>) -> String {
-    let has_log = |dir: &Path| {
-        let mut entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-        entries.any(|entry| entry.path().extension().is_some_and(|extension| extension == "wal"))
-    };
-    let elsewhere = wal_dir.filter(|dir| has_log(dir)).map(|dir| format!("{}/*.wal", dir.display()));
-    let inside = [(WAL, has_log(&dir.join(WAL))), (DATABASE, dir.join(DATABASE).is_file())];
+    let elsewhere = wal_dir.filter(|dir| has_etcd_log(dir)).map(|dir| format!("{}/*.wal", dir.display()));
+    let inside = [(WAL, has_etcd_log(&dir.join(WAL))), (DATABASE, dir.join(DATABASE).is_file())];
     let inside = inside.into_iter().filter(|(_, exists)| *exists).map(|(path, _)| path.to_owned());
     inside.chain(elsewhere).collect::<Vec<_>>().join(" and ")
 }

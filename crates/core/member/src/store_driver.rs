@@ -180,7 +180,7 @@ impl<D: Disk> StoreDriver<D> {
         let applied = self.store.apply(entries, &|id| id >> 48 == own)?;
         observe(&applied, &self.store);
         let caught_up = lagged && applied.index >= self.committed_at_start;
-        let notifies = !applied.roster.is_empty() || applied.alarms_changed || caught_up;
+        let notifies = !applied.roster.is_empty() || applied.alarms_changed || applied.has_first_v2_key || caught_up;
         let changes = applied.roster.iter().filter_map(boot::raft_change).collect();
         if !applied.auth.is_empty() {
             self.effects.push_back(Effect::Auth(applied.auth));

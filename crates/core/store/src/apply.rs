@@ -222,7 +222,10 @@ impl<F: DiskFile> Applier<'_, F> {
                 Ok(self.attributes(entry, *id, name.clone(), client_urls.clone()))
             }
             Command::Legacy(LegacyChange::Keys(request)) => {
-                Arc::make_mut(&mut self.state.etcd_v2_keys).apply(request);
+                let keys = Arc::make_mut(&mut self.state.etcd_v2_keys);
+                let was_empty = keys.count() == 0;
+                keys.apply(request);
+                self.applied.has_first_v2_key |= was_empty && keys.count() > 0;
                 Ok(Reply::Done)
             }
             Command::Nothing => Ok(Reply::Done),

@@ -119,6 +119,8 @@ pub struct Applied {
     pub auth: Vec<AuthChange>,
     /// Whether the set of active alarms has changed.
     pub alarms_changed: bool,
+    /// Whether [`View::etcd_v2_keys`](crate::View::etcd_v2_keys) has risen from 0.
+    pub has_first_v2_key: bool,
     /// The hash chain after each entry, if [`Settings::reports_links`](crate::Settings::reports_links).
     pub links: Vec<(Index, Link)>,
 }

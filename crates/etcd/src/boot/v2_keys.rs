@@ -10,11 +10,6 @@ use member::boot::dirs::V2_KEYS;
 use member::migration::v2_keys_refusal;
 use node::{Handle, tasks};
 use std::fs;
-use std::time::Duration;
-
-/// The intervals at which the keys are counted, during the first start and after it.
-const FIRST_START_INTERVAL: Duration = Duration::from_millis(20);
-const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Repeats the refusal of an earlier start. Writes nothing.
 pub fn check(config: &Config) -> Result<(), String> {
@@ -30,21 +25,25 @@ pub fn check(config: &Config) -> Result<(), String> {
 /// One line that names the cause and the flag.
 pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDisk) -> Result<(), String> {
     let marker = config.data_dir.join(V2_KEYS);
-    let mut completed = std::pin::pin!(tasks::complete_first_start(handle, disk));
     let must_count = handle.peers().is_checking_first_start() && !config.discard_v2_keys;
-    let mut recorded = 0;
-    loop {
-        let outcome = tokio::time::timeout(FIRST_START_INTERVAL, &mut completed).await.ok().transpose()?;
-        let count = if must_count { handle.view().etcd_v2_keys() } else { 0 };
-        if count > 0 && count != recorded {
-            fs::write(&marker, format!("{count}\n")).map_err(|error| format!("{}: {error}", marker.display()))?;
-            recorded = count;
+    // Returns the number of keys, and records it if there are any.
+    let record = || match handle.view().etcd_v2_keys() {
+        0 => Ok(0),
+        count => fs::write(&marker, format!("{count}\n"))
+            .map(|()| count)
+            .map_err(|error| format!("{}: {error}", marker.display())),
+    };
+    let mut completed = std::pin::pin!(tasks::complete_first_start(handle, disk));
+    tokio::select! {
+        outcome = &mut completed => outcome?,
+        // The member may be stopped before it has caught up.
+        () = first_key(handle), if must_count => {
+            record()?;
+            completed.await?;
         }
-        match outcome {
-            Some(()) if count > 0 => return Err(refusal(count)),
-            Some(()) => break,
-            None => {}
-        }
+    }
+    if must_count && let count @ 1.. = record()? {
+        return Err(refusal(count));
     }
     // The file is usually absent. If it cannot be removed, the next start names the flag.
     let _ = fs::remove_file(marker);
@@ -59,12 +58,16 @@ fn refusal(count: usize) -> String {
     )
 }
 
-/// Warns once if clients write v2 keys through an etcd member.
-pub async fn warn_of_new_keys(handle: Handle) {
-    let known = handle.view().etcd_v2_keys();
-    while handle.view().etcd_v2_keys() <= known {
-        tokio::time::sleep(INTERVAL).await;
+/// Resolves when the etcd members have a v2 key.
+async fn first_key(handle: &Handle) {
+    if handle.roster_changes().wait_for(|_| handle.view().etcd_v2_keys() > 0).await.is_err() {
+        std::future::pending().await
     }
+}
+
+/// Warns once if the etcd members have v2 keys, which clients may still write through them.
+pub async fn warn_of_keys(handle: Handle) {
+    first_key(&handle).await;
     tracing::warn!(
         "etcd members have keys of API version 2 that this member does not keep: copy them with `etcdctl copy-v2` \
          before the last of those members is replaced"

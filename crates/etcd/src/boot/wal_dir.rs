@@ -167,7 +167,7 @@ fn holds_files(dir: &Path) -> bool {
 
 /// Whether `--wal-dir` contains a log written by etcd.
 fn has_etcd_log(config: &Config) -> bool {
-    dir(config).is_some_and(|dir| files(&dir).any(|path| path.extension().is_some_and(|extension| extension == "wal")))
+    dir(config).is_some_and(|dir| offline::has_etcd_log(&dir))
 }
 
 /// Maps the directories of this member's log and of etcd's log into `disk`.

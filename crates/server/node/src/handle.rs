@@ -195,7 +195,7 @@ impl Handle {
         self.leader_elected().is_some_and(|elected| elected > instant)
     }
 
-    /// Counts changes of the roster and of the cluster's version.
+    /// Counts changes of the roster, the cluster's version and the alarms, and the arrival of etcd's first v2 key.
     pub fn roster_changes(&self) -> watch::Receiver<u64> {
         self.0.roster_changes.clone()
     }

@@ -14,7 +14,7 @@ const VERSION_INTERVAL: Duration = Duration::from_secs(4);
 const INITIAL_VERSION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the first leader waits for members that are still starting, before it sets the minimum version.
 const INITIAL_VERSION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause after a failed read round.
+/// The longest wait for a new leader after a failed read round.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The oldest version that supports lowering the cluster version. A 3.5 member exits when that happens.
 const DOWNGRADES_SINCE: Version = Version { major: 3, minor: 6, patch: 0 };
@@ -34,11 +34,11 @@ pub async fn maintain_version(handle: Handle) {
 /// The replicated state does not tell a cancelled downgrade from a completed one. But a downgrade cannot complete while
 /// a Quorate member runs. The read round excludes downgrades that ended earlier, and whose entries are only replayed.
 async fn report_cancellations(handle: &Handle, cancelled: watch::Sender<Option<Version>>) -> Option<()> {
-    let mut changes = handle.roster_changes();
+    let (mut changes, mut status_changes) = (handle.roster_changes(), handle.status_changes());
     while !handle.is_stopping() {
         changes.wait_for(|_| handle.version_state().target.is_some()).await.ok()?;
         if handle.linearizable().await.is_err() {
-            tokio::time::sleep(RETRY_INTERVAL).await;
+            let _ = tokio::time::timeout(RETRY_INTERVAL, status_changes.changed()).await;
         } else if let Some(target) = handle.version_state().target {
             changes.wait_for(|_| handle.version_state().target != Some(target)).await.ok()?;
             cancelled.send_replace(Some(target));

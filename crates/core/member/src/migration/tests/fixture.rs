@@ -3,7 +3,7 @@
 use crate::Fault;
 use crate::boot::{self, Opened, Start, dirs};
 use crate::core::entry::store_entry;
-use crate::core::{Bounds, Config};
+use crate::core::{Config, Timing};
 use crate::ids::Index;
 use crate::log::{Identity, Log, Recovered};
 use crate::migration::wal::{self, Record};
@@ -13,6 +13,7 @@ use prost::Message;
 use proto::raftpb::{self, ConfChangeType};
 use proto::{etcdserverpb as pb, walpb};
 use raft::{Entry, EntryKind, HardState};
+use std::time::Duration;
 use store::Store;
 
 pub const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
@@ -112,16 +113,9 @@ pub fn run_import(disk: &SimDisk) -> Result<(), Fault> {
 }
 
 pub fn open(disk: &SimDisk) -> Opened<SimDisk> {
-    let config = Config {
-        raft: raft::Config::new(IDENTITY.member_id, 3),
-        catch_up_entries: 10,
-        read_retry_ticks: 5,
-        hold_ticks: 70,
-        bounds: Bounds::default(),
-        checks_changes: true,
-        backlog_bytes_max: 1 << 20,
-        incarnation: 1,
-    };
+    let timing =
+        Timing { tick: Duration::from_millis(100), election_ticks: 10, request_timeout: Duration::from_secs(7) };
+    let config = Config::new(IDENTITY.member_id, 3, 1, timing, 10);
     let opened = boot::open(disk.clone(), IDENTITY, Start::Join, config, settings());
     opened.unwrap_or_else(|fault| panic!("the member opens: {fault}"))
 }

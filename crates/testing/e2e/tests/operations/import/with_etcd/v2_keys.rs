@@ -40,6 +40,10 @@ async fn import_and_join(title: &str, snapshot: bool) {
     cluster.leader().await;
     assert_eq!(cluster.members[0].output().contains("sending merged snapshot"), snapshot);
 
+    v2::succeed(cluster.members[0].client_port, "PUT /a value=later").await;
+    let warns = async || cluster.members[1].output().contains("that this member does not keep").then_some(());
+    until("the member warns of a later write", warns).await;
+
     let member = &mut cluster.members[0];
     stop(member).await;
     let before = files(&member.data);
