@@ -27,6 +27,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::address::{Address, Location};
 use crate::config::{Config, KEEP_ALIVE_TIME_MIN, Tls};
 use crate::error::{Error, Result, innermost};
+use crate::resolver::Resolver;
 
 /// HTTP/2 flow-control windows, large enough that a big range is not sent in 64 KiB steps. The h2 crate closes a
 /// connection when the overhead of small unread frames exceeds half of the connection window. An unread watch must
@@ -115,7 +116,7 @@ impl Dialer {
     async fn socket(&self) -> std::result::Result<Socket, String> {
         match &self.address.location {
             Location::Tcp(_) => {
-                let mut connector = HttpConnector::new();
+                let mut connector = HttpConnector::new_with_resolver(Resolver);
                 connector.set_nodelay(true);
                 // The connector divides the timeout among the addresses of a host name.
                 connector.set_connect_timeout(Some(self.timeout));

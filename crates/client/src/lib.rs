@@ -62,6 +62,7 @@ mod maintenance;
 mod metrics;
 mod peer_urls;
 pub mod range;
+mod resolver;
 mod snapshot;
 mod streams;
 mod token;

@@ -9,6 +9,12 @@ use std::io::Write;
 use std::process::ExitCode;
 use telemetry::logging;
 
+/// The commit of this build. It is read here and not in a library, so that a new commit recompiles only this file.
+const COMMIT: &str = match option_env!("QUORATE_GIT_SHA") {
+    Some(commit) => commit,
+    None => git_version::git_version!(args = ["--always", "--exclude=*"], fallback = "unknown"),
+};
+
 fn main() -> ExitCode {
     if etcdctl::is_called() {
         if let Err(reason) = playground::add_endpoints() {
@@ -45,7 +51,7 @@ fn server() {
             }
             logging::install(config.log);
             records.iter().for_each(logging::emit);
-            let code = serve::main(&config);
+            let code = serve::main(&config, COMMIT);
             logging::flush();
             std::process::exit(code);
         }
@@ -54,7 +60,7 @@ fn server() {
             let _ = std::io::stderr().write_all(usage.as_bytes());
             print(&flags);
         }
-        Ok(Action::Version(text)) => print(&text),
+        Ok(Action::Version) => print(&config::banner(COMMIT)),
         Err(exit) => report_and_exit(&exit),
     }
 }

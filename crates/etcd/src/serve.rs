@@ -29,8 +29,9 @@ const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Runs a member until it receives a signal or is removed from its cluster. Returns the exit code. After a signal, this
 /// returns only if the process has pid 1.
-pub fn main(config: &Config) -> i32 {
+pub fn main(config: &Config, commit: &str) -> i32 {
     exit_on_panic();
+    export_build_info(commit);
     limits::raise_open_files();
     if let Err(reason) = descriptors::check_limit(config.quota_bytes.unwrap_or(0)) {
         return fail(&reason);
@@ -50,7 +51,7 @@ pub fn main(config: &Config) -> i32 {
         Ok(runtime) => runtime,
         Err(error) => return fail(&format!("cannot start the async runtime: {error}")),
     };
-    let ended = runtime.block_on(run_member(config, runtime.handle()));
+    let ended = runtime.block_on(run_member(config, commit, runtime.handle()));
     drop(runtime);
     match ended {
         Ok(signal) => {
@@ -59,6 +60,13 @@ pub fn main(config: &Config) -> i32 {
         }
         Err(reason) => fail(&reason),
     }
+}
+
+/// Only Quorate has this metric. `etcd_server_version` reports the release of etcd that it is compatible with.
+fn export_build_info(commit: &str) {
+    let help = "Which version of Quorate is running. The value is always 1.";
+    let info = telemetry::metrics::REGISTRY.gauges("quorate_build_info", help, &["version", "commit"]);
+    info.with_label_values(&[syntax::version::QUORATE, commit]).set(1);
 }
 
 fn fail(reason: &str) -> i32 {
@@ -78,7 +86,11 @@ fn exit_on_panic() {
     }));
 }
 
-async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result<Option<SignalKind>, String> {
+async fn run_member(
+    config: &Config,
+    commit: &str,
+    runtime: &tokio::runtime::Handle,
+) -> Result<Option<SignalKind>, String> {
     let mut signals = Signals::listen()?;
     // Check the data directory first, because certificates may be generated in it.
     boot::check_directory(config)?;
@@ -108,7 +120,7 @@ async fn run_member(config: &Config, runtime: &tokio::runtime::Handle) -> Result
         tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
     }
     signals.enable_graceful_shutdown();
-    lifecycle_log::starting(config, &settings, is_initialized);
+    lifecycle_log::starting(config, commit, &settings, is_initialized);
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);
     let running =
         node::start(disk.clone(), opened, options::run_options(config, settings, secure.dialer.clone()), runtime);

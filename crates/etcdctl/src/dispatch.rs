@@ -10,10 +10,10 @@ use crate::fail::{Exit, Failure, Result};
 use crate::spec::CommandSpec;
 use crate::{help, log, misread, out};
 
-/// Whether this process was started under the given name.
+/// Whether the name of this process contains `program`. A copy named `etcdctl3` must not start a server.
 pub fn is_called_as(program: &str) -> bool {
     let name = std::env::args_os().next().unwrap_or_default();
-    std::path::Path::new(&name).file_name().is_some_and(|name| name == program)
+    std::path::Path::new(&name).file_name().is_some_and(|name| name.to_string_lossy().contains(program))
 }
 
 /// Prints the error of a failed command, and returns the exit code.

@@ -19,6 +19,7 @@ mod flag;
 mod global;
 mod help;
 mod log;
+mod manual;
 mod misread;
 mod out;
 mod password;
@@ -38,6 +39,7 @@ use std::process::ExitCode;
 use cmd::ETCDCTL;
 use dispatch::{dispatch, is_called_as, report};
 use fail::{Exit, Failure, Result};
+pub use manual::manuals;
 use route::{Route, route};
 use syntax::go;
 

@@ -1,7 +1,6 @@
 //! The initial membership of a cluster, derived from the bootstrap flags.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::ToSocketAddrs;
 
 use store::roster::{Member, identity};
 use syntax::Url;
@@ -71,7 +70,7 @@ fn sorted_urls<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<Url>, Str
 fn resolved_url(url: &Url) -> String {
     let address = match url.is_unix() || url.host() == "localhost" {
         true => None,
-        false => url.authority().to_socket_addrs().ok().and_then(|mut all| all.next()),
+        false => os::resolve(url.authority()).ok().and_then(|all| all.first().copied()),
     };
     address.map_or_else(|| url.to_string(), |address| format!("{}://{address}", url.scheme()))
 }

@@ -6,6 +6,7 @@
 mod heap;
 #[cfg(target_os = "linux")]
 mod linux;
+mod names;
 #[cfg_attr(target_os = "linux", expect(dead_code, reason = "compiled so that it is checked"))]
 mod portable;
 mod usage;
@@ -16,6 +17,7 @@ use linux as system;
 use portable as system;
 
 pub use heap::trim_heap_periodically;
+pub use names::{hosts, resolve};
 pub use system::{
     abstract_address, allocate, default_address, ignores_hangup, is_routing_table, lock_memory, lower_thread_priority,
     may_exceed_lock_limit, open_files, path_of, send_as_sealed_file, terminate_with_parent, usage,

@@ -102,6 +102,25 @@ pub(crate) fn trim_heap() {
     }
 }
 
+/// Restricts a statically linked glibc to `/etc/hosts` and DNS, which it has built in.
+///
+/// For other sources in `/etc/nsswitch.conf`, it would load the machine's libraries. These belong to another version of
+/// glibc, and can crash the process.
+pub(crate) fn configure_resolver() {
+    #[cfg(target_env = "gnu")]
+    #[allow(unsafe_code, reason = "neither std nor rustix wraps this function")]
+    if cfg!(target_feature = "crt-static") {
+        use std::ffi::{c_char, c_int};
+        unsafe extern "C" {
+            fn __nss_configure_lookup(database: *const c_char, sources: *const c_char) -> c_int;
+        }
+        // SAFETY: this is the signature in glibc's nss.h. Both strings are static and end with NUL. No lookup runs at
+        // the same time, because `resolve` waits for this call.
+        let status = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
+        assert_eq!(status, 0, "glibc knows this database and these sources");
+    }
+}
+
 #[cfg(all(test, target_env = "gnu"))]
 mod tests {
     fn resident_pages() -> usize {

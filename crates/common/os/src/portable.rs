@@ -66,3 +66,6 @@ pub fn send_as_sealed_file(_socket: &UnixDatagram, _to: &Path, _bytes: &[u8]) ->
 }
 
 pub(crate) fn trim_heap() {}
+
+/// The system's resolver needs no configuration.
+pub(crate) fn configure_resolver() {}

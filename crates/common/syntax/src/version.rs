@@ -1,7 +1,9 @@
-//! The etcd version that the programs report.
+//! The versions that the programs report.
 
 use std::fmt;
 
+/// Quorate's own version.
+pub const QUORATE: &str = env!("CARGO_PKG_VERSION");
 /// The etcd release that etcd, etcdctl and etcdutl are compatible with, and report as their version.
 pub const SERVER: &str = "3.7.4";
 /// The oldest cluster version that this server supports.

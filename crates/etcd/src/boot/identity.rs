@@ -15,7 +15,7 @@ use net::Dialer;
 use prost::Message;
 use proto::raftpb;
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use store::roster::{self, Member};
 use syntax::Url;
 
@@ -196,5 +196,5 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
 
 /// Resolves `host:port` to its first address.
 pub fn resolve(authority: &str) -> Option<SocketAddr> {
-    authority.to_socket_addrs().ok()?.next()
+    os::resolve(authority).ok()?.first().copied()
 }

@@ -98,12 +98,9 @@ async fn one(config: &Config, url: &Url, flag: &str, files: &mut Files) -> Resul
 }
 
 async fn address(url: &Url) -> Result<SocketAddr, String> {
-    if let Ok(address) = url.authority().parse() {
-        return Ok(address);
-    }
-    let found = tokio::net::lookup_host(url.authority()).await;
+    let found = net::resolve(url.authority()).await;
     // Like Go, prefer IPv4. The resolver lists ::1 first for localhost.
-    let first = found.ok().and_then(|found| found.min_by_key(SocketAddr::is_ipv6));
+    let first = found.ok().and_then(|found| found.into_iter().min_by_key(SocketAddr::is_ipv6));
     first.ok_or_else(|| format!("{} is not an address of this machine", url.host()))
 }
 

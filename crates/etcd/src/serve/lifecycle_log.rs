@@ -9,14 +9,14 @@ use syntax::{Url, url, version};
 use telemetry::logging;
 
 /// Logs the member's configuration and identity.
-pub(super) fn starting(config: &Config, settings: &Settings, is_initialized: bool) {
+pub(super) fn starting(config: &Config, commit: &str, settings: &Settings, is_initialized: bool) {
     let data_dir = config.data_dir.display();
     if is_initialized {
         tracing::info!(%data_dir, dir_type = "member", "server has already been initialized");
     } else {
         tracing::info!(%data_dir, dir_type = "empty", "Initialize and start etcd server");
     }
-    logging::emit(&config.start_record(is_initialized));
+    logging::emit(&config.start_record(commit, is_initialized));
     tracing::info!(
         local_member_id = format!("{:x}", settings.member_id),
         cluster_id = format!("{:x}", settings.cluster_id),

@@ -1,30 +1,22 @@
 //! What the program reports about its build.
 
-use syntax::version::SERVER;
+use std::env::consts::{ARCH, OS};
+use syntax::version::{QUORATE, SERVER};
 
-/// The commit that the binary was built from, if the build provided it.
-pub const GIT_SHA: &str = match option_env!("QUORATE_GIT_SHA") {
-    Some(sha) => sha,
-    None => "unknown",
-};
-
-/// The four lines of `--version`. Tools read them by position; the third names the language, which is not Go.
-pub fn banner() -> String {
-    let arch = match std::env::consts::ARCH {
+/// The processor architecture, by Go's name.
+pub(crate) fn architecture() -> &'static str {
+    match ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
         other => other,
-    };
-    format!(
-        "etcd Version: {SERVER}\nGit SHA: {GIT_SHA}\nGo Version: none (Rust)\nGo OS/Arch: {}/{arch}\n",
-        std::env::consts::OS
-    )
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_banner_has_four_lines() {
-        assert_eq!(super::banner().lines().count(), 4);
-    }
+/// The output of `--version`: etcd's four lines, which tools read by position, and Quorate's version.
+pub fn banner(commit: &str) -> String {
+    format!(
+        "etcd Version: {SERVER}\nGit SHA: {commit}\nGo Version: none (Rust)\nGo OS/Arch: {OS}/{}\n\
+         Quorate Version: {QUORATE}\n",
+        architecture()
+    )
 }

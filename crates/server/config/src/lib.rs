@@ -11,6 +11,8 @@ mod gates;
 mod parse;
 mod settings;
 
+pub use banner::banner;
 pub use flags::file::read;
+pub use flags::help::{FlagHelp, flag_help};
 pub use parse::{Action, Exit, parse, parse_with};
 pub use settings::{ClusterState, Config, InitialCluster, Resolve, Retention, Security, Side};

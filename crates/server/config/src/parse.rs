@@ -21,8 +21,8 @@ pub enum Action {
         /// Text for stdout.
         flags: String,
     },
-    /// `--version`: the text goes to stdout; exit 0.
-    Version(String),
+    /// `--version`: [`banner`](crate::banner()) goes to stdout; exit 0.
+    Version,
 }
 
 /// A startup error that makes the process exit.
@@ -83,7 +83,7 @@ pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: 
         return Err(Exit::refused(records, format!("{word:?} is not a valid flag{switch}")));
     }
     if split.version {
-        return Ok(Action::Version(crate::banner::banner()));
+        return Ok(Action::Version);
     }
     if let Some(path) = config_file(&split.given, environment) {
         let mut before = ignored_with_file(&path, &split.given, environment);

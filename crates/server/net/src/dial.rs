@@ -1,12 +1,12 @@
 //! Outgoing connections to members, over TCP or a unix socket, with TLS if the URL's scheme requires it.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 use tls::{Client, Expiry, Handshakes, Socket, Stream};
-use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 /// The timeout of incoming and outgoing TLS handshakes (etcd's value).
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -84,9 +84,10 @@ impl Dialer {
         let socket = if is_unix {
             Socket::Unix(UnixStream::connect(Path::new(authority)).await?)
         } else {
+            let targets = resolve(authority).await?;
             Socket::Tcp(match self.from {
-                Some(address) => connect_from(address, authority).await?,
-                None => TcpStream::connect(authority).await?,
+                Some(address) => connect_from(address, targets).await?,
+                None => TcpStream::connect(targets.as_slice()).await?,
             })
         };
         socket.set_nodelay()?;
@@ -110,10 +111,22 @@ impl Dialer {
     }
 }
 
-/// Connects from `address` to the first reachable address of `authority` in the same address family.
-async fn connect_from(address: IpAddr, authority: &str) -> io::Result<TcpStream> {
+/// The addresses of `host:port`.
+///
+/// # Errors
+/// If the text is malformed, or the name has no address.
+pub async fn resolve(authority: &str) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(address) = authority.parse() {
+        return Ok(vec![address]);
+    }
+    let authority = authority.to_owned();
+    tokio::task::spawn_blocking(move || os::resolve(&authority)).await?
+}
+
+/// Connects from `address` to the first reachable target in the same address family.
+async fn connect_from(address: IpAddr, targets: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no address is reachable from {address}"));
-    for target in lookup_host(authority).await?.filter(|target| target.is_ipv4() == address.is_ipv4()) {
+    for target in targets.into_iter().filter(|target| target.is_ipv4() == address.is_ipv4()) {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.bind((address, 0).into())?;
         match socket.connect(target).await {

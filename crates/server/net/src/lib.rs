@@ -28,7 +28,7 @@ mod write_timeout;
 pub use accept::{Endpoint, accept};
 pub use acceptor::TlsAcceptor;
 pub use allowance::{Allowance, Share};
-pub use dial::Dialer;
+pub use dial::{Dialer, resolve};
 pub use edge::{Edge, blocking, blocking_if};
 pub use protocol::{Accepted, TlsMode, open_stream};
 pub use rejected::Rejections;

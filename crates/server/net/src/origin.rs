@@ -81,16 +81,14 @@ async fn look_up(address: IpAddr, allowed: &[String]) -> Result<(), String> {
 
 /// The system's name resolution settings. They are read for each check, because the files may change at run time.
 struct Names {
-    /// The contents of `/etc/hosts`, which take precedence over DNS.
-    hosts: String,
+    /// The entries of `/etc/hosts`, which take precedence over DNS.
+    hosts: Vec<(IpAddr, String)>,
     servers: ResolvConf,
 }
 
 impl Names {
     fn of_system() -> Names {
-        // Without the file, only DNS is used.
-        let hosts = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
-        Names { hosts, servers: ResolvConf::default() }
+        Names { hosts: os::hosts(), servers: ResolvConf::default() }
     }
 
     /// Checks that the address belongs to one of the allowed hosts.
@@ -120,7 +118,7 @@ impl Names {
 
     async fn names(&self, resolver: &StubResolver, address: IpAddr) -> io::Result<Vec<String>> {
         let known: Vec<String> =
-            self.hosts().filter(|(ip, _)| *ip == address).map(|(_, name)| name.to_owned()).collect();
+            self.hosts.iter().filter(|(ip, _)| *ip == address).map(|(_, name)| name.clone()).collect();
         if !known.is_empty() {
             return Ok(known);
         }
@@ -130,7 +128,7 @@ impl Names {
 
     async fn addresses(&self, resolver: &StubResolver, name: &str) -> io::Result<Vec<IpAddr>> {
         let known: Vec<IpAddr> =
-            self.hosts().filter(|(_, known)| is_same(known, name)).map(|(address, _)| address).collect();
+            self.hosts.iter().filter(|(_, known)| is_same(known, name)).map(|(address, _)| *address).collect();
         if !known.is_empty() {
             return Ok(known);
         }
@@ -157,14 +155,6 @@ impl Names {
         let has_dots = name.matches('.').count() >= options.ndots;
         all.insert(if has_dots { 0 } else { all.len() }, name.to_owned());
         all
-    }
-
-    fn hosts(&self) -> impl Iterator<Item = (IpAddr, &str)> {
-        self.hosts.lines().flat_map(|line| {
-            let mut fields = line.split('#').next().unwrap_or_default().split_whitespace();
-            let address = fields.next().and_then(|field| field.parse::<IpAddr>().ok());
-            address.into_iter().flat_map(move |address| fields.clone().map(move |name| (address.to_canonical(), name)))
-        })
     }
 }
 

@@ -12,5 +12,5 @@ fn main() -> ExitCode {
     assert!(config.lease_checkpoint_interval.is_some(), "--feature-gates LeaseCheckpoint=true is missing");
     config.lease_checkpoint_interval = Some(Duration::from_secs(1));
     telemetry::logging::install(config.log);
-    ExitCode::from(etcd::serve::main(&config) as u8)
+    ExitCode::from(etcd::serve::main(&config, "unknown") as u8)
 }

@@ -1,6 +1,6 @@
 //! The command line of `cargo x`.
 
-use crate::{compat, migrate};
+use crate::{compat, dist, migrate};
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -25,6 +25,12 @@ pub enum Task {
     Fix,
     /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,
+    /// Writes the archive, the Debian package and the container image to target/dist
+    Dist {
+        /// The architecture; by default that of this machine
+        #[arg(long)]
+        arch: Option<dist::Architecture>,
+    },
     /// Simulates clusters: replays one seed with its trace, or runs many
     Sim {
         /// The seed to replay

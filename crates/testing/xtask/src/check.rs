@@ -1,6 +1,6 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
-use crate::{build, chaos, clients, compat, e2e, migrate, real_etcd, shell, tidy};
+use crate::{build, chaos, clients, compat, dist, e2e, migrate, real_etcd, shell, tidy};
 use anyhow::{Context, Result, bail};
 use std::process::Command;
 use std::time::Instant;
@@ -66,8 +66,9 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 11] = [
+const FURTHER: [Step; 13] = [
     ("client-lints", clients::lint),
+    ("dependencies", dist::check_dependencies),
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),
     ("with-etcd", e2e::with_etcd),
@@ -77,6 +78,7 @@ const FURTHER: [Step; 11] = [
     ("compat", || compat::differential(compat::Options::default())),
     ("clients", || clients::run(None)),
     ("migrate", migrate::check),
+    ("install", e2e::install),
     ("chaos", inject_faults),
 ];
 

@@ -1,6 +1,6 @@
 //! Runs the tests of crate `e2e`. The name of a test's program or module decides which step runs it.
 
-use crate::{build, real_etcd, shell};
+use crate::{build, dist, real_etcd, shell, tools};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 
@@ -13,11 +13,12 @@ const TIMED: &str = "timed::";
 /// The programs whose tests all need `--all`.
 const TOOLS: &str = "tools";
 const SCALE: &str = "scale";
+const INSTALL: &str = "install";
 
 /// The tests that need only Quorate's own programs.
 pub fn basic() -> Result<()> {
     let skipped = [WITH_ETCD, WITH_TOOLS, PRIVILEGED, TIMED].map(|module| ["--skip", module]);
-    let mut command = command(&programs_except(&[TOOLS, SCALE])?, skipped.as_flattened())?;
+    let mut command = command(&programs_except(&[TOOLS, SCALE, INSTALL])?, skipped.as_flattened())?;
     // With this variable, testkit fails a test that belongs in one of these modules.
     command.env("QUORATE_BASIC_TIER", "1");
     run(command, concurrent_tests())
@@ -48,7 +49,7 @@ pub fn tools() -> Result<()> {
 /// The tests that bound wall-clock time, one after the other.
 pub fn timed() -> Result<()> {
     real_etcd::both()?;
-    run(command(&programs_except(&[SCALE])?, &[TIMED])?, 1)
+    run(command(&programs_except(&[SCALE, INSTALL])?, &[TIMED])?, 1)
 }
 
 /// The tests that bound memory, one after the other.
@@ -56,8 +57,19 @@ pub fn scale() -> Result<()> {
     run(command(&[SCALE.to_owned()], &[])?, 1)
 }
 
+/// Builds the archive, the package and the image, and runs them with the files in `deploy`.
+pub fn install() -> Result<()> {
+    real_etcd::all()?;
+    tools::kubernetes()?;
+    tools::debian()?;
+    dist::run(None)?;
+    let mut command = command(&[INSTALL.to_owned()], &[])?;
+    command.env("QUORATE_DIST", shell::target().join("dist"));
+    run(command, 2)
+}
+
 fn module(name: &str) -> Result<()> {
-    run(command(&programs_except(&[TOOLS, SCALE])?, &[name])?, concurrent_tests())
+    run(command(&programs_except(&[TOOLS, SCALE, INSTALL])?, &[name])?, concurrent_tests())
 }
 
 /// These tests mostly wait for other processes.

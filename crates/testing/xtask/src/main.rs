@@ -9,6 +9,7 @@ mod chaos;
 mod check;
 mod clients;
 mod compat;
+mod dist;
 mod e2e;
 mod fuzz;
 mod go;
@@ -21,6 +22,7 @@ mod rules;
 mod shell;
 mod soak;
 mod tidy;
+mod tools;
 
 use anyhow::Result;
 use arguments::{Arguments, Task};
@@ -35,6 +37,7 @@ fn main() -> Result<()> {
         Task::Sim { seed, seeds, minutes, members, unlimited_faults: false } => {
             check::sim(seed, seeds, minutes, members)
         }
+        Task::Dist { arch } => dist::run(arch),
         Task::Bench { rest } => check::bench(&rest),
         Task::Compat { clients: Some(name), .. } => clients::run(Some(&name)),
         Task::Compat { seed, minutes, release, clients: None } => {

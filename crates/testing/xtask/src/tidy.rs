@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 34] = [
+const LAYERS: [(&str, &str); 35] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
@@ -21,7 +21,7 @@ const LAYERS: [(&str, &str); 34] = [
     ("disk", "os"),
     ("store", "disk proto bolt"),
     ("member", "raft store disk proto bolt"),
-    ("offline", "member store raft disk proto bolt v2keys syntax"),
+    ("offline", "member store raft disk proto bolt v2keys syntax os"),
     ("telemetry", "os syntax proto"),
     ("net", "telemetry os tls"),
     ("auth", "telemetry os tls store"),
@@ -32,7 +32,7 @@ const LAYERS: [(&str, &str); 34] = [
     ("node", "peer auth net offline telemetry syntax member store raft disk proto"),
     ("v2", "node peer net telemetry v2keys syntax member store raft proto"),
     ("api", "v2 node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
-    ("client", "proto tls"),
+    ("client", "os proto tls"),
     ("etcdctl", "client offline v2keys syntax proto tls"),
     ("etcd", "api v2 config node peer net telemetry etcdctl offline os syntax tls member store disk proto"),
     ("sim", "member store raft disk proto"),
@@ -44,6 +44,7 @@ const LAYERS: [(&str, &str); 34] = [
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
     ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto syntax tls"),
+    ("packager", "config etcdctl"),
     ("xtask", ""),
 ];
 

@@ -27,14 +27,34 @@ pub(crate) const USAGE: &str = "Usage:
     Run the stateless etcd v3 gRPC L7 reverse proxy (not supported yet).
 ";
 
+/// The description of a flag.
+#[derive(Debug)]
+pub struct FlagHelp {
+    /// The title of its section.
+    pub section: &'static str,
+    /// Its name, without dashes.
+    pub name: &'static str,
+    /// Its default value.
+    pub default: &'static str,
+    /// One line of help.
+    pub text: String,
+}
+
 /// Every flag by group, in the order of the table.
+pub fn flag_help() -> impl Iterator<Item = FlagHelp> {
+    let flags = Group::ALL.into_iter().flat_map(|group| FLAGS.iter().filter(move |flag| flag.group == group));
+    flags.map(|flag| FlagHelp { section: flag.group.title(), name: flag.name, default: flag.default, text: line(flag) })
+}
+
+/// The list of flags in `--help`.
 pub(crate) fn flags() -> String {
-    let mut text = String::new();
-    for group in Group::ALL {
-        text.push_str(&format!("\n{}:\n", group.title()));
-        for flag in FLAGS.iter().filter(|flag| flag.group == group) {
-            text.push_str(&format!("  --{} '{}'\n    {}\n", flag.name, flag.default, line(flag)));
+    let (mut text, mut section) = (String::new(), "");
+    for flag in flag_help() {
+        if flag.section != section {
+            section = flag.section;
+            text.push_str(&format!("\n{section}:\n"));
         }
+        text.push_str(&format!("  --{} '{}'\n    {}\n", flag.name, flag.default, flag.text));
     }
     text.push_str(
         "\nEvery flag can also be given as an environment variable: ETCD_ and the name in capitals, with _ for -.\n\

@@ -158,8 +158,7 @@ fn help_and_version() {
             )
         );
     }
-    let Ok(Action::Version(text)) = run("--name x --version") else { panic!("--version") };
-    assert!(text.starts_with("etcd Version: 3.7.4\nGit SHA: "));
+    assert!(matches!(run("--name x --version"), Ok(Action::Version)));
     assert_eq!(exit("--version foo").code, 1, "positional arguments are checked first, as in etcd");
 }
 

@@ -97,16 +97,14 @@ fn urls(urls: &[Url]) -> Json {
 
 impl Config {
     /// The startup log record. The initial cluster and its token are blank for a member that already has data.
-    pub fn start_record(&self, is_initialized: bool) -> Record {
-        let banner = banner::banner();
-        let platform = banner.trim_end().rsplit([' ', '/']).take(2).collect::<Vec<_>>();
+    pub fn start_record(&self, commit: &str, is_initialized: bool) -> Record {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let mut record = Record::new(Level::Info, "starting an etcd server")
             .with("etcd-version", version::SERVER)
-            .with("git-sha", banner::GIT_SHA)
+            .with("git-sha", commit)
             .with("go-version", "none (Rust)")
-            .with("go-os", platform[1])
-            .with("go-arch", platform[0])
+            .with("go-os", std::env::consts::OS)
+            .with("go-arch", banner::architecture())
             .with("max-cpu-set", threads)
             .with("max-cpu-available", threads)
             .with("member-initialized", is_initialized);

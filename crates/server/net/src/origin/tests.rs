@@ -59,7 +59,7 @@ async fn any_name_of_an_address_may_match_including_wildcards() {
         ("8.0.0.10.in-addr.arpa", "web-0.web.ns.svc.cluster.local"),
         ("anything.etcd-headless.ns.svc.cluster.local", "10.0.0.8"),
     ];
-    let names = Names { hosts: String::new(), servers: serve(records).await };
+    let names = Names { hosts: Vec::new(), servers: serve(records).await };
     let wildcard = "*.etcd-headless.ns.svc.cluster.local";
     assert_eq!(check_address(&names, "10.0.0.7", &["localhost", wildcard]).await, Ok(()));
     assert_eq!(check_address(&names, "10.0.0.7", &["ETCD-0.etcd-headless.ns.svc.cluster.local"]).await, Ok(()));
@@ -74,7 +74,7 @@ async fn any_name_of_an_address_may_match_including_wildcards() {
 #[tokio::test]
 async fn an_address_without_a_ptr_record_matches_by_forward_lookup() {
     let records = &[("node1.example", "10.0.0.6"), ("node1.example", "10.0.0.7"), ("node2.test", "fd00::2")];
-    let names = Names { hosts: String::new(), servers: serve(records).await };
+    let names = Names { hosts: Vec::new(), servers: serve(records).await };
     assert_eq!(check_address(&names, "10.0.0.7", &["node1.example"]).await, Ok(()));
     // `node2` resolves through the search domain.
     assert_eq!(check_address(&names, "fd00::2", &["none.example", "node2"]).await, Ok(()));
@@ -84,9 +84,10 @@ async fn an_address_without_a_ptr_record_matches_by_forward_lookup() {
 
 #[tokio::test]
 async fn the_hosts_file_takes_precedence_over_dns() {
-    let hosts = "127.0.0.1 localhost\n# 10.0.0.9 no\n10.0.0.7\tnode1.here node1 # the first\n10.0.0.8 node2\n";
+    let hosts = [("10.0.0.7", "node1.here"), ("10.0.0.7", "node1"), ("10.0.0.8", "node2")];
+    let hosts = hosts.map(|(address, name)| (address.parse().unwrap(), name.to_owned())).to_vec();
     let records = &[("7.0.0.10.in-addr.arpa", "other.example"), ("node2", "10.0.0.9"), ("node3", "10.0.0.9")];
-    let names = Names { hosts: hosts.to_owned(), servers: serve(records).await };
+    let names = Names { hosts: hosts, servers: serve(records).await };
     for (address, name, expected) in [
         ("10.0.0.7", "node1", true),
         ("10.0.0.7", "*.here", true),

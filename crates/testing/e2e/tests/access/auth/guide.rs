@@ -50,7 +50,7 @@ impl Reader {
         }
     }
 
-    /// Gives the member these lines of /etc/etcd.env.
+    /// Gives the member these lines of /etc/default/etcd.
     fn configure(&mut self, lines: &str) {
         for line in self.localise(lines).split_whitespace() {
             let (name, value) = line.strip_prefix("ETCD_").and_then(|line| line.split_once('=')).expect("a setting");

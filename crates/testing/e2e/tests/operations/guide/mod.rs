@@ -27,7 +27,7 @@ fn set(member: &mut Member, flag: &str, value: &str) {
     }
 }
 
-/// Gives a member the settings that a command has printed as lines for /etc/etcd.env.
+/// Gives a member the settings that a command has printed as lines for /etc/default/etcd.
 fn configure(member: &mut Member, output: &str) {
     let settings: Vec<(&str, &str)> =
         output.lines().filter_map(|line| line.strip_prefix("ETCD_")?.split_once('=')).collect();

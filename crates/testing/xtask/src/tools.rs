@@ -1,0 +1,74 @@
+//! Installs the tools for packaging, and for its tests, into `.cache` on first use.
+
+use crate::shell;
+use anyhow::Result;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The name and the version of the program that writes the Debian package.
+pub const CARGO_DEB: (&str, &str) = ("cargo-deb", "3.8.0");
+/// The name and the version of the program that checks the licences and sources of dependencies.
+pub const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.22.3");
+
+/// The packages of conda-forge that the tests of `deploy` run.
+const KUBERNETES: [&str; 4] =
+    ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-node=1.34.3", "docker-compose"];
+
+/// Installs a program from crates.io. Returns `PATH` with its directory first.
+pub fn path_with((name, version): (&str, &str)) -> Result<OsString> {
+    let root = cache(&format!("{name}-{version}"));
+    if !root.join("bin").join(name).is_file() {
+        let mut install = shell::cargo(&["install", "--locked", name, "--version", version, "--root"]);
+        // Optimising takes minutes, and would save seconds.
+        install.arg(&root).env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "false");
+        shell::run(install)?;
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    Ok(std::env::join_paths(std::iter::once(root.join("bin")).chain(std::env::split_paths(&path)))?)
+}
+
+/// Installs kubeadm, kube-apiserver, kubectl and Compose.
+pub fn kubernetes() -> Result<()> {
+    create_once(&cache("kubernetes"), |directory| {
+        shell::require("micromamba", "micromamba (if Debian lacks it, take conda-forge's)")?;
+        let mut create = Command::new("micromamba");
+        create.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
+        create.args(KUBERNETES).arg("--prefix").arg(directory);
+        shell::run(create)
+    })
+}
+
+/// Installs a minimal Debian 12 with systemd, and downloads its packages of etcd to `/root` in it.
+pub fn debian() -> Result<()> {
+    create_once(&cache("debian"), |directory| {
+        shell::require("debootstrap", "debootstrap")?;
+        let mut create = Command::new("debootstrap");
+        create.args(["--variant=minbase", "--include=systemd-sysv,adduser,man-db", "bookworm"]).arg(directory);
+        shell::run(create)?;
+        let mut download = Command::new("chroot");
+        download.arg(directory).args([
+            "sh",
+            "-ec",
+            "apt-get update; cd /root; apt-get download etcd-server etcd-client",
+        ]);
+        shell::run(download)
+    })
+}
+
+/// Creates a directory, again if the last attempt was interrupted.
+fn create_once(directory: &Path, create: impl Fn(&Path) -> Result<()>) -> Result<()> {
+    let complete = directory.join(".complete");
+    if !complete.exists() {
+        if directory.exists() {
+            std::fs::remove_dir_all(directory)?;
+        }
+        create(directory)?;
+        std::fs::write(complete, "")?;
+    }
+    Ok(())
+}
+
+fn cache(name: &str) -> PathBuf {
+    shell::root().join(".cache").join(name)
+}
