@@ -1,0 +1,114 @@
+# Alerting rules for Prometheus. See docs/guides/monitoring.md.
+# Each job whose name contains "etcd" is one cluster, and its targets are the members.
+groups:
+  - name: quorate
+    rules:
+      - alert: EtcdMemberDown
+        expr: up{job=~".*etcd.*"} == 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} does not respond to Prometheus.
+          description: Check its machine and its log, and start it. Do not restart other members meanwhile.
+          manual: docs/guides/repair.md
+
+      # Counting the targets that are up would miss a network partition, and would count learners as voters.
+      - alert: EtcdQuorumLost
+        expr: count by (job) (up{job=~".*etcd.*"}) unless on (job) etcd_server_has_leader{job=~".*etcd.*"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No reachable member of {{ $labels.job }} has a leader.
+          description: >-
+            Writes and linearizable reads fail without a quorum. Start the members that are down, with their data, and
+            check the network between them. Do not restart the members that still run.
+          manual: docs/guides/repair.md#the-majority-is-lost
+
+      - alert: EtcdNoLeader
+        expr: etcd_server_has_leader{job=~".*etcd.*"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has no leader.
+          description: It serves only serializable reads. Check that the other members run, and that it can reach them.
+          manual: docs/guides/availability.md#when-members-fail
+
+      - alert: EtcdLeaderChangesOften
+        expr: increase(etcd_server_leader_changes_seen_total{job=~".*etcd.*"}[15m]) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} saw more than 3 leader changes in 15 minutes.
+          description: >-
+            Requests wait during each election. Look for restarts, a slow disk, a busy CPU, and round-trip times near
+            --election-timeout.
+          manual: docs/guides/availability.md#when-members-fail
+
+      - alert: EtcdWritesFail
+        expr: rate(etcd_server_proposals_failed_total{job=~".*etcd.*"}[5m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Writes to member {{ $labels.instance }} of {{ $labels.job }} fail repeatedly.
+          description: Look for elections, a slow or full disk, and overload. Look up the errors that clients receive.
+          manual: docs/reference/errors.md#at-run-time
+
+      # Every member reports the alarms of all members.
+      - alert: EtcdAlarm
+        expr: max by (job, server_id, alarm_type) (etcd_debugging_server_alarms{job=~".*etcd.*"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The alarm {{ $labels.alarm_type }} is raised for member {{ $labels.server_id }} of {{ $labels.job }}.
+          description: >-
+            All members refuse puts. For NOSPACE, delete keys and compact the history. For CORRUPT, replace the member.
+          manual: docs/guides/repair.md
+
+      - alert: EtcdQuotaNearlyUsed
+        expr: >-
+          etcd_mvcc_db_total_size_in_use_in_bytes{job=~".*etcd.*"}
+          / etcd_server_quota_backend_bytes{job=~".*etcd.*"} > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} uses more than 80 % of its quota.
+          description: At 100 %, all members refuse puts. Delete keys and compact the history, or raise the quota.
+          manual: docs/guides/repair.md#over-the-quota
+
+      - alert: EtcdDiskSlow
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*etcd.*"}[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of member {{ $labels.instance }} of {{ $labels.job }} is slow.
+          description: >-
+            The slowest 1 % of the syncs of its write-ahead log take {{ $value | humanizeDuration }} or longer. Move
+            other load off the disk, or give the log a faster one.
+          manual: docs/guides/maintenance.md#put-the-log-on-a-disk-of-its-own
+
+      # Only a request to /readyz updates this metric.
+      - alert: EtcdDiskFull
+        expr: etcd_server_healthcheck{job=~".*etcd.*", type="readyz", name="disk_space"} == 0
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of member {{ $labels.instance }} of {{ $labels.job }} is full.
+          description: The member refuses writes, and resumes when there is free space. Free some. Do not restart it.
+          manual: docs/guides/repair.md#a-full-disk
+
+      # A member reserves up to a third of a small limit for peers, metrics and files, so clients wait well below 100 %.
+      - alert: EtcdFileDescriptorsNearlyUsed
+        expr: process_open_fds{job=~".*etcd.*"} / process_max_fds{job=~".*etcd.*"} > 0.6
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} uses more than 60 % of its file descriptors.
+          description: Near the limit, new clients wait. Look for a client that leaks connections, or raise the limit.
+          manual: docs/reference/limits.md#open-files-and-threads
+
+      - alert: EtcdCertificateExpiring
+        expr: quorate_tls_certificate_not_after_seconds{job=~".*etcd.*"} - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate of member {{ $labels.instance }} of {{ $labels.job }} has less than 14 days left.
+          description: >-
+            Connections that need an expired certificate are refused. Replace {{ $labels.subject }} in
+            {{ $labels.file }}. No restart is needed.
+          manual: docs/guides/certificates.md#replace-certificates

@@ -1,0 +1,89 @@
+# Run with `promtool test rules rules_test.yaml`.
+rule_files: [rules.yaml]
+evaluation_interval: 1m
+tests:
+  - name: No alert fires for a short outage, one election, one failed write, or values below the limits
+    interval: 1m
+    input_series:
+      - { series: 'up{job="etcd", instance="a"}', values: 1x9 0 1x19 }
+      - { series: 'etcd_server_has_leader{job="etcd", instance="a"}', values: 1x9 0 1x19 }
+      - { series: 'etcd_server_leader_changes_seen_total{job="etcd", instance="a"}', values: 1x9 2x20 }
+      - { series: 'etcd_server_proposals_failed_total{job="etcd", instance="a"}', values: 0x9 1x20 }
+      - { series: 'etcd_debugging_server_alarms{job="etcd", instance="a", alarm_type="NOSPACE"}', values: 0x30 }
+      - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd", instance="a"}', values: 79x30 }
+      - { series: 'etcd_server_quota_backend_bytes{job="etcd", instance="a"}', values: 100x30 }
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="0.064"}'
+        values: 0+100x30
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="0.128"}'
+        values: 0+100x30
+      - { series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="+Inf"}', values: 0+100x30 }
+      - { series: 'etcd_server_healthcheck{job="etcd", instance="a", type="readyz", name="disk_space"}', values: 1x30 }
+      - { series: 'process_open_fds{job="etcd", instance="a"}', values: 590x30 }
+      - { series: 'process_max_fds{job="etcd", instance="a"}', values: 1000x30 }
+      - { series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a"}', values: 1296000x30 }
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
+        eval_time: 30m
+        exp_samples: []
+
+  - name: Each problem of a running member fires its alert
+    interval: 1m
+    input_series:
+      - { series: 'up{job="etcd", instance="a"}', values: 1x30 }
+      - { series: 'etcd_server_has_leader{job="etcd", instance="a"}', values: 1x30 }
+      - { series: 'etcd_server_leader_changes_seen_total{job="etcd", instance="a"}', values: 0+1x30 }
+      - { series: 'etcd_server_proposals_failed_total{job="etcd", instance="a"}', values: 0+1x30 }
+      - { series: 'etcd_debugging_server_alarms{job="etcd", instance="a", alarm_type="NOSPACE"}', values: 1x30 }
+      - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="etcd", instance="a"}', values: 81x30 }
+      - { series: 'etcd_server_quota_backend_bytes{job="etcd", instance="a"}', values: 100x30 }
+      - { series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="0.064"}', values: 0+50x30 }
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="0.128"}'
+        values: 0+100x30
+      - { series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="a", le="+Inf"}', values: 0+100x30 }
+      - { series: 'etcd_server_healthcheck{job="etcd", instance="a", type="readyz", name="disk_space"}', values: 0x30 }
+      - { series: 'process_open_fds{job="etcd", instance="a"}', values: 610x30 }
+      - { series: 'process_max_fds{job="etcd", instance="a"}', values: 1000x30 }
+      - { series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a"}', values: 1209600x30 }
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="EtcdLeaderChangesOften", severity="warning"}', value: 1 }
+          - { labels: '{alertname="EtcdWritesFail", severity="warning"}', value: 1 }
+          - { labels: '{alertname="EtcdAlarm", severity="critical"}', value: 1 }
+          - { labels: '{alertname="EtcdQuotaNearlyUsed", severity="warning"}', value: 1 }
+          - { labels: '{alertname="EtcdDiskSlow", severity="warning"}', value: 1 }
+          - { labels: '{alertname="EtcdDiskFull", severity="critical"}', value: 1 }
+          - { labels: '{alertname="EtcdFileDescriptorsNearlyUsed", severity="warning"}', value: 1 }
+          - { labels: '{alertname="EtcdCertificateExpiring", severity="warning"}', value: 1 }
+
+  - name: Members fail one after the other, while another cluster has a leader and an unrelated job is down
+    interval: 1m
+    input_series:
+      - { series: 'up{job="etcd", instance="a"}', values: 0x30 }
+      - { series: 'up{job="etcd", instance="b"}', values: 1x9 0x20 }
+      - { series: 'up{job="etcd", instance="c"}', values: 1x19 0x10 }
+      - { series: 'etcd_server_has_leader{job="etcd", instance="b"}', values: 1x9 stale }
+      - { series: 'etcd_server_has_leader{job="etcd", instance="c"}', values: 1x9 0x9 stale }
+      - { series: 'up{job="etcd-events", instance="d"}', values: 1x30 }
+      - { series: 'etcd_server_has_leader{job="etcd-events", instance="d"}', values: 1x30 }
+      - { series: 'up{job="node", instance="e"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (alertname, job, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="a"}', value: 1 }
+      - expr: count by (alertname, job, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="a"}', value: 1 }
+          - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="b"}', value: 1 }
+          - { labels: '{alertname="EtcdNoLeader", job="etcd", instance="c"}', value: 1 }
+          - { labels: '{alertname="EtcdQuorumLost", job="etcd"}', value: 1 }
+      - expr: count by (alertname, job, instance) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="a"}', value: 1 }
+          - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="b"}', value: 1 }
+          - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="c"}', value: 1 }
+          - { labels: '{alertname="EtcdQuorumLost", job="etcd"}', value: 1 }
