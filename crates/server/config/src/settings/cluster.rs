@@ -133,6 +133,10 @@ impl Config {
 
 /// Checks that two sorted lists contain the same URLs after name resolution.
 fn check_same_addresses(left: &[Url], right: &[Url], resolve: Resolve<'_>) -> Result<(), String> {
+    // Two lookups of one name may differ, for example when the record of a new pod appears between them.
+    if left == right {
+        return Ok(());
+    }
     if left.len() != right.len() {
         let show = |urls: &[Url]| urls.iter().map(|url| format!("\"{url}\"")).collect::<Vec<_>>().join(" ");
         return Err(format!("len([{}]) != len([{}])", show(left), show(right)));

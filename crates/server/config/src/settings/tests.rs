@@ -151,6 +151,14 @@ fn initial_cluster_is_parsed_into_names_and_urls() {
 }
 
 #[test]
+fn identical_urls_are_equal_while_their_name_changes_its_address() {
+    let lookups = std::cell::Cell::new(0);
+    let resolve = |_: &str| Some(SocketAddr::from(([10, 0, 0, lookups.replace(lookups.get() + 1)], 2380)));
+    let config = config("--name a --initial-advertise-peer-urls http://a:2380 --initial-cluster a=http://a:2380");
+    assert_eq!(config.new_cluster(&resolve).unwrap().members.len(), 1);
+}
+
+#[test]
 fn urls_that_resolve_to_the_same_address_are_equal() {
     let line = "--initial-advertise-peer-urls http://127.0.0.1:2380 --initial-cluster default=http://localhost:2380";
     assert_eq!(new_cluster(line).unwrap().members.len(), 1);
