@@ -1,0 +1,168 @@
+# A cluster of three members, in any namespace:
+#
+#   kubectl apply --namespace NAMESPACE -f deploy/kubernetes/statefulset.yaml
+#
+# Clients connect to http://etcd.NAMESPACE.svc:2379. TLS and authentication are off, so every pod that can reach the
+# members has full access.
+
+# Gives each member a DNS name that outlives its address.
+apiVersion: v1
+kind: Service
+metadata:
+  name: etcd-peers
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  clusterIP: None
+  # A member becomes ready only after it has reached another one.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: etcd
+    app.kubernetes.io/instance: quorate
+  ports:
+    - { name: peer, port: 2380, targetPort: peer }
+    - { name: metrics, port: 2381, targetPort: metrics }
+---
+# Sends clients to the members that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: etcd
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  selector:
+    app.kubernetes.io/name: etcd
+    app.kubernetes.io/instance: quorate
+  ports:
+    - { name: client, port: 2379, targetPort: client }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: etcd
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  # Changing this number does not add or remove members: see docs/guides/members.md.
+  replicas: 3
+  serviceName: etcd-peers
+  # The first member cannot become ready alone. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: &labels
+      app.kubernetes.io/name: etcd
+      app.kubernetes.io/instance: quorate
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      # The Service etcd would add variables such as ETCD_PORT, and the member reads every ETCD_ variable as an option.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      # Each member needs a node of its own. Remove this to try the file with fewer than three nodes.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: *labels
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        # Otherwise every mount makes all data files writable for the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: etcd
+          # Load the image on every node under this name, or replace the name with that in your registry.
+          image: localhost/quorate:0.1.0
+          imagePullPolicy: IfNotPresent
+          command:
+            - etcd
+            - --name=$(POD_NAME)
+            # The root of the volume belongs to root and may contain lost+found.
+            - --data-dir=/var/lib/etcd/data
+            # A pod's own name may not resolve yet when it starts, so the member listens on all addresses.
+            - --listen-client-urls=http://0.0.0.0:2379
+            - --listen-peer-urls=http://0.0.0.0:2380
+            - --listen-metrics-urls=http://0.0.0.0:2381
+            - --advertise-client-urls=http://$(POD_NAME).$(DOMAIN):2379
+            - --initial-advertise-peer-urls=http://$(POD_NAME).$(DOMAIN):2380
+            - --initial-cluster=etcd-0=http://etcd-0.$(DOMAIN):2380,etcd-1=http://etcd-1.$(DOMAIN):2380,etcd-2=http://etcd-2.$(DOMAIN):2380
+            - --auto-compaction-retention=1h
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
+            # The search list of the pod adds the cluster's domain.
+            - name: DOMAIN
+              value: etcd-peers.$(POD_NAMESPACE).svc
+          ports:
+            - { name: client, containerPort: 2379 }
+            - { name: peer, containerPort: 2380 }
+            - { name: metrics, containerPort: 2381 }
+          # Only readiness depends on a quorum. Restarting a member does not bring a quorum back.
+          startupProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 2
+          # There are no limits: throttling delays heartbeats, and memory depends on the load.
+          resources:
+            requests:
+              cpu: 250m
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/etcd }
+  # A member whose claim is deleted cannot return. It has to be replaced: see docs/guides/repair.md.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            # The default quota of 2 GiB needs 6 GB.
+            storage: 8Gi
+---
+# Draining nodes keeps a quorum.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: etcd
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+      app.kubernetes.io/instance: quorate
