@@ -1,1 +1,18 @@
-//! The image.
+//! The image under runc, alone and as the files in `deploy` configure it.
+//!
+//! No container engine or kubelet runs. The tests translate each file into a runtime configuration as those would,
+//! without seccomp profiles and resource limits. Nothing here may change or use the host's network namespace.
+
+mod control_plane;
+mod dns;
+mod json;
+mod kubelet;
+mod members;
+mod network;
+mod runtime;
+mod tools;
+
+mod compose;
+mod default_command;
+mod kubeadm;
+mod statefulset;

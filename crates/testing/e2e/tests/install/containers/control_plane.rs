@@ -1,0 +1,133 @@
+//! A Kubernetes control plane from kubeadm's files, with the image as its etcd.
+
+use super::json::{parse, text, texts};
+use super::kubelet;
+use super::network::Host;
+use super::runtime::{Container, Image};
+use super::tools::{Daemon, cached};
+use crate::release;
+use serde_json::Value;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use testkit::command::{run, succeed};
+use testkit::poll;
+
+/// The namespace for `statefulset.yaml`.
+pub const NAMESPACE: &str = "storage";
+
+/// A node on which kubeadm has written certificates, kubeconfigs and static pods.
+pub struct Node<'a> {
+    image: &'a Image,
+    host: Host,
+    /// The root directory for kubeadm.
+    root: PathBuf,
+}
+
+impl<'a> Node<'a> {
+    pub fn init(image: &'a Image) -> Node<'a> {
+        let node = Node { image, host: Host::bridge(), root: image.path("node") };
+        let kubeadm = || node.host.command(cached("kubeadm"));
+        // Without a version, kubeadm asks the internet for the newest. It refuses the flag together with `--config`.
+        let version = succeed(kubeadm().args(["version", "--output=short"]), b"");
+        let configuration = format!(
+            "{}kubernetesVersion: {version}---\n\
+             apiVersion: kubeadm.k8s.io/v1beta4\n\
+             kind: InitConfiguration\n\
+             localAPIEndpoint: {{advertiseAddress: {}}}\n\
+             nodeRegistration: {{name: node, criSocket: 'unix:///absent.sock'}}\n",
+            fs::read_to_string(release::deployment("kubernetes/kubeadm.yaml")).unwrap(),
+            node.host.address
+        );
+        fs::create_dir(&node.root).unwrap();
+        fs::write(node.root.join("kubeadm.yaml"), configuration).unwrap();
+        // The phases only warn about unknown fields.
+        succeed(kubeadm().args(["config", "validate", "--config"]).arg(node.root.join("kubeadm.yaml")), b"");
+        for phase in
+            [["certs", "all"], ["kubeconfig", "super-admin"], ["etcd", "local"], ["control-plane", "apiserver"]]
+        {
+            let mut kubeadm = kubeadm();
+            kubeadm.args(["init", "phase"]).args(phase).args(["--config=/kubeadm.yaml", "--rootfs"]).arg(&node.root);
+            succeed(&mut kubeadm, b"");
+        }
+        node
+    }
+
+    /// The manifest of a static pod.
+    pub fn static_pod(&self, name: &str) -> Value {
+        let manifest = self.path(&format!("/etc/kubernetes/manifests/{name}.yaml"));
+        let convert = ["patch", "--local", "--type=merge", "--patch={}", "--output=json", "--filename"];
+        parse(&succeed(self.kubectl_command().args(convert).arg(manifest), b""))
+    }
+
+    /// Runs the image as etcd's static pod, and waits for its probes.
+    pub fn start_etcd(&self) -> Container<'a> {
+        let pod = self.static_pod("etcd");
+        let options = kubelet::options(&pod, |volume| self.path(text(&volume["hostPath"]["path"])));
+        let etcd = self.image.start(&options, &self.host);
+        kubelet::await_ready(&pod, &self.host, &self.host);
+        etcd
+    }
+
+    /// Runs the command line of the static pod, with its paths below kubeadm's root, and waits until it is ready.
+    pub fn start_api_server(&self) -> Daemon {
+        let words = texts(&kubelet::container(&self.static_pod("kube-apiserver"))["command"]);
+        let flags = words[1..].iter().map(|flag| flag.replace("=/", &format!("={}/", self.root.display())));
+        let mut server = Daemon::start(self.host.command(cached(&words[0])).args(flags), &self.path("apiserver.log"));
+        let ready = || {
+            server.assert_running();
+            run(self.kubectl_command().args(["get", "--raw=/readyz"]), b"")
+        };
+        poll(ready, |output| output.status.success());
+        server
+    }
+
+    /// Runs the controllers that create a StatefulSet's pods and count them for a disruption budget.
+    pub fn start_controllers(&self) -> Daemon {
+        let mut manager = self.host.command(cached("kube-controller-manager"));
+        manager.args([
+            "--controllers=serviceaccount,statefulset,disruption",
+            "--leader-elect=false",
+            "--secure-port=0",
+        ]);
+        manager.arg("--flex-volume-plugin-dir").arg(self.path("plugins"));
+        Daemon::start(manager.arg("--kubeconfig").arg(self.kubeconfig()), &self.path("controllers.log"))
+    }
+
+    /// Applies `statefulset.yaml` in a new namespace with the restricted Pod Security level.
+    pub fn apply_statefulset(&self) {
+        self.kubectl(&["create", "namespace", NAMESPACE]);
+        // `enforce` checks pods, and `warn` also checks their templates.
+        for mode in ["enforce", "warn"] {
+            self.kubectl(&["label", "namespace", NAMESPACE, &format!("pod-security.kubernetes.io/{mode}=restricted")]);
+        }
+        let file = release::deployment("kubernetes/statefulset.yaml");
+        self.kubectl(&["apply", "--validate=strict", "--filename", file.to_str().unwrap()]);
+    }
+
+    /// Runs kubectl in [`NAMESPACE`]. A warning fails the test.
+    #[track_caller]
+    pub fn kubectl(&self, arguments: &[&str]) -> String {
+        succeed(self.kubectl_command().args(["--namespace", NAMESPACE]).args(arguments), b"")
+    }
+
+    /// One object, or a list of `items`.
+    pub fn get(&self, resources: &str) -> Value {
+        parse(&self.kubectl(&["get", resources, "--output=json"]))
+    }
+
+    fn kubectl_command(&self) -> Command {
+        let mut kubectl = self.host.command(cached("kubectl"));
+        kubectl.env("HOME", &self.root).env("KUBECONFIG", self.kubeconfig());
+        kubectl.arg("--warnings-as-errors");
+        kubectl
+    }
+
+    fn kubeconfig(&self) -> PathBuf {
+        self.path("/etc/kubernetes/super-admin.conf")
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.root.join(path.trim_start_matches('/'))
+    }
+}
