@@ -16,7 +16,7 @@ x-member: &member
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
   healthcheck:
-    # The image has no shell.
+    # The image has no shell. Once authentication is enabled, this needs ETCDCTL_USER in the environment.
     test: [CMD, etcdctl, endpoint, health]
     interval: 5s
     timeout: 10s

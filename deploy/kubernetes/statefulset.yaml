@@ -100,6 +100,9 @@ spec:
             - --initial-advertise-peer-urls=http://$(POD_NAME).$(DOMAIN):2380
             - --initial-cluster=etcd-0=http://etcd-0.$(DOMAIN):2380,etcd-1=http://etcd-1.$(DOMAIN):2380,etcd-2=http://etcd-2.$(DOMAIN):2380
             - --auto-compaction-retention=1h
+          # Further ETCD_ options. Changing them, unlike changing this template, restarts no running member.
+          envFrom:
+            - configMapRef: { name: etcd, optional: true }
           env:
             - name: POD_NAME
               valueFrom:
@@ -142,7 +145,11 @@ spec:
               drop: [ALL]
           volumeMounts:
             - { name: data, mountPath: /var/lib/etcd }
-  # A member whose claim is deleted cannot return. It has to be replaced: see docs/guides/repair.md.
+  # A member that has lost its volume refuses to start. To replace etcd-0, run this with its ID from the list:
+  #
+  #   kubectl create configmap etcd --from-literal=ETCD_INITIAL_CLUSTER_STATE=existing
+  #   kubectl exec etcd-1 -- etcdctl member list
+  #   kubectl exec etcd-1 -- etcdctl member replace ID http://etcd-0.etcd-peers.NAMESPACE.svc:2380
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -9,6 +9,7 @@ mod json;
 mod kubelet;
 mod members;
 mod network;
+mod pod;
 mod runtime;
 mod tools;
 

@@ -1,17 +1,15 @@
 //! `deploy/kubernetes/statefulset.yaml`.
 
 use super::control_plane::{NAMESPACE, Node};
-use super::dns::{DOMAIN, Dns, resolv_conf};
+use super::dns::Dns;
 use super::json::{items, named, text};
 use super::kubelet::{self, await_ready, probe};
 use super::members::{get, leader, put};
 use super::network::Host;
-use super::runtime::{Container, Image};
+use super::pod::Pod;
+use super::runtime::Image;
 use crate::release;
-use serde_json::Value;
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, chown};
-use std::path::{Path, PathBuf};
+use serde_json::{Value, json};
 use testkit::poll;
 
 #[test]
@@ -21,9 +19,8 @@ fn three_pods_keep_a_put_and_the_leader_returns_at_another_address() {
     let mut dns = Dns::start(&node, &image.path("records"));
 
     // Records appear only after the pods have started. Until then the members are alive, but not ready.
-    let mut pods: Vec<Pod> = definitions.iter().zip(10..).map(|(pod, n)| Pod::start(&image, pod, &node, n)).collect();
+    let mut pods = start(&image, &definitions, &node);
     for pod in &pods {
-        poll(|| probe(pod.definition, "startupProbe", &node, &pod.host), |status| *status == 200);
         assert_eq!(probe(pod.definition, "livenessProbe", &node, &pod.host), 200);
         dns.await_miss(&pod.full_name());
     }
@@ -41,7 +38,7 @@ fn three_pods_keep_a_put_and_the_leader_returns_at_another_address() {
     assert_eq!(get(&pods[0].container, "before"), "1");
     put(&pods[1].container, "during", "2");
 
-    let returned = Pod::start(&image, definition, &node, 20);
+    let returned = Pod::start(&image, definition, &node, 20, &[]);
     dns.publish(&returned.full_name(), returned.host.address);
     await_ready(definition, &node, &returned.host);
     assert_eq!(get(&returned.container, "before"), "1");
@@ -52,6 +49,46 @@ fn three_pods_keep_a_put_and_the_leader_returns_at_another_address() {
     assert_eq!(pods.remove(1).container.stop().code(), Some(0));
     put(&pods[0].container, "after", "3");
     assert_eq!(get(&returned.container, "after"), "3");
+}
+
+#[test]
+fn a_pod_that_has_lost_its_volume_is_replaced() {
+    let (image, node) = (Image::unpack(), Host::bridge());
+    let definitions = admitted_pods(&image);
+    let mut dns = Dns::start(&node, &image.path("records"));
+    let mut pods = start(&image, &definitions, &node);
+    pods.iter().for_each(|pod| dns.publish(&pod.full_name(), pod.host.address));
+    pods.iter().for_each(|pod| await_ready(pod.definition, &node, &pod.host));
+    put(&pods[0].container, "before", "1");
+
+    pods.remove(0).destroy(&image);
+    let (definition, survivor) = (&definitions[0], &pods[0].container);
+    assert_eq!(
+        kubelet::container(definition)["envFrom"],
+        json!([{"configMapRef": {"name": "etcd", "optional": true}}])
+    );
+    let url = format!("http://etcd-0.etcd-peers.{NAMESPACE}.svc:2380");
+    let members = || survivor.retry(&["etcdctl", "member", "list"]);
+    let list = members();
+    let (id, _) = list.lines().find(|line| line.contains(&url)).unwrap().split_once(',').unwrap();
+    std::thread::scope(|scope| {
+        let replace = scope.spawn(|| {
+            let output = survivor.exec(&["etcdctl", "member", "replace", id, &url]);
+            assert!(output.status.success(), "{output:?}");
+        });
+        // Until then the container would exit, and a kubelet would start it again.
+        poll(members, |members| members.contains("unstarted"));
+        let new = Pod::start(&image, definition, &node, 20, &[("ETCD_INITIAL_CLUSTER_STATE", "existing")]);
+        dns.publish(&new.full_name(), new.host.address);
+        replace.join().unwrap();
+        await_ready(definition, &node, &new.host);
+        assert_eq!(get(&new.container, "before"), "1");
+    });
+    assert_eq!(members().lines().filter(|line| line.ends_with("false")).count(), 3, "all members vote");
+}
+
+fn start<'a>(image: &'a Image, definitions: &'a [Value], node: &Host) -> Vec<Pod<'a>> {
+    definitions.iter().zip(10..).map(|(definition, number)| Pod::start(image, definition, node, number, &[])).collect()
 }
 
 /// Applies the file to a control plane, and returns the pods that its controller creates.
@@ -86,46 +123,4 @@ fn assert_selects(service: &Value, pod: &Value) {
     for port in items(&service["spec"]["ports"]) {
         assert_eq!(named(&kubelet::container(pod)["ports"], &port["targetPort"])["containerPort"], port["port"]);
     }
-}
-
-struct Pod<'a> {
-    definition: &'a Value,
-    container: Container<'a>,
-    host: Host,
-}
-
-impl<'a> Pod<'a> {
-    /// `number` is the last byte of the address. The container has no /etc/hosts, so only DNS resolves names.
-    fn start(image: &'a Image, definition: &'a Value, node: &Host, number: u8) -> Pod<'a> {
-        let host = node.attach(number);
-        let resolver = image.path(&format!("resolv-{number}.conf"));
-        fs::write(&resolver, resolv_conf(node, NAMESPACE)).unwrap();
-        fs::set_permissions(&resolver, Permissions::from_mode(0o644)).unwrap();
-        let group = definition["spec"]["securityContext"]["fsGroup"].as_u64().map(|id| u32::try_from(id).unwrap());
-        let claim = |volume: &Value| provision(&image.path(text(&volume["persistentVolumeClaim"]["claimName"])), group);
-        let mut options = kubelet::options(definition, claim);
-        options.mounts.push((resolver, "/etc/resolv.conf".to_owned()));
-        Pod { definition, container: image.start(&options, &host), host }
-    }
-
-    fn short_name(&self) -> String {
-        let spec = &self.definition["spec"];
-        format!("{}.{}", text(&spec["hostname"]), text(&spec["subdomain"]))
-    }
-
-    fn full_name(&self) -> String {
-        format!("{}.{NAMESPACE}.svc.{DOMAIN}", self.short_name())
-    }
-}
-
-/// Creates a volume unless it exists. It looks like a new ext4 file system to which a kubelet has applied `fsGroup`.
-fn provision(volume: &Path, group: Option<u32>) -> PathBuf {
-    if !volume.exists() {
-        for (directory, mode) in [(volume.to_owned(), 0o2775), (volume.join("lost+found"), 0o2770)] {
-            fs::create_dir(&directory).unwrap();
-            chown(&directory, Some(0), group).unwrap();
-            fs::set_permissions(&directory, Permissions::from_mode(mode)).unwrap();
-        }
-    }
-    volume.to_owned()
 }
