@@ -7,8 +7,8 @@
 name: quorate
 
 x-member: &member
-  image: quorate:0.1.0
-  # The image is built or loaded locally. An image of this name in a registry is not Quorate's.
+  image: localhost/quorate:0.1.0
+  # The image is built or loaded locally.
   pull_policy: never
   user: "65532:65532"
   read_only: true

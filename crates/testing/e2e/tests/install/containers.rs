@@ -8,10 +8,8 @@ mod dns;
 mod json;
 mod kubelet;
 mod members;
-mod network;
 mod pod;
 mod runtime;
-mod tools;
 
 mod compose;
 mod default_command;

@@ -2,10 +2,10 @@
 
 use super::json::{items, parse, text, texts};
 use super::members::{get, leader, put};
-use super::network::Host;
 use super::runtime::{Container, Image, Options};
-use super::tools::cached;
+use crate::network::Host;
 use crate::release;
+use crate::tools::cached;
 use serde_json::Value;
 use std::path::Path;
 use testkit::command::succeed;
@@ -54,7 +54,7 @@ fn three_members_keep_a_put_over_the_loss_of_the_leader() {
 #[test]
 fn members_are_unprivileged_and_local() {
     for service in project()["services"].as_object().unwrap().values() {
-        assert_eq!(service["image"], format!("quorate:{}", release::VERSION));
+        assert_eq!(service["image"], format!("localhost/quorate:{}", release::VERSION));
         assert_eq!(service["pull_policy"], "never");
         assert_ne!(user(service).0, 0);
         assert_eq!(service["read_only"], true);

@@ -2,10 +2,10 @@
 
 use super::json::{parse, text, texts};
 use super::kubelet;
-use super::network::Host;
 use super::runtime::{Container, Image};
-use super::tools::{Daemon, cached};
+use crate::network::Host;
 use crate::release;
+use crate::tools::{Daemon, cached};
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! The image without any configuration.
 
-use super::network::Host;
 use super::runtime::{Image, Options};
+use crate::network::Host;
 use std::os::unix::fs::MetadataExt;
 
 #[test]

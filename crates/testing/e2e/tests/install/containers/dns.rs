@@ -1,7 +1,7 @@
 //! A cluster's DNS server. It never forwards a query.
 
-use super::network::Host;
-use super::tools::Daemon;
+use crate::network::Host;
+use crate::tools::Daemon;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs;

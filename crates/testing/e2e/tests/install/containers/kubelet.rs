@@ -1,8 +1,8 @@
 //! Translates pods with one container, and probes them, as a kubelet does.
 
 use super::json::{items, named, text, texts};
-use super::network::Host;
 use super::runtime::Options;
+use crate::network::Host;
 use serde_json::Value;
 use std::path::PathBuf;
 use testkit::poll;

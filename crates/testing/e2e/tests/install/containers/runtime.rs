@@ -1,9 +1,9 @@
 //! Unpacks the image with umoci, and runs it with runc.
 
 use super::json::{items, parse, texts};
-use super::network::Host;
-use super::tools::{Daemon, command, unique_name};
+use crate::network::Host;
 use crate::release;
+use crate::tools::{Daemon, command, unique_name};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
