@@ -10,6 +10,7 @@ use disk::Overlay;
 use futures_util::future::select_ok;
 use member::log::Identity;
 use net::Dialer;
+use std::path::Path;
 use std::time::Duration;
 use store::roster::Member;
 use syntax::Url;
@@ -37,6 +38,18 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
                 inside.join(", ")
             ));
         }
+    }
+    // The unit's data directory is /var/lib/etcd/default, but a backup is often restored to /var/lib/etcd.
+    let has_member = |directory: &Path| directory.join("member").is_dir();
+    if config.data_dir.ends_with("default")
+        && !has_member(&config.data_dir)
+        && let Some(parent) = config.data_dir.parent().filter(|parent| has_member(parent))
+    {
+        return Err(format!(
+            "--data-dir {data_dir} is a subdirectory of a data directory (member): give the directory above it, or \
+             move {} into it",
+            parent.join("member").display()
+        ));
     }
     if config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists() {
         return Err(format!(

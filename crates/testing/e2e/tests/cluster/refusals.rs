@@ -207,6 +207,8 @@ async fn incomplete_directories() {
     fixture.member.flags(&["--data-dir", &data.join("member").display().to_string()]);
     fixture.expect(&["--data-dir", "is a subdirectory of a data directory (log, store)", "the directory above it"]);
     assert!(!data.join("member/member").exists());
+    fixture.member.flags(&["--data-dir", &data.join("default").display().to_string()]);
+    fixture.expect(&["--data-dir", "is a subdirectory of a data directory (member)", "the directory above it"]);
 
     fixture.member.flags(&["--data-dir", &data.display().to_string()]);
     let aside = data.with_extension("aside");
