@@ -18,6 +18,8 @@ const COMPLETIONS: [(Shell, &str, &str); 3] = [
 
 /// The package.
 pub fn package(release: &Release, licenses: &str) -> Result<Vec<u8>> {
+    // apt installs a file only if its version differs, and many commits have the same version of Quorate.
+    let version = format!("{VERSION}+{}", release.time.strftime("%Y%m%d.%H%M%S"));
     let share = release.directory.join("share");
     if share.exists() {
         fs::remove_dir_all(&share)?;
@@ -36,20 +38,20 @@ pub fn package(release: &Release, licenses: &str) -> Result<Vec<u8>> {
     }
     write(&share.join("doc/quorate/THIRD-PARTY-LICENSES.gz"), &gzip(licenses.as_bytes())?)?;
     write(&share.join("doc/quorate/CHANGELOG.md.gz"), &gzip(include_bytes!("../../../../CHANGELOG.md"))?)?;
-    write(&share.join("doc/quorate/changelog.gz"), &gzip(changelog(release).as_bytes())?)?;
+    write(&share.join("doc/quorate/changelog.gz"), &gzip(changelog(&version, release).as_bytes())?)?;
 
     let package = release.directory.join("quorate.deb");
     let mut cargo_deb = Command::new("cargo-deb");
     // Stripping would remove the names of functions, which CPU profiles need.
     cargo_deb.args(["--package", "packager", "--profile", "static", "--no-build", "--no-strip", "--no-dbgsym"]);
-    cargo_deb.args(["--target", &release.target, "--output"]).arg(&package);
+    cargo_deb.args(["--deb-version", &version, "--target", &release.target, "--output"]).arg(&package);
     tool::output(cargo_deb.env("SOURCE_DATE_EPOCH", release.time.as_second().to_string()))?;
     Ok(fs::read(package)?)
 }
 
-fn changelog(release: &Release) -> String {
+fn changelog(version: &str, release: &Release) -> String {
     format!(
-        "quorate ({VERSION}) unstable; urgency=medium\n\n  * CHANGELOG.md lists the changes of this version.\n\n \
+        "quorate ({version}) unstable; urgency=medium\n\n  * CHANGELOG.md lists the changes of this version.\n\n \
          -- Quorate maintainers <maintainers@quorate.invalid>  {}\n",
         release.time.strftime("%a, %d %b %Y %T %z")
     )

@@ -27,11 +27,8 @@ const CERTIFICATES: &str = "webpki-root-certs";
 
 /// The text of `THIRD-PARTY-LICENSES`. Each distinct file appears once, after the names of the crates that have it.
 pub fn collect(release: &Release) -> Result<String> {
-    let glibc = tool::output(Command::new("getconf").arg("GNU_LIBC_VERSION"))?.trim().to_owned();
-    let lgpl = LGPL.iter().find_map(|path| fs::read_to_string(path).ok());
-    let lgpl =
-        lgpl.with_context(|| format!("the licence of glibc is in none of {LGPL:?}; use deploy/Containerfile"))?;
-    let mut texts = BTreeMap::from([(lgpl, vec![format!("{glibc} (LGPL-2.1-or-later)")])]);
+    let (glibc, glibc_text) = glibc(release)?;
+    let mut texts = BTreeMap::from([(glibc_text, vec![format!("{glibc} (LGPL-2.1-or-later)")])]);
     for package in shipped_crates(release)? {
         let field = |name| package[name].as_str().unwrap_or_default();
         for text in texts_of(&package)? {
@@ -53,12 +50,25 @@ The program contains the Rust crates that are listed below. The source of each i
 version given. Only the image has the CA certificates of {CERTIFICATES}.
 
 The program also contains Rust's standard library (MIT OR Apache-2.0), the runtime of GCC (GPL-3.0-or-later WITH
-GCC-exception-3.1) and {glibc}. To link it with another glibc, run `cargo x dist` in Quorate's source on a machine that
-has that version.
+GCC-exception-3.1) and {glibc}. The distribution on which it was built provides the source of that version. To link the
+program with another glibc, run `cargo x dist` in Quorate's source on a machine that has it.
 
 {}",
         sections.concat()
     ))
+}
+
+/// The version of glibc, and its licence. Debian provides the exact version, and the notices of glibc's parts.
+fn glibc(release: &Release) -> Result<(String, String)> {
+    let is_native = release.target.starts_with(std::env::consts::ARCH);
+    let package = if is_native { "libc6-dev".to_owned() } else { format!("libc6-dev-{}-cross", release.architecture) };
+    let version = tool::output(Command::new("dpkg-query").args(["-W", "-f", "glibc ${Version}\n", &package]))
+        .or_else(|_| tool::output(Command::new("getconf").arg("GNU_LIBC_VERSION")))?;
+    let lgpl = LGPL.iter().find_map(|path| fs::read_to_string(path).ok());
+    let lgpl =
+        lgpl.with_context(|| format!("the licence of glibc is in none of {LGPL:?}; use deploy/Containerfile"))?;
+    let notices = fs::read_to_string("/usr/share/doc/libc6/copyright").unwrap_or_default();
+    Ok((version.lines().next().unwrap_or_default().to_owned(), format!("{notices}\n{lgpl}")))
 }
 
 /// The descriptions of `cargo metadata` for the crates that are linked into the program, except the project's own.
@@ -90,8 +100,9 @@ fn texts_of(package: &Value) -> Result<Vec<String>> {
         }
     }
     if texts.is_empty() {
-        let (authors, repository) = (&package["authors"], &package["repository"]);
-        texts.push(format!("Published without a licence file. Authors: {authors}. Repository: {repository}.\n"));
+        let authors: Vec<String> = serde_json::from_value(package["authors"].clone())?;
+        let note = "Published without a licence file. The text of the licence is that of the other crates that use it.";
+        texts.push(format!("Copyright {}\n{note}\n", authors.join(", ")));
     }
     Ok(texts)
 }

@@ -66,8 +66,9 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 13] = [
+const FURTHER: [Step; 14] = [
     ("client-lints", clients::lint),
+    ("shell-lints", dist::lint_scripts),
     ("dependencies", dist::check_dependencies),
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),

@@ -1,4 +1,4 @@
-//! Builds the files that users install, and checks the licences of their dependencies.
+//! Builds the files that users install, and checks their licences and scripts.
 
 use crate::{build, shell, tools};
 use anyhow::{Context, Result, ensure};
@@ -8,6 +8,9 @@ use std::process::Command;
 
 /// The first glibc that has the lookup in `/etc/hosts` and DNS built in, instead of loading libraries for it.
 const GLIBC_MIN: (u32, u32) = (2, 34);
+
+/// The variable that overrides the commit in `etcd --version`.
+const COMMIT: &str = "QUORATE_GIT_SHA";
 
 /// The architectures for which there are packages.
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
@@ -59,8 +62,20 @@ fn build_static(architecture: Architecture, target: &str) -> Result<PathBuf> {
     }
     // This variable overrides all other sources of flags, such as a builder's `-Ctarget-cpu=native`.
     build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
+    if std::env::var_os(COMMIT).is_none() {
+        build.envs(modified_commit().map(|commit| (COMMIT, commit)));
+    }
     shell::run(build)?;
     Ok(shell::target().join(target).join("static"))
+}
+
+/// The commit with the suffix `-dirty`, if tracked files differ from it.
+fn modified_commit() -> Option<String> {
+    let git = |line: &str| Command::new("git").args(line.split(' ')).current_dir(shell::root()).output().ok();
+    // Without the first option, git rewrites its index, and the program is linked again.
+    let is_modified = !git("--no-optional-locks status --porcelain --untracked-files=no")?.stdout.is_empty();
+    let commit = String::from_utf8(git("rev-parse --short HEAD")?.stdout).ok()?;
+    is_modified.then(|| format!("{}-dirty", commit.trim()))
 }
 
 fn check_glibc() -> Result<()> {
@@ -85,6 +100,14 @@ pub fn check_dependencies() -> Result<()> {
     deny.args(["--locked", "check", "licenses", "sources"]).current_dir(shell::root());
     deny.env("PATH", tools::path_with(tools::CARGO_DENY)?);
     shell::run(deny)
+}
+
+/// Runs shellcheck on the scripts of the Debian package.
+pub fn lint_scripts() -> Result<()> {
+    shell::require("shellcheck", "shellcheck")?;
+    let mut shellcheck = Command::new("shellcheck");
+    shellcheck.args(["preinst", "postinst", "prerm", "postrm"]).current_dir(shell::root().join("deploy/debian"));
+    shell::run(shellcheck)
 }
 
 #[cfg(test)]

@@ -76,7 +76,7 @@ fn etcdctl_can_be_extracted_alone_and_renamed() {
 fn the_version_names_the_commit() {
     let commit = succeed(command("git").args(["rev-parse", "--short", "HEAD"]).current_dir(project_root()), b"");
     assert_eq!(
-        Unpacked::new().output("etcd", "--version"),
+        Unpacked::new().output("etcd", "--version").replace("-dirty", ""),
         format!(
             "etcd Version: 3.7.4\nGit SHA: {commit}Go Version: none (Rust)\nGo OS/Arch: linux/amd64\n\
              Quorate Version: {VERSION}\n"

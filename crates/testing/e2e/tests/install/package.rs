@@ -48,7 +48,7 @@ fn three_members_keep_a_key_over_the_loss_of_one() {
         system.retry("systemctl is-active etcd");
     }
     assert_eq!(systems[0].retry("etcdctl put name joe"), "OK\n");
-    assert_eq!(systems[0].run("etcdctl member list").matches("started").count(), 3);
+    assert_eq!(systems[0].run("etcdctl member list").matches(", started,").count(), 3);
 
     drop(systems.remove(0));
     assert_eq!(systems[0].retry("etcdctl get name"), "name\njoe\n");
@@ -112,7 +112,7 @@ fn an_upgrade_does_not_restart_the_member_and_a_purge_keeps_its_data() {
     let before = process();
     system.run(
         "dpkg-deb -R quorate.deb next; sed -i '/^Version:/s/$/+1/' next/DEBIAN/control
-         dpkg-deb -Znone -b next next.deb; dpkg -i next.deb",
+         dpkg-deb -Znone -b next next.deb; apt-get install -y ./next.deb | grep 'keeps its old version'",
     );
     assert_eq!((process(), state(&system).as_str()), (before, "active enabled"));
 
@@ -120,7 +120,22 @@ fn an_upgrade_does_not_restart_the_member_and_a_purge_keeps_its_data() {
     let data = system.run(LIST_DATA);
     system.run("apt-get purge -y quorate");
     assert_eq!(system.run(LIST_DATA), data);
-    system.run(&format!("{INSTALL} ./quorate.deb; systemctl start etcd"));
+    system.run(&format!("{INSTALL} ./quorate.deb"));
+    assert_eq!(state(&system), "inactive disabled");
+    assert_eq!(system.run("systemctl start etcd; etcdctl get name"), "name\njoe\n");
+}
+
+#[test]
+fn a_backup_that_was_restored_one_directory_too_high_is_not_ignored() {
+    let host = Host::isolated();
+    let system = System::boot("default", &host);
+    system.run(&format!(
+        "{INSTALL} ./quorate.deb; systemctl start etcd; etcdctl put name joe; etcdctl snapshot save backup.db
+         systemctl stop etcd; mv /var/lib/etcd old; etcdutl snapshot restore backup.db --data-dir /var/lib/etcd"
+    ));
+    assert!(!system.try_run("systemctl start etcd").status.success());
+    system.retry("journalctl -u etcd | grep -q 'give the directory above it'");
+    system.run("echo ETCD_DATA_DIR=/var/lib/etcd >>/etc/default/etcd; systemctl restart etcd");
     assert_eq!(system.run("etcdctl get name"), "name\njoe\n");
 }
 
@@ -162,13 +177,29 @@ fn it_replaces_etcd_server_and_survives_its_purge() {
 }
 
 #[test]
+fn a_failed_installation_leaves_etcd_server_as_it_was() {
+    let host = Host::isolated();
+    let system = with_etcd_server(&host, |_| ());
+    let script = || system.run("cat $(dpkg-query --control-path etcd-server postrm)");
+    let before = script();
+    // Another package owns one of the files.
+    system.run(
+        "mkdir -p other/DEBIAN other/usr/bin; touch other/usr/bin/etcdutl
+         printf 'Package: other\\nVersion: 1\\nArchitecture: all\\n' >other/DEBIAN/control
+         dpkg-deb -b other other.deb; dpkg -i other.deb; dpkg -i quorate.deb 2>&1 | grep 'trying to overwrite'",
+    );
+    assert_eq!(script(), before);
+    assert_eq!(system.run("systemctl start etcd; etcdctl get name"), "name\njoe\n");
+}
+
+#[test]
 fn the_data_of_etcd_3_4_is_refused_and_etcd_server_can_return() {
     let host = Host::isolated();
     let system = with_etcd_server(&host, |_| ());
     let data = system.run(LIST_DATA);
     system.run(&format!("{INSTALL} ./quorate.deb"));
     assert!(!system.try_run("systemctl start etcd").status.success());
-    system.retry("journalctl -u etcd | grep -q 'etcd: .*3\\.4'");
+    system.retry("journalctl -u etcd | grep -q 'older than 3.5'");
     system.run("systemctl stop etcd");
     assert_eq!(system.run(LIST_DATA), data);
 
