@@ -9,7 +9,11 @@ use crate::spec::CommandSpec;
 /// `etcdctl` and `etcdutl` with all their commands. These values are for documentation, not for parsing.
 pub fn manuals() -> [Command; 2] {
     [
-        program(&crate::cmd::ETCDCTL, "command line client for Quorate and etcd"),
+        program(&crate::cmd::ETCDCTL, "command line client for Quorate and etcd").long_about(
+            "Reads and changes the keys of a cluster, and administers it. Each of the options below can also be given \
+             as an environment variable: ETCDCTL_ and its name in capitals, with _ for -. ETCDCTL_API=2 selects the \
+             commands of API version 2; with it, --help lists them.",
+        ),
         program(&crate::utl::ETCDUTL, "works on backups and data directories of Quorate and etcd"),
     ]
 }

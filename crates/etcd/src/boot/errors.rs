@@ -40,7 +40,10 @@ fn advice(error: &io::Error) -> String {
             "the user that runs this member must be able to read and write all of its files and directories \
              (after a restore or a copy by another user: chown -R)"
         }
-        ErrorKind::ReadOnlyFilesystem => "mount the file system for writing; the kernel log shows if it has errors",
+        ErrorKind::ReadOnlyFilesystem => {
+            "mount the file system for writing; the kernel log shows if it has errors. A container needs a volume \
+             there, and a unit of systemd may need ReadWritePaths="
+        }
         ErrorKind::IsADirectory => "this member needs that name for a file: move the directory elsewhere",
         _ => return String::new(),
     };

@@ -15,6 +15,11 @@ pub(super) fn starting(config: &Config, commit: &str, settings: &Settings, is_in
         tracing::info!(%data_dir, dir_type = "member", "server has already been initialized");
     } else {
         tracing::info!(%data_dir, dir_type = "empty", "Initialize and start etcd server");
+        // etcd starts in this case, and setups that replace the data directory of Debian's package rely on that.
+        let other = config.data_dir.join("default");
+        if other.join("member").is_dir() {
+            tracing::warn!(other_data_dir = %other.display(), "starting empty, although a subdirectory has a member's data");
+        }
     }
     logging::emit(&config.start_record(commit, is_initialized));
     tracing::info!(

@@ -50,8 +50,8 @@ The program contains the Rust crates that are listed below. The source of each i
 version given. Only the image has the CA certificates of {CERTIFICATES}.
 
 The program also contains Rust's standard library (MIT OR Apache-2.0), the runtime of GCC (GPL-3.0-or-later WITH
-GCC-exception-3.1) and {glibc}. The distribution on which it was built provides the source of that version. To link the
-program with another glibc, run `cargo x dist` in Quorate's source on a machine that has it.
+GCC-exception-3.1) and {glibc}. The distribution on which it was built provides the source of that version.
+To link the program with another glibc, run `cargo x dist` in Quorate's source on a machine that has it.
 
 {}",
         sections.concat()

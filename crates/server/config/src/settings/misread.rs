@@ -3,6 +3,7 @@
 
 use super::{Config, Retention};
 use crate::flags::Values;
+use crate::flags::table::FLAGS;
 use std::time::Duration;
 use telemetry::logging::{Level, Record};
 
@@ -46,6 +47,14 @@ pub(super) fn warnings(config: &Config, values: &Values) -> Vec<Record> {
     for flag in ["name", "data-dir", "wal-dir", "initial-cluster-token"] {
         if let Some(reason) = unexpanded(&values.text(flag)).filter(|_| values.is_given(flag)) {
             warn(flag, reason);
+        }
+    }
+    for flag in FLAGS.iter().filter(|flag| !flag.is_secret() && values.is_given(flag.name)) {
+        if values.text(flag.name).contains(" #") {
+            warn(
+                flag.name,
+                "the text after # is part of the value; in an environment file, a comment needs its own line",
+            );
         }
     }
     let is_file = |output: &str| {

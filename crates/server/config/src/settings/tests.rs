@@ -269,6 +269,9 @@ fn values_that_are_probably_misread_cause_a_warning() {
     ] {
         assert_eq!(flagged(line), [""; 0], "{line}");
     }
+    let commented = crate::parse(&[], &[("ETCD_NAME".to_owned(), "m1 # first".to_owned())]);
+    let Ok(crate::Action::Run(_, records)) = commented else { panic!("{commented:?}") };
+    assert!(format!("{records:?}").contains("a comment needs its own line"), "{records:?}");
     let retention = config("--auto-compaction-retention=1s --auto-compaction-mode=revision").retention;
     assert_eq!(retention, Some(Retention::Revisions(1_000_000_000)), "as in etcd");
 }

@@ -87,7 +87,7 @@ async fn the_hosts_file_takes_precedence_over_dns() {
     let hosts = [("10.0.0.7", "node1.here"), ("10.0.0.7", "node1"), ("10.0.0.8", "node2")];
     let hosts = hosts.map(|(address, name)| (address.parse().unwrap(), name.to_owned())).to_vec();
     let records = &[("7.0.0.10.in-addr.arpa", "other.example"), ("node2", "10.0.0.9"), ("node3", "10.0.0.9")];
-    let names = Names { hosts: hosts, servers: serve(records).await };
+    let names = Names { hosts, servers: serve(records).await };
     for (address, name, expected) in [
         ("10.0.0.7", "node1", true),
         ("10.0.0.7", "*.here", true),

@@ -70,9 +70,9 @@ fn the_unit_is_valid_and_its_sandbox_is_in_effect() {
         "install -d -o etcd /srv/wal
          echo 'DAEMON_ARGS=--enable-pprof --wal-dir /srv/wal --log-outputs systemd/journal' >>/etc/default/etcd
          systemctl start etcd
-         etcdctl put name joe; etcdctl defrag; etcdctl snapshot save backup.db
-         journalctl -u etcd | grep -q 'ready to serve client requests'",
+         etcdctl put name joe; etcdctl defrag; etcdctl snapshot save backup.db",
     );
+    system.retry("journalctl -u etcd | grep -q 'ready to serve client requests'");
     assert_eq!(host.status("http://127.0.0.1:2379/debug/pprof/profile?seconds=1", 30), 200);
     let process = system.run("cd /proc/$(systemctl show etcd --value -p MainPID); cat status mounts");
     for line in ["NoNewPrivs:\t1", "Seccomp:\t2", "CapBnd:\t0000000000000000"] {
@@ -137,6 +137,15 @@ fn a_backup_that_was_restored_one_directory_too_high_is_not_ignored() {
     system.retry("journalctl -u etcd | grep -q 'give the directory above it'");
     system.run("echo ETCD_DATA_DIR=/var/lib/etcd >>/etc/default/etcd; systemctl restart etcd");
     assert_eq!(system.run("etcdctl get name"), "name\njoe\n");
+}
+
+#[test]
+fn a_start_above_the_default_directory_is_reported() {
+    let host = Host::isolated();
+    let system = System::boot("one", &host);
+    system.run(&format!("{INSTALL} ./quorate.deb; systemctl start etcd"));
+    system.run("echo ETCD_DATA_DIR=/var/lib/etcd >>/etc/default/etcd; systemctl restart etcd");
+    system.retry("journalctl -u etcd | grep -q 'starting empty.*/var/lib/etcd/default'");
 }
 
 /// Installs Debian's packages with changed settings, and writes a key. `prepare` runs before the first start.
