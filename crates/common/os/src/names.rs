@@ -1,4 +1,4 @@
-//! Resolves host names. All lookups of the product go through this module, so that they work in an empty image.
+//! Resolves host names. The product calls the system's resolver only here, so that lookups work in an empty image.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};

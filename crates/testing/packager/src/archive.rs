@@ -1,4 +1,4 @@
-//! Writes tar files in memory. Entries belong to root, whoever runs this program.
+//! Writes tar files in memory. All entries have the user id and the group id 0.
 
 use anyhow::Result;
 use flate2::Compression;

@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 use testkit::certificates::{self, Certificates};
 use testkit::{Cluster, Member, Process, command, http1, in_time, manual, our_program, project_root, until};
 use tokio::task::JoinSet;
@@ -20,8 +19,6 @@ const JOB: &str = "main-etcd";
 /// The numbers of further ports in the block of a cluster of three.
 const PROMETHEUS_PORT: u16 = 6;
 const TLS_PORT: u16 = 7;
-/// The pause between two rounds of requests to a member.
-const LOAD_PAUSE: Duration = Duration::from_millis(100);
 
 #[test]
 fn promtool_accepts_the_rules_and_their_tests() {
@@ -166,7 +163,6 @@ async fn send_requests(client: Client, is_stopped: Arc<AtomicBool>) {
         let range = |revision| RangeRequest { key: "key".into(), revision, ..Default::default() };
         client.range(range(0)).await.expect("a range");
         client.range(range(i64::MAX)).await.expect_err("the revision is in the future");
-        tokio::time::sleep(LOAD_PAUSE).await;
     }
 }
 
