@@ -172,17 +172,19 @@ impl<S: ReadAt> Image<S> {
         }
         let page_bytes = self.meta.page_bytes as u64;
         let offset = number * page_bytes;
-        let mut header = [0; PAGE_HEADER_BYTES];
-        self.source.read_at(offset, &mut header)?;
-        let run = u64::from(overflow(&header)) + 1;
+        let mut bytes = vec![0; self.meta.page_bytes];
+        self.source.read_at(offset, &mut bytes)?;
+        let run = u64::from(overflow(&bytes)) + 1;
         if run > self.meta.high_water - number {
             return Err(malformed(number, "it extends past the last page"));
         }
         if run * page_bytes > RUN_BYTES_MAX {
             return Err(malformed(number, "it is longer than 512 MiB"));
         }
-        let mut bytes = vec![0; (run * page_bytes) as usize];
-        self.source.read_at(offset, &mut bytes)?;
+        if run > 1 {
+            bytes.resize((run * page_bytes) as usize, 0);
+            self.source.read_at(offset + page_bytes, &mut bytes[self.meta.page_bytes..])?;
+        }
         Page::new(number, number, Bytes::from(bytes))
     }
 }

@@ -5,8 +5,9 @@
 
 use crate::page::{ELEMENT_BYTES, PAGE_HEADER_BYTES};
 
-/// The fill factor of a page. etcd uses the same for the key bucket when it defragments.
-const FILL_PERCENT: usize = 90;
+/// A page is closed only if at most one part in this many is padding. Until then it grows by overflow pages. Otherwise
+/// values of 4 KiB would take twice their size. bbolt splits a long page when it changes it.
+const PADDING_DIVISOR: usize = 16;
 
 /// Elements of a page are counted in 16 bits.
 const ELEMENTS_MAX: usize = u16::MAX as usize;
@@ -73,13 +74,15 @@ impl Shape {
     }
 
     fn is_full(&self, level: usize, size: usize) -> bool {
-        let limit = self.page_bytes * FILL_PERCENT / 100;
         // A branch has at least two children, however long their keys are. Otherwise the levels would never narrow to a
         // root.
         let least = if level == 0 { 1 } else { 2 };
         self.levels.get(level).is_some_and(|open| {
-            let too_long = PAGE_HEADER_BYTES + open.used_bytes + size > limit;
-            open.count >= least && (too_long || open.count == ELEMENTS_MAX)
+            let used_bytes = PAGE_HEADER_BYTES + open.used_bytes;
+            let run_bytes = used_bytes.next_multiple_of(self.page_bytes);
+            let padding = run_bytes - used_bytes;
+            let is_filled = size > padding && padding <= run_bytes / PADDING_DIVISOR;
+            open.count >= least && (is_filled || open.count == ELEMENTS_MAX)
         })
     }
 

@@ -21,6 +21,9 @@ const FREELIST_PAGE: u64 = 2;
 /// Value of a bucket without pairs: its header and an empty leaf page, inline.
 const EMPTY_BUCKET_BYTES: usize = BUCKET_HEADER_BYTES + PAGE_HEADER_BYTES;
 
+/// Pages are collected until they have this size, so that a sink needs no buffer of its own.
+const BATCH_BYTES: usize = 128 << 10;
+
 /// The first pass: takes the sizes of the pairs and counts pages.
 #[derive(Debug)]
 pub struct Planner {
@@ -123,8 +126,10 @@ impl Plan {
         self.high_water * self.page_bytes as u64
     }
 
-    /// Begins the second pass. Every byte goes to `sink`, in order, in pieces of whole pages.
+    /// Begins the second pass. Every byte goes to `sink`, in order, in pieces of whole pages. All but the first and the
+    /// last piece have at least 128 KiB.
     pub fn write<W: FnMut(&[u8]) -> io::Result<()>>(&self, mut sink: W) -> Result<Writer<W>, Error> {
+        let mut pages = Vec::new();
         for number in [0, 1] {
             let meta = Meta {
                 page_bytes: self.page_bytes,
@@ -134,14 +139,14 @@ impl Plan {
                 high_water: self.high_water,
                 transaction: number,
             };
-            sink(&meta.encode(number))?;
+            pages.extend(meta.encode(number));
         }
-        let mut freelist = header(FREELIST_PAGE, FLAG_FREELIST, 0, 0).to_vec();
-        freelist.resize(self.page_bytes, 0);
-        sink(&freelist)?;
+        push_empty_page(&mut pages, FREELIST_PAGE, FLAG_FREELIST, self.page_bytes);
+        sink(&pages)?;
         Ok(Writer {
             plan: self.clone(),
             sink,
+            batch: Vec::new(),
             next_page: FREELIST_PAGE + 1,
             open: None,
             done: BTreeMap::new(),
@@ -155,6 +160,8 @@ impl Plan {
 pub struct Writer<W> {
     plan: Plan,
     sink: W,
+    /// Complete pages that the sink has not received yet.
+    batch: Vec<u8>,
     next_page: u64,
     open: Option<(Vec<u8>, Tree)>,
     /// Finished buckets and their values in the root.
@@ -165,7 +172,7 @@ pub struct Writer<W> {
 impl<W: FnMut(&[u8]) -> io::Result<()>> Writer<W> {
     /// Begins the next bucket of the plan.
     pub fn bucket(&mut self, name: &[u8]) -> Result<(), Error> {
-        self.end_bucket()?;
+        self.end_bucket();
         check_name(name, self.done.contains_key(name))?;
         let tree = Tree::new(self.plan.page_bytes, self.next_page, 0);
         self.open = Some((name.to_vec(), tree));
@@ -179,24 +186,26 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Writer<W> {
             return Err(Error::PlanMismatch("more pairs than were planned".into()));
         }
         let (_, tree) = self.open.as_mut().ok_or_else(no_bucket)?;
-        tree.add(key, value, &mut self.sink)?;
+        tree.add(key, value, &mut self.batch)?;
         self.pairs += 1;
+        if self.batch.len() >= BATCH_BYTES {
+            (self.sink)(&self.batch)?;
+            self.batch.clear();
+        }
         Ok(())
     }
 
     /// Writes the root. The image is complete when this returns without an error.
     pub fn finish(mut self) -> Result<(), Error> {
-        self.end_bucket()?;
+        self.end_bucket();
         let mut tree = Tree::new(self.plan.page_bytes, self.next_page, ELEMENT_IS_BUCKET);
         for (name, value) in &self.done {
-            tree.add(name, value, &mut self.sink)?;
+            tree.add(name, value, &mut self.batch)?;
         }
-        let (root, high_water) = match tree.finish(&mut self.sink)? {
+        let (root, high_water) = match tree.finish(&mut self.batch) {
             Some(page) => (page, tree.shape.next_page()),
             None => {
-                let mut page = header(self.next_page, FLAG_LEAF, 0, 0).to_vec();
-                page.resize(self.plan.page_bytes, 0);
-                (self.sink)(&page)?;
+                push_empty_page(&mut self.batch, self.next_page, FLAG_LEAF, self.plan.page_bytes);
                 (self.next_page, self.next_page + 1)
             }
         };
@@ -207,14 +216,12 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Writer<W> {
                 self.plan.pairs, self.plan.high_water, actual.pairs, actual.high_water
             )));
         }
-        Ok(())
+        Ok((self.sink)(&self.batch)?)
     }
 
-    fn end_bucket(&mut self) -> Result<(), Error> {
-        let Some((name, mut tree)) = self.open.take() else {
-            return Ok(());
-        };
-        let root = tree.finish(&mut self.sink)?;
+    fn end_bucket(&mut self) {
+        let Some((name, mut tree)) = self.open.take() else { return };
+        let root = tree.finish(&mut self.batch);
         self.next_page = tree.shape.next_page();
         // Root page and sequence; no root page means that an (empty) leaf page follows.
         let mut value = root.unwrap_or(0).to_le_bytes().to_vec();
@@ -223,7 +230,6 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Writer<W> {
             value.extend(header(0, FLAG_LEAF, 0, 0));
         }
         self.done.insert(name, value);
-        Ok(())
     }
 }
 
@@ -238,7 +244,6 @@ struct Tree {
     flags: u32,
     last_key: Vec<u8>,
     closed: Vec<Closed>,
-    page: Vec<u8>,
 }
 
 /// The buffered elements of a page that is not full yet.
@@ -259,27 +264,26 @@ impl Tree {
             flags,
             last_key: Vec::new(),
             closed: Vec::new(),
-            page: Vec::new(),
         }
     }
 
-    fn add(&mut self, key: &[u8], value: &[u8], sink: &mut impl FnMut(&[u8]) -> io::Result<()>) -> Result<(), Error> {
+    fn add(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
         if key <= &self.last_key[..] {
             return Err(Error::Refused("keys are not in order".into()));
         }
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
         self.shape.add(key.len(), value.len(), &mut self.closed);
-        self.emit(sink)?;
+        self.emit(out);
         self.put(0, key, value.len() as u64, value);
         Ok(())
     }
 
     /// Emits the open pages and returns the number of the root; `None` if nothing was added.
-    fn finish(&mut self, sink: &mut impl FnMut(&[u8]) -> io::Result<()>) -> Result<Option<u64>, Error> {
+    fn finish(&mut self, out: &mut Vec<u8>) -> Option<u64> {
         let root = self.shape.finish(&mut self.closed);
-        self.emit(sink)?;
-        Ok(root)
+        self.emit(out);
+        root
     }
 
     fn put(&mut self, level: usize, key: &[u8], number: u64, value: &[u8]) {
@@ -293,48 +297,57 @@ impl Tree {
     }
 
     /// Emits the closed pages and adds each to its parent. The root's parent is never emitted.
-    fn emit(&mut self, sink: &mut impl FnMut(&[u8]) -> io::Result<()>) -> Result<(), Error> {
-        for closed in std::mem::take(&mut self.closed) {
+    fn emit(&mut self, out: &mut Vec<u8>) {
+        for index in 0..self.closed.len() {
+            let closed = self.closed[index];
             let mut full = std::mem::take(&mut self.open[closed.level]);
-            self.encode(&full, closed);
-            sink(&self.page)?;
+            self.encode(&full, closed, out);
             let first_key_bytes = full.elements[0].0 as usize;
-            full.data.truncate(first_key_bytes);
-            self.put(closed.level + 1, &full.data, closed.page, &[]);
+            self.put(closed.level + 1, &full.data[..first_key_bytes], closed.page, &[]);
+            // The next page of this level reuses the buffers.
+            full.elements.clear();
+            full.data.clear();
+            self.open[closed.level] = full;
         }
-        Ok(())
+        self.closed.clear();
     }
 
-    /// Lays out one page, overflow included, in `self.page`.
-    fn encode(&mut self, full: &OpenPage, closed: Closed) {
+    /// Appends one page, overflow included, to `out`.
+    fn encode(&self, full: &OpenPage, closed: Closed, out: &mut Vec<u8>) {
         let is_leaf = closed.level == 0;
         let flags = if is_leaf { FLAG_LEAF } else { FLAG_BRANCH };
         let count = u16::try_from(full.elements.len()).expect("the element count of a page fits in 16 bits");
-        self.page.clear();
+        let start = out.len();
         let overflow = (closed.run - 1) as u32;
-        self.page.extend(header(closed.page, flags, count, overflow));
-        let mut data_start = PAGE_HEADER_BYTES + full.elements.len() * ELEMENT_BYTES;
+        out.extend(header(closed.page, flags, count, overflow));
+        let mut data_start = out.len() + full.elements.len() * ELEMENT_BYTES;
         for (key_bytes, number) in &full.elements {
             // Positions count from the element itself.
-            let position = (data_start - self.page.len()) as u32;
+            let position = (data_start - out.len()) as u32;
             if is_leaf {
-                self.page.extend(self.flags.to_le_bytes());
-                self.page.extend(position.to_le_bytes());
-                self.page.extend(key_bytes.to_le_bytes());
-                self.page.extend((*number as u32).to_le_bytes());
+                out.extend(self.flags.to_le_bytes());
+                out.extend(position.to_le_bytes());
+                out.extend(key_bytes.to_le_bytes());
+                out.extend((*number as u32).to_le_bytes());
                 data_start += *key_bytes as usize + *number as usize;
             } else {
-                self.page.extend(position.to_le_bytes());
-                self.page.extend(key_bytes.to_le_bytes());
-                self.page.extend(number.to_le_bytes());
+                out.extend(position.to_le_bytes());
+                out.extend(key_bytes.to_le_bytes());
+                out.extend(number.to_le_bytes());
                 data_start += *key_bytes as usize;
             }
         }
-        self.page.extend_from_slice(&full.data);
-        let run_bytes = closed.run as usize * self.page_bytes;
-        assert!(self.page.len() <= run_bytes, "the page fits in its planned size");
-        self.page.resize(run_bytes, 0);
+        out.extend_from_slice(&full.data);
+        let end = start + closed.run as usize * self.page_bytes;
+        assert!(out.len() <= end, "the page fits in its planned size");
+        out.resize(end, 0);
     }
+}
+
+fn push_empty_page(out: &mut Vec<u8>, number: u64, flags: u16, page_bytes: usize) {
+    let end = out.len() + page_bytes;
+    out.extend(header(number, flags, 0, 0));
+    out.resize(end, 0);
 }
 
 fn check_name(name: &[u8], is_taken: bool) -> Result<(), Error> {

@@ -129,12 +129,29 @@ fn many_buckets_make_the_root_a_tree() {
 }
 
 #[test]
-fn pages_are_filled_to_nine_tenths() {
-    let pairs = pairs(50_000, 200, false);
-    let payload: usize = pairs.iter().map(|(key, value)| 16 + key.len() + value.len()).sum();
-    let size = plan(&vec![("key", pairs)], 4096).size_bytes() as f64;
-    let fill = payload as f64 / size;
-    assert!((0.84..0.9).contains(&fill), "{fill}");
+fn values_of_any_size_need_little_padding() {
+    for value_bytes in [10, 300, 1024, 2048, 4096, 8192, 65_536, 1 << 20] {
+        let mut planner = Planner::new();
+        planner.bucket(b"key").unwrap();
+        (0..50_000).try_for_each(|_| planner.entry(17, value_bytes)).unwrap();
+        let fill = (50_000 * (16 + 17 + value_bytes)) as f64 / planner.finish().size_bytes() as f64;
+        assert!(fill > 0.92, "{fill} with values of {value_bytes} bytes");
+    }
+}
+
+#[test]
+fn the_sink_receives_large_pieces_of_bounded_size() {
+    let buckets = vec![("key", pairs(5000, 3000, false))];
+    let mut sizes = Vec::new();
+    let sink = |bytes: &[u8]| {
+        sizes.push(bytes.len());
+        Ok(())
+    };
+    let mut writer = plan(&buckets, 4096).write(sink).unwrap();
+    writer.bucket(b"key").unwrap();
+    buckets[0].1.iter().try_for_each(|(key, value)| writer.entry(key, value)).unwrap();
+    writer.finish().unwrap();
+    assert!(sizes[1..sizes.len() - 1].iter().all(|size| (128 << 10..256 << 10).contains(size)), "{sizes:?}");
 }
 
 #[test]

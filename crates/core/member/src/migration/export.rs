@@ -32,8 +32,6 @@ pub const ARCHIVE: &str = "before-export";
 const STAGED: &str = ".staged";
 /// The database until it is committed.
 const STAGED_DATABASE: &str = "member/snap/db.staged";
-/// The size of the writes to the database.
-const WRITE_BYTES: usize = 1 << 20;
 
 /// What [`stage`] has written.
 pub struct Staged<D: Disk> {
@@ -200,20 +198,16 @@ fn write_database<D: Disk>(disk: &D, plan: &ImagePlan<Overlay<D>>, report: &dyn 
     }
     let file = files::create(disk, STAGED_DATABASE)?;
     let meter = Meter::begin("writing", needed, report);
-    let (mut buffer, mut offset) = (Vec::new(), 0);
+    let mut offset = 0;
     let written = plan.write(&mut |bytes| {
-        buffer.extend_from_slice(bytes);
+        file.write_at(offset, &[bytes])?;
+        offset += bytes.len() as u64;
         meter.add(bytes.len());
-        if buffer.len() >= WRITE_BYTES {
-            file.write_at(offset, &[&buffer])?;
-            offset += buffer.len() as u64;
-            buffer.clear();
-        }
         Ok(())
     });
     written.map_err(|error| match error {
         WriteError::Sink(error) => at(STAGED_DATABASE)(error),
         WriteError::Fault(fault) => fault.into(),
     })?;
-    file.write_at(offset, &[&buffer]).and_then(|()| file.sync()).map_err(at(STAGED_DATABASE))
+    file.sync().map_err(at(STAGED_DATABASE))
 }
