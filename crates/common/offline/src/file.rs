@@ -15,7 +15,7 @@ const HASH_BYTES: u64 = 32;
 /// The image size is a multiple of this, the smallest disk sector size.
 const SECTOR_BYTES: u64 = 512;
 /// The buffer size for hashing.
-const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 256 << 10;
 
 /// The image in a file, excluding its optional trailing hash.
 #[derive(Debug)]
@@ -39,9 +39,14 @@ impl Backup {
         Ok(Backup { file, image_bytes, hash: Some(hash) })
     }
 
-    /// Verifies the image against its hash. Returns false if the file has no hash.
-    pub(crate) fn check_hash(&self, path: &Path) -> Result<bool, Error> {
-        let Some(expected) = self.hash else { return Ok(false) };
+    /// Whether the file ends with a hash.
+    pub(crate) fn has_hash(&self) -> bool {
+        self.hash.is_some()
+    }
+
+    /// Verifies the image against its hash, if it has one.
+    pub(crate) fn check_hash(&self, path: &Path) -> Result<(), Error> {
+        let Some(expected) = self.hash else { return Ok(()) };
         let mut hasher = Context::new(&SHA256);
         let mut buffer = vec![0; READ_BYTES];
         let mut offset = 0;
@@ -58,7 +63,7 @@ impl Backup {
             let text = format!("expected sha256 [{}], got [{}]", numbers(&expected), numbers(found));
             return Err(Error::Refused(text));
         }
-        Ok(true)
+        Ok(())
     }
 }
 

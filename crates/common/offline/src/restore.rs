@@ -7,11 +7,14 @@
 //! The rename commits the restore. A failed restore removes its files; those of a killed one are removed by the next
 //! restore into the same directories. The data directory itself is not renamed, because it may be a mount point. With
 //! `--wal-dir`, `member/log` is a symlink to `WAL-DIR/log`.
+//!
+//! A second thread verifies the hash of the backup meanwhile. The rename waits for its result.
 
 mod wal_dir;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use disk::{Disk, OsDisk};
 use member::boot::dirs;
@@ -82,8 +85,30 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     check_free(data_dir)?;
     let wal_dir = wal_dir(flags)?;
     let explain = |error| foreign::explain(&flags.snapshot, error);
-    let source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.lock_timeout).map_err(explain)?;
+    let mut source = Source::open(&flags.snapshot, flags.skip_hash_check, flags.lock_timeout).map_err(explain)?;
 
+    let unverified = source.unverified.take();
+    let (verified, staged) = thread::scope(|scope| {
+        let verifier = scope.spawn(|| unverified.map_or(Ok(()), |backup| backup.check_hash(&flags.snapshot)));
+        let staged = stage(flags, source, cluster, bump, wal_dir);
+        (verifier.join().expect("hashing does not panic"), staged)
+    });
+    // A wrong hash is reported first, because it explains any other error.
+    verified.map_err(explain)?;
+    let (partial, disk, restored) = staged?;
+    partial.finish(&disk)?;
+    Ok(restored)
+}
+
+/// Writes the member into the staging directory.
+fn stage(
+    flags: &Restore,
+    source: Source,
+    cluster: Cluster,
+    bump: i64,
+    wal_dir: Option<PathBuf>,
+) -> Result<(Partial, OsDisk, Restored), Error> {
+    let data_dir = &flags.data_dir;
     let partial = Partial::begin(data_dir, wal_dir, flags.lock_timeout)?;
     let mut disk = OsDisk::new(&partial.path).map_err(Error::file("mkdir", &partial.path))?;
     if let Some(dir) = &partial.wal_dir {
@@ -99,8 +124,8 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     };
     let identity = Identity { member_id: cluster.me, cluster_id: cluster.id };
     let settings = Settings { member_id: cluster.me, cluster_id: cluster.id, ..Settings::default() };
-    let store = member::boot::restore(&disk, identity, image, &beginning, settings).map_err(|fault| match fault {
-        member::Fault::Store(fault) => explain(fault.into()),
+    let store = member::boot::restore(&disk, identity, &*image, &beginning, settings).map_err(|fault| match fault {
+        member::Fault::Store(fault) => foreign::explain(&flags.snapshot, fault.into()),
         other => Error::Member(other),
     })?;
     if let Some(dir) = &partial.wal_dir {
@@ -111,8 +136,7 @@ pub fn restore(flags: &Restore) -> Result<Restored, Error> {
     }
     guard::place(&disk)?;
     let view = store.view();
-    partial.finish(&disk)?;
-    Ok(Restored { cluster, revision: view.revision(), compacted: view.compacted() })
+    Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted() }))
 }
 
 /// Refuses a data directory that is not empty.
@@ -146,17 +170,19 @@ struct Partial {
     path: PathBuf,
     /// The separate log directory, if any.
     wal_dir: Option<WalDir>,
-    /// This restore created the data directory.
-    is_new: bool,
+    /// The directories that this restore created, children before their parents.
+    created: Vec<PathBuf>,
     _lock: disk::DirectoryLock,
 }
 
 impl Partial {
     fn begin(data_dir: &Path, wal_dir: Option<PathBuf>, lock_timeout: LockTimeout) -> Result<Partial, Error> {
-        let is_new = !data_dir.exists();
+        let missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
+        let dirs = [Some(data_dir), wal_dir.as_deref().and_then(Path::parent)].into_iter().flatten();
+        let created = dirs.flat_map(|dir| dir.ancestors().take_while(missing)).map(Path::to_owned).collect();
         let lock = lock(data_dir, lock_timeout)?;
         let path = data_dir.join(PARTIAL);
-        let mut partial = Partial { data_dir: data_dir.to_owned(), path, wal_dir: None, is_new, _lock: lock };
+        let mut partial = Partial { data_dir: data_dir.to_owned(), path, wal_dir: None, created, _lock: lock };
         // Another restore may have finished since this was checked without the lock.
         check_free(data_dir)?;
         if partial.path.exists() {
@@ -174,7 +200,7 @@ impl Partial {
             dir.unmark()?;
         }
         fs::rename(&from, &to).map_err(Error::file("rename", &from))?;
-        self.is_new = false;
+        self.created.clear();
         if let Some(dir) = self.wal_dir.take() {
             dir.keep();
         }
@@ -189,8 +215,8 @@ impl Drop for Partial {
         let _ = fs::remove_dir_all(&self.path);
         // Remove the log directory before the lock is released.
         self.wal_dir = None;
-        if self.is_new {
-            let _ = fs::remove_dir(&self.data_dir);
+        for dir in &self.created {
+            let _ = fs::remove_dir(dir);
         }
     }
 }

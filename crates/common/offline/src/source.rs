@@ -7,6 +7,7 @@
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use disk::{Disk, OsDisk, Overlay};
 use member::migration;
@@ -29,37 +30,40 @@ pub(crate) struct Source {
     state: State,
     /// The log entries that `state` has not applied.
     entries: Vec<raft::Entry>,
+    /// The backup, if the caller must verify its hash.
+    pub(crate) unverified: Option<Arc<Backup>>,
 }
 
 enum State {
-    Image(Backup),
+    Image(Arc<Backup>),
     Member(Box<Locked<Overlay>>),
 }
 
 impl Source {
-    /// Opens the source, and verifies the hash of a backup.
+    /// Opens the source. Refuses a backup without a hash.
     pub(crate) fn open(path: &Path, skip_hash_check: bool, lock_timeout: LockTimeout) -> Result<Source, Error> {
         let database = match Location::of(path) {
             Location::Member(dir) => return Source::of_member(&dir, lock_timeout),
             Location::Image(database) => database,
         };
         fs::File::open(&database).map_err(Error::file("open", &database))?;
-        let backup = open_image(&database, lock_timeout)?;
+        let backup = Arc::new(open_image(&database, lock_timeout)?);
         if database != path {
             // This is an etcd data directory. Its database has no hash.
-            let applied = snapshot::position(&backup)?.applied;
+            let applied = snapshot::position(&*backup)?.applied;
             let disk = OsDisk::new(path).map_err(Error::file("open", path))?;
             let (_, entries) = migration::entries_after(&disk, applied)?;
-            return Ok(Source { state: State::Image(backup), entries });
+            return Ok(Source { state: State::Image(backup), entries, unverified: None });
         }
-        if !skip_hash_check && !backup.check_hash(&database)? {
+        if !skip_hash_check && !backup.has_hash() {
             let mut text = "snapshot missing hash but --skip-hash-check=false".to_owned();
-            if snapshot::position(&backup).is_err_and(|fault| fault.to_string().contains("truncated")) {
+            if snapshot::position(&*backup).is_err_and(|fault| fault.to_string().contains("truncated")) {
                 text += &format!("\n{} is truncated: copy it again, or use another backup", path.display());
             }
             return Err(Error::Refused(text));
         }
-        Ok(Source { state: State::Image(backup), entries: Vec::new() })
+        let unverified = (!skip_hash_check).then(|| backup.clone());
+        Ok(Source { state: State::Image(backup), entries: Vec::new(), unverified })
     }
 
     fn of_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Source, Error> {
@@ -73,11 +77,11 @@ impl Source {
             )));
         }
         recovered.entries.retain(|entry| entry.index > applied);
-        Ok(Source { state: State::Member(Box::new(locked)), entries: recovered.entries })
+        Ok(Source { state: State::Member(Box::new(locked)), entries: recovered.entries, unverified: None })
     }
 
     /// Returns the image with all entries applied. Temporary files are written to `disk`.
-    pub(crate) fn into_image(self, disk: &OsDisk) -> Result<Backup, Error> {
+    pub(crate) fn into_image(self, disk: &OsDisk) -> Result<Arc<Backup>, Error> {
         let image = match self.state {
             State::Image(backup) => backup,
             State::Member(locked) => write(&locked.store.view(), &disk.root().join(IMAGE))?,
@@ -85,11 +89,11 @@ impl Source {
         if self.entries.is_empty() {
             return Ok(image);
         }
-        let reader = snapshot::Reader::open(&image)?;
+        let reader = snapshot::Reader::open(&*image)?;
         let (applied, term) = (reader.metadata().applied, reader.metadata().term);
         let conf_state = reader.metadata().roster.conf_state().clone();
         let mut store = Store::create(disk.clone(), SCRATCH, Settings::default())?;
-        store.install(&image, applied, term, conf_state)?;
+        store.install(&*image, applied, term, conf_state)?;
         for entries in self.entries.chunks(BATCH) {
             let entries: Vec<Entry> = entries.iter().map(entry).collect();
             store.apply(&entries, &|_| false)?;
@@ -109,16 +113,13 @@ fn entry(entry: &raft::Entry) -> Entry {
 }
 
 /// Writes a View as an image.
-fn write<D: Disk>(view: &View<D>, path: &PathBuf) -> Result<Backup, Error> {
+fn write<D: Disk>(view: &View<D>, path: &PathBuf) -> Result<Arc<Backup>, Error> {
     let created = fs::OpenOptions::new().read(true).write(true).create_new(true).open(path);
-    let file = created.map_err(Error::file("open", path))?;
-    let mut writer = std::io::BufWriter::new(&file);
-    let written = view.image()?.write(&mut |bytes| writer.write_all(bytes));
+    let mut file = created.map_err(Error::file("open", path))?;
+    let written = view.image()?.write(&mut |bytes| file.write_all(bytes));
     written.map_err(|error| match error {
         WriteError::Sink(source) => Error::file("write", path)(source),
         WriteError::Fault(fault) => fault.into(),
     })?;
-    writer.flush().map_err(Error::file("write", path))?;
-    drop(writer);
-    Backup::new(file, path)
+    Backup::new(file, path).map(Arc::new)
 }

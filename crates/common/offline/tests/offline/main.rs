@@ -222,10 +222,11 @@ fn refuses(change: impl FnOnce(&mut Vec<u8>), skip_hash_check: bool, why: &str) 
     fs::write(&path, bytes).unwrap();
     let message = status(&path, None).unwrap_err().to_string();
     assert!(message.starts_with("snapshot file integrity check failed."), "{message}");
-    let data = dir.path().join("data");
-    let refused = restore(&Restore { skip_hash_check, ..flags(&path, data.clone()) }).unwrap_err().to_string();
+    let parent = dir.path().join("new");
+    let (data, wal_dir) = (parent.join("a/data"), Some(parent.join("b/wal")));
+    let refused = restore(&Restore { skip_hash_check, wal_dir, ..flags(&path, data) }).unwrap_err().to_string();
     assert!(refused.contains(why), "{refused}");
-    assert!(!data.exists(), "nothing is left behind");
+    assert!(!parent.exists(), "nothing is left behind");
 }
 
 #[test]
@@ -236,6 +237,8 @@ fn damaged_and_foreign_files_are_refused() {
         bytes[at + 50] ^= 1;
     };
     refuses(flip, false, "expected sha256 [");
+    // The hash is also reported if the damage stops the restore first.
+    refuses(|bytes| bytes[..8192].fill(0), false, "expected sha256 [");
     refuses(|bytes| bytes.truncate(bytes.len() / 2), false, "missing hash");
     refuses(|bytes| bytes.truncate(bytes.len() / 2), false, "is truncated: copy it again");
     refuses(|bytes| bytes.truncate(bytes.len() / 2), true, "the file is truncated");
