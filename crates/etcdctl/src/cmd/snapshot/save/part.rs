@@ -4,17 +4,25 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use tokio::fs::{File, OpenOptions};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, BufWriter};
+use tokio::task::JoinHandle;
 
 use crate::fail::{Exit, Failure, Result};
 use crate::process::system_error;
 
 /// A snapshot contains all keys, so only the owner may read it.
 const MODE: u32 = 0o600;
+/// Smaller chunks are collected, because each write is passed to another thread.
+const BUFFER_BYTES: usize = 128 << 10;
+/// A background sync starts after this many bytes, so that the disk works during the download.
+const SYNC_BYTES: usize = 16 << 20;
 
 /// A file with the suffix `.part`. Removed on drop, unless it was renamed.
 pub struct Part {
-    file: File,
+    file: BufWriter<File>,
+    /// The latest background sync, and the bytes written since it began.
+    syncing: Option<JoinHandle<io::Result<()>>>,
+    unsynced_bytes: usize,
     path: PathBuf,
     target: PathBuf,
 }
@@ -33,7 +41,7 @@ impl Part {
             let path = path.display();
             failed(format!("could not open {path} (open {path}: {})", system_error(&error)))
         })?;
-        Ok(Part { file, path, target })
+        Ok(Part { file: BufWriter::with_capacity(BUFFER_BYTES, file), syncing: None, unsynced_bytes: 0, path, target })
     }
 
     /// The temporary path, for messages.
@@ -44,7 +52,28 @@ impl Part {
     /// Appends bytes. An error may come from an earlier write.
     pub async fn write(&mut self, bytes: &[u8]) -> std::result::Result<(), String> {
         let written = self.file.write_all(bytes).await;
-        written.map_err(|error| self.error("write", &error))
+        written.map_err(|error| self.error("write", &error))?;
+        self.unsynced_bytes += bytes.len();
+        if self.unsynced_bytes >= SYNC_BYTES && self.syncing.as_ref().is_none_or(JoinHandle::is_finished) {
+            self.begin_sync().await.map_err(|error| self.error("sync", &error))?;
+        }
+        Ok(())
+    }
+
+    async fn begin_sync(&mut self) -> io::Result<()> {
+        self.end_sync().await?;
+        let file = self.file.get_ref().try_clone().await?;
+        self.syncing = Some(tokio::spawn(async move { file.sync_data().await }));
+        self.unsynced_bytes = 0;
+        Ok(())
+    }
+
+    /// Waits for the background sync. Its result matters, because a later sync would not repeat its error.
+    async fn end_sync(&mut self) -> io::Result<()> {
+        match self.syncing.take() {
+            Some(syncing) => syncing.await?,
+            None => Ok(()),
+        }
     }
 
     /// Makes the data durable.
@@ -52,7 +81,7 @@ impl Part {
         // Only a flush reports an error of the last write.
         let flushed = self.file.flush().await;
         flushed.map_err(|error| failed(format!("could not write snapshot: {}", self.error("write", &error))))?;
-        let synced = self.file.sync_all().await;
+        let synced = self.end_sync().await.and(self.file.get_ref().sync_all().await);
         synced.map_err(|error| failed(format!("could not fsync snapshot: {}", self.error("sync", &error))))
     }
 
