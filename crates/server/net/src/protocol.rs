@@ -68,9 +68,9 @@ pub(super) async fn detect(tls_mode: &TlsMode, socket: Socket, rejections: &Reje
     Ok(Accepted { stream, first, is_http2 })
 }
 
-/// Enables TCP keepalive, as Go's listeners do. Otherwise a client whose machine lost power would keep its connection
-/// and its watches.
-fn enable_keepalive(socket: &Socket) -> io::Result<()> {
+/// Enables TCP keepalive, as Go's listeners and dialers do. Otherwise a client whose machine lost power would keep its
+/// connection and its watches, and a leader would wait long for such a member to acknowledge a snapshot.
+pub(crate) fn enable_keepalive(socket: &Socket) -> io::Result<()> {
     let Socket::Tcp(stream) = socket else { return Ok(()) };
     sockopt::set_tcp_keepidle(stream, PROBE_INTERVAL)?;
     sockopt::set_tcp_keepintvl(stream, PROBE_INTERVAL)?;

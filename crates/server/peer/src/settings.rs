@@ -26,7 +26,8 @@ pub struct Timeouts {
     pub write: Duration,
     /// The interval between probes.
     pub probe: Duration,
-    /// The timeout for a stalled snapshot transfer, and for its response. It is long because both ends wait for disks.
+    /// The timeout for a stalled snapshot transfer, and for the response to a small one. It is long because both ends
+    /// wait for disks.
     pub snapshot: Duration,
 }
 

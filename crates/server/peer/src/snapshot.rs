@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::Method;
@@ -30,7 +30,9 @@ use syntax::hex;
 /// The capacity of the queue between the network and the thread that produces or stores a body.
 const PIECES_MAX: usize = 8;
 /// The largest piece that the sender puts into that queue.
-const PIECE_BYTES: usize = 128 * 1024;
+const PIECE_BYTES: usize = 256 * 1024;
+/// The receiver syncs and verifies the whole body before it responds. It is assumed to be at least this fast.
+const VERIFIED_BYTES_PER_SECOND_MIN: u64 = 8 << 20;
 
 /// Sends a snapshot of the current state in the background, unless one is already being sent to this peer.
 pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Message) {
@@ -107,9 +109,10 @@ async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message)
             http_client::read_response(&url, response).await
         });
         // The connection's write timeout applies while the body is sent. The response timeout starts afterwards.
+        let timeout = response_timeout(transport.timeouts.snapshot, size_bytes);
         let (status, _, text) = tokio::select! {
             response = &mut response => response?,
-            _ = &mut done => match tokio::time::timeout(transport.timeouts.snapshot, response).await {
+            _ = &mut done => match tokio::time::timeout(timeout, response).await {
                 Ok(response) => response?,
                 Err(_) => return Err(PostError::Timeout),
             },
@@ -119,6 +122,11 @@ async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message)
     posted.await?;
     writer.await.map_err(|error| SendError::Create(io::Error::other(error)))?;
     Ok((index, size_bytes))
+}
+
+/// How long the receiver of a body of `size_bytes` may take to respond.
+pub(super) fn response_timeout(base: Duration, size_bytes: u64) -> Duration {
+    base + Duration::from_secs(size_bytes / VERIFIED_BYTES_PER_SECOND_MIN)
 }
 
 /// Produces the body on a thread that may block. An error is sent through the queue and aborts the request.

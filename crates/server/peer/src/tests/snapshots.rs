@@ -38,6 +38,12 @@ async fn a_truncated_snapshot_is_never_delivered() {
     one.expect(Event::SnapshotSent(2, false)).await;
 }
 
+#[test]
+fn the_receiver_has_more_time_to_verify_a_larger_snapshot() {
+    let seconds = |size_bytes| crate::snapshot::response_timeout(Duration::from_secs(120), size_bytes).as_secs();
+    assert_eq!([1 << 20, 1 << 30, 20 << 30].map(seconds), [120, 248, 2680]);
+}
+
 /// The body of a request with a complete snapshot at index 42.
 fn snapshot_body(to: &Node) -> Vec<u8> {
     let mut snap = message(MessageKind::Snap, 1, to.id, 0);
