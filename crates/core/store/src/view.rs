@@ -264,12 +264,7 @@ impl<D: Disk> View<D> {
 
     /// Prepares an image of this view: etcd's database file. Reads all rows once; writing it reads them again.
     pub fn image(&self) -> Result<ImagePlan<D>, Fault> {
-        self.image_paced(&mut || {})
-    }
-
-    /// Like [`View::image`], but calls `pace` after each row, so that the caller can pause.
-    pub fn image_paced(&self, pace: &mut dyn FnMut()) -> Result<ImagePlan<D>, Fault> {
-        let plan = snapshot::Plan::new(self.metadata(), self.records().inspect(|_| pace()))?;
+        let plan = snapshot::Plan::new(self.metadata(), self.records())?;
         Ok(ImagePlan { view: self.clone(), plan })
     }
 

@@ -12,6 +12,8 @@ pub struct Client {
     pub common_name: Option<String>,
     /// Whether it may list the members without a user. Patroni does that through the gateway before it logs in.
     pub may_list_members: bool,
+    /// Whether it calls through the JSON gateway.
+    pub uses_gateway: bool,
 }
 
 impl Client {
@@ -21,6 +23,7 @@ impl Client {
             address: stream.peer().map(|address| address.ip()),
             common_name: handle.settings().client_cert_auth.then(|| stream.common_name()).flatten(),
             may_list_members: false,
+            uses_gateway: false,
         }
     }
 }

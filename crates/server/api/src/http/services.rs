@@ -23,7 +23,8 @@ pub(super) fn gateway(handle: &Handle, client: &Client, http: HttpHandler) -> Ga
     let handle = handle.clone();
     let limits = client_limits(handle.settings());
     // As in etcd, only a token identifies a client of the gateway.
-    let client = Client { address: client.address, common_name: None, may_list_members: client.common_name.is_some() };
+    let may_list_members = client.common_name.is_some();
+    let client = Client { address: client.address, common_name: None, may_list_members, uses_gateway: true };
     Gateway::new(limits.message_bytes_max, log_ignored, move || {
         let (near, far) = tokio::io::duplex(DUPLEX_BYTES);
         let (handle, client) = (handle.clone(), client.clone());

@@ -6,6 +6,7 @@
 use super::answer::{status_of, without_code};
 use super::need::{ErrorStyle, Need, Rule};
 use super::streams::{Messages, Requests, Responses};
+use crate::client::Client;
 use bytes::Bytes;
 use grpc::{Answer, Code, Status};
 use node::access::{Access, Credentials, Freshness, lasting};
@@ -25,12 +26,12 @@ pub(super) type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> 
 #[derive(Clone, Copy)]
 pub(super) struct Gate<'a> {
     access: Access<'a>,
-    address: &'a Option<IpAddr>,
+    client: &'a Client,
 }
 
 impl<'a> Gate<'a> {
-    pub(super) fn new(access: Access<'a>, address: &'a Option<IpAddr>) -> Gate<'a> {
-        Gate { access, address }
+    pub(super) fn new(access: Access<'a>, client: &'a Client) -> Gate<'a> {
+        Gate { access, client }
     }
 
     /// Serves a call with one request and one response.
@@ -150,7 +151,12 @@ impl<'a> Permit<'a> {
 
     /// The client's address, or `None` on a unix socket.
     pub(super) fn address(&self) -> Option<IpAddr> {
-        *self.gate.address
+        self.gate.client.address
+    }
+
+    /// Whether the client calls through the JSON gateway.
+    pub(super) fn uses_gateway(&self) -> bool {
+        self.gate.client.uses_gateway
     }
 
     /// The token of the request, to forward it to the leader.

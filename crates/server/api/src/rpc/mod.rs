@@ -82,7 +82,7 @@ impl Router {
 
     fn gate<'a>(&'a self, metadata: &'a Metadata) -> Gate<'a> {
         let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
-        Gate::new(access, &self.client.address)
+        Gate::new(access, &self.client)
     }
 
     /// Admits a unary call and starts it. This is not `async`, to keep the request out of the future of every call.
@@ -103,7 +103,7 @@ impl Router {
                 match credentials(metadata, &self.client) {
                     Credentials::None if self.client.may_list_members && path == path::MEMBER_LIST => {
                         let access = Access { handle: &self.handle, credentials: Credentials::MemberListCertificate };
-                        start(Gate::new(access, &self.client.address), message)
+                        start(Gate::new(access, &self.client), message)
                     }
                     Credentials::None => start(self.gate(metadata), message),
                     // A login has no caller, and must not keep its message while it waits.

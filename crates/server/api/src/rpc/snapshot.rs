@@ -1,39 +1,40 @@
 //! `etcdserverpb.Maintenance.Snapshot`: the member's state as etcd's database file, then its SHA-256.
 //!
 //! ```text
-//!   View ── blocking thread: image, SHA-256 ──▶ bounded queue ──▶ client
+//!   View ── thread: image ──▶ queue ── thread: SHA-256, encoding ──▶ queue ──▶ client
 //! ```
 //!
-//! The image is generated from one immutable View while it is sent. Writes continue meanwhile and take precedence.
-//! Memory holds a few pieces, however large the state is.
-
-mod throttle;
+//! The image is generated from one immutable View while it is sent, as fast as the client reads. Writes continue
+//! meanwhile. Memory holds a few pieces, however large the state is.
 
 use super::answer::{blocking, encoded, exit_on_fault, status_of};
 use super::gate::Permit;
 use super::streams::Responses;
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
-use grpc::{Code, Limits, Status};
-use member::ids::Index;
+use grpc::{Code, Status};
 use node::Unavailable;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
-use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{io, thread};
 use store::ImagePlan;
 use store::auth::Operation;
 use store::roster::storage_version;
 use store::snapshot::WriteError;
-use throttle::Throttle;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
-/// Bytes of the image in one response, as in etcd. Sending it delays other clients of the edge thread.
-const PIECE_BYTES: usize = 32 * 1024;
-/// The capacity of the queue to the client.
-const PIECES_MAX: usize = 32;
-/// The limit on concurrent snapshots. Each occupies a thread until it is sent.
+/// The most bytes of the image in one response. Sending it delays other clients of the edge thread.
+const PIECE_BYTES: usize = 256 << 10;
+/// The same for the gateway, as in etcd. A response is one line of JSON there, and some readers limit lines to 64 KiB.
+const GATEWAY_PIECE_BYTES: usize = 32 << 10;
+/// The capacity of each queue.
+const PIECES_MAX: usize = 4;
+/// The limit on concurrent snapshots. Each occupies two threads until it is sent.
 const SNAPSHOTS_MAX: usize = 8;
+/// A snapshot is cancelled if its client reads nothing for this long, because its View keeps deleted files on the disk.
+/// Clients that upload the snapshot while they read it can pause for minutes.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 static SLOTS: Semaphore = Semaphore::const_new(SNAPSHOTS_MAX);
 
@@ -42,33 +43,33 @@ pub(super) async fn snapshot(
     _: SnapshotRequest,
     outbound: Responses<'_>,
 ) -> Result<(), Status> {
-    let handle = permit.handle();
     let slot = SLOTS.try_acquire().map_err(|_| status_of(&Unavailable::TooManyRequests.into()))?;
     let started = Instant::now();
     let view = permit.view(Operation::Admin).await.map_err(|error| status_of(&error))?;
     let version = storage_version(view.roster().cluster_version()).unwrap_or_default().to_owned();
     let _reading = node::metrics::InFlight::reading();
-    let handle = handle.clone();
-    let mut throttle = Throttle::new(move || handle.view().applied());
     // The blocking threads hold the slot, because they outlive a cancelled call.
-    let (plan, throttle, slot) = blocking(move || (view.image_paced(&mut || throttle.pace()), throttle, slot)).await;
+    let (plan, slot) = blocking(move || (view.image(), slot)).await;
     let plan = plan.unwrap_or_else(|fault| exit_on_fault(&fault));
     let total = plan.size_bytes();
     tracing::info!("total-bytes" = total, "storage-version" = version, "sending database snapshot to client");
 
-    let (pieces, mut queue) = mpsc::channel(PIECES_MAX);
+    let piece_bytes = if permit.uses_gateway() { GATEWAY_PIECE_BYTES } else { PIECE_BYTES };
+    let (responses, mut queue) = mpsc::channel(PIECES_MAX);
     let writer = tokio::task::spawn_blocking(move || {
         let _slot = slot;
-        write(&plan, &pieces, throttle)
+        // The second thread is not from the pool, which paused snapshots could otherwise exhaust.
+        thread::scope(|scope| {
+            let (pieces, unhashed) = mpsc::channel(PIECES_MAX);
+            let encoder = thread::Builder::new().name("snapshot".to_owned());
+            encoder.spawn_scoped(scope, || encode(unhashed, total, &version, &responses))?;
+            write(&plan, piece_bytes, &pieces);
+            io::Result::Ok(())
+        })
     });
-    let mut remaining_bytes = total;
-    while let Some(blob) = queue.recv().await {
-        // The hash follows the last byte of the image.
-        remaining_bytes = remaining_bytes.saturating_sub(blob.len() as u64);
-        // A client that has stopped reading must not pin the View indefinitely.
-        let ready = timeout(Limits::default().stall_timeout, outbound.ready()).await;
-        ready.map_err(|_| Status::canceled())??;
-        outbound.send(encoded(&SnapshotResponse { header: None, remaining_bytes, blob, version: version.clone() }))?;
+    while let Some(response) = queue.recv().await {
+        unless_stalled(outbound.ready()).await?;
+        outbound.send(response)?;
     }
     let written = writer.await.map_err(|error| Status::new(Code::Internal, error.to_string()))?;
     written.map_err(|error| Status::new(Code::Unknown, error.to_string()))?;
@@ -76,37 +77,54 @@ pub(super) async fn snapshot(
     Ok(())
 }
 
-/// Queues the image in pieces, then its hash. Returns early if the client disconnects.
-fn write(
-    plan: &ImagePlan<disk::OsDisk>,
-    pieces: &mpsc::Sender<Bytes>,
-    mut throttle: Throttle<impl Fn() -> Index>,
-) -> io::Result<()> {
-    let disconnected = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client has ended the call");
-    let mut hash = Context::new(&SHA256);
-    let mut piece = Vec::with_capacity(PIECE_BYTES);
-    let written = plan.write(&mut |mut bytes| {
-        while !bytes.is_empty() {
-            let (now, later) = bytes.split_at(bytes.len().min(PIECE_BYTES - piece.len()));
-            piece.extend_from_slice(now);
-            bytes = later;
-            if piece.len() == PIECE_BYTES {
-                hash.update(&piece);
-                let full = std::mem::replace(&mut piece, Vec::with_capacity(PIECE_BYTES));
-                throttle.exclude(|| pieces.blocking_send(full.into())).map_err(disconnected)?;
-                throttle.pace();
-            }
-        }
-        Ok(())
-    });
-    match written {
-        Ok(()) => {}
-        Err(WriteError::Sink(error)) => return Err(error),
+/// Waits until the client is `ready` for another response, for at most [`STALL_TIMEOUT`].
+async fn unless_stalled(ready: impl Future<Output = Result<(), Status>>) -> Result<(), Status> {
+    timeout(STALL_TIMEOUT, ready).await.unwrap_or_else(|_| {
+        tracing::warn!(timeout = ?STALL_TIMEOUT, "cancelled a database snapshot because its client has stopped reading");
+        Err(Status::canceled())
+    })
+}
+
+/// Queues the image in pieces. Returns early if the call has ended.
+fn write(plan: &ImagePlan<disk::OsDisk>, piece_bytes: usize, pieces: &mpsc::Sender<Bytes>) {
+    let send = |piece| pieces.blocking_send(piece).map_err(|_| io::ErrorKind::BrokenPipe.into());
+    match plan.write(&mut |bytes| bytes.chunks(piece_bytes).map(Bytes::copy_from_slice).try_for_each(send)) {
+        Ok(()) | Err(WriteError::Sink(_)) => {}
         Err(WriteError::Fault(fault)) => exit_on_fault(&fault),
     }
-    if !piece.is_empty() {
+}
+
+/// Queues a response for each piece of an image of `total` bytes, then one with its hash. Returns early if the call has
+/// ended. An incomplete image gets no hash.
+fn encode(mut pieces: mpsc::Receiver<Bytes>, total: u64, version: &str, responses: &mpsc::Sender<Bytes>) {
+    let send = |remaining_bytes, blob| {
+        let response = SnapshotResponse { header: None, remaining_bytes, blob, version: version.to_owned() };
+        responses.blocking_send(encoded(&response)).is_ok()
+    };
+    let (mut hash, mut remaining_bytes) = (Context::new(&SHA256), total);
+    while let Some(piece) = pieces.blocking_recv() {
         hash.update(&piece);
-        pieces.blocking_send(piece.into()).map_err(disconnected)?;
+        remaining_bytes = remaining_bytes.saturating_sub(piece.len() as u64);
+        if !send(remaining_bytes, piece) {
+            return;
+        }
     }
-    pieces.blocking_send(hash.finish().as_ref().to_vec().into()).map_err(disconnected)
+    if remaining_bytes == 0 {
+        send(0, Bytes::copy_from_slice(hash.finish().as_ref()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_may_pause_for_minutes_but_not_for_ever() {
+        let pause = async |minutes: u64| {
+            tokio::time::sleep(Duration::from_secs(minutes * 60)).await;
+            Ok(())
+        };
+        assert!(unless_stalled(pause(9)).await.is_ok());
+        assert_eq!(unless_stalled(pause(11)).await.unwrap_err().code(), Status::canceled().code());
+    }
 }

@@ -28,6 +28,7 @@ async fn snapshot(member: &Single) -> Vec<u8> {
     while let Some(line) = lines.next().await {
         assert!(line["result"].is_object(), "{line}");
         let blob = line["result"]["blob"].as_str().unwrap_or_default();
+        assert!(blob.len() < 60_000, "a line fits a buffer of 64 KiB");
         file.extend(BASE64_STANDARD.decode(blob).expect("base64"));
     }
     file
