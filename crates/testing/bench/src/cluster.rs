@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use proto::etcdserverpb::{RangeResponse, StatusRequest, StatusResponse};
+use proto::etcdserverpb::{MemberAddRequest, MemberAddResponse, RangeResponse, StatusRequest, StatusResponse};
 use proto::methods::path;
 use testkit::Ports;
 
@@ -29,6 +29,14 @@ const PORTS_PER_MEMBER: usize = 3;
 /// The polling interval for a restarted member.
 const RESTART_POLL: Duration = Duration::from_millis(1);
 
+/// How long a restarted member may take to answer.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A cluster is idle if it uses at most this many cores for one interval. Waiting for that ends after the timeout.
+const IDLE_CORES_MAX: f64 = 0.15;
+const IDLE_INTERVAL: Duration = Duration::from_millis(200);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// One running member.
 struct Member {
     pid: u32,
@@ -49,7 +57,7 @@ pub struct Shape {
 pub struct Cluster {
     members: Vec<Member>,
     directory: PathBuf,
-    ports: Ports,
+    ports: Vec<Ports>,
     /// The command line of each member.
     pub commands: Vec<String>,
 }
@@ -62,16 +70,51 @@ impl Cluster {
         let ports =
             Ports::reserve_at_least(u16::try_from(shape.members * PORTS_PER_MEMBER).context("too many members")?);
         started::make_directory(directory)?;
-        let mut cluster = Self { members: Vec::new(), directory: directory.to_owned(), ports, commands: Vec::new() };
+        let mut cluster =
+            Self { members: Vec::new(), directory: directory.to_owned(), ports: vec![ports], commands: Vec::new() };
         let security = if shape.is_secured { Some(Security::new(directory)?) } else { None };
         let tls = security.as_ref().map(Security::client).transpose()?;
-        for planned in plan(program, shape.members, directory, &cluster.ports, security.as_ref(), extra) {
-            let pid = started::spawn(&mut planned.command(), &planned.log)?;
-            cluster.commands.push(format!("{} {}", program.display(), planned.arguments.join(" ")));
-            cluster.members.push(Member { pid, endpoint: Endpoint::new(planned.endpoint(), tls.clone()), planned });
+        for planned in plan(program, shape.members, directory, &cluster.ports[0], security.as_ref(), extra) {
+            cluster.spawn(Endpoint::new(planned.endpoint(), tls.clone()), planned)?;
         }
         cluster.wait_until_ready()?;
         Ok(cluster)
+    }
+
+    fn spawn(&mut self, endpoint: Endpoint, planned: testkit::Member) -> Result<()> {
+        let pid = started::spawn(&mut planned.command(), &planned.log)?;
+        self.commands.push(format!("{} {}", planned.program.display(), planned.arguments.join(" ")));
+        self.members.push(Member { pid, endpoint, planned });
+        Ok(())
+    }
+
+    /// Adds a learner to a cluster without TLS and starts it, without waiting for it. Returns its member id.
+    pub fn add_learner(&mut self, program: &Path, extra: &[String]) -> Result<u64> {
+        let name = format!("m{}", self.members.len() + 1);
+        let (directory, ports) = (self.directory.join(&name), Ports::reserve());
+        std::fs::create_dir(&directory).with_context(|| format!("creating {}", directory.display()))?;
+        let mut planned = plan(program, 1, &directory, &ports, None, extra).remove(0);
+        self.ports.push(ports);
+        planned.name.clone_from(&name);
+        let all = self.members.iter().map(|member| &member.planned).chain([&planned]);
+        let pairs = all.map(testkit::Member::pair).collect::<Vec<_>>().join(",");
+        planned.flags(&["--name", &name, "--initial-cluster", &pairs, "--initial-cluster-state", "existing"]);
+        let request = MemberAddRequest { peer_urls: vec![planned.peer_url()], is_learner: true };
+        let added: MemberAddResponse = load::call(self.endpoint(0), path::MEMBER_ADD, &request)?;
+        self.spawn(Endpoint::new(planned.endpoint(), None), planned)?;
+        Ok(added.member.context("a reply without the added member")?.id)
+    }
+
+    /// Waits for background work to end, so that its CPU time is not attributed to the next load.
+    pub fn settle(&self) {
+        let began = Instant::now();
+        while began.elapsed() < IDLE_TIMEOUT {
+            let before = self.process_seconds();
+            thread::sleep(IDLE_INTERVAL);
+            if self.process_seconds() - before <= IDLE_CORES_MAX * IDLE_INTERVAL.as_secs_f64() {
+                return;
+            }
+        }
     }
 
     fn wait_until_ready(&self) -> Result<()> {
@@ -107,8 +150,10 @@ impl Cluster {
         loop {
             match probe(&self.members[index].endpoint) {
                 Ok(answer) => return Ok((began.elapsed(), answer)),
-                Err(error) if began.elapsed() > START_TIMEOUT => {
-                    return Err(error.context(format!("no response after {START_TIMEOUT:?}\n{}", self.log_tail(index))));
+                Err(error) if began.elapsed() > RESTART_TIMEOUT => {
+                    return Err(
+                        error.context(format!("no response after {RESTART_TIMEOUT:?}\n{}", self.log_tail(index)))
+                    );
                 }
                 Err(_) => self.check_alive()?,
             }
@@ -157,6 +202,11 @@ impl Cluster {
     /// Resident bytes of each member.
     pub fn resident_bytes(&self) -> Vec<u64> {
         self.members.iter().filter_map(|member| machine::resident_bytes(member.pid)).collect()
+    }
+
+    /// The highest number of resident bytes of each member since its start.
+    pub fn peak_bytes(&self) -> Vec<u64> {
+        self.members.iter().filter_map(|member| machine::peak_bytes(member.pid)).collect()
     }
 
     /// Bytes all members have written to disk.

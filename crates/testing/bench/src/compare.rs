@@ -18,16 +18,18 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::cluster::{self, Cluster, Shape};
+use crate::costs::{self, Costs};
 use crate::figure::{
-    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, RESTART, ROWS, Row, Sample, Setup, Side, To, V2, lines,
+    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, RESTART, ROWS, Row, SIZE, Sample, Setup, Side, To, V2, lines,
 };
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
-use crate::machine::{self, Machine};
+use crate::machine::Machine;
 use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
-use crate::{backup, failover, logins, report, restart, v2};
+use crate::workloads::GROUPS;
+use crate::{backup, failover, logins, report, restart, size, v2};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -38,7 +40,7 @@ const OTHER_CORES_MAX: f64 = 0.1;
 /// A measurement that starts its own cluster: its name, its function and a formatter for its result.
 type Standalone = (&'static str, fn(&Path, &Path, &Plan) -> Result<Measurement>, fn(&Measurement) -> String);
 
-const STANDALONE: [Standalone; 5] = [
+const STANDALONE: [Standalone; 6] = [
     (RESTART, restart::measure, |m| {
         format!("first read {:.1} ms  resident {:?} bytes", m.first_read_us / 1e3, m.resident_after)
     }),
@@ -50,6 +52,7 @@ const STANDALONE: [Standalone; 5] = [
     (BACKUP, backup::measure, |m| {
         format!("snapshot {:.1} s  restore {:.1} s", m.snapshot_us / 1e6, m.restore_us / 1e6)
     }),
+    (SIZE, size::measure, |_| "both members have the same data".to_owned()),
 ];
 
 /// The samples, problems and metadata of a run.
@@ -63,16 +66,12 @@ struct Findings {
 }
 
 impl Plan {
-    fn wants(&self, name: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|wanted| wanted == name)
-    }
-
     /// # Errors
     /// When the plan is invalid.
     pub fn check(&self) -> Result<()> {
         for name in &self.only {
-            let known: Vec<&str> =
-                ROWS.iter().map(|row| row.name).chain([MEMORY]).chain(STANDALONE.map(|(name, ..)| name)).collect();
+            let rows = ROWS.iter().map(|row| row.name).chain(GROUPS.iter().flat_map(|group| group.rows).copied());
+            let known: Vec<&str> = rows.chain([MEMORY]).chain(STANDALONE.map(|(name, ..)| name)).collect();
             ensure!(known.contains(&name.as_str()), "unknown load {name:?}; the loads are {}", known.join(", "));
         }
         for program in [&self.ours, &self.etcd] {
@@ -92,7 +91,7 @@ pub fn run(plan: &Plan) -> Result<bool> {
     let machine = Machine::here(&plan.directory);
     // Record this first, because the programs may be rebuilt during the run.
     let with_v2 = plan.etcd_v2.as_deref().filter(|_| plan.wants(V2)).map(|program| (Side::Etcd, program));
-    let origin = Origin::of(Side::BOTH.map(|side| (side, plan.program(side))).into_iter().chain(with_v2))?;
+    let origin = Origin::of(plan.sides().map(|side| (side, plan.program(side))).chain(with_v2))?;
     let keyspace = Rc::new(Keyspace::new(plan.keys, plan.value_bytes));
     let mut findings = Findings::default();
     for round in 1..=plan.rounds {
@@ -101,14 +100,23 @@ pub fn run(plan: &Plan) -> Result<bool> {
             if !has_memory && !ROWS.iter().any(|row| row.setup == setup && plan.wants(row.name)) {
                 continue;
             }
-            for side in Side::BOTH {
+            for side in plan.sides() {
                 if let Err(error) = one_cluster(plan, &keyspace, round, side, setup, &mut findings) {
                     findings.problem(round, side, "cluster", &format!("{error:#}"));
                 }
             }
         }
+        for group in GROUPS.iter().filter(|group| group.rows.iter().any(|row| plan.wants(row))) {
+            for side in plan.sides() {
+                let directory = plan.cluster_directory(round, side, group.name);
+                let mut report = |row, measurement| findings.row(round, side, row, measurement);
+                if let Err(error) = group.measure(plan.program(side), &directory, plan, &mut report) {
+                    findings.problem(round, side, group.name, &format!("{error:#}"));
+                }
+            }
+        }
         for (name, measure, describe) in &STANDALONE {
-            for side in Side::BOTH.into_iter().filter(|_| plan.wants(name)) {
+            for side in plan.sides().filter(|_| plan.wants(name)) {
                 let program = match (*name, side, &plan.etcd_v2) {
                     (V2, _, None) => continue,
                     (V2, Side::Etcd, Some(program)) => program,
@@ -134,6 +142,7 @@ pub fn run(plan: &Plan) -> Result<bool> {
         let result = json!({
             "machine": machine, "rounds": plan.rounds, "members": plan.members, "keys": plan.keys,
             "value_bytes": plan.value_bytes, "fill": plan.fill, "measured_seconds": plan.measured.as_secs_f64(),
+            "scale": plan.scale, "backup_mib": plan.backup_mib, "size_gib": plan.size_gib,
             "origin": origin, "figures": lines, "findings": findings,
         });
         let text = serde_json::to_string_pretty(&result).context("writing JSON")?;
@@ -150,6 +159,24 @@ impl Findings {
         let problem = format!("round {round}, {side:?}, {load}: {reason}");
         eprintln!("{problem}");
         self.problems.push(problem);
+    }
+
+    /// Prints and records the result of a row.
+    fn row(&mut self, round: usize, side: Side, name: &'static str, measurement: Measurement) {
+        let Measurement { rate, p50_us, p99_us, server_us_per_request, load_us_per_request, .. } = measurement;
+        let line = if measurement.resident_peak.is_empty() {
+            format!(
+                "{:>9}/s  p50 {:.2} ms  p99 {:.2} ms  servers {server_us_per_request:.1} us  \
+                 load {load_us_per_request:.1} us",
+                report::thousands(rate as u64),
+                p50_us / 1e3,
+                p99_us / 1e3
+            )
+        } else {
+            format!("peak {:?} bytes", measurement.resident_peak)
+        };
+        println!("round {round}  {side:<5?} {name:<20} {line}");
+        self.sample(round, side, name, measurement);
     }
 
     fn sample(&mut self, round: usize, side: Side, load: &'static str, measurement: Measurement) {
@@ -204,18 +231,7 @@ fn one_cluster(
     }
     for row in rows {
         match measure(&cluster, keyspace, &plan.load(row), row.to) {
-            Ok(measurement) => {
-                let Measurement { rate, p50_us, p99_us, server_us_per_request, .. } = measurement;
-                let rate = report::thousands(rate as u64);
-                let name = row.name;
-                println!(
-                    "round {round}  {side:<5?} {name:<20} {rate:>9}/s  p50 {:.2} ms  p99 {:.2} ms  \
-                     servers {server_us_per_request:.1} us",
-                    p50_us / 1e3,
-                    p99_us / 1e3
-                );
-                findings.sample(round, side, row.name, measurement);
-            }
+            Ok(measurement) => findings.row(round, side, row.name, measurement),
             Err(error) => findings.problem(round, side, row.name, &format!("{error:#}")),
         }
         cluster.check_alive()?;
@@ -251,23 +267,17 @@ pub fn measure(cluster: &Cluster, keyspace: &Rc<Keyspace>, load: &Load, to: To) 
     };
     let endpoints = [cluster.endpoint(target).clone()];
     let revision = || cluster::revision(cluster.endpoint(leader));
-    let costs = || Costs {
-        servers: cluster.process_seconds(),
-        load: machine::process_seconds(std::process::id()).unwrap_or(0.0),
-        all: machine::busy_seconds().unwrap_or(0.0),
-        written: cluster.written_bytes() as f64,
-    };
 
     let resident_before = cluster.resident_bytes();
     let revision_before = revision()?;
-    let (before, began) = (costs(), std::time::Instant::now());
+    let (before, began) = (Costs::of(cluster), std::time::Instant::now());
     let outcome = load::run(&endpoints, keyspace, load)?;
-    let (spent, took) = (costs().since(&before), began.elapsed().as_secs_f64());
+    let (spent, took) = (Costs::of(cluster).since(&before), began.elapsed().as_secs_f64());
     if load.kind == Kind::Put {
         check_revisions(&outcome, revision()? - revision_before)?;
     }
     ensure!(cluster.leader()? == leader, "the leader changed under the load");
-    let mut measurement = measurement(outcome, &spent, took);
+    let mut measurement = costs::measurement(outcome, &spent, took);
     let put = measurement.answered as f64 * keyspace.pair_bytes() * cluster.commands.len() as f64;
     if load.kind == Kind::Put && put > 0.0 {
         measurement.written_per_byte = spent.written / put;
@@ -285,44 +295,6 @@ fn check_revisions(outcome: &Outcome, grown: i64) -> Result<()> {
         bail!("{answered} puts were sent and the revision grew by {grown}: writes were applied twice");
     }
     Ok(())
-}
-
-/// CPU time in seconds, and the bytes that the servers wrote.
-struct Costs {
-    servers: f64,
-    load: f64,
-    all: f64,
-    written: f64,
-}
-
-impl Costs {
-    fn since(&self, before: &Self) -> Self {
-        Self {
-            servers: self.servers - before.servers,
-            load: self.load - before.load,
-            all: self.all - before.all,
-            written: self.written - before.written,
-        }
-    }
-}
-
-fn measurement(outcome: Outcome, spent: &Costs, took: f64) -> Measurement {
-    let microseconds = |part| outcome.latencies.quantile(part).as_secs_f64() * 1e6;
-    let per_request = |seconds: f64| seconds * 1e6 / outcome.answered.max(1) as f64;
-    Measurement {
-        rate: outcome.rate(),
-        p50_us: microseconds(0.5),
-        p90_us: microseconds(0.9),
-        p99_us: microseconds(0.99),
-        p999_us: microseconds(0.999),
-        max_us: microseconds(1.0),
-        answered: outcome.answered,
-        server_us_per_request: per_request(spent.servers),
-        load_us_per_request: per_request(spent.load),
-        other_cores: ((spent.all - spent.servers - spent.load) / took).max(0.0),
-        failures: outcome.failures,
-        ..Measurement::default()
-    }
 }
 
 /// Warns if other processes were busy. This does not fail the run.
@@ -362,6 +334,9 @@ mod tests {
             keys: 10,
             value_bytes: 256,
             backup_mib: 1,
+            size_gib: 1,
+            scale: 1,
+            is_ours_only: false,
             fill: 10,
             only: vec![],
             extra: vec![],
@@ -390,6 +365,8 @@ mod tests {
         let plan = Plan { only: vec!["range".into()], ..plan() };
         assert!(plan.wants("range") && !plan.wants("put-leader"));
         assert!(self::plan().wants(MEMORY));
+        assert!(!self::plan().wants(SIZE));
+        assert!(Plan { only: vec![SIZE.into()], ..plan }.wants(SIZE));
     }
 
     #[test]
@@ -398,15 +375,5 @@ mod tests {
         assert!(check_revisions(&outcome(5, false), 4).unwrap_err().to_string().contains("lost"));
         assert!(check_revisions(&outcome(5, false), 6).unwrap_err().to_string().contains("twice"));
         assert!(check_revisions(&outcome(5, true), 6).is_ok(), "a failed put may have been applied");
-    }
-
-    #[test]
-    fn cpu_time_is_split_among_servers_load_and_other_processes() {
-        let spent = Costs { servers: 1.0, load: 0.5, all: 2.5, written: 0.0 };
-        let measurement = measurement(outcome(1_000_000, false), &spent, 2.0);
-        assert_eq!(measurement.server_us_per_request, 1.0);
-        assert_eq!(measurement.load_us_per_request, 0.5);
-        assert_eq!(measurement.other_cores, 0.5);
-        assert_eq!(measurement.rate, 0.0);
     }
 }

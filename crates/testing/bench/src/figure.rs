@@ -74,6 +74,9 @@ pub const LOGINS: &str = "logins";
 /// The name of the measurement of API version 2, which has its own cluster.
 pub const V2: &str = "v2";
 
+/// The name of the measurement of a large database, which runs only when it is named.
+pub const SIZE: &str = "size";
+
 const fn row(name: &'static str, kind: Kind, to: To, connections: usize, in_flight: usize) -> Row {
     Row { name, setup: Setup::Plain, kind, to, connections, in_flight }
 }
@@ -106,6 +109,8 @@ pub struct Measurement {
     pub rate: f64,
     /// The rates of a measurement with several kinds of requests.
     pub rates: BTreeMap<&'static str, f64>,
+    /// The figures of a measurement with many steps. Each name ends with its unit.
+    pub values: BTreeMap<&'static str, f64>,
     pub p50_us: f64,
     pub p90_us: f64,
     pub p99_us: f64,
@@ -138,6 +143,7 @@ pub struct Measurement {
     /// Resident bytes of each member, before (for memory: idle) and after.
     pub resident_before: Vec<u64>,
     pub resident_after: Vec<u64>,
+    pub resident_peak: Vec<u64>,
 }
 
 /// A measurement with its round, program and load.
@@ -192,14 +198,22 @@ pub struct Figure {
 
 /// Every figure, in the order of the table.
 #[rustfmt::skip]
-pub const FIGURES: [Figure; 45] = {
+pub const FIGURES: &[Figure] = {
     use {Goal::*, Unit::*};
     const fn figure(
         name: &'static str, load: &'static str, unit: Unit, goal: Option<Goal>, read: fn(&Measurement) -> f64,
     ) -> Figure {
         Figure { name, load, unit, goal, read }
     }
-    [
+    /// The servers' CPU time per operation of the figure above.
+    const fn cpu(load: &'static str, unit: Unit) -> Figure {
+        let read: fn(&Measurement) -> f64 = match unit {
+            Milliseconds => |m| m.server_us_per_request / 1e3,
+            _ => |m| m.server_us_per_request,
+        };
+        figure("  servers' CPU for each", load, unit, None, read)
+    }
+    &const { [
         figure("put to the leader, c10 m100", "put-leader", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("p99 of a put under that load", "put-leader", Milliseconds, Some(AtMost(0.5)), |m| m.p99_us / 1e3),
         figure("put to a follower, c10 m100", "put-follower", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
@@ -227,7 +241,8 @@ pub const FIGURES: [Figure; 45] = {
         figure("v2: set, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["set"]),
         figure("v2: get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["get"]),
         figure("v2: quorum get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["quorum get"]),
-        figure("restart to first read", RESTART, Milliseconds, Some(AtMost(0.5)), |m| m.first_read_us / 1e3),
+        figure("restart to first read", RESTART, Milliseconds, Some(AtMost(0.1)), |m| m.first_read_us / 1e3),
+        cpu(RESTART, Milliseconds),
         figure("resident, restarted", RESTART, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
         figure("leader killed: longest put", FAILOVER, Milliseconds, None, |m| m.longest_us / 1e3),
         figure("leader killed: failed puts", FAILOVER, Requests, None, |m| m.failed),
@@ -245,8 +260,48 @@ pub const FIGURES: [Figure; 45] = {
         figure("TLS: servers' CPU per put", "put-leader-tls", Microseconds, None, |m| m.server_us_per_request),
         figure("TLS: servers' CPU per range", "range-tls", Microseconds, None, |m| m.server_us_per_request),
         figure("servers' CPU per watch event", "watch-10", Microseconds, None, |m| m.server_us_per_request),
-    ]
+        figure("list 1,000 keys, 100 versions back", "old-list", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
+        cpu("old-list", Microseconds),
+        figure("get a key 20,000 versions back", "old-get", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
+        cpu("old-get", Microseconds),
+        figure("page through 50,000 keys, old revision", "pages", Milliseconds, None, |m| 1e3 / m.rate),
+        cpu("pages", Milliseconds),
+        figure("100 watches resume 60,000 back", "watch-resume", Milliseconds, Some(AtMost(0.5)), |m| 1e3 / m.rate),
+        cpu("watch-resume", Milliseconds),
+        figure("10,000 watchers reconnect", "watch-reconnect", Milliseconds, None, |m| 1e3 / m.rate),
+        cpu("watch-reconnect", Milliseconds),
+        figure("list 600 of 60,000 values of 4 KiB", "list", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        cpu("list", Microseconds),
+        figure("the same after a compaction", "list-compacted", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        cpu("list-compacted", Microseconds),
+        figure("txn of 4 KiB, 3 watchers with prev_kv", "txn-watched", PerSecond, Some(AtLeast(4.0)), |m| m.rate),
+        cpu("txn-watched", Microseconds),
+        figure("put 1 MiB", "put-large", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        cpu("put-large", Microseconds),
+        figure("get 1 MiB", "get-large", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        cpu("get-large", Microseconds),
+        figure("peak memory, 4 KiB and 1 MiB", "peak-memory", Megabytes, Some(AtMost(0.2)), highest_peak),
+        figure("size: fill", SIZE, Milliseconds, None, |m| m.values["fill ms"]),
+        figure("size: resident, filled", SIZE, Megabytes, None, |m| m.values["resident MB"]),
+        figure("size: peak, filled", SIZE, Megabytes, None, |m| m.values["peak MB"]),
+        figure("size: restart to first read", SIZE, Milliseconds, None, |m| m.values["restart ms"]),
+        figure("size: CPU of the restart", SIZE, Milliseconds, None, |m| m.values["restart CPU ms"]),
+        figure("size: resident, restarted", SIZE, Megabytes, None, |m| m.values["restarted resident MB"]),
+        figure("size: put p99", SIZE, Milliseconds, None, |m| m.values["put p99 ms"]),
+        figure("size: compaction", SIZE, Milliseconds, None, |m| m.values["compaction ms"]),
+        figure("size: put p99, compacting", SIZE, Milliseconds, None, |m| m.values["compacting put p99 ms"]),
+        figure("size: longest put, compacting", SIZE, Milliseconds, None, |m| m.values["compacting put max ms"]),
+        figure("size: second member catches up", SIZE, Milliseconds, None, |m| m.values["catch-up ms"]),
+        figure("size: servers' CPU for that", SIZE, Milliseconds, None, |m| m.values["catch-up CPU ms"]),
+        figure("size: peak, first member", SIZE, Megabytes, None, |m| m.values["first member's peak MB"]),
+        figure("size: peak, second member", SIZE, Megabytes, None, |m| m.values["second member's peak MB"]),
+    ] }
 };
+
+/// The highest peak of any member, in MB.
+fn highest_peak(measurement: &Measurement) -> f64 {
+    measurement.resident_peak.iter().max().map_or(0.0, |bytes| *bytes as f64 / 1e6)
+}
 
 /// The mean of byte counts, in MB.
 fn megabytes(bytes: &[u64]) -> f64 {
@@ -312,16 +367,18 @@ mod tests {
 
     #[test]
     fn every_figure_has_its_load() {
+        let grouped = || crate::workloads::GROUPS.iter().flat_map(|group| group.rows);
         for figure in FIGURES {
             assert!(
-                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS, V2].contains(&figure.load)
+                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS, V2, SIZE].contains(&figure.load)
+                    || grouped().any(|row| *row == figure.load)
                     || ROWS.iter().any(|row| row.name == figure.load),
                 "{}",
                 figure.load
             );
         }
-        for row in ROWS {
-            assert!(FIGURES.iter().any(|figure| figure.load == row.name), "{}", row.name);
+        for name in ROWS.iter().map(|row| row.name).chain(grouped().copied()) {
+            assert!(FIGURES.iter().any(|figure| figure.load == name), "{name}");
         }
     }
 

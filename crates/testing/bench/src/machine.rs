@@ -40,6 +40,11 @@ pub fn resident_bytes(pid: u32) -> Option<u64> {
     kilobytes(&fs::read_to_string(format!("/proc/{pid}/status")).ok()?, "VmRSS")
 }
 
+/// The highest number of resident bytes that a process has had.
+pub fn peak_bytes(pid: u32) -> Option<u64> {
+    kilobytes(&fs::read_to_string(format!("/proc/{pid}/status")).ok()?, "VmHWM")
+}
+
 /// The bytes that a process has written to disk, including those still in the page cache.
 pub fn written_bytes(pid: u32) -> Option<u64> {
     field(&fs::read_to_string(format!("/proc/{pid}/io")).ok()?, "write_bytes")?.parse().ok()

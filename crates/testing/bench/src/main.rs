@@ -4,6 +4,7 @@
 //!   main ──▶ compare ──▶ cluster ──▶ started        processes
 //!     │         │  │        └──────▶ security, auth certificates, users
 //!     │         │  ├───▶ restart, backup, failover, logins, v2, origin
+//!     │         │  ├───▶ workloads, size ──▶ dataset   history, large values
 //!     │         │  └───▶ figure ───▶ report         numbers
 //!     └──▶ load ◀┘
 //!           └──▶ request, keyspace, grpc, http2     bytes
@@ -17,6 +18,8 @@ mod auth;
 mod backup;
 mod cluster;
 mod compare;
+mod costs;
+mod dataset;
 mod failover;
 mod figure;
 mod grpc;
@@ -33,8 +36,10 @@ mod report;
 mod request;
 mod restart;
 mod security;
+mod size;
 mod started;
 mod v2;
+mod workloads;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -135,8 +140,11 @@ fn command() -> Command {
                 .arg(count("members", "3", "Members of each cluster"))
                 .arg(count("rounds", "5", "How many times each program is measured"))
                 .args([seconds.clone(), keys.clone(), value_bytes.clone()])
-                .arg(count("fill", "100000", "Puts before memory is measured, and keys before a member is restarted"))
+                .arg(count("fill", "100000", "Puts before memory is measured"))
                 .arg(count("backup-mib", "1024", "MiB of values in the member whose snapshots are measured"))
+                .arg(count("size-gib", "20", "GiB of values in the load size, which runs only with --only size"))
+                .arg(count("scale", "1", "Multiplies the keys, versions or revisions of the workloads and the restart"))
+                .arg(Arg::new("ours-only").long("ours-only").action(ArgAction::SetTrue).help("Do not measure etcd"))
                 .arg(option("only", "NAME", "Only this load (may be repeated)").action(ArgAction::Append))
                 .arg(
                     option("with", "FLAG", "An extra flag for every member of both programs (may be repeated)")
@@ -243,6 +251,9 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
         value_bytes: number(matches, "value-bytes"),
         fill: number(matches, "fill") as u64,
         backup_mib: number(matches, "backup-mib"),
+        size_gib: number(matches, "size-gib"),
+        scale: number(matches, "scale"),
+        is_ours_only: matches.get_flag("ours-only"),
         only: many(matches, "only"),
         extra: many(matches, "with"),
         directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),

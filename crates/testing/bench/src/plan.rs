@@ -3,6 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::figure::{SIZE, Side};
+
+/// The largest quota that etcd recommends.
+const QUOTA_BYTES_MIN: usize = 8 << 30;
+
 /// What to compare, and for how long.
 pub struct Plan {
     pub ours: PathBuf,
@@ -19,11 +24,35 @@ pub struct Plan {
     pub fill: u64,
     /// MiB of values in the member whose snapshots are measured.
     pub backup_mib: usize,
-    /// The names of the loads to run. Empty means all.
+    /// GiB of values in the load `size`.
+    pub size_gib: usize,
+    /// Multiplies the keys, versions or revisions on which the cost of a workload or a restart can depend.
+    pub scale: usize,
+    /// Whether etcd is skipped.
+    pub is_ours_only: bool,
+    /// The names of the loads to run. Empty means all but `size`.
     pub only: Vec<String>,
     /// Extra flags for every member of both programs.
     pub extra: Vec<String>,
     /// The parent of the clusters' directories.
     pub directory: PathBuf,
     pub json: Option<PathBuf>,
+}
+
+impl Plan {
+    /// Whether the load with this name runs.
+    pub fn wants(&self, name: &str) -> bool {
+        (self.only.is_empty() && name != SIZE) || self.only.iter().any(|wanted| wanted == name)
+    }
+
+    /// The programs that are measured, in order.
+    pub fn sides(&self) -> impl Iterator<Item = Side> {
+        Side::BOTH.into_iter().filter(|side| *side == Side::Ours || !self.is_ours_only)
+    }
+
+    /// The extra flags of a member that stores this many bytes of values. etcd's pages can be half empty.
+    pub fn flags_for(&self, value_bytes: usize) -> Vec<String> {
+        let quota = format!("--quota-backend-bytes={}", QUOTA_BYTES_MIN.max(3 * value_bytes));
+        [quota].into_iter().chain(self.extra.iter().cloned()).collect()
+    }
 }

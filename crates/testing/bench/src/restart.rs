@@ -1,8 +1,10 @@
 //! Measures how soon a killed member serves reads again.
 //!
-//! A single member is filled with keys, each put once. It is killed with SIGKILL and restarted on its data. The result
-//! is the time from the start of the process to the first successful linearizable range. The files are still in the
-//! page cache, for both programs.
+//! A single member is filled with keys, each put once. Txns would fill faster, but lengthen the log that etcd
+//! replays.
+//!
+//! The member is killed with SIGKILL and restarted on its data. The result is the time from the start of the process to
+//! the first successful linearizable range. The files are still in the page cache, for both programs.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -18,14 +20,18 @@ use crate::load::{self, Load};
 use crate::plan::Plan;
 use crate::request::Kind;
 
+const KEYS: usize = 450_000;
+const VALUE_BYTES: usize = 1 << 10;
+
 /// Fills one member of this program, kills it and restarts it.
 ///
 /// # Errors
 /// When filling or restarting fails, or data is lost.
 pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurement> {
-    let keyspace = Rc::new(Keyspace::new(plan.fill as usize, plan.value_bytes));
-    let mut cluster = Cluster::start(program, &Shape { members: 1, is_secured: false }, directory, &plan.extra)?;
-    let filled = load::run(&[cluster.endpoint(0).clone()], &keyspace, &Load::fill(Kind::Put, plan.fill))?;
+    let keys = KEYS * plan.scale;
+    let (keyspace, flags) = (Rc::new(Keyspace::new(keys, VALUE_BYTES)), plan.flags_for(keys * VALUE_BYTES));
+    let mut cluster = Cluster::start(program, &Shape { members: 1, is_secured: false }, directory, &flags)?;
+    let filled = load::run(&[cluster.endpoint(0).clone()], &keyspace, &Load::fill(Kind::Put, keys as u64))?;
     ensure!(filled.failures.is_empty(), "filling failed: {:?}", filled.failures);
     let revision = cluster::revision(cluster.endpoint(0))?;
     let resident_before = cluster.resident_bytes();
@@ -34,6 +40,7 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
     let number = keyspace.len() - 1;
     let request = RangeRequest { key: keyspace.key(number), ..Default::default() };
     let (took, first) = cluster.restart(0, |endpoint| load::call(endpoint, Kind::Range.path(), &request))?;
+    let server_us_per_request = cluster.process_seconds() * 1e6;
     check_first(&keyspace, number, revision, &first).map_err(|reason| anyhow!(reason))?;
     let everything = RangeRequest {
         key: b"\0".as_slice().into(),
@@ -50,7 +57,14 @@ pub fn measure(program: &Path, directory: &Path, plan: &Plan) -> Result<Measurem
     );
     let resident_after = cluster.resident_bytes();
     let first_read_us = took.as_secs_f64() * 1e6;
-    Ok(Measurement { first_read_us, resident_before, resident_after, answered: filled.answered, ..Default::default() })
+    Ok(Measurement {
+        first_read_us,
+        server_us_per_request,
+        resident_before,
+        resident_after,
+        answered: filled.answered,
+        ..Default::default()
+    })
 }
 
 /// Checks that the first reply reflects all acknowledged writes.
