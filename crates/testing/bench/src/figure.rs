@@ -129,6 +129,8 @@ pub struct Measurement {
     /// The time from a snapshot request until its file is on disk, and the time to restore it.
     pub snapshot_us: f64,
     pub restore_us: f64,
+    /// The CPU time of `etcdutl` for restoring.
+    pub restore_cpu_us: f64,
     /// The duration of a snapshot while clients write continuously.
     pub loaded_snapshot_us: f64,
     /// The p99 of puts while snapshots are taken, divided by the p99 without.
@@ -246,10 +248,13 @@ pub const FIGURES: &[Figure] = {
         figure("resident, restarted", RESTART, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
         figure("leader killed: longest put", FAILOVER, Milliseconds, None, |m| m.longest_us / 1e3),
         figure("leader killed: failed puts", FAILOVER, Requests, None, |m| m.failed),
-        figure("snapshot of 1 GiB", BACKUP, Milliseconds, None, |m| m.snapshot_us / 1e3),
-        figure("the same under write load", BACKUP, Milliseconds, None, |m| m.loaded_snapshot_us / 1e3),
+        figure("snapshot of 1 GiB", BACKUP, Milliseconds, Some(AtMost(0.77)), |m| m.snapshot_us / 1e3),
+        cpu(BACKUP, Milliseconds),
+        figure("snapshot under writes", BACKUP, Milliseconds, Some(AtMost(1.43)), |m| m.loaded_snapshot_us / 1e3),
+        figure("put p99 during snapshots", BACKUP, Milliseconds, Some(AtMost(1.0)), |m| m.p99_us / 1e3),
         figure("put p99 with / without snapshots", BACKUP, Times, None, |m| m.p99_beside_snapshots),
-        figure("restoring it", BACKUP, Milliseconds, None, |m| m.restore_us / 1e3),
+        figure("restoring it", BACKUP, Milliseconds, Some(AtMost(1.0)), |m| m.restore_us / 1e3),
+        figure("CPU, restoring it", BACKUP, Milliseconds, None, |m| m.restore_cpu_us / 1e3),
         figure("resident, restoring it", BACKUP, Megabytes, None, |m| megabytes(&m.resident_after)),
         figure("resident, idle, per member", MEMORY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_before)),
         figure("resident, filled, per member", MEMORY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
