@@ -316,6 +316,8 @@ fn megabytes(bytes: &[u64]) -> f64 {
 /// The computed values of one line of the result.
 #[derive(Clone, Debug, Serialize)]
 pub struct Line {
+    /// With the name, it identifies the line.
+    pub load: &'static str,
     pub name: &'static str,
     pub unit: Unit,
     /// The medians, followed by the values of all rounds.
@@ -339,8 +341,8 @@ pub fn lines(samples: &[Sample]) -> Vec<Line> {
         let (ours, etcd) = (median(&ours_rounds), median(&etcd_rounds));
         let ratio = ours.zip(etcd).filter(|(_, etcd)| *etcd > 0.0).map(|(ours, etcd)| ours / etcd);
         let met = figure.goal.zip(ratio).map(|(goal, ratio)| goal.is_met(ratio));
-        let (name, unit, goal) = (figure.name, figure.unit, figure.goal);
-        Line { name, unit, ours, etcd, ours_rounds, etcd_rounds, ratio, goal, met }
+        let Figure { name, load, unit, goal, .. } = *figure;
+        Line { load, name, unit, ours, etcd, ours_rounds, etcd_rounds, ratio, goal, met }
     };
     FIGURES.iter().map(line).filter(|line| line.ours.is_some() || line.etcd.is_some()).collect()
 }

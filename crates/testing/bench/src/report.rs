@@ -99,6 +99,7 @@ mod tests {
     #[test]
     fn columns_are_aligned() {
         let line = Line {
+            load: "put-leader",
             name: "put",
             unit: Unit::PerSecond,
             ours: Some(40_000.4),

@@ -30,7 +30,7 @@ async fn run(session: &mut Session<'_>) -> Result<()> {
     if session.plan.wants(RESUME) {
         let watch = |number| Watch { numbers: number..number + 1, start: first, prev_kv: false };
         let watches: Vec<Watch> = (0..KEYS).step_by(KEYS / 100).map(watch).collect();
-        resume(session, RESUME, &dataset, &watches, 1, 1).await?;
+        resume(session, RESUME, &dataset, &watches, 10, 100).await?;
     }
     if session.plan.wants(RECONNECT) {
         let mut rng = Rng::new(0);
