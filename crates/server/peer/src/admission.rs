@@ -120,7 +120,7 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %hex(from), "established TCP streaming connection with remote peer");
     let on_end = remote::on_stream_end(remote.clone(), transport.local.clone(), kind, outbox);
     let sent_bytes = remote.counters.sent_bytes.clone();
-    Ok(StreamBody::new(kind, inbox, transport.shared.clone(), transport.timeouts.heartbeat(), sent_bytes, on_end))
+    Ok(StreamBody::new(kind, inbox, transport.timeouts.heartbeat(), sent_bytes, on_end))
 }
 
 /// Whether `from` is unknown to a member that is the only voter. That member has committed every addition, so the peer

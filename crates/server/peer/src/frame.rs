@@ -9,16 +9,15 @@
 //! ```
 //!
 //! Numbers are big-endian. Type 1 is an append that continues the previous one in the same term, so both ends track
-//! term and index. It has no sender or receiver. Its encoded entries are the same for every follower, and
-//! [`SharedAppends`] caches the latest ones.
+//! term and index. It has no sender or receiver.
 //!
 //! A declared length is checked against its limit. No memory is allocated for it before the bytes arrive.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
 use raft::{Entry, Message, MessageKind};
 
 use super::chunks::Chunks;
@@ -30,8 +29,12 @@ pub const FRAME_BYTES_MAX: u64 = 512 * 1024 * 1024;
 pub const SNAPSHOT_MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The overhead per entry that counts towards a frame's size limit.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
-/// Encoded entries of at least this size are cached for the next follower, and sent without another copy.
-const SHARED_BYTES_MIN: usize = 16 * 1024;
+/// The data of an entry is sent without a copy if it has at least this size. It then takes an HTTP chunk of its own.
+const SHARED_BYTES_MIN: usize = 64 * 1024;
+/// The field of `raftpb.Message` that holds the entries.
+const ENTRIES: u32 = 7;
+/// The last field of `raftpb.Entry`.
+const DATA: u32 = 4;
 
 /// The type of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -112,54 +115,35 @@ impl Pieces {
         self.len += self.open.len() - before;
     }
 
-    fn push(&mut self, piece: Bytes) {
-        if piece.len() < SHARED_BYTES_MIN {
-            return self.write(piece.len(), |open| open.put(piece));
+    /// Writes entries as `raftpb.Entry`, each after the `prefix` for its encoded length.
+    fn write_entries(&mut self, entries: &[Entry], prefix: impl Fn(u64, &mut BytesMut)) {
+        let copied = entries.iter().filter(|entry| !is_shared(entry)).map(|entry| entry.data.len()).sum::<usize>();
+        self.open.reserve(copied + entries.len() * ENTRY_OVERHEAD_BYTES as usize);
+        for entry in entries {
+            self.write(0, |open| {
+                let head = wire::entry_head(entry);
+                if entry.data.is_empty() {
+                    prefix(head.encoded_len() as u64, open);
+                    return head.encode_raw(open);
+                }
+                prefix((head.encoded_len() + prost::encoding::bytes::encoded_len(DATA, &entry.data)) as u64, open);
+                head.encode_raw(open);
+                encode_key(DATA, WireType::LengthDelimited, open);
+                encode_varint(entry.data.len() as u64, open);
+                if !is_shared(entry) {
+                    open.extend_from_slice(&entry.data);
+                }
+            });
+            if is_shared(entry) {
+                self.ready.extend([self.open.split().freeze(), entry.data.clone()]);
+                self.len += entry.data.len();
+            }
         }
-        if !self.open.is_empty() {
-            self.ready.push_back(self.open.split().freeze());
-        }
-        self.len += piece.len();
-        self.ready.push_back(piece);
     }
 }
 
-/// Caches the encoded entries of the last large append, because a leader sends the same entries to every follower.
-///
-/// The key is the first index, the last index and the last term. By raft's log matching property, it identifies the
-/// entries.
-#[derive(Default)]
-pub(super) struct SharedAppends {
-    last: Mutex<Option<(EntriesKey, Bytes)>>,
-}
-
-type EntriesKey = (u64, u64, u64);
-
-impl SharedAppends {
-    fn encoded(&self, entries: &[Entry]) -> Bytes {
-        let size_bytes = entries.iter().map(|entry| 8 + entry.encoded_len()).sum::<usize>();
-        let (Some(first), Some(last), true) = (entries.first(), entries.last(), size_bytes >= SHARED_BYTES_MIN) else {
-            return encode_entries(entries, size_bytes);
-        };
-        let key = (first.index, last.index, last.term);
-        let cached = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some((_, bytes)) = cached.filter(|(cached, _)| *cached == key) {
-            return bytes;
-        }
-        let bytes = encode_entries(entries, size_bytes);
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((key, bytes.clone()));
-        bytes
-    }
-}
-
-fn encode_entries(entries: &[Entry], size_bytes: usize) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(size_bytes);
-    for entry in entries {
-        let entry = wire::entry_to_wire(entry);
-        bytes.put_u64(entry.encoded_len() as u64);
-        entry.encode_raw(&mut bytes);
-    }
-    bytes.freeze()
+fn is_shared(entry: &Entry) -> bool {
+    entry.data.len() >= SHARED_BYTES_MIN
 }
 
 /// The writing end of a stream.
@@ -175,14 +159,14 @@ impl Encoder {
         Encoder { kind, term: 0, index: 0 }
     }
 
-    pub fn encode(&mut self, message: &Message, shared: &SharedAppends, out: &mut Pieces) {
+    pub fn encode(&mut self, message: &Message, out: &mut Pieces) {
         match self.kind {
             StreamKind::Message => write_message(message, out),
-            StreamKind::MsgApp => self.encode_append(message, shared, out),
+            StreamKind::MsgApp => self.encode_append(message, out),
         }
     }
 
-    fn encode_append(&mut self, message: &Message, shared: &SharedAppends, out: &mut Pieces) {
+    fn encode_append(&mut self, message: &Message, out: &mut Pieces) {
         let follows = message.kind == MessageKind::App
             && (message.index, message.log_term) == (self.index, self.term)
             && message.log_term == message.term;
@@ -191,7 +175,7 @@ impl Encoder {
                 open.put_u8(1);
                 open.put_u64(message.entries.len() as u64);
             });
-            out.push(shared.encoded(&message.entries));
+            out.write_entries(&message.entries, |len, open| open.put_u64(len));
             out.write(8, |open| open.put_u64(message.commit));
             self.index += message.entries.len() as u64;
             return;
@@ -212,19 +196,29 @@ impl Encoder {
 }
 
 fn write_message(message: &Message, out: &mut Pieces) {
-    let wire = wire::to_wire(message);
+    let mut wire = wire::to_wire(message);
     let len = wire.encoded_len();
-    out.write(8 + len, |open| {
+    // Protobuf allows fields in any order, so entries that are not copied can follow the rest.
+    let has_shared = message.entries.iter().any(is_shared);
+    if has_shared {
+        wire.entries.clear();
+    }
+    out.write(if has_shared { 0 } else { 8 + len }, |open| {
         open.put_u64(len as u64);
         wire.encode_raw(open);
     });
+    if has_shared {
+        out.write_entries(&message.entries, |len, open| {
+            encode_key(ENTRIES, WireType::LengthDelimited, open);
+            encode_varint(len, open);
+        });
+    }
 }
 
 /// Encodes a message with a length prefix, as it precedes a snapshot's body.
 pub(super) fn framed(message: &Message) -> Bytes {
-    let mut out = Pieces::default();
-    write_message(message, &mut out);
-    out.open.freeze()
+    let encoded = wire::encode(message);
+    [&(encoded.len() as u64).to_be_bytes()[..], &encoded].concat().into()
 }
 
 /// A decoded frame.

@@ -95,7 +95,6 @@ impl Peers {
             local,
             runtimes: runtimes.into(),
             dialer,
-            shared: Arc::default(),
             remotes: ArcSwap::default(),
             changing: std::sync::Mutex::default(),
             sender_filter: SenderFilter::default(),

@@ -17,7 +17,7 @@ use raft::Message;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use super::frame::{Encoder, Pieces, SharedAppends, StreamKind};
+use super::frame::{Encoder, Pieces, StreamKind};
 
 /// The capacity of a stream's queue in messages (etcd's value).
 pub const STREAM_QUEUE_MAX: usize = 4096;
@@ -117,7 +117,6 @@ fn cost(message: &Message) -> usize {
 pub(super) struct StreamBody {
     inbox: Inbox,
     encoder: Encoder,
-    shared: Arc<SharedAppends>,
     pieces: Pieces,
     heartbeat: Interval,
     ended: bool,
@@ -129,7 +128,6 @@ impl StreamBody {
     pub fn new(
         kind: StreamKind,
         inbox: Inbox,
-        shared: Arc<SharedAppends>,
         heartbeat: Duration,
         sent_bytes: Arc<std::sync::atomic::AtomicU64>,
         on_end: Box<dyn FnOnce() + Send + Sync>,
@@ -139,7 +137,6 @@ impl StreamBody {
         StreamBody {
             inbox,
             encoder: Encoder::new(kind),
-            shared,
             pieces: Pieces::default(),
             heartbeat,
             ended: false,
@@ -157,7 +154,7 @@ impl Body for StreamBody {
         let this = self.get_mut();
         while !this.ended && this.pieces.len() < BATCH_BYTES {
             match this.inbox.poll_next(cx) {
-                Poll::Ready(Some(message)) => this.encoder.encode(&message, &this.shared, &mut this.pieces),
+                Poll::Ready(Some(message)) => this.encoder.encode(&message, &mut this.pieces),
                 Poll::Ready(None) => this.ended = true,
                 Poll::Pending => break,
             }

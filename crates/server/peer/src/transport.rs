@@ -7,7 +7,6 @@ use arc_swap::ArcSwap;
 use http::HeaderMap;
 use raft::{Message, MessageKind};
 
-use super::frame::SharedAppends;
 use super::headers::{AUTH_HEADER, BOUND_TERM_HEADER, header, set};
 use super::local::Local;
 use super::remote::Remote;
@@ -24,7 +23,6 @@ pub(super) struct Transport {
     pub local: Arc<dyn Local>,
     pub runtimes: Runtimes,
     pub dialer: Dialer,
-    pub shared: Arc<SharedAppends>,
     pub remotes: ArcSwap<Remotes>,
     /// Held while `remotes` is replaced.
     pub changing: Mutex<()>,

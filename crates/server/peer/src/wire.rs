@@ -1,7 +1,7 @@
 //! Converts raft messages to and from the `raftpb` encoding.
 //!
-//! Decoding shares the data of large entries with the receive buffer. Encoding copies all data once, into the send
-//! buffer. Decoding also checks raft's preconditions: known types and contiguous appends.
+//! Decoding shares the data of large entries with the receive buffer. It also checks raft's preconditions:
+//! known types and contiguous appends.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -9,8 +9,8 @@ use proto::raftpb;
 use raft::{ConfState, Entry, EntryKind, Message, MessageKind, Snapshot, SnapshotMeta};
 
 /// Entries up to this size are copied out of the receive buffer. Raft keeps entries for a while, and a small entry must
-/// not keep a whole buffer alive.
-const COPIED_BYTES_MAX: usize = 2048;
+/// not keep a whole buffer alive, which has up to 408 KiB.
+const COPIED_BYTES_MAX: usize = 128 * 1024;
 
 /// The size limit of a message's context, and of the entry of a read request. etcd and Quorate use 8 to 16 bytes.
 const CONTEXT_BYTES_MAX: usize = 1024;
@@ -63,8 +63,13 @@ impl WireError {
 }
 
 /// Converts an entry to `raftpb.Entry` without copying its data.
-pub(super) fn entry_to_wire(entry: &Entry) -> raftpb::Entry {
-    raftpb::Entry { r#type: entry.kind as i32, term: entry.term, index: entry.index, data: entry.data.clone() }
+fn entry_to_wire(entry: &Entry) -> raftpb::Entry {
+    raftpb::Entry { data: entry.data.clone(), ..entry_head(entry) }
+}
+
+/// The fields of an entry that precede its data.
+pub(super) fn entry_head(entry: &Entry) -> raftpb::Entry {
+    raftpb::Entry { r#type: entry.kind as i32, term: entry.term, index: entry.index, data: Bytes::new() }
 }
 
 fn entry_from_wire(entry: raftpb::Entry) -> Result<Entry, WireError> {

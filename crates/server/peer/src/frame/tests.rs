@@ -13,9 +13,9 @@ fn append(index: u64, term: u64, log_term: u64, data: &[&[u8]]) -> Message {
 }
 
 fn encode_all(kind: StreamKind, messages: &[Message]) -> Vec<u8> {
-    let (mut encoder, shared, mut out) = (Encoder::new(kind), SharedAppends::default(), Pieces::default());
+    let (mut encoder, mut out) = (Encoder::new(kind), Pieces::default());
     for message in messages {
-        encoder.encode(message, &shared, &mut out);
+        encoder.encode(message, &mut out);
     }
     collect(out)
 }
@@ -193,17 +193,29 @@ fn truncated_and_corrupt_streams_do_not_panic() {
 }
 
 #[test]
-fn a_large_append_is_encoded_once_for_all_followers() {
-    let large = vec![1u8; 2 * SHARED_BYTES_MIN];
-    let shared = SharedAppends::default();
-    let first = shared.encoded(&append(6, 3, 3, &[&large]).entries);
-    let second = shared.encoded(&append(6, 3, 3, &[&large]).entries);
-    assert_eq!(first.as_ptr(), second.as_ptr());
-    let other_term = shared.encoded(&append(6, 4, 3, &[&large]).entries);
-    assert_ne!(other_term.as_ptr(), first.as_ptr());
-    assert_ne!(other_term, first);
-    let small = shared.encoded(&append(6, 3, 3, &[b"x"]).entries);
-    assert_eq!(small.len(), 8 + 7);
+fn large_entries_are_sent_without_a_copy() {
+    let large = vec![1u8; SHARED_BYTES_MIN];
+    // The entries of a proposal have no index and no term, so these fields are omitted.
+    let proposal = Message { from: 1, entries: vec![entry(0, 0, &large)], ..Message::new(MessageKind::Prop, 2) };
+    // The second append continues the first, and has the short form on the stream of appends.
+    let messages = [append(6, 3, 2, &[b"a", &large, b""]), append(9, 3, 3, &[&large, b"", &large, b"b"]), proposal];
+    for kind in StreamKind::ALL {
+        let (mut encoder, mut out) = (Encoder::new(kind), Pieces::default());
+        messages.iter().for_each(|message| encoder.encode(message, &mut out));
+        for entry in messages.iter().flat_map(|message| &message.entries).filter(|entry| entry.data == large) {
+            assert!(out.ready.iter().any(|piece| piece.as_ptr() == entry.data.as_ptr()), "{kind:?}");
+        }
+        assert_eq!(decode_all(kind, &collect(out), 1000).unwrap(), messages.clone().map(Received::Message));
+    }
+}
+
+#[test]
+fn a_received_entry_does_not_keep_the_receive_buffer_alive() {
+    let buffer = Bytes::from(encode_all(StreamKind::MsgApp, &[append(6, 3, 3, &[&[7; 4096]])]));
+    let mut decoder = Decoder::new(StreamKind::MsgApp, 2, 1);
+    decoder.push(buffer.clone());
+    let Ok(Some(Received::Message(message))) = decoder.next() else { panic!("a message") };
+    assert!(!buffer.as_ptr_range().contains(&message.entries[0].data.as_ptr()));
 }
 
 #[test]
