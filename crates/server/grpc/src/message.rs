@@ -7,14 +7,14 @@
 //! │ 0 or 1 │ endian         │ (gzip if 1)   │
 //! ```
 //!
-//! Nearly all messages arrive in one DATA frame, and are returned as a slice of it. No memory is reserved for a
-//! declared length before the bytes arrive.
+//! Nearly all messages arrive in one DATA frame, and are returned as a slice of it. The buffer of any other
+//! message grows with the bytes that arrive, and never beyond the declared length.
 
 use std::io::Read;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use net::Share;
 
 use super::status::{Code, Status};
@@ -55,13 +55,13 @@ pub struct Decoder {
     /// The unconsumed part of the latest DATA frame.
     piece: Bytes,
     /// An incomplete message, including its prefix. After `take`, either this or `piece` is empty.
-    partial: BytesMut,
+    partial: Vec<u8>,
 }
 
 impl Decoder {
     /// Messages above `size_bytes_max` are refused, before and after inflating.
     pub fn new(compression: Compression, size_bytes_max: usize) -> Decoder {
-        Decoder { compression, size_bytes_max, piece: Bytes::new(), partial: BytesMut::new() }
+        Decoder { compression, size_bytes_max, piece: Bytes::new(), partial: Vec::new() }
     }
 
     /// Adds the next DATA frame. All messages of the previous frame must have been taken.
@@ -86,11 +86,12 @@ impl Decoder {
         }
         self.fill(PREFIX_BYTES);
         let Some(header) = self.header(&self.partial)? else { return Ok(None) };
+        self.grow(header.end());
         self.fill(header.end());
         if self.partial.len() < header.end() {
             return Ok(None);
         }
-        let mut framed = std::mem::take(&mut self.partial).freeze();
+        let mut framed = Bytes::from(std::mem::take(&mut self.partial));
         framed.advance(PREFIX_BYTES);
         self.finish(header, framed).map(Some)
     }
@@ -103,6 +104,15 @@ impl Decoder {
     /// Whether the stream may end here: between messages, not inside one.
     pub fn is_between_messages(&self) -> bool {
         self.partial.is_empty() && self.piece.is_empty()
+    }
+
+    /// Makes space for `piece` in a message of `end` bytes. The capacities are `end` divided by powers of two, so the
+    /// last step ends exactly at the message's length.
+    fn grow(&mut self, end: usize) {
+        let needed = end.min(self.partial.len() + self.piece.len());
+        if needed > self.partial.capacity() {
+            self.partial.reserve_exact((end >> (end / needed).ilog2()) - self.partial.len());
+        }
     }
 
     /// Moves bytes from `piece` until `partial` has `upto` bytes or `piece` is empty.
@@ -330,6 +340,20 @@ mod tests {
             assert_eq!(messages, ["first", "", "the third one"], "cut at {size}");
             assert!(decoder.is_between_messages());
         }
+    }
+
+    #[test]
+    fn the_buffer_of_a_long_message_follows_the_received_bytes_and_ends_at_its_length() {
+        let stream = frame(0, &vec![7; (1 << 20) + 20]);
+        let mut decoder = Decoder::new(Compression::Identity, 2 << 20);
+        let (most, last) = stream.split_at(stream.len() - 1);
+        for piece in most.chunks(16_384) {
+            decoder.push(Bytes::copy_from_slice(piece));
+            assert_eq!(decoder.take().unwrap(), None);
+            assert!(decoder.partial.capacity() <= stream.len().min(2 * decoder.partial_bytes()));
+        }
+        decoder.push(Bytes::copy_from_slice(last));
+        assert_eq!(decoder.take().unwrap().unwrap(), stream[PREFIX_BYTES..]);
     }
 
     fn refused(compression: Compression, bytes: Vec<u8>) -> Status {

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// When this many bytes are buffered, a write waits for the socket.
 const BUFFERED_BYTES_MAX: usize = 256 * 1024;
-/// A buffer with a larger capacity is freed when it is empty.
+/// A buffer that holds more than this grows to its full size, and is freed when it is empty.
 const KEPT_BYTES_MAX: usize = 64 * 1024;
 
 struct Inner<S> {
@@ -94,11 +94,6 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
             self.pending_output.advance(written);
             self.is_flushed = false;
         }
-        if self.pending_output.capacity() > KEPT_BYTES_MAX {
-            self.pending_output = BytesMut::new();
-        } else {
-            self.pending_output.clear();
-        }
         Poll::Ready(Ok(()))
     }
 }
@@ -109,6 +104,10 @@ impl<S: AsyncWrite + Unpin> Flusher<S> {
         let mut inner = lock(&self.0);
         if !inner.pending_output.is_empty() {
             ready!(inner.poll_drain(context))?;
+            // `capacity` omits the part that was sent.
+            if inner.pending_output.try_reclaim(BUFFERED_BYTES_MAX) {
+                inner.pending_output = BytesMut::new();
+            }
         }
         if !inner.is_flushed {
             ready!(Pin::new(&mut inner.stream).poll_flush(context))?;
@@ -147,6 +146,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Socket<S> {
             ready!(inner.poll_drain(context))?;
         }
         let count = bytes.len().min(BUFFERED_BYTES_MAX - inner.pending_output.len());
+        let buffered = inner.pending_output.len();
+        if buffered + count > KEPT_BYTES_MAX {
+            // Grow in one step, because each step may copy the buffer.
+            inner.pending_output.reserve(BUFFERED_BYTES_MAX - buffered);
+        }
         inner.pending_output.extend_from_slice(&bytes[..count]);
         Poll::Ready(Ok(count))
     }
@@ -201,6 +205,15 @@ mod tests {
         .await;
         assert_eq!(taken, BUFFERED_BYTES_MAX);
         assert_eq!(lock(&flusher.0).pending_output.len(), BUFFERED_BYTES_MAX - 10);
+    }
+
+    #[tokio::test]
+    async fn an_idle_connection_keeps_no_large_buffer() {
+        let (near, _far) = tokio::io::duplex(BUFFERED_BYTES_MAX);
+        let (mut socket, flusher) = buffered(near, Bytes::new());
+        socket.write_all(&vec![0; BUFFERED_BYTES_MAX]).await.unwrap();
+        poll_fn(|context| flusher.poll_flush(context)).await.unwrap();
+        assert!(!lock(&flusher.0).pending_output.try_reclaim(BUFFERED_BYTES_MAX));
     }
 
     /// Only the connection's task reads input.
