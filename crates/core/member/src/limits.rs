@@ -56,8 +56,9 @@ pub const UNSYNCED_BYTES_MAX: u64 = 32 << 20;
 /// The interval at which staged frames are written to the revision log. Large amounts are written immediately.
 pub const FLUSH_INTERVAL_MS: u64 = 100;
 
-/// Bytes of entries kept in memory for lagging members, regardless of their number.
-pub const TAIL_BYTES_MAX: u64 = 128 << 20;
+/// Bytes of entries kept in memory for lagging members, regardless of their number. Members that respond get older
+/// entries from the write-ahead log. It exceeds [`UNSYNCED_BYTES_MAX`], because only durable entries leave memory.
+pub const TAIL_BYTES_MAX: u64 = 48 << 20;
 
 /// Bytes of the write-ahead log that a leader retains for members that catch up, whatever the size of the data.
 pub const RETAINED_BYTES_MAX: u64 = 16 << 30;
