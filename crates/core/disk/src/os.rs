@@ -324,13 +324,7 @@ impl DiskFile for OsFile {
     }
 
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()> {
-        // The standard library has no positioned gathered write; one copy is cheaper than a second system call.
-        match data {
-            [] => Ok(()),
-            [one] => self.open.write_at(offset, one),
-            many => self.open.write_at(offset, &many.concat()),
-        }
-        .map_err(|error| self.with_path(error))
+        self.open.write_at(offset, data).map_err(|error| self.with_path(error))
     }
 
     fn sync(&self) -> io::Result<()> {

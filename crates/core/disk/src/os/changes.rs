@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -63,10 +63,14 @@ impl Sampled {
         Sampled { file, samples: Mutex::default() }
     }
 
-    pub fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    pub fn write_at(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        let Some(first) = parts.first() else { return Ok(()) };
         self.forget_from(offset);
-        self.file.write_all_at(data, offset)?;
-        if let Some(&bytes) = data.first_chunk() {
+        match parts {
+            [one] => self.file.write_all_at(one, offset)?,
+            many => write_gathered(&self.file, offset, many)?,
+        }
+        if let Some(&bytes) = first.first_chunk() {
             let mut samples = lock(&self.samples);
             samples.truncate(SAMPLES_MAX - 1);
             samples.push(Sample { offset, bytes });
@@ -106,6 +110,22 @@ impl Sampled {
         }
         false
     }
+}
+
+/// Writes all parts in order, usually with one system call.
+fn write_gathered(file: &File, mut offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+    let mut slices: Vec<IoSlice<'_>> =
+        parts.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
+    let mut rest = &mut slices[..];
+    while !rest.is_empty() {
+        let count = rustix::io::retry_on_intr(|| rustix::io::pwritev(file, rest, offset))?;
+        if count == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        IoSlice::advance_slices(&mut rest, count);
+        offset += count as u64;
+    }
+    Ok(())
 }
 
 /// A file that must exist. It can be compared only while it is open.

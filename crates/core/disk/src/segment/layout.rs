@@ -158,24 +158,35 @@ fn frame_checksum(salt: u32, offset: u32, fields: &[u8]) -> u32 {
 
 /// Counts the sectors in which `bytes`, placed at `offset`, has only zeros.
 pub(super) fn zero_sectors(offset: u64, bytes: &[u8]) -> u64 {
-    let mut count = 0;
-    let mut start = 0;
-    let mut sector_rest = (SECTOR_BYTES - offset % SECTOR_BYTES) as usize;
-    while start < bytes.len() {
-        let end = (start + sector_rest).min(bytes.len());
-        count += u64::from(bytes[start..end].iter().all(|byte| *byte == 0));
-        start = end;
-        sector_rest = SECTOR_BYTES as usize;
-    }
-    count
+    count_zero_sectors(offset, &[bytes], !bytes.is_empty())
 }
 
 /// Counts a frame's all-zero sectors, except those that overlap its header.
 pub(super) fn body_zero_sectors(at: u64, frame: &[u8]) -> u64 {
-    let header_end = at + FRAME_HEADER_BYTES;
-    let first = header_end.next_multiple_of(SECTOR_BYTES);
-    let skip = (first - at) as usize;
-    frame.get(skip..).map_or(0, |rest| zero_sectors(first, rest))
+    parts_zero_sectors(at, &[frame.get(FRAME_HEADER_BYTES as usize..).unwrap_or_default()])
+}
+
+/// As [`body_zero_sectors`], for the frame at `at` whose body consists of `parts`.
+pub(super) fn parts_zero_sectors(at: u64, parts: &[&[u8]]) -> u64 {
+    let start = at + FRAME_HEADER_BYTES;
+    count_zero_sectors(start, parts, start.is_multiple_of(SECTOR_BYTES))
+}
+
+fn count_zero_sectors(mut offset: u64, parts: &[&[u8]], counts_first: bool) -> u64 {
+    static ZEROS: [u8; SECTOR_BYTES as usize] = [0; _];
+    let (mut count, mut is_zero) = (0, counts_first);
+    for mut part in parts.iter().copied() {
+        while let Some(&first) = part.first() {
+            let piece;
+            (piece, part) = part.split_at(part.len().min((SECTOR_BYTES - offset % SECTOR_BYTES) as usize));
+            is_zero = is_zero && first == 0 && *piece == ZEROS[..piece.len()];
+            offset += piece.len() as u64;
+            if offset.is_multiple_of(SECTOR_BYTES) {
+                count += u64::from(std::mem::replace(&mut is_zero, true));
+            }
+        }
+    }
+    count + u64::from(is_zero && !offset.is_multiple_of(SECTOR_BYTES))
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {

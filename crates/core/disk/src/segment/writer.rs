@@ -12,13 +12,16 @@ use std::sync::Arc;
 
 use super::layout::{
     BODY_BYTES_MAX, FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, MARK_KIND, SEGMENT_BYTES_MAX, SegmentHeader,
-    body_zero_sectors,
+    parts_zero_sectors,
 };
 use super::reader::Tail;
 use crate::{Disk, DiskFile, OpenMode, parent};
 
 /// A buffer larger than this is freed after use.
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
+
+/// An append writes parts of at least this size from the caller's memory, without a copy.
+const BORROWED_BYTES_MIN: usize = 16 << 10;
 
 /// How much of an unsynced tail is copied at once when it is written again.
 const REWRITE_BYTES: usize = 1 << 20;
@@ -114,7 +117,7 @@ impl<F: DiskFile> SegmentWriter<F> {
         for (kind, _) in frames {
             assert!(*kind != MARK_KIND, "frame kind 0 is reserved");
         }
-        self.stage_any(frames)
+        self.encode(frames, Vec::extend_from_slice)
     }
 
     /// Writes the staged frames. If the disk is full ([`crate::is_full`]), they stay staged and the call may be
@@ -124,11 +127,27 @@ impl<F: DiskFile> SegmentWriter<F> {
             return Ok(());
         }
         self.check_usable()?;
-        if let Err(error) = self.file.write_at(self.written(), &[&self.staged]) {
+        self.write(self.written(), &[])
+    }
+
+    /// Writes the staged bytes at `start`. Each borrowed part is inserted at its position in them.
+    fn write(&mut self, start: u64, borrowed: &[(usize, &[u8])]) -> io::Result<()> {
+        let written = if borrowed.is_empty() {
+            self.file.write_at(start, &[&self.staged])
+        } else {
+            let (mut parts, mut from) = (Vec::with_capacity(2 * borrowed.len() + 1), 0);
+            for &(at, part) in borrowed {
+                parts.extend([&self.staged[from..at], part]);
+                from = at;
+            }
+            parts.push(&self.staged[from..]);
+            self.file.write_at(start, &parts)
+        };
+        if let Err(error) = written {
             self.broken = Some("an earlier write to this segment failed");
             if crate::is_full(&error) {
                 // If the rollback fails too, the disk is not just full, and a retry will not help.
-                self.roll_back()?;
+                self.roll_back(start)?;
                 self.broken = None;
             }
             return Err(error);
@@ -226,9 +245,16 @@ impl<F: DiskFile> SegmentWriter<F> {
     fn append_any(&mut self, frames: &[(u8, &[&[u8]])]) -> io::Result<Vec<u64>> {
         self.flush()?;
         self.check_usable()?;
+        if frames.is_empty() {
+            return Ok(Vec::new());
+        }
         let (len, chain) = (self.len, self.chain);
-        let offsets = self.stage_any(frames);
-        if let Err(error) = self.flush() {
+        let mut borrowed = Vec::new();
+        let offsets = self.encode(frames, |buffer, part| match part.len() {
+            ..BORROWED_BYTES_MIN => buffer.extend_from_slice(part),
+            _ => borrowed.push((buffer.len(), part)),
+        });
+        if let Err(error) = self.write(len, &borrowed) {
             (self.len, self.chain) = (len, chain);
             self.staged.clear();
             return Err(error);
@@ -236,51 +262,50 @@ impl<F: DiskFile> SegmentWriter<F> {
         Ok(offsets)
     }
 
-    fn stage_any(&mut self, frames: &[(u8, &[&[u8]])]) -> Vec<u64> {
-        let mut buffer = std::mem::take(&mut self.staged);
+    /// Stages the header of each frame, and calls `add` with the staged bytes for each part of its body. Returns the
+    /// offsets of the bodies.
+    fn encode<'a>(&mut self, frames: &[(u8, &[&'a [u8]])], mut add: impl FnMut(&mut Vec<u8>, &'a [u8])) -> Vec<u64> {
         let mut offsets = Vec::with_capacity(frames.len());
         for (kind, parts) in frames {
-            let (at, before) = (self.len, buffer.len());
-            self.chain = self.encode_frame(self.chain, at, *kind, parts, &mut buffer);
-            self.len += (buffer.len() - before) as u64;
-            offsets.push(at + FRAME_HEADER_BYTES);
+            let header = self.next_header(*kind, parts);
+            let mut encoded = [0; FRAME_HEADER_BYTES as usize];
+            self.chain = header.encode(self.salt, self.len as u32, &mut encoded);
+            self.staged.extend_from_slice(&encoded);
+            parts.iter().for_each(|part| add(&mut self.staged, part));
+            offsets.push(self.len + FRAME_HEADER_BYTES);
+            self.len += FRAME_HEADER_BYTES + u64::from(header.body_bytes);
         }
-        self.staged = buffer;
         offsets
     }
 
-    /// Adds one frame to `buffer`; returns its chain value.
-    fn encode_frame(&self, previous: u32, at: u64, kind: u8, parts: &[&[u8]], buffer: &mut Vec<u8>) -> u32 {
-        let start = buffer.len();
-        let body_start = start + FRAME_HEADER_BYTES as usize;
-        buffer.resize(body_start, 0);
+    /// The header of a frame at the end of the segment.
+    fn next_header(&self, kind: u8, parts: &[&[u8]]) -> FrameHeader {
+        let (at, previous) = (self.len, self.chain);
         let mut body_checksum = 0;
         for part in parts {
             body_checksum = crc32c::crc32c_append(body_checksum, part);
-            buffer.extend_from_slice(part);
         }
-        let body_bytes = (buffer.len() - body_start) as u64;
+        let body_bytes = parts.iter().map(|part| part.len() as u64).sum::<u64>();
         let end = at + FRAME_HEADER_BYTES + body_bytes;
         assert!(body_bytes <= BODY_BYTES_MAX, "a frame body is too long");
         assert!(end <= SEGMENT_BYTES_MAX, "a segment is too long");
-        let mut header = FrameHeader {
+        // If a sector ends inside the header, the count of zero sectors depends on the header, which itself contains
+        // the count. To break this cycle, sectors that overlap the header count as nonzero (they start with the mark or
+        // the checksum), and only whole sectors of the body are counted.
+        let zero_sectors = clamp(parts_zero_sectors(at, parts));
+        FrameHeader {
             kind,
-            zero_sectors: 0,
+            zero_sectors,
             body_bytes: body_bytes as u32,
             synced: self.synced as u32,
             body_checksum,
             previous,
-        };
-        // If a sector ends inside the header, the count of zero sectors depends on the header, which itself contains
-        // the count. To break this cycle, sectors that overlap the header count as nonzero (they start with the mark or
-        // the checksum), and only whole sectors of the body are counted.
-        header.zero_sectors = clamp(body_zero_sectors(at, &buffer[start..]));
-        header.encode(self.salt, at as u32, &mut buffer[start..body_start])
+        }
     }
 
     /// Removes the partial data of a failed write.
-    fn roll_back(&self) -> io::Result<()> {
-        self.file.truncate(self.written())?;
+    fn roll_back(&self, start: u64) -> io::Result<()> {
+        self.file.truncate(start)?;
         self.file.sync()
     }
 

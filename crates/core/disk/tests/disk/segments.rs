@@ -243,10 +243,13 @@ fn an_append_to_a_full_disk_is_rolled_back_and_the_writer_stays_usable() {
     writer.append(&[(1, &[b"before"])]).unwrap();
     disk.set_faults(SimFaults { capacity_bytes: Some(2000), ..SimFaults::default() });
     let (len, chain) = (writer.len(), writer.chain());
-    let error = writer.append(&[(1, &[&[1; 5000]])]).unwrap_err();
-    assert_eq!(error.kind(), io::ErrorKind::StorageFull);
-    assert_eq!((writer.len(), writer.chain()), (len, chain));
-    assert_eq!(disk.stats().no_space, 1);
+    // A short body is copied, and a long one is borrowed.
+    for bytes in [5_000, 50_000] {
+        let error = writer.append(&[(1, &[&vec![1; bytes]])]).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+        assert_eq!((writer.len(), writer.chain()), (len, chain));
+    }
+    assert_eq!(disk.stats().no_space, 2);
     disk.set_faults(SimFaults::default());
     writer.append(&[(1, &[b"after"])]).unwrap();
     let (frames, ending, _) = read(&disk, SegmentPosition::Last).unwrap();
@@ -407,4 +410,31 @@ fn preallocated_space_is_not_part_of_the_segment() {
     assert_eq!(bodies, [b"one".to_vec(), b"two".to_vec()]);
     disk.remove(PATH).unwrap();
     std::fs::remove_dir(root).unwrap();
+}
+
+#[test]
+fn a_body_has_the_same_bytes_on_disk_however_it_is_divided_into_parts() {
+    let scratch = tempfile::tempdir().unwrap();
+    let disk = disk::OsDisk::new(scratch.path()).unwrap().without_sync();
+    // Sectors of zeros lie inside parts and across their borders.
+    let mut body = vec![0; 20_000];
+    (0..body.len()).step_by(1_300).for_each(|at| body[at] = 1);
+    let parts: &[&[u8]] = &[&body[..17], &body[17..18_000], &[], &body[18_000..]];
+    // One system call takes at most 1,024 slices.
+    const FRAMES: usize = 600;
+    let mut divided = SegmentWriter::create(&disk, "divided", HEADER).unwrap();
+    let offsets = divided.append(&[(1, parts); FRAMES]).unwrap();
+    let mut whole = SegmentWriter::create(&disk, "whole", HEADER).unwrap();
+    assert_eq!(whole.stage(&[(1, &[&body[..]][..]); FRAMES]), offsets);
+    whole.flush().unwrap();
+
+    let contents = |name| std::fs::read(scratch.path().join(name)).unwrap();
+    let bytes = contents("divided");
+    assert!(bytes == contents("whole"));
+    assert_eq!(bytes.len() as u64, divided.len());
+    for offset in offsets.into_iter().map(|offset| offset as usize) {
+        let sectors = bytes[offset.next_multiple_of(512)..offset + body.len()].chunks(512);
+        let zero_sectors = sectors.filter(|sector| sector.iter().all(|byte| *byte == 0)).count() as u16;
+        assert_eq!(bytes[offset - 22..offset - 20], zero_sectors.to_le_bytes(), "at {offset}");
+    }
 }
