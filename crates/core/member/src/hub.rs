@@ -4,7 +4,7 @@
 //! asserts that they do not precede the cursor and then advances it.
 //!
 //! A watcher is *synced* while it receives events as they are published. It is *behind* if it starts in the past or its
-//! stream is full. Watchers that are behind read history from a View together, in bounded slices, without blocking
+//! stream is full. Watchers that are behind read history from a View in bounded slices (`catch_up`), without blocking
 //! others. A View is immutable, so a compaction cannot remove a deletion while a watcher reads it (etcd #18089).
 //!
 //! ```text
@@ -43,6 +43,7 @@ use disk::Disk;
 use matching::Matching;
 use proto::etcdserverpb::WatchCreateRequest;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use store::auth::Caller;
 use store::{Events, Refusal, View};
 use watch::{End, Watcher, WatcherId};
@@ -125,6 +126,9 @@ pub struct Hub<D: Disk> {
     watchers: BTreeMap<WatcherId, Watcher>,
     matching: Matching,
     behind: BTreeSet<WatcherId>,
+    /// Includes every stream that has watchers in `behind` and can take their events. Stalled streams leave it, so that
+    /// they cause no work.
+    ready: BTreeSet<StreamId>,
     /// The round-robin position after which the next catch-up batch begins.
     round_robin: WatcherId,
     /// Watchers by the time of their next progress notification.
@@ -190,6 +194,7 @@ impl<D: Disk> Hub<D> {
             watchers: BTreeMap::new(),
             matching: Matching::default(),
             behind: BTreeSet::new(),
+            ready: BTreeSet::new(),
             round_robin: (0, 0),
             progress_timers: BTreeSet::new(),
             out: Vec::new(),
@@ -210,8 +215,7 @@ impl<D: Disk> Hub<D> {
     /// Closes a stream. Nothing more is sent to it.
     pub fn close(&mut self, stream: StreamId) {
         self.in_flight_bytes -= self.streams.remove(&stream).map_or(0, |state| state.in_flight_bytes);
-        let ids: Vec<WatcherId> =
-            self.watchers.range((stream, WatchId::MIN)..=(stream, WatchId::MAX)).map(|(&id, _)| id).collect();
+        let ids: Vec<WatcherId> = self.watchers.range(watchers_of(stream)).map(|(&id, _)| id).collect();
         for id in ids {
             self.remove_watcher(id);
         }
@@ -221,6 +225,9 @@ impl<D: Disk> Hub<D> {
 
     /// Returns credit for `responses` that were sent to the client, with `bytes` of events.
     pub fn credit(&mut self, stream: StreamId, responses: usize, bytes: usize) {
+        if self.behind.range(watchers_of(stream)).next().is_some() {
+            self.ready.insert(stream);
+        }
         if let Some(stream) = self.streams.get_mut(&stream) {
             stream.in_flight =
                 stream.in_flight.checked_sub(responses).expect("credit does not exceed the responses in flight");
@@ -274,6 +281,7 @@ impl<D: Disk> Hub<D> {
             key,
             end,
             cursor,
+            scans_until: 0,
             previous: request.prev_kv,
             fragment: request.fragment,
             no_put: filter(0),
@@ -296,6 +304,7 @@ impl<D: Disk> Hub<D> {
             self.matching.insert(id, &watcher.key, &watcher.end);
         } else {
             self.behind.insert(id);
+            self.ready.insert(stream);
         }
         self.watchers.insert(id, watcher);
         self.send(stream, Response { watch_id, revision: current, created: true, ..Response::default() });
@@ -313,7 +322,7 @@ impl<D: Disk> Hub<D> {
     /// Handles a progress request. Responds only if every watcher of the stream is synced, none starts in the future,
     /// and none was ended by a compaction without being cancelled. Otherwise drops the request, as etcd does.
     pub fn progress(&mut self, stream: StreamId) {
-        let mut watchers = self.watchers.range((stream, WatchId::MIN)..=(stream, WatchId::MAX)).peekable();
+        let mut watchers = self.watchers.range(watchers_of(stream)).peekable();
         let ended = self.streams.get(&stream).is_some_and(|state| !state.ended.is_empty());
         if ended || watchers.peek().is_none() {
             return;
@@ -392,6 +401,7 @@ impl<D: Disk> Hub<D> {
     fn all_fall_behind(&mut self) {
         for (&id, watcher) in &mut self.watchers {
             if self.behind.insert(id) {
+                self.ready.insert(id.0);
                 self.matching.remove(id, &watcher.key, &watcher.end);
                 // A synced watcher has received all sent revisions. One that starts in the future keeps its cursor
                 // (etcd #15271, #20221).
@@ -498,6 +508,11 @@ impl<D: Disk> Hub<D> {
         let jitter = (id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ id.1 as u64) % spread;
         self.now + interval + jitter
     }
+}
+
+/// The ids that the watchers of a stream can have.
+fn watchers_of(stream: StreamId) -> RangeInclusive<WatcherId> {
+    (stream, WatchId::MIN)..=(stream, WatchId::MAX)
 }
 
 /// The watched range by etcd's conventions; `None` if it is empty. The keys are copied, because a slice would keep the

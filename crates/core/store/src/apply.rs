@@ -75,7 +75,7 @@ fn apply_batch<'a, D: Disk>(
     let Store { settings, writer, state, stats, .. } = store;
     writer.rotate(state)?;
     let size_bytes = writer.size_in_use_bytes();
-    let mut batch = writer.begin();
+    let mut batch = writer.begin(entries.iter().map(|entry| entry.data.len()).sum());
     if std::mem::take(&mut state.chain.unwritten) {
         batch.item(ItemKind::Chain, |out| put_chain(out, &state.chain));
     }
@@ -323,7 +323,7 @@ impl<F: DiskFile> Applier<'_, F> {
         self.stats.deletes += keys.len() as u64;
         let mut write = self.write();
         for key in &keys {
-            write.delete(key)?;
+            write.delete_detached(key);
         }
         write.end();
         self.batch.item(ItemKind::LeaseRevoked, |out| put_lease_revoked(out, id));

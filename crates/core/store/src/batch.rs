@@ -8,6 +8,7 @@
 //! are valid only together, and [`Bodies`] holds them in order.
 
 use bytes::{Bytes, BytesMut};
+use disk::DiskFile;
 use disk::segment::FRAME_HEADER_BYTES;
 
 use crate::chain;
@@ -16,7 +17,7 @@ use crate::keys::Location;
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
 use crate::revlog::item::{ItemKind, PRELUDE_BYTES, Prelude, bind_items, encode_change, encode_item};
-use crate::revlog::log::{Record, location_of, offset_of};
+use crate::revlog::log::{Log, Record, location_of, offset_of};
 
 /// A key change that has been encoded into a body.
 #[derive(Clone, Copy, Debug)]
@@ -161,14 +162,19 @@ impl Batch {
         };
         let start = (offset - body.offset) as usize;
         let item = body.bytes.get(start..start + location.size_bytes as usize)?;
-        Record::new(Bytes::copy_from_slice(item))
+        Some(Record::new(Bytes::copy_from_slice(item)))
     }
 
-    /// A copy of the record of `revision`, if it is in this batch.
-    pub(crate) fn find(&self, revision: Revision) -> Option<Record> {
-        let at = self.changes.binary_search_by_key(&revision, |change| change.revision).ok()?;
-        let Written { body, start, end, .. } = self.changes[at];
-        Record::new(Bytes::copy_from_slice(&self.numbered(body as usize).bytes[start..end]))
+    /// The change of `revision`, if it is in this batch: its location unless it is a deletion, and its predecessor.
+    pub(crate) fn find(&self, revision: Revision) -> Option<(Option<Location>, Option<Revision>)> {
+        let change = &self.changes[self.changes.binary_search_by_key(&revision, |change| change.revision).ok()?];
+        Some(((!change.tombstone).then(|| self.location(change)), change.previous))
+    }
+
+    /// Does not say whether the key has a lease.
+    fn location(&self, change: &Written) -> Location {
+        let offset = self.offset(change.body as usize) + change.start as u64;
+        location_of(self.segment, offset, change.end - change.start, false)
     }
 
     /// The contribution of the changes so far to the hash chain.
@@ -191,14 +197,11 @@ impl Batch {
         self.numbered(number).offset
     }
 
-    /// The revision, segment offset and size of each key change in this body, in order.
-    pub(crate) fn revisions(&self, number: usize) -> impl Iterator<Item = (Revision, u64, usize)> + '_ {
-        let start = self.changes.partition_point(|change| (change.body as usize) < number);
-        let offset = self.offset(number);
-        self.changes[start..]
-            .iter()
-            .take_while(move |change| change.body as usize == number)
-            .map(move |change| (change.revision, offset + change.start as u64, change.end - change.start))
+    /// Adds the key changes to the index of `log`.
+    pub(crate) fn index<F: DiskFile>(&self, log: &mut Log<F>) {
+        for change in &self.changes {
+            log.push(change.revision, change.tombstone, change.previous, self.location(change));
+        }
     }
 
     /// Finishes the bodies. Each gets `prelude`, the store's position after the batch. Returns them and the unused

@@ -1,7 +1,7 @@
 //! Physical compaction: frees the space of compacted records.
 //!
 //! A compaction takes effect logically at once: the frame of its entry stores the compacted revision, and reads respect
-//! it. The dropped records are found later, in small steps between applies, by walking the compacted history. A change
+//! it. The dropped records are found later, in small steps between applies, by walking the index. A change
 //! at or below the compacted revision makes the key's previous change dead. A deletion below it is itself dead, and its
 //! key is removed from the tree. This gives each segment a count of dead bytes. A sweep rewrites segments that are
 //! mostly dead (`revlog`).
@@ -18,13 +18,17 @@ use disk::Disk;
 
 use crate::fault::Fault;
 use crate::revision::Revision;
+use crate::revlog::page::IndexEntry;
 use crate::revlog::walk::Walk;
 use crate::state::State;
 use crate::stats::Stats;
 use crate::storage::{Sweep, SweepStart, Writer, seal_if_dirty};
 
-/// The size of one read.
-const READ_BYTES: usize = 128 << 10;
+/// The size of one read. Only deletions are read, for their keys.
+const READ_BYTES: usize = 4 << 10;
+
+/// The cost of counting one record, in bytes of sequential reading.
+const COUNT_BYTES: u64 = 128;
 
 /// The hashing budget of a step is the step's budget divided by this.
 const HASHED_SHARE: u64 = 2;
@@ -155,34 +159,27 @@ fn account<D: Disk>(
     });
     let mut read_bytes = 0;
     while read_bytes < budget_bytes {
-        let found = accounting.walk.next_change()?;
-        let found = found.filter(|found| found.record.change().revision.main <= accounting.upto);
-        let Some(found) = found else {
+        let Some(found) = accounting.walk.next().filter(|found| found.entry.revision.main <= accounting.upto) else {
             reclaimer.accounted = accounting.upto;
             reclaimer.accounting = None;
             break;
         };
-        let change = found.record.change();
-        let main = change.revision.main;
-        read_bytes += found.record.size_bytes() as u64;
-        if main > done
-            && let Some(previous) = change.previous
-            && let Some((record, segment)) = writer.log().locate(previous)?
-        {
-            writer.record_dead(segment, record.size_bytes() as u64);
-            stats.dropped += 1;
-            read_bytes += record.size_bytes() as u64;
+        let IndexEntry { revision, tombstone, previous, .. } = found.entry;
+        read_bytes += COUNT_BYTES;
+        let mut dead = [previous.filter(|_| revision.main > done), None];
+        if tombstone && revision.main < accounting.upto {
+            let record = accounting.walk.read(&found)?;
+            let key = record.change().kv_fields.key;
+            read_bytes += u64::from(found.entry.size);
+            if state.keys.get(key).is_some_and(|head| head.modified == revision) {
+                state.keys.remove(key);
+                dead[1] = Some(revision);
+            }
         }
-        let key = change.kv_fields.key;
-        if change.tombstone
-            && main < accounting.upto
-            && main >= done
-            && state.keys.get(key).is_some_and(|head| head.modified == change.revision)
-        {
-            state.keys.remove(key);
-            stats.dropped += 1;
-            if let Some((record, segment)) = writer.log().locate(change.revision)? {
-                writer.record_dead(segment, record.size_bytes() as u64);
+        for revision in dead.into_iter().flatten() {
+            if let Some(found) = writer.log().find(revision) {
+                writer.record_dead(found.id, found.entry.size.into());
+                stats.dropped += 1;
             }
         }
     }

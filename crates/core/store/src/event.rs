@@ -35,7 +35,7 @@ pub struct Event {
     /// Whether this put created the key.
     pub created: bool,
     /// The put that this change replaced or deleted, if the key existed. To read it, call
-    /// [`View::kv_at`](crate::View::kv_at) with the main revision before the event's.
+    /// [`View::kv_before`](crate::View::kv_before).
     pub previous: Option<Revision>,
 }
 

@@ -26,8 +26,7 @@ use crate::hash::{HashKv, KvHash};
 use crate::ids::Index;
 use crate::read_context::OwnedReadContext;
 use crate::records::{CompactionFilter, row_of};
-use crate::revision::Revision;
-use crate::revlog::log::Record as Found;
+use crate::revlog::log::Record;
 use crate::revlog::walk::Walk;
 
 /// The number of cached hashes, as in etcd.
@@ -46,10 +45,6 @@ pub(crate) struct Hashing<D: Disk> {
     walk: Walk<D::File>,
     filter: CompactionFilter,
     newest: CompactionFilter,
-    /// A row that has been read but not processed.
-    next: Option<Found>,
-    /// Whether `next` is known to have survived the previous compaction.
-    survived: bool,
     hash: KvHash,
     /// The initial value of `hash`, for restarting after an error.
     empty: KvHash,
@@ -58,10 +53,10 @@ pub(crate) struct Hashing<D: Disk> {
 impl<D: Disk> Hashing<D> {
     /// Starts at the first row.
     pub(crate) fn new(context: OwnedReadContext<D::File>, hash: KvHash) -> Hashing<D> {
-        let walk = context.log.walk_from(Revision::default(), READ_BYTES);
+        let walk = context.log.walk_in(0, READ_BYTES);
         let filter = CompactionFilter::new(context.compacted);
         let newest = CompactionFilter::new(hash.revision());
-        Hashing { context, walk, filter, newest, next: None, survived: false, empty: hash.clone(), hash }
+        Hashing { context, walk, filter, newest, empty: hash.clone(), hash }
     }
 
     /// Hashes about `budget_bytes` more. Returns the hash when it is complete. After an error it starts over.
@@ -75,51 +70,31 @@ impl<D: Disk> Hashing<D> {
 
     fn advance(&mut self, mut left: u64) -> Result<Option<u32>, Fault> {
         while left > 0 {
-            let found = match self.next.take() {
-                Some(found) => found,
-                None => {
-                    let found = self.walk.next_change()?.map(|found| found.record);
-                    let upto = self.hash.revision();
-                    let Some(found) = found.filter(|found| found.change().revision.main <= upto) else {
-                        return Ok(Some(self.hash.finish()));
-                    };
-                    left = left.saturating_sub(found.size_bytes() as u64);
-                    found
-                }
+            let Some(found) = self.walk.next().filter(|found| found.entry.revision.main <= self.hash.revision()) else {
+                return Ok(Some(self.hash.finish()));
             };
-            if !self.process_row(&found, &mut left)? {
-                self.next = Some(found);
-            }
+            left = left.saturating_sub(found.entry.size.into());
+            let record = self.walk.read(&found)?;
+            self.add(record);
         }
         Ok(None)
     }
 
-    /// Adds a row if it belongs in the hash. Returns false if the budget `left` ran out before that was known.
-    fn process_row(&mut self, found: &Found, left: &mut u64) -> Result<bool, Fault> {
-        let context = self.context.borrowed();
-        if !self.survived {
-            match self.filter.survives(&context, found, left)? {
-                None => return Ok(false),
-                Some(false) => return Ok(true),
-                Some(true) => self.survived = true,
-            }
+    /// Adds a record if it belongs in the hash.
+    fn add(&mut self, record: Record) {
+        let (context, change) = (self.context.borrowed(), record.change());
+        if !self.filter.survives(&context, &change) {
+            return;
         }
-        let row = row_of(found);
-        let newest = if self.hash.needs_newest(row.revision, row.tombstone) {
-            self.newest.is_newest(&context, &row.key, row.revision, left)?
-        } else {
-            Some(false)
-        };
-        let Some(newest) = newest else { return Ok(false) };
         // A transaction can delete a key with an open-ended range and put it again. At the revision of that
         // transaction, etcd counts neither change (`key_index.go`, `keep`).
-        let change = found.change();
         let is_put_again = change.revision.main == self.hash.revision()
             && change.previous.is_some_and(|previous| previous.main == change.revision.main);
-        let newest = newest && !is_put_again;
-        self.hash.add(row.revision, row.tombstone, &row.kv, newest);
-        self.survived = false;
-        Ok(true)
+        let is_newest = self.hash.needs_newest(change.revision, change.tombstone)
+            && !is_put_again
+            && self.newest.is_newest(&context, change.kv_fields.key, change.revision);
+        let row = row_of(record);
+        self.hash.add(row.revision, row.tombstone, &row.kv, is_newest);
     }
 
     /// Hashes all remaining rows.

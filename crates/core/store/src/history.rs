@@ -1,13 +1,18 @@
 //! Past events, for watchers that are behind.
 
+use std::iter::Peekable;
+
 use bytes::Bytes;
 use disk::{Disk, DiskFile};
 
 use crate::batch::key_of;
 use crate::event::{Event, EventKind, Events};
 use crate::fault::Fault;
+use crate::keys::KeyRange;
+use crate::read_context::ReadContext;
 use crate::revision::Revision;
 use crate::revlog::log::{Log, Record};
+use crate::revlog::lookup::Found;
 use crate::revlog::walk::Walk;
 
 /// The size of one read.
@@ -15,58 +20,79 @@ const READ_BYTES: usize = 128 << 10;
 /// The size of one read of [`events_from`], whose callers often need only a few events.
 const SHORT_READ_BYTES: usize = 16 << 10;
 
-/// Events in revision order, from [`View::history`](crate::View::history). Later changes and compactions do not affect
-/// the iterator.
+/// If a span of revisions has too many changes of some keys, one that is this many times shorter is tried.
+const SPAN_DIVISOR: i64 = 8;
+
+/// Events in revision order, from [`View::history`](crate::View::history) or
+/// [`View::history_of`](crate::View::history_of). Later changes and compactions do not affect the iterator.
 #[derive(Debug)]
 pub struct History<D: Disk> {
     walk: Walk<D::File>,
-    from: i64,
+    /// The changes to return. Without a selection, they are those of `walk`.
+    selection: Option<Peekable<std::vec::IntoIter<Found>>>,
+    /// The next change of `walk`.
+    next: Option<Found>,
     upto: i64,
-    /// The first change of the next revision.
-    next: Option<Event>,
-    next_main: i64,
-    done: bool,
 }
 
 impl<D: Disk> History<D> {
     pub(crate) fn new(log: &Log<D::File>, from: i64, upto: i64) -> History<D> {
-        let walk = log.walk_from(Revision { main: from, sub: 0 }, READ_BYTES);
-        History { walk, from, upto, next: None, next_main: 0, done: from > upto }
+        let mut walk = log.walk_from(Revision { main: from, sub: 0 }, READ_BYTES);
+        History { next: walk.next(), walk, selection: None, upto }
     }
 
-    /// The next change of a key in bounds, with its main revision.
-    fn next_event(&mut self) -> Result<Option<(i64, Event)>, Fault> {
-        while let Some(found) = self.walk.next_change()? {
-            let main = found.record.change().revision.main;
-            if main > self.upto {
-                return Ok(None);
+    /// See [`View::history_of`](crate::View::history_of).
+    pub(crate) fn of(
+        context: &ReadContext<'_, D::File>,
+        keys: KeyRange<'_>,
+        from: i64,
+        changes_max: usize,
+    ) -> Option<History<D>> {
+        let (mut newest, mut scan) = (Vec::new(), context.keys.scan(keys).changed_after(from - 1));
+        while let Some((_, head)) = scan.next() {
+            if newest.len() == changes_max {
+                return None;
             }
-            if main >= self.from {
-                return Ok(Some((main, event_of(&found.record))));
+            newest.push(head.modified);
+        }
+        let mut upto = context.revision;
+        loop {
+            if let Some(changes) = changes_in(context.log, &newest, from, upto, changes_max) {
+                let (walk, selection) = (context.log.walk_in(0, 0), Some(changes.into_iter().peekable()));
+                return Some(History { walk, selection, next: None, upto });
+            }
+            upto = from + (upto - from) / SPAN_DIVISOR;
+            if upto - from < changes_max as i64 {
+                return None;
             }
         }
-        Ok(None)
     }
 
-    fn next_events(&mut self) -> Result<Option<Events>, Fault> {
-        let mut events = Vec::new();
-        events.extend(self.next.take());
-        let mut revision = self.next_main;
-        loop {
-            match self.next_event()? {
-                Some((main, event)) if events.is_empty() || main == revision => {
-                    revision = main;
-                    events.push(event);
-                }
-                Some((main, event)) => {
-                    self.next = Some(event);
-                    self.next_main = main;
-                    break;
-                }
-                None => {
-                    self.done = true;
-                    break;
-                }
+    /// The last main revision that this history covers.
+    pub fn upto(&self) -> i64 {
+        self.upto
+    }
+
+    /// The next change, if its main revision is at most `upto`.
+    fn next_change(&mut self, upto: i64) -> Option<Found> {
+        let is_due = |found: &Found| found.entry.revision.main <= upto;
+        match &mut self.selection {
+            Some(selection) => selection.next_if(is_due),
+            None => self.next.filter(is_due).inspect(|_| self.next = self.walk.next()),
+        }
+    }
+
+    /// The next revision that changes a key for which `wants` is true, with only those events.
+    ///
+    /// # Errors
+    /// If a record cannot be read. The history then ends.
+    pub fn next_of(&mut self, wants: impl Fn(&[u8]) -> bool) -> Result<Option<Events>, Fault> {
+        let (mut events, mut revision) = (Vec::new(), self.upto);
+        while let Some(found) = self.next_change(revision) {
+            let record = self.walk.read(&found).inspect_err(|_| (self.selection, self.next) = (None, None))?;
+            if wants(record.change().kv_fields.key) {
+                revision = found.entry.revision.main;
+                events.push(event_of(&record));
             }
         }
         Ok((!events.is_empty()).then(|| Events { revision, events: events.into() }))
@@ -77,13 +103,26 @@ impl<D: Disk> Iterator for History<D> {
     type Item = Result<Events, Fault>;
 
     fn next(&mut self) -> Option<Result<Events, Fault>> {
-        if self.done {
-            return None;
-        }
-        let next = self.next_events();
-        self.done |= next.is_err();
-        next.transpose()
+        self.next_of(|_| true).transpose()
     }
+}
+
+/// The changes in `from..=upto` of the keys with these newest changes, in order. `None` if there are too many.
+fn changes_in<F: DiskFile>(log: &Log<F>, newest: &[Revision], from: i64, upto: i64, max: usize) -> Option<Vec<Found>> {
+    let mut changes = Vec::new();
+    for &later in newest {
+        let mut next = log.newest_at(later, upto);
+        while let Some(found) = next.filter(|found| found.entry.revision.main >= from) {
+            if changes.len() == max {
+                return None;
+            }
+            changes.push(found);
+            next =
+                found.entry.previous.filter(|previous| previous.main >= from).and_then(|previous| log.find(previous));
+        }
+    }
+    changes.sort_unstable_by_key(|found| found.entry.revision);
+    Some(changes)
 }
 
 /// The events at and after `from`, one at a time, with their main revisions.
@@ -93,8 +132,8 @@ pub(crate) fn events_from<F: DiskFile>(
 ) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<F> {
     let mut walk = log.walk_from(from, SHORT_READ_BYTES);
     std::iter::from_fn(move || {
-        let found = walk.next_from(from).transpose()?;
-        Some(found.map(|found| (found.record.change().revision.main, event_of(&found.record))))
+        let found = walk.next()?;
+        Some(walk.read(&found).map(|record| (found.entry.revision.main, event_of(&record))))
     })
 }
 

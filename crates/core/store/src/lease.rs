@@ -177,6 +177,11 @@ impl Leases {
         self.granted.iter().map(|(id, lease)| (*id, lease))
     }
 
+    /// The leases from this id on, in ascending order.
+    pub(crate) fn iter_from(&self, id: LeaseId) -> impl Iterator<Item = (LeaseId, &Lease)> {
+        self.granted.range(id..).map(|(id, lease)| (*id, lease))
+    }
+
     /// How many leases are granted.
     pub fn len(&self) -> usize {
         self.granted.len()

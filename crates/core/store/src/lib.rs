@@ -11,9 +11,8 @@
 //! index and term, revision, changes. There is no second file that could disagree with it after a crash.
 //!
 //! Memory holds every key with the location of its newest record ([`keys`]), and all state other than keys. Values
-//! and history stay in the log, whose newest part is also cached in memory. The history of a key is a linked list in
-//! the log: each record stores the revision of the previous one. Reading the current value is one lookup. Reading an
-//! older one costs a step for every later change of that key. In return, memory holds only one location per key.
+//! stay in the log, whose newest part is also cached in memory. History has an index of a few bytes per change, so any
+//! version of a key takes one read. A file with both indexes makes the time to open the store independent of the values.
 //!
 //! This crate must never use raft, sockets, threads, clocks or random numbers. Apply is a pure function of the entries,
 //! so all members get the same results. All checks come first (`admit`, `check`, validation of a txn). After the first
@@ -62,6 +61,7 @@ mod store;
 mod txn;
 mod v2_store;
 mod view;
+mod work;
 mod write;
 
 pub use admit::request_cost_bytes;
@@ -88,7 +88,7 @@ pub use revision::Revision;
 pub use roster::{Change, ChangeKind, Roster};
 pub use settings::Settings;
 pub use stats::Stats;
-pub use storage::BlockedSweep;
+pub use storage::{BlockedSweep, IndexWriter, Scrub};
 pub use store::Store;
 pub use v2_store::V2Store;
 pub use view::{ImagePlan, View};

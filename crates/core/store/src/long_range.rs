@@ -1,7 +1,7 @@
 //! A range response that is too large to hold in memory. It is measured first and then encoded in pieces.
 //!
-//! A gRPC message starts with its length, so the keys are walked twice. The first walk measures and reads only the
-//! start of each record. The second encodes one piece at a time, as fast as the caller consumes them. Both use the same
+//! A gRPC message starts with its length, so the keys are walked twice. The first walk takes the sizes
+//! from the index. The second encodes one piece at a time, as fast as the caller consumes them. Both use the same
 //! immutable view. Only the last key is kept between pieces. A response that is not in key order also needs a few bytes
 //! per key.
 //!
@@ -10,27 +10,24 @@
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use disk::{Disk, DiskFile};
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::SortTarget;
 
 use crate::fault::Fault;
 use crate::keys::{KeyRange, Location};
-use crate::range::{self, Options, Walked};
+use crate::range::{self, KVS, Options, SUMMARY_BYTES_MAX, Walked};
 use crate::read_context::{ReadContext, Version};
 use crate::read_error::ReadError;
-use crate::reply::wire::{delimited_len, put_bytes, put_scalar, scalar_len};
+use crate::reply::key_value::KeyValueRef;
+use crate::reply::wire::{delimited_len, put_bytes, scalar_len};
 use crate::reply::{Header, RangeReply};
 use crate::revision::Revision;
-use crate::revlog::log::Record;
 use crate::view::View;
 
 /// The memory needed per key of a response that is not in key order.
 const SORTED_BYTES: usize = size_of::<Sorted>();
-
-/// The field of KeyValues in a `RangeResponse`.
-const KVS: u32 = 2;
 
 /// A range response that is measured first and encoded in pieces. Holds its view.
 #[derive(Debug)]
@@ -42,6 +39,8 @@ pub struct LongRange<D: Disk> {
     count: i64,
     /// The size of all KeyValues, including their tags and length prefixes.
     kvs_bytes: usize,
+    /// The size of the largest record.
+    record_bytes_max: usize,
     part: Part,
     rest: Rest,
 }
@@ -51,7 +50,6 @@ pub struct LongRange<D: Disk> {
 enum Part {
     Header,
     Kvs,
-    Trailer,
     Done,
 }
 
@@ -66,11 +64,16 @@ enum Rest {
 /// One key of a response that is not in key order.
 #[derive(Clone, Copy, Debug)]
 struct Sorted {
-    /// The sort key. When sorting by value, the first eight bytes of the value.
+    /// The sort key. When sorting by value, the [`rank`] in the latest pass.
     by: u64,
     revision: Revision,
-    /// `None` if the record must be looked up by revision.
-    location: Option<Location>,
+    location: Location,
+}
+
+impl Sorted {
+    fn version(&self) -> Version {
+        Version::new(self.revision, self.location)
+    }
 }
 
 /// The peak memory that [`LongRange::measure`] uses for sorting, in bytes.
@@ -101,11 +104,12 @@ impl<D: Disk> LongRange<D> {
             more: false,
             count: 0,
             kvs_bytes: 0,
+            record_bytes_max: 0,
             part: Part::Header,
             rest: Rest::Keys(0, None),
         };
         if request.count_only {
-            measured.count = range::count(&context, keys_of(request), measured.options.at)?;
+            measured.count = range::count(&context, keys_of(request), measured.options.at);
         } else if measured.options.by_key {
             measured.measure_keys(&context)?;
         } else {
@@ -128,32 +132,32 @@ impl<D: Disk> LongRange<D> {
         }
     }
 
-    /// The next piece of the response message. It exceeds `bytes` by at most one KeyValue. `None` after the last piece.
+    /// The next piece of the response message. It exceeds `bytes` by about one KeyValue at most. `None` after the last piece.
     ///
     /// # Errors
     /// If the disk cannot be read, or its content differs from what was measured.
     pub fn next_piece(&mut self, header: &Header, bytes: usize) -> Result<Option<Bytes>, Fault> {
+        if self.is_done() {
+            return Ok(None);
+        }
         let view = self.view.clone();
-        let mut piece = BytesMut::with_capacity(bytes);
-        while piece.len() < bytes && self.part != Part::Done {
-            match self.part {
-                Part::Header => {
-                    header.at(view.revision()).put_field(&mut piece);
-                    self.part = Part::Kvs;
-                }
-                Part::Kvs => {
-                    if self.write_kvs(&view.context(), bytes, &mut piece)? {
-                        self.part = Part::Trailer;
-                    }
-                }
-                Part::Trailer | Part::Done => {
-                    put_scalar(3, self.more.into(), &mut piece);
-                    put_scalar(4, self.count as u64, &mut piece);
-                    self.part = Part::Done;
-                }
+        let mut piece = Vec::with_capacity((bytes + self.record_bytes_max).min(self.kvs_bytes) + 2 * SUMMARY_BYTES_MAX);
+        if self.part == Part::Header {
+            header.at(view.revision()).put_field(&mut piece);
+            self.part = Part::Kvs;
+        }
+        while piece.len() < bytes && !self.is_done() {
+            if self.write_kvs(&view.context(), bytes, &mut piece)? {
+                range::put_trailer(self.more, self.count, &mut piece);
+                self.part = Part::Done;
             }
         }
-        Ok((!piece.is_empty()).then(|| piece.freeze()))
+        Ok((!piece.is_empty()).then(|| piece.into()))
+    }
+
+    /// Whether the last piece has been returned.
+    pub fn is_done(&self) -> bool {
+        self.part == Part::Done
     }
 
     /// The next KeyValues of a response that is not in key order. They exceed `bytes` by at most one KeyValue. None are
@@ -184,20 +188,21 @@ impl<D: Disk> LongRange<D> {
     fn measure_keys(&mut self, context: &ReadContext<'_, D::File>) -> Result<(), Fault> {
         let LongRange { request, options, .. } = &*self;
         let limit = if options.limit == 0 { usize::MAX } else { options.limit };
-        let (mut returned, mut bytes) = (0, 0);
+        let (mut returned, mut bytes, mut largest) = (0, 0, 0);
         let walked = range::walk(context, request, options, |key, version| {
             if returned < limit {
                 returned += 1;
                 let size = match request.keys_only {
-                    true => range::bare(key, &version).encoded_len(),
+                    true => range::bare(context, key, version)?.encoded_len(),
                     false => context.kv_size(&version)?,
                 };
                 bytes += delimited_len(KVS, size);
+                largest = largest.max(if request.keys_only { size } else { version.size_bytes() });
             }
             Ok(ControlFlow::Continue(()))
         })?;
         let Walked { count, passed } = walked.expect("the callback never breaks");
-        (self.count, self.kvs_bytes) = (count, bytes);
+        (self.count, self.kvs_bytes, self.record_bytes_max) = (count, bytes, largest);
         self.more = passed > limit;
         self.rest = Rest::Keys(returned, None);
         Ok(())
@@ -207,14 +212,9 @@ impl<D: Disk> LongRange<D> {
         let LongRange { request, options, .. } = &*self;
         let limit = options.limit;
         let mut hits: Vec<Sorted> = Vec::with_capacity(sorted_max(context, request, options));
-        let walked = range::walk(context, request, options, |_, version| {
-            let by = match options.target {
-                SortTarget::Version => version.version as u64,
-                SortTarget::Create => version.created as u64,
-                SortTarget::Key | SortTarget::Mod => version.modified.main as u64,
-                SortTarget::Value => value_prefix(context.read(&version)?.change().kv_fields.value),
-            };
-            hits.push(Sorted { by, revision: version.modified, location: version.location() });
+        let walked = range::walk(context, request, options, |_, mut version| {
+            let by = range::sort_number(context, options.target, &mut version)? as u64;
+            hits.push(Sorted { by, revision: version.modified, location: version.location });
             // Drop the hits that can no longer be within the limit.
             if options.limits_after_sort() && hits.len() / 2 > limit {
                 sort(context, options, &mut hits)?;
@@ -231,10 +231,11 @@ impl<D: Disk> LongRange<D> {
         }
         hits.shrink_to_fit();
         for hit in &hits {
-            let size = match hit.location {
-                Some(location) if !self.request.keys_only => context.log.kv_size(location, hit.revision)?,
-                _ => self.sorted_kv(context, hit)?.len(),
+            let size = match self.request.keys_only {
+                true => self.sorted_kv(context, hit)?.len(),
+                false => context.kv_size(&hit.version())?,
             };
+            self.record_bytes_max = self.record_bytes_max.max(size);
             self.kvs_bytes += delimited_len(KVS, size);
         }
         self.rest = Rest::Sorted(hits.into_iter());
@@ -246,7 +247,7 @@ impl<D: Disk> LongRange<D> {
         &mut self,
         context: &ReadContext<'_, D::File>,
         bytes: usize,
-        piece: &mut BytesMut,
+        piece: &mut Vec<u8>,
     ) -> Result<bool, Fault> {
         let (mut left, last_key) = match &mut self.rest {
             Rest::Keys(left, last_key) => (*left, last_key.take()),
@@ -267,16 +268,18 @@ impl<D: Disk> LongRange<D> {
             (KeyRange::Span { end, .. }, Some(from)) => KeyRange::Span { from, end },
         };
         let mut last = None;
-        let mut scan = if back { context.keys.scan_back(keys) } else { context.keys.scan(keys) };
+        let mut scan = range::scan(context.keys, keys, &self.request, &self.options);
         while left > 0
             && piece.len() < bytes
             && let Some((key, head)) = scan.next()
         {
-            let version = context.version_at(&head, self.options.at)?;
-            let Some(version) = version.filter(|version| range::passes(&self.request, version)) else { continue };
+            let Some(mut version) = context.version_at(&head, self.options.at) else { continue };
+            if !range::passes(context, &self.request, &mut version)? {
+                continue;
+            }
             match self.request.keys_only {
-                true => put_bytes(KVS, &range::bare(key, &version).encode(), piece),
-                false => put_bytes(KVS, &context.read(&version)?.kv(), piece),
+                true => put_bytes(KVS, &range::bare(context, key, version)?.encode(), piece),
+                false => context.put_kv(KVS, &version, piece)?,
             }
             left -= 1;
             last = (piece.len() >= bytes).then(|| key.to_vec());
@@ -289,17 +292,14 @@ impl<D: Disk> LongRange<D> {
     }
 
     fn sorted_kv(&self, context: &ReadContext<'_, D::File>, hit: &Sorted) -> Result<Bytes, Fault> {
-        let record = read_record(context, hit)?;
+        let record = context.read(&hit.version())?;
         if !self.request.keys_only {
             return Ok(record.kv());
         }
         match self.options.target {
             // As in etcd, sorting by value reads the records, so the lease is returned too.
             SortTarget::Value => range::without_value(&record.kv()),
-            _ => {
-                let version = Version::of_record(record.clone());
-                Ok(range::bare(record.change().kv_fields.key, &version).encode())
-            }
+            _ => Ok(KeyValueRef { value: &[], lease: 0, ..record.change().kv_fields }.encode()),
         }
     }
 }
@@ -313,44 +313,41 @@ fn sorted_max<F>(context: &ReadContext<'_, F>, request: &RangeRequest, options: 
 
 /// A stable sort: ties stay in key order, even in a descending response.
 fn sort<F: DiskFile>(context: &ReadContext<'_, F>, options: &Options, hits: &mut [Sorted]) -> Result<(), Fault> {
-    let mut fault = None;
-    let by_value = options.target == SortTarget::Value;
-    let mut compare = |left: &Sorted, right: &Sorted| {
-        let order = left.by.cmp(&right.by);
-        if order.is_ne() || !by_value {
-            return order;
-        }
-        match (read_record(context, left), read_record(context, right)) {
-            (Ok(left), Ok(right)) => left.change().kv_fields.value.cmp(right.change().kv_fields.value),
-            (Err(error), _) | (_, Err(error)) => {
-                fault = Some(error);
-                Ordering::Equal
-            }
-        }
-    };
-    match options.descending {
-        true => hits.sort_by(|left, right| compare(right, left)),
-        false => hits.sort_by(compare),
+    let by_number = |hits: &mut [Sorted]| hits.sort_by_key(|hit| if options.descending { !hit.by } else { hit.by });
+    if options.target != SortTarget::Value {
+        by_number(hits);
+        return Ok(());
     }
-    fault.map_or(Ok(()), Err)
+    // Values do not fit in memory. Each pass reads the values of an unsorted run once, and ranks them against one.
+    let mut runs = vec![hits];
+    while let Some(run) = runs.pop() {
+        let Some(middle) = run.get(run.len() / 2) else { continue };
+        let pivot = context.read(&middle.version())?;
+        for hit in &mut *run {
+            hit.by = rank(context.read(&hit.version())?.change().kv_fields.value, pivot.change().kv_fields.value);
+        }
+        by_number(run);
+        let ties = run.chunk_by_mut(|left, right| left.by == right.by);
+        runs.extend(ties.filter(|ties| ties.len() > 1 && ties[0].by != EQUAL));
+    }
+    Ok(())
 }
 
-fn read_record<F: DiskFile>(context: &ReadContext<'_, F>, hit: &Sorted) -> Result<Record, Fault> {
-    let record = match hit.location {
-        Some(location) => Some(context.record(location, hit.revision)?),
-        None => context.find(hit.revision)?,
-    };
-    record.ok_or_else(|| Fault::corrupt("the revision log", 0, format!("the record of {:?} is missing", hit.revision)))
+/// The rank of a value that equals the pivot.
+const EQUAL: u64 = 1 << 63;
+
+/// A number that never decreases with `value`: its side of `pivot`, their common length, and the next four bytes.
+fn rank(value: &[u8], pivot: &[u8]) -> u64 {
+    let common = value.iter().zip(pivot).take_while(|(left, right)| left == right).count();
+    let next = (common..common + 4).fold(0, |next, at| next << 8 | u64::from(value.get(at).copied().unwrap_or(0)));
+    // A record is shorter than 2³⁰ bytes.
+    match value.get(common).cmp(&pivot.get(common)) {
+        Ordering::Less => (common as u64) << 32 | next,
+        Ordering::Equal => EQUAL,
+        Ordering::Greater => !((common as u64 + 1) << 32) & !u64::from(u32::MAX) | next,
+    }
 }
 
 fn keys_of(request: &RangeRequest) -> KeyRange<'_> {
     KeyRange::from_wire(&request.key, &request.range_end)
-}
-
-/// The first eight bytes of a value, padded with zeros.
-fn value_prefix(value: &[u8]) -> u64 {
-    let mut bytes = [0; 8];
-    let count = value.len().min(8);
-    bytes[..count].copy_from_slice(&value[..count]);
-    u64::from_be_bytes(bytes)
 }

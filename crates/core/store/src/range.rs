@@ -2,7 +2,7 @@
 //!
 //! It selects the keys at the requested revision, then filters by revision, sorts and applies the limit. Values are
 //! read last, and only for returned keys. Without filters or sorting, the limit ends the walk early. The count ignores
-//! the filters and the limit.
+//! the filters and the limit. It takes logarithmic time, and one step for each key that has changed since.
 
 use std::ops::ControlFlow;
 
@@ -12,18 +12,33 @@ use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
 use crate::fault::Fault;
-use crate::keys::{Head, KeyRange, Keys};
-use crate::read_context::{ReadContext, Version};
+use crate::keys::{KeyRange, Keys, Scan};
+use crate::read_context::{Numbers, ReadContext, Version};
 use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::key_value::KeyValueRef;
-use crate::reply::{RangePart, RangeReply};
+use crate::reply::wire::{delimited_len, put_bytes, put_scalar};
+use crate::reply::{Header, RangePart, RangeReply};
+use crate::revlog::log::Record;
+
+/// The field of KeyValues in a `RangeResponse`.
+pub(crate) const KVS: u32 = 2;
+
+/// An upper bound for a `RangeResponse` without its KeyValues.
+pub(crate) const SUMMARY_BYTES_MAX: usize = 64;
 
 /// A candidate for the response.
 struct Hit {
     version: Version,
     /// The encoded KeyValue, once it is known.
     kv: Option<Bytes>,
+}
+
+impl Hit {
+    /// An upper bound for its field in a response. A record is longer than its KeyValue with a tag and a length.
+    fn size_bytes(&self) -> usize {
+        self.kv.as_ref().map_or(self.version.size_bytes(), |kv| delimited_len(KVS, kv.len()))
+    }
 }
 
 /// The options of a request, apart from its keys and filters.
@@ -69,22 +84,53 @@ pub(crate) fn range<F: DiskFile>(
     context: &ReadContext<'_, F>,
     request: &RangeRequest,
 ) -> Result<RangeReply, ReadError> {
-    let whole = range_within(context, request, usize::MAX)?;
-    Ok(whole.unwrap_or_else(|| unreachable!("no response exceeds usize::MAX")))
+    let Some((hits, summary)) = select(context, request, usize::MAX)? else {
+        unreachable!("no response exceeds usize::MAX")
+    };
+    let read = |hit: Hit| hit.kv.map_or_else(|| Ok(context.read(&hit.version)?.kv()), Ok);
+    Ok(RangeReply { kvs: hits.into_iter().map(read).collect::<Result<_, Fault>>()?, ..summary })
 }
 
-/// Executes a range request. `None` if the response, or the candidates for it, exceed about `bytes_max`.
-pub(crate) fn range_within<F: DiskFile>(
+/// Executes a range request on a view, and encodes the response in one allocation. `None` if the response, or the
+/// candidates for it, exceed about `bytes_max`.
+pub(crate) fn encoded_within<F: DiskFile>(
+    context: &ReadContext<'_, F>,
+    request: &RangeRequest,
+    header: &Header,
+    bytes_max: usize,
+) -> Result<Option<Bytes>, ReadError> {
+    let Some((hits, summary)) = select(context, request, bytes_max)? else { return Ok(None) };
+    let bytes: usize = hits.iter().map(Hit::size_bytes).sum();
+    let mut out = Vec::with_capacity(bytes + SUMMARY_BYTES_MAX);
+    header.at(context.revision).put_field(&mut out);
+    for hit in &hits {
+        match &hit.kv {
+            Some(kv) => put_bytes(KVS, kv, &mut out),
+            None => context.put_kv(KVS, &hit.version, &mut out)?,
+        }
+    }
+    put_trailer(summary.more, summary.count, &mut out);
+    Ok(Some(out.into()))
+}
+
+/// Writes the fields of a `RangeResponse` that follow its KeyValues.
+pub(crate) fn put_trailer(more: bool, count: i64, out: &mut Vec<u8>) {
+    put_scalar(3, more.into(), out);
+    put_scalar(4, count as u64, out);
+}
+
+/// The keys of the response in order, and the rest of it. `None` if the candidates exceed about `bytes_max`.
+fn select<F: DiskFile>(
     context: &ReadContext<'_, F>,
     request: &RangeRequest,
     bytes_max: usize,
-) -> Result<Option<RangeReply>, ReadError> {
-    let revision = context.revision;
+) -> Result<Option<(Vec<Hit>, RangeReply)>, ReadError> {
+    let summary = |more, count| RangeReply { revision: context.revision, kvs: Vec::new(), more, count };
     let options = Options::of(context, request)?;
     let Options { at, limit, by_key, .. } = options;
     if request.count_only {
-        let count = count(context, KeyRange::from_wire(&request.key, &request.range_end), at)?;
-        return Ok(Some(RangeReply { revision, count, ..RangeReply::default() }));
+        let count = count(context, KeyRange::from_wire(&request.key, &request.range_end), at);
+        return Ok(Some((Vec::new(), summary(false, count))));
     }
     let Some((mut hits, Walked { count, passed })) = collect(context, request, &options, bytes_max)? else {
         return Ok(None);
@@ -96,15 +142,12 @@ pub(crate) fn range_within<F: DiskFile>(
     if more {
         hits.truncate(limit);
     }
-    let mut kvs = Vec::with_capacity(hits.len());
-    for hit in hits {
-        let kv = match hit.kv {
-            Some(kv) => kv,
-            None => context.read(&hit.version)?.kv(),
-        };
-        kvs.push(if request.keys_only { without_value(&kv)? } else { kv });
+    if request.keys_only && options.target == SortTarget::Value {
+        for kv in hits.iter_mut().filter_map(|hit| hit.kv.as_mut()) {
+            *kv = without_value(kv)?;
+        }
     }
-    Ok(Some(RangeReply { revision, kvs, more, count }))
+    Ok(Some((hits, summary(more, count))))
 }
 
 /// The revision to read at.
@@ -129,14 +172,14 @@ pub(crate) fn part<F: DiskFile>(
     let at = read_revision(context, request)?;
     let mut part = RangePart::default();
     let mut bytes = 0;
-    let mut scan = context.keys.scan(KeyRange::from_wire(from, &request.range_end));
+    let mut scan = context.keys.scan(KeyRange::from_wire(from, &request.range_end)).live_at(at);
     while let Some((key, head)) = scan.next() {
         if part.kvs.len() >= keys_max || bytes >= bytes_max {
             part.rest = Some(Bytes::copy_from_slice(key));
             break;
         }
-        let Some(version) = context.version_at(&head, at)? else { continue };
-        let kv = if request.keys_only { bare(key, &version).encode() } else { context.read(&version)?.kv() };
+        let Some(version) = context.version_at(&head, at) else { continue };
+        let kv = if request.keys_only { bare(context, key, version)?.encode() } else { context.read(&version)?.kv() };
         bytes += kv.len();
         part.kvs.push(kv);
     }
@@ -144,25 +187,24 @@ pub(crate) fn part<F: DiskFile>(
 }
 
 /// How many keys of the range existed at main revision `at`.
-pub(crate) fn count<F: DiskFile>(context: &ReadContext<'_, F>, keys: KeyRange<'_>, at: i64) -> Result<i64, Fault> {
-    if at == context.revision {
-        return Ok(context.keys.count_live(keys) as i64);
+pub(crate) fn count<F: DiskFile>(context: &ReadContext<'_, F>, keys: KeyRange<'_>, at: i64) -> i64 {
+    let mut count = context.keys.count_live(keys) as i64;
+    if at < context.revision {
+        let mut changed = context.keys.scan(keys).changed_after(at);
+        while let Some((_, head)) = changed.next() {
+            count += i64::from(context.existed_at(&head, at)) - i64::from(!head.is_tombstone());
+        }
     }
-    let mut count = 0;
-    let mut scan = context.keys.scan(keys);
-    while let Some((_, head)) = scan.next() {
-        count += i64::from(context.existed_at(&head, at)?);
-    }
-    Ok(count)
+    count
 }
 
 /// The live key in a range with the highest create revision below `before`, and that revision. Reads no record.
 pub(crate) fn created_before(tree: &Keys, keys: KeyRange<'_>, before: i64) -> Option<(Bytes, i64)> {
     let mut newest: Option<(Bytes, i64)> = None;
-    let mut scan = tree.scan(keys);
+    let mut scan = tree.scan(keys).live();
     while let Some((key, head)) = scan.next() {
         let is_newer = newest.as_ref().is_none_or(|(_, created)| head.created > *created);
-        if !head.is_tombstone() && head.created < before && is_newer {
+        if head.created < before && is_newer {
             newest = Some((Bytes::copy_from_slice(key), head.created));
         }
     }
@@ -178,14 +220,6 @@ pub(crate) struct Walked {
     pub(crate) passed: usize,
 }
 
-/// What to do after visiting a key.
-#[derive(PartialEq, Eq)]
-enum Step {
-    Continue,
-    Done,
-    Aborted,
-}
-
 /// Calls `found` for each fetched key in walk order, and only counts the rest. `None` if `found` breaks.
 pub(crate) fn walk<F: DiskFile>(
     context: &ReadContext<'_, F>,
@@ -193,39 +227,44 @@ pub(crate) fn walk<F: DiskFile>(
     options: &Options,
     mut found: impl FnMut(&[u8], Version) -> Result<ControlFlow<()>, Fault>,
 ) -> Result<Option<Walked>, Fault> {
-    let Options { at, fetch_limit, back, .. } = *options;
+    let Options { at, fetch_limit, .. } = *options;
     let keys = KeyRange::from_wire(&request.key, &request.range_end);
-    let mut walked = Walked::default();
-    let mut visit = |key: &[u8], head: &Head| -> Result<Step, Fault> {
-        if walked.passed == fetch_limit {
-            if at == context.revision {
-                walked.count = context.keys.count_live(keys) as i64;
-                return Ok(Step::Done);
-            }
-            walked.count += i64::from(context.existed_at(head, at)?);
-            return Ok(Step::Continue);
+    let mut passed = 0;
+    let mut visit = |key: &[u8], mut version: Version, passed: &mut usize| {
+        if !passes(context, request, &mut version)? {
+            return Ok(ControlFlow::Continue(()));
         }
-        let Some(version) = context.version_at(head, at)? else { return Ok(Step::Continue) };
-        walked.count += 1;
-        if !passes(request, &version) {
-            return Ok(Step::Continue);
-        }
-        walked.passed += 1;
-        Ok(if found(key, version)?.is_break() { Step::Aborted } else { Step::Continue })
+        *passed += 1;
+        found(key, version)
     };
     if let KeyRange::One(key) = keys {
-        let step = context.keys.get(key).map(|head| visit(key, &head)).transpose()?;
-        return Ok((step != Some(Step::Aborted)).then_some(walked));
+        let Some(version) = context.keys.get(key).and_then(|head| context.version_at(&head, at)) else {
+            return Ok(Some(Walked::default()));
+        };
+        return Ok(visit(key, version, &mut passed)?.is_continue().then_some(Walked { count: 1, passed }));
     }
-    let mut scan = if back { context.keys.scan_back(keys) } else { context.keys.scan(keys) };
-    while let Some((key, head)) = scan.next() {
-        match visit(key, &head)? {
-            Step::Continue => {}
-            Step::Done => break,
-            Step::Aborted => return Ok(None),
+    let mut scan = scan(context.keys, keys, request, options);
+    while passed < fetch_limit
+        && let Some((key, head)) = scan.next()
+    {
+        if let Some(version) = context.version_at(&head, at)
+            && visit(key, version, &mut passed)?.is_break()
+        {
+            return Ok(None);
         }
     }
-    Ok(Some(walked))
+    let is_all = passed < fetch_limit && !filters(request);
+    Ok(Some(Walked { count: if is_all { passed as i64 } else { count(context, keys, at) }, passed }))
+}
+
+/// Scans those of `keys` that the request may return, in walk order.
+pub(crate) fn scan<'a>(tree: &'a Keys, keys: KeyRange<'a>, request: &RangeRequest, options: &Options) -> Scan<'a> {
+    let scan = if options.back { tree.scan_back(keys) } else { tree.scan(keys) };
+    if request.min_mod_revision > 0 {
+        scan.changed_after(request.min_mod_revision - 1)
+    } else {
+        scan.live_at(options.at)
+    }
 }
 
 /// The candidates for the response. `None` if they exceed about `bytes_max`.
@@ -239,10 +278,10 @@ fn collect<F: DiskFile>(
     let mut hits = Vec::new();
     let mut bytes = 0;
     let walked = walk(context, request, options, |key, version| {
-        // All fields except the value and the lease are in memory, so no read is needed, as in etcd 3.7.
-        let kv = bare.then(|| self::bare(key, &version).encode());
-        bytes += size_of::<Hit>() + kv.as_ref().map_or(version.size_bytes(), Bytes::len);
-        hits.push(Hit { version, kv });
+        let kv = if bare { Some(self::bare(context, key, version)?.encode()) } else { None };
+        let hit = Hit { version, kv };
+        bytes += size_of::<Hit>() + hit.size_bytes();
+        hits.push(hit);
         if bytes > bytes_max {
             return Ok(ControlFlow::Break(()));
         }
@@ -250,21 +289,22 @@ fn collect<F: DiskFile>(
         if options.limits_after_sort() && hits.len() / 2 > options.limit {
             sort(context, &mut hits, options)?;
             hits.truncate(options.limit);
+            bytes = hits.iter().map(|hit| size_of::<Hit>() + hit.size_bytes()).sum();
         }
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(walked.map(|walked| (hits, walked)))
 }
 
-/// A key without its value and lease.
-pub(crate) fn bare<'a>(key: &'a [u8], version: &Version) -> KeyValueRef<'a> {
-    KeyValueRef {
-        key,
-        create_revision: version.created,
-        mod_revision: version.modified.main,
-        version: version.version,
-        ..KeyValueRef::default()
-    }
+/// A key without its value and lease, as in etcd 3.7. The newest version needs no read.
+pub(crate) fn bare<'a, F: DiskFile>(
+    context: &ReadContext<'_, F>,
+    key: &'a [u8],
+    mut version: Version,
+) -> Result<KeyValueRef<'a>, Fault> {
+    let mod_revision = version.modified.main;
+    let Numbers { created, version } = context.numbers(&mut version)?;
+    Ok(KeyValueRef { key, create_revision: created, mod_revision, version, ..KeyValueRef::default() })
 }
 
 pub(crate) fn without_value(kv: &Bytes) -> Result<Bytes, Fault> {
@@ -279,10 +319,28 @@ fn filters(request: &RangeRequest) -> bool {
 }
 
 /// Whether a version is within the request's bounds.
-pub(crate) fn passes(request: &RangeRequest, version: &Version) -> bool {
-    let within = |number: i64, min: i64, max: i64| (min == 0 || number >= min) && (max == 0 || number <= max);
-    within(version.modified.main, request.min_mod_revision, request.max_mod_revision)
-        && within(version.created, request.min_create_revision, request.max_create_revision)
+pub(crate) fn passes<F: DiskFile>(
+    context: &ReadContext<'_, F>,
+    request: &RangeRequest,
+    version: &mut Version,
+) -> Result<bool, Fault> {
+    let within = |number: i64, (min, max)| (min == 0 || number >= min) && (max == 0 || number <= max);
+    let created = (request.min_create_revision, request.max_create_revision);
+    Ok(within(version.modified.main, (request.min_mod_revision, request.max_mod_revision))
+        && (created == (0, 0) || within(context.numbers(version)?.created, created)))
+}
+
+/// The number by which a version is sorted, for a target other than the value.
+pub(crate) fn sort_number<F: DiskFile>(
+    context: &ReadContext<'_, F>,
+    target: SortTarget,
+    version: &mut Version,
+) -> Result<i64, Fault> {
+    Ok(match target {
+        SortTarget::Version => context.numbers(version)?.version,
+        SortTarget::Create => context.numbers(version)?.created,
+        _ => version.modified.main,
+    })
 }
 
 /// Sorts by a target other than the key. Ties stay in key order, even when descending. etcd does the same for small
@@ -291,22 +349,19 @@ fn sort<F: DiskFile>(context: &ReadContext<'_, F>, hits: &mut Vec<Hit>, options:
     if options.descending {
         hits.reverse();
     }
-    match options.target {
-        SortTarget::Key => {}
-        SortTarget::Version => hits.sort_by_key(|hit| hit.version.version),
-        SortTarget::Create => hits.sort_by_key(|hit| hit.version.created),
-        SortTarget::Mod => hits.sort_by_key(|hit| hit.version.modified.main),
-        SortTarget::Value => {
-            let mut valued = Vec::with_capacity(hits.len());
-            for hit in hits.drain(..) {
-                let record = context.read(&hit.version)?;
-                let value = record.share(record.change().kv_fields.value);
-                valued.push((value, Hit { kv: Some(record.kv()), ..hit }));
-            }
-            valued.sort_by(|left, right| left.0.cmp(&right.0));
-            hits.extend(valued.into_iter().map(|(_, hit)| hit));
+    let mut keyed = Vec::with_capacity(hits.len());
+    for mut hit in hits.drain(..) {
+        let mut by = (sort_number(context, options.target, &mut hit.version)?, Bytes::new());
+        if options.target == SortTarget::Value {
+            let kv = hit.kv.take().map_or_else(|| context.read(&hit.version).map(Record::kv), Ok)?;
+            let value = KeyValueRef::decode(&kv).expect("a record holds a KeyValue").value;
+            by = (0, kv.slice_ref(value));
+            hit.kv = Some(kv);
         }
+        keyed.push((by, hit));
     }
+    keyed.sort_by(|left, right| left.0.cmp(&right.0));
+    hits.extend(keyed.into_iter().map(|(_, hit)| hit));
     if options.descending {
         hits.reverse();
     }

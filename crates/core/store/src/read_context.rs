@@ -9,6 +9,7 @@ use disk::DiskFile;
 use crate::batch::Batch;
 use crate::fault::Fault;
 use crate::keys::{Head, Keys, Location};
+use crate::reply::wire::put_delimited;
 use crate::revision::Revision;
 use crate::revlog::log::{Log, Record};
 use crate::state::State;
@@ -67,48 +68,31 @@ impl<F> OwnedReadContext<F> {
     }
 }
 
-/// One put of a key: its metadata, and its record or the record's location.
-#[derive(Clone, Debug)]
+/// One put of a key, and the location of its record.
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Version {
     pub(crate) modified: Revision,
-    pub(crate) created: i64,
-    pub(crate) version: i64,
-    found: Found,
+    pub(crate) location: Location,
+    /// Only those of the newest version are in memory.
+    numbers: Option<Numbers>,
 }
 
-#[derive(Clone, Debug)]
-enum Found {
-    At(Location),
-    Read(Record),
+/// The fields of a put that the record index does not have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Numbers {
+    pub(crate) created: i64,
+    pub(crate) version: i64,
 }
 
 impl Version {
-    fn of_head(head: &Head) -> Version {
-        let Head { modified, created, version, location } = *head;
-        Version { modified, created, version, found: Found::At(location) }
-    }
-
-    pub(crate) fn of_record(record: Record) -> Version {
-        let change = record.change();
-        let (modified, fields) = (change.revision, change.kv_fields);
-        let (created, version) = (fields.create_revision, fields.version);
-        Version { modified, created, version, found: Found::Read(record) }
-    }
-
-    /// The location of the record. `None` if it was found by revision.
-    pub(crate) fn location(&self) -> Option<Location> {
-        match &self.found {
-            Found::At(location) => Some(*location),
-            Found::Read(_) => None,
-        }
+    /// The put of `modified`, written at `location`.
+    pub(crate) fn new(modified: Revision, location: Location) -> Version {
+        Version { modified, location, numbers: None }
     }
 
     /// Bytes of its record.
     pub(crate) fn size_bytes(&self) -> usize {
-        match &self.found {
-            Found::At(location) => location.size_bytes as usize,
-            Found::Read(record) => record.size_bytes(),
-        }
+        self.location.size_bytes as usize
     }
 }
 
@@ -121,62 +105,58 @@ impl<F: DiskFile> ReadContext<'_, F> {
         }
     }
 
-    pub(crate) fn find(&self, revision: Revision) -> Result<Option<Record>, Fault> {
-        match self.batch.and_then(|batch| batch.find(revision)) {
-            Some(record) => Ok(Some(record)),
-            None => self.log.find(revision),
-        }
-    }
-
     /// The version of the key with this `head` at main revision `at`, or `None` if the key did not exist then. `at`
-    /// must not be below the compacted revision.
-    pub(crate) fn version_at(&self, head: &Head, at: i64) -> Result<Option<Version>, Fault> {
-        if head.modified.main <= at {
-            return Ok((!head.is_tombstone()).then(|| Version::of_head(head)));
+    /// must not be below the compacted revision. Reads nothing.
+    pub(crate) fn version_at(&self, head: &Head, at: i64) -> Option<Version> {
+        let Head { modified, created, version, location } = *head;
+        if modified.main <= at {
+            let numbers = Some(Numbers { created, version });
+            return (!head.is_tombstone()).then_some(Version { modified, location, numbers });
         }
-        let mut previous = self.record(head.location, head.modified)?.change().previous;
-        while let Some(revision) = previous {
-            // A missing record is a deletion below the compacted revision, so the key did not exist.
-            let Some(record) = self.find(revision)? else { return Ok(None) };
-            let change = record.change();
-            if change.revision.main <= at {
-                return Ok((!change.tombstone).then(|| Version::of_record(record)));
+        let mut later = modified;
+        while let Some((put, previous)) = self.batch.and_then(|batch| batch.find(later)) {
+            if later.main <= at {
+                return put.map(|location| Version::new(later, location));
             }
-            previous = change.previous;
+            later = previous?;
         }
-        Ok(None)
+        let found = self.log.newest_at(later, at)?;
+        (!found.entry.tombstone).then(|| Version::new(found.entry.revision, found.location()))
     }
 
-    /// Whether the key existed at main revision `at`. Like [`ReadContext::version_at`], but usually needs no read.
-    pub(crate) fn existed_at(&self, head: &Head, at: i64) -> Result<bool, Fault> {
-        if head.modified.main <= at || (!head.is_tombstone() && head.created <= at) {
-            return Ok(!head.is_tombstone());
-        }
-        Ok(self.version_at(head, at)?.is_some())
+    /// Whether the key existed at main revision `at`. Like [`ReadContext::version_at`], but usually needs no search.
+    pub(crate) fn existed_at(&self, head: &Head, at: i64) -> bool {
+        (!head.is_tombstone() && head.created <= at) || self.version_at(head, at).is_some()
     }
 
     /// The record of a version.
     pub(crate) fn read(&self, version: &Version) -> Result<Record, Fault> {
-        match &version.found {
-            Found::At(location) => self.record(*location, version.modified),
-            Found::Read(record) => Ok(record.clone()),
-        }
+        self.record(version.location, version.modified)
     }
 
-    /// The length of the encoded KeyValue of a version, which must be in the log and not in the batch.
-    pub(crate) fn kv_size(&self, version: &Version) -> Result<usize, Fault> {
-        match &version.found {
-            Found::At(location) => self.log.kv_size(*location, version.modified),
-            Found::Read(record) => Ok(record.kv().len()),
+    /// The create revision and the version number. Reads the record of an old version, once.
+    pub(crate) fn numbers(&self, version: &mut Version) -> Result<Numbers, Fault> {
+        if let Some(numbers) = version.numbers {
+            return Ok(numbers);
         }
+        let record = self.read(version)?;
+        let fields = record.change().kv_fields;
+        Ok(*version.numbers.insert(Numbers { created: fields.create_revision, version: fields.version }))
+    }
+
+    /// The length of the encoded KeyValue of a version, which must be in the log and not in the batch. Reads nothing.
+    pub(crate) fn kv_size(&self, version: &Version) -> Result<usize, Fault> {
+        Ok(self.log.require(version.modified)?.entry.kv_bytes())
+    }
+
+    /// Appends the KeyValue of such a version as a field of a message.
+    pub(crate) fn put_kv(&self, field: u32, version: &Version, out: &mut Vec<u8>) -> Result<(), Fault> {
+        self.log.append_kv(version.location, version.modified, out, |bytes, out| put_delimited(field, bytes, out))
     }
 
     /// The encoded KeyValue of a key as it was at main revision `at`, which is not below the compacted revision.
     pub(crate) fn kv_at(&self, key: &[u8], at: i64) -> Result<Option<Bytes>, Fault> {
-        let Some(head) = self.keys.get(key) else { return Ok(None) };
-        match self.version_at(&head, at)? {
-            Some(version) => Ok(Some(self.read(&version)?.kv())),
-            None => Ok(None),
-        }
+        let version = self.keys.get(key).and_then(|head| self.version_at(&head, at));
+        version.map(|version| Ok(self.read(&version)?.kv())).transpose()
     }
 }

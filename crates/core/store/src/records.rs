@@ -5,27 +5,28 @@
 //! because a watch that starts there must receive it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use disk::{Disk, DiskFile};
 
 use crate::batch::key_of;
+use crate::chain;
 use crate::fault::Fault;
-use crate::read_context::{OwnedReadContext, ReadContext};
+use crate::keys::KeyRange;
+use crate::read_context::ReadContext;
+use crate::reply::wire::scalar_len;
 use crate::revision::Revision;
-use crate::revlog::item::{key_only, stored};
-use crate::revlog::log::Record as Found;
+use crate::revlog::item::{Change, key_only, stored};
+use crate::revlog::log::{self, Log};
+use crate::revlog::lookup::Found;
 use crate::revlog::walk::Walk;
 
 /// The size of one read.
-/// A larger read would occupy a processor for as long as a write takes.
 const READ_BYTES: usize = 128 << 10;
 
-/// The result for a key is cached if finding it took more steps than this.
-const UNCACHED_STEPS_MAX: usize = 4;
-
-/// The cost of one step back in a key's history, in bytes of sequential reading.
-const STEP_BYTES: u64 = 256;
+/// The result for a key is cached if the key was put more often than this.
+const UNCACHED_VERSIONS_MAX: i64 = 256;
 
 /// One row of the key bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,47 +41,25 @@ pub struct Record {
     pub kv: Bytes,
 }
 
-/// Decides which changes survive a compaction.
-///
-/// It follows a key's changes back to the compacted revision, with one read per change. `left` is the remaining budget
-/// in bytes. `None` means that the budget ran out; repeating the call resumes the lookup.
+/// Decides, one record at a time, which changes survive a compaction.
 #[derive(Debug)]
 pub(crate) struct CompactionFilter {
     compacted: i64,
-    /// For keys that have changed often since `compacted`, their newest change as of that revision.
+    /// For keys that change often, their newest change as of `compacted`.
     cache: BTreeMap<Vec<u8>, Option<Revision>>,
-    /// The lookup that ran out of budget, if any.
-    suspended: Option<HistoryLookup>,
-}
-
-/// The progress of following a key's history backwards.
-#[derive(Debug)]
-struct HistoryLookup {
-    reached: Option<Revision>,
-    steps: usize,
 }
 
 impl CompactionFilter {
     pub(crate) fn new(compacted: i64) -> CompactionFilter {
-        CompactionFilter { compacted, cache: BTreeMap::new(), suspended: None }
+        CompactionFilter { compacted, cache: BTreeMap::new() }
     }
 
     /// Whether this change survives a compaction to `compacted`.
-    pub(crate) fn survives<F: DiskFile>(
-        &mut self,
-        context: &ReadContext<'_, F>,
-        record: &Found,
-        left: &mut u64,
-    ) -> Result<Option<bool>, Fault> {
-        let change = record.change();
-        let (main, key) = (change.revision.main, change.kv_fields.key);
-        if main > self.compacted {
-            return Ok(Some(true));
-        }
-        if change.tombstone && main < self.compacted {
-            return Ok(Some(false));
-        }
-        self.is_newest(context, key, change.revision, left)
+    pub(crate) fn survives<F: DiskFile>(&mut self, context: &ReadContext<'_, F>, change: &Change<'_>) -> bool {
+        let main = change.revision.main;
+        main > self.compacted
+            || ((!change.tombstone || main == self.compacted)
+                && self.is_newest(context, change.kv_fields.key, change.revision))
     }
 
     /// Whether this is the newest change of its key as of `compacted`.
@@ -89,87 +68,109 @@ impl CompactionFilter {
         context: &ReadContext<'_, F>,
         key: &[u8],
         revision: Revision,
-        left: &mut u64,
-    ) -> Result<Option<bool>, Fault> {
+    ) -> bool {
         if let Some(newest) = self.cache.get(key) {
-            return Ok(Some(*newest == Some(revision)));
+            return *newest == Some(revision);
         }
-        let mut lookup = match self.suspended.take() {
-            Some(lookup) => lookup,
-            None => {
-                let Some(head) = context.keys.get(key) else { return Ok(Some(false)) };
-                if head.modified.main <= self.compacted {
-                    return Ok(Some(head.modified == revision));
-                }
-                let record = context.record(head.location, head.modified)?;
-                *left = left.saturating_sub(STEP_BYTES + record.size_bytes() as u64);
-                HistoryLookup { reached: record.change().previous, steps: 1 }
+        let Some(head) = context.keys.get(key) else { return false };
+        if head.modified.main <= self.compacted {
+            return head.modified == revision;
+        }
+        let newest = context.log.newest_at(head.modified, self.compacted).map(|found| found.entry.revision);
+        if head.version > UNCACHED_VERSIONS_MAX {
+            self.cache.insert(key.to_vec(), newest);
+        }
+        newest == Some(revision)
+    }
+}
+
+/// The changes that survive a compaction, found without reading: one bit for each record of a log.
+#[derive(Debug)]
+pub(crate) struct Survivors<F> {
+    log: Log<F>,
+    compacted: i64,
+    /// By the position of the segment and the number of the record. Only those up to `compacted` are set.
+    bits: Vec<Vec<u64>>,
+    /// The changes without a key, which only raise the revision.
+    keyless: Vec<Revision>,
+}
+
+impl<F: DiskFile> Survivors<F> {
+    /// Takes time linear in the number of keys.
+    pub(crate) fn new(context: &ReadContext<'_, F>) -> Survivors<F> {
+        let ReadContext { keys, log, compacted, .. } = *context;
+        let mut bits: Vec<Vec<u64>> = log.all().map(|segment| vec![0; segment.index.len().div_ceil(64)]).collect();
+        let mut scan = keys.scan(KeyRange::ALL).live_at(compacted - 1);
+        while compacted > 0
+            && let Some((_, head)) = scan.next()
+        {
+            let newest = log.newest_at(head.modified, compacted);
+            if let Some(found) = newest.filter(|found| !found.entry.tombstone || found.entry.revision.main == compacted)
+            {
+                bits[found.segment][found.number / 64] |= 1 << (found.number % 64);
             }
-        };
-        while let Some(later) = lookup.reached.filter(|reached| reached.main > self.compacted) {
-            if *left == 0 {
-                self.suspended = Some(lookup);
-                return Ok(None);
+        }
+        let earlier = |later: &Revision| log.find(*later)?.entry.previous;
+        let keyless = std::iter::successors(keys.get(b"").map(|head| head.modified), earlier).collect();
+        Survivors { log: log.clone(), compacted, bits, keyless }
+    }
+
+    /// For each row, whether it is a deletion and how long its KeyValue is. Reads nothing.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = (bool, usize)> {
+        self.log.walk_in(0, 0).filter(|found| self.contains(found)).map(|Found { entry, .. }| match entry.tombstone {
+            // The row lacks the revision that the record has.
+            true => (true, entry.kv_bytes().saturating_sub(scalar_len(3, entry.revision.main as u64))),
+            false => (false, if self.keyless.contains(&entry.revision) { 0 } else { entry.kv_bytes() }),
+        })
+    }
+
+    /// The contribution of the rows to the hash chain. Reads only the dead records that no sweep has removed yet.
+    pub(crate) fn sum(&self) -> Result<u64, Fault> {
+        let (mut walk, mut sum) = (self.log.walk_in(0, 0), self.log.sum());
+        while let Some(found) = walk.next().filter(|found| found.entry.revision.main <= self.compacted) {
+            if !self.contains(&found) {
+                let record = walk.read(&found)?;
+                sum = sum.wrapping_sub(chain::change(found.entry.tombstone, found.entry.revision, record.change().kv));
             }
-            let record = context.find(later)?;
-            let size = record.as_ref().map_or(0, |record| record.size_bytes() as u64);
-            *left = left.saturating_sub(STEP_BYTES + size);
-            lookup.steps += 1;
-            lookup.reached = record.and_then(|record| record.change().previous);
         }
-        if lookup.steps > UNCACHED_STEPS_MAX {
-            self.cache.insert(key.to_vec(), lookup.reached);
-        }
-        Ok(Some(lookup.reached == Some(revision)))
+        Ok(sum)
+    }
+
+    fn contains(&self, found: &Found) -> bool {
+        found.entry.revision.main > self.compacted
+            || self.bits[found.segment][found.number / 64] & (1 << (found.number % 64)) != 0
     }
 }
 
 /// Rows in revision order, from [`View::records`](crate::View::records). Later changes do not affect the iterator.
 #[derive(Debug)]
 pub struct Records<D: Disk> {
-    context: OwnedReadContext<D::File>,
+    survivors: Arc<Survivors<D::File>>,
     walk: Walk<D::File>,
-    filter: CompactionFilter,
-    done: bool,
+    has_failed: bool,
 }
 
 impl<D: Disk> Records<D> {
-    pub(crate) fn new(context: OwnedReadContext<D::File>) -> Records<D> {
-        let walk = context.log.walk_from(Revision::default(), READ_BYTES);
-        let filter = CompactionFilter::new(context.compacted);
-        Records { context, walk, filter, done: false }
-    }
-
-    fn next_record(&mut self) -> Result<Option<Record>, Fault> {
-        let mut unbounded = u64::MAX;
-        while let Some(found) = self.walk.next_change()? {
-            if self.filter.survives(&self.context.borrowed(), &found.record, &mut unbounded)? == Some(true) {
-                return Ok(Some(row_of(&found.record)));
-            }
-        }
-        Ok(None)
+    pub(crate) fn new(survivors: Arc<Survivors<D::File>>) -> Records<D> {
+        Records { walk: survivors.log.walk_in(0, READ_BYTES), survivors, has_failed: false }
     }
 }
 
 /// Converts a log record to a row.
-pub(crate) fn row_of(found: &Found) -> Record {
-    let change = found.change();
-    let whole = found.kv();
-    let key = key_of(&whole, change.kv_fields.key.len());
-    let length = if change.tombstone { key_only(&whole).len() } else { stored(&whole).len() };
-    let kv = whole.slice(..length);
-    Record { revision: change.revision, tombstone: change.tombstone, key, kv }
+pub(crate) fn row_of(record: log::Record) -> Record {
+    let Change { revision, tombstone, kv_fields, .. } = record.change();
+    let key_bytes = kv_fields.key.len();
+    let mut kv = record.kv();
+    let key = key_of(&kv, key_bytes);
+    kv.truncate(if tombstone { key_only(&kv).len() } else { stored(&kv).len() });
+    Record { revision, tombstone, key, kv }
 }
 
 impl<D: Disk> Iterator for Records<D> {
     type Item = Result<Record, Fault>;
 
     fn next(&mut self) -> Option<Result<Record, Fault>> {
-        if self.done {
-            return None;
-        }
-        let next = self.next_record();
-        self.done = !matches!(next, Ok(Some(_)));
-        next.transpose()
+        let found = self.walk.find(|found| self.survivors.contains(found)).filter(|_| !self.has_failed)?;
+        Some(self.walk.read(&found).map(row_of).inspect_err(|_| self.has_failed = true))
     }
 }

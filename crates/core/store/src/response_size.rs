@@ -110,14 +110,12 @@ impl<D: Disk> View<D> {
     fn heads_bytes(&self, keys: KeyRange<'_>, first: usize, size: impl Fn(&[u8], &Head) -> usize) -> usize {
         let context = self.context();
         let (mut bytes, mut found) = (0_usize, 0);
-        let mut scan = context.keys.scan(keys);
+        let mut scan = context.keys.scan(keys).live();
         while found < first
             && let Some((key, head)) = scan.next()
         {
-            if !head.is_tombstone() {
-                found += 1;
-                bytes = bytes.saturating_add(size(key, &head));
-            }
+            found += 1;
+            bytes = bytes.saturating_add(size(key, &head));
         }
         bytes
     }

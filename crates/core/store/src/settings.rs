@@ -19,6 +19,8 @@ pub struct Settings {
     pub resident_bytes: usize,
     /// The free disk space that sweeps leave for client writes.
     pub sweep_reserve_bytes: u64,
+    /// Whether opening uses the index file. Without it, all records are read and verified.
+    pub reads_index: bool,
     /// The minimum TTL of a lease (etcd: one and a half election timeouts, rounded up).
     pub lease_seconds_min: i64,
     /// `--max-learners`.
@@ -38,6 +40,7 @@ impl Default for Settings {
             frame_bytes: 16 << 20,
             resident_bytes: 64 << 20,
             sweep_reserve_bytes: 32 << 20,
+            reads_index: false,
             lease_seconds_min: 2,
             learners_max: 1,
             reports_links: false,

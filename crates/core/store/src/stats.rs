@@ -43,6 +43,8 @@ pub struct Stats {
     pub size_bytes: u64,
     /// Live bytes of the revision log.
     pub size_in_use_bytes: u64,
+    /// Bytes of the segments that were read to open the store.
+    pub replayed_bytes: u64,
     /// The estimated memory use of the key tree.
     pub keys_memory_bytes: u64,
 }

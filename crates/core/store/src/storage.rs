@@ -1,26 +1,31 @@
-//! Writes the revision log: appends, checkpoints, replay at the start, rewrites after a compaction, and the
-//! installation of snapshots. `revlog` has the format.
+//! Writes the revision log: appends, checkpoints, replay at the start, rewrites after a compaction, the
+//! installation of snapshots, and the index file. `revlog` has the format.
 //!
 //! This module must never decide what is applied.
 
 mod background;
 mod checkpoint;
 mod frame;
+mod index;
 mod install;
 mod layout;
 mod ledger;
 mod name;
+mod open;
 mod part;
 mod replay;
 mod rewrite;
+mod scrub;
 mod sweep;
 mod writer;
 
 pub(crate) use checkpoint::{put_alarms, put_chain, put_lease, put_lease_revoked};
+pub use index::IndexWriter;
 pub(crate) use install::Installer;
 pub(crate) use layout::{Layout, exists};
-pub(crate) use replay::open;
+pub(crate) use open::{Opened, open};
 pub(crate) use rewrite::Sweep;
+pub use scrub::Scrub;
 pub use sweep::BlockedSweep;
 pub(crate) use sweep::{SweepStart, blocked, seal_if_dirty};
 pub(crate) use writer::Writer;

@@ -20,7 +20,7 @@ use crate::settings::Settings;
 use crate::snapshot;
 use crate::state::State;
 use crate::stats::Stats;
-use crate::storage::{self, BlockedSweep, Installer, Layout, Writer};
+use crate::storage::{self, BlockedSweep, IndexWriter, Installer, Layout, Opened, Writer};
 use crate::view::View;
 
 /// The maximum overhead of a cheap entry in the revision log.
@@ -54,9 +54,10 @@ impl<D: Disk> Store<D> {
     /// Opens the store in a directory. A tail torn by a crash is truncated. The store is then at an earlier entry, but
     /// never before the last one that [`Store::sync`] returned.
     pub fn open(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
-        let (writer, mut state) = storage::open(layout(disk, dir, &settings))?;
+        let Opened { writer, mut state, replayed_bytes } =
+            storage::open(layout(disk, dir, &settings), settings.reads_index)?;
         state.sample_link();
-        Ok(Store::new(settings, writer, state))
+        Ok(Store { stats: Stats { replayed_bytes, ..Stats::default() }, ..Store::new(settings, writer, state) })
     }
 
     fn new(settings: Settings, writer: Writer<D>, state: State) -> Store<D> {
@@ -206,6 +207,12 @@ impl<D: Disk> Store<D> {
     /// because it is false while the disk lacks free space.
     pub fn wants_sweep(&self) -> bool {
         self.reclaimer.wants_sweep(&self.writer, &self.state)
+    }
+
+    /// Starts a new index file if one is due, and makes all applied entries durable for it. Call it periodically. The
+    /// writer needs nothing from the store, so any thread can run it. Drop an earlier one first.
+    pub fn begin_index(&mut self) -> Result<Option<IndexWriter<D>>, Fault> {
+        IndexWriter::begin(&mut self.writer, &self.state)
     }
 
     /// The compacted revision, or -1 if there is none.

@@ -146,11 +146,8 @@ fn holds<F: DiskFile>(context: &ReadContext<'_, F>, compare: &Compare) -> Result
         };
     }
     let mut missing = true;
-    let mut scan = context.keys.scan(keys);
+    let mut scan = context.keys.scan(keys).live();
     while let Some((_, head)) = scan.next() {
-        if head.is_tombstone() {
-            continue;
-        }
         missing = false;
         if !holds_for(context, compare, &head)? {
             return Ok(false);

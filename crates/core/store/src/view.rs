@@ -24,7 +24,7 @@ use crate::keys::KeyRange;
 use crate::lease::Lease;
 use crate::read_context::{OwnedReadContext, ReadContext};
 use crate::read_error::ReadError;
-use crate::records::Records;
+use crate::records::{Records, Survivors};
 use crate::refusal::Refusal;
 use crate::reply::{Header, RangePart, RangeReply, TxnReply};
 use crate::revision::Revision;
@@ -33,13 +33,20 @@ use crate::roster::Roster;
 use crate::settings::Settings;
 use crate::snapshot::{self, Metadata};
 use crate::state::State;
+use crate::storage::Scrub;
 use crate::{admit, legacy, range, txn};
 
 /// A planned image of a view, with a known size. Holds the view.
-#[derive(Debug)]
 pub struct ImagePlan<D: Disk> {
     view: View<D>,
+    survivors: Arc<Survivors<D::File>>,
     plan: snapshot::Plan,
+}
+
+impl<D: Disk> fmt::Debug for ImagePlan<D> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "ImagePlan {{ view: {:?}, size_bytes: {} }}", self.view, self.size_bytes())
+    }
 }
 
 impl<D: Disk> ImagePlan<D> {
@@ -55,16 +62,16 @@ impl<D: Disk> ImagePlan<D> {
 
     /// The raft snapshot data to send with the image: the v2 store that etcd expects, with the hash chain in an extra
     /// field that etcd ignores.
-    pub fn snapshot_data(&self) -> Vec<u8> {
+    pub fn snapshot_data(&self) -> Result<Vec<u8>, Fault> {
         let chain = &self.view.inner.state.chain;
-        let dropped = chain.keys.wrapping_sub(self.plan.sum());
+        let dropped = chain.keys.wrapping_sub(self.survivors.sum()?);
         let sent = SnapshotChain { base: chain.base, dropped, link: self.view.link() };
-        legacy::store_with(self.view.roster(), Some(sent))
+        Ok(legacy::store_with(self.view.roster(), Some(sent)))
     }
 
     /// Writes the image from its first byte to its last.
     pub fn write(&self, sink: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> Result<(), snapshot::WriteError> {
-        self.plan.write(self.view.records(), sink)
+        self.plan.write(Records::<D>::new(self.survivors.clone()), sink)
     }
 }
 
@@ -181,9 +188,14 @@ impl<D: Disk> View<D> {
         range::part(&self.context(), request, from, keys_max, bytes_max)
     }
 
-    /// Executes a validated range request. `None` if the response would exceed about `bytes_max`.
-    pub fn range_within(&self, request: &RangeRequest, bytes_max: usize) -> Result<Option<RangeReply>, ReadError> {
-        range::range_within(&self.context(), request, bytes_max)
+    /// Executes a validated range request and encodes the response. `None` if it would exceed about `bytes_max`.
+    pub fn range_within(
+        &self,
+        request: &RangeRequest,
+        header: &Header,
+        bytes_max: usize,
+    ) -> Result<Option<Bytes>, ReadError> {
+        range::encoded_within(&self.context(), request, header, bytes_max)
     }
 
     /// Executes a validated read-only txn ([`crate::check::is_read_only`]).
@@ -192,12 +204,27 @@ impl<D: Disk> View<D> {
     }
 
     /// The encoded KeyValue of a key as it was at a main revision. `None` if it did not exist then, or if that was
-    /// compacted. For the pair before an event of revision `r`, ask for `r - 1`.
+    /// compacted.
     pub fn kv_at(&self, key: &[u8], revision: i64) -> Result<Option<Bytes>, Fault> {
         if revision < self.compacted() {
             return Ok(None);
         }
         self.context().kv_at(key, revision)
+    }
+
+    /// The encoded KeyValue that an event of main revision `revision` replaced, unless it is compacted. It has its own
+    /// memory, so that a queued event keeps no larger buffer alive.
+    pub fn kv_before(&self, revision: i64, event: &Event) -> Result<Option<Bytes>, Fault> {
+        match event.previous {
+            Some(previous) if previous.main < revision && revision > self.compacted() => {
+                let (location, mut kv) = (self.log().require(previous)?.location(), Vec::new());
+                self.log().append_kv(location, previous, &mut kv, |_, _| {})?;
+                Ok(Some(kv.into()))
+            }
+            _ if event.created => Ok(None),
+            // The key was changed twice in one revision, or its history was removed by etcd.
+            _ => Ok(self.kv_at(&event.key, revision - 1)?.map(|kv| Bytes::copy_from_slice(&kv))),
+        }
     }
 
     /// How many keys exist in a range.
@@ -212,7 +239,7 @@ impl<D: Disk> View<D> {
     }
 
     /// The key in a range with the highest create revision below `before`, and that revision. Takes constant memory,
-    /// and time linear in the number of keys in the range, including tombstones.
+    /// and time linear in the number of keys in the range.
     pub fn created_before(&self, keys: KeyRange<'_>, before: i64) -> Option<(Bytes, i64)> {
         range::created_before(&self.inner.state.keys, keys, before)
     }
@@ -223,6 +250,13 @@ impl<D: Disk> View<D> {
         History::new(self.log(), from, upto.min(self.revision()))
     }
 
+    /// The events of some keys from main revision `from` on, which is not below the compacted revision. It reads only
+    /// their records, and has at most `changes_max` events, so it may end early ([`History::upto`]). `None` if the keys
+    /// change too often for that.
+    pub fn history_of(&self, keys: KeyRange<'_>, from: i64, changes_max: usize) -> Option<History<D>> {
+        History::of(&self.context(), keys, from, changes_max)
+    }
+
     /// Like [`View::history`], but returns one event at a time, with its main revision, and can start within a revision.
     pub fn events_from(&self, from: Revision) -> impl Iterator<Item = Result<(i64, Event), Fault>> + use<D> {
         history::events_from(self.log(), from)
@@ -230,7 +264,7 @@ impl<D: Disk> View<D> {
 
     /// The rows that etcd's key bucket would hold, in revision order, without compacted ones.
     pub fn records(&self) -> Records<D> {
-        Records::new(self.owned_context())
+        Records::new(Arc::new(Survivors::new(&self.context())))
     }
 
     /// HashKV at a main revision (0 for the current one). It is equal on all members with the same compacted revision.
@@ -262,16 +296,23 @@ impl<D: Disk> View<D> {
         snapshot::pairs(&self.metadata(), self.records(), each)
     }
 
-    /// Prepares an image of this view: etcd's database file. Reads all rows once; writing it reads them again.
+    /// Prepares an image of this view: etcd's database file. Takes time linear in the number of rows, and reads none.
     pub fn image(&self) -> Result<ImagePlan<D>, Fault> {
-        let plan = snapshot::Plan::new(self.metadata(), self.records())?;
-        Ok(ImagePlan { view: self.clone(), plan })
+        let survivors = Arc::new(Survivors::new(&self.context()));
+        let plan = snapshot::Plan::new(self.metadata(), survivors.sizes())?;
+        Ok(ImagePlan { view: self.clone(), survivors, plan })
     }
 
     fn metadata(&self) -> Metadata {
         let State { applied, term, revision, compacted, .. } = self.inner.state;
         let State { leases, roster, alarms, auth, .. } = self.inner.state.clone();
         Metadata { applied, term, revision, compacted, leases, roster, alarms, auth }
+    }
+
+    /// A check of the first sealed segment after the one that `last` has checked, if there is one. `last` is `None` for
+    /// the first segment.
+    pub fn scrub(&self, last: Option<&Scrub<D>>) -> Option<Scrub<D>> {
+        Scrub::after(self.log(), last)
     }
 
     /// A lease.

@@ -144,11 +144,9 @@ impl<'a, F: DiskFile> Write<'a, F> {
                 keys.extend(self.state.keys.get(key).map(|head| (request.key.clone(), head)));
             }
             range => {
-                let mut scan = self.state.keys.scan(range);
+                let mut scan = self.state.keys.scan(range).live();
                 while let Some((key, head)) = scan.next() {
-                    if !head.is_tombstone() {
-                        keys.push((Bytes::copy_from_slice(key), head));
-                    }
+                    keys.push((Bytes::copy_from_slice(key), head));
                 }
             }
         }
@@ -160,29 +158,27 @@ impl<'a, F: DiskFile> Write<'a, F> {
             }
         }
         for (key, head) in &keys {
-            self.delete_head(key, head)?;
+            if is_leased(head.location) {
+                let lease = self.context().record(head.location, head.modified)?.change().kv_fields.lease;
+                self.reattach(key, lease, NO_LEASE);
+            }
+            self.delete_head(key, head);
         }
         Ok((keys.len() as i64, prev_kvs))
     }
 
-    /// Deletes one key, if it exists.
-    pub(crate) fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
-        match self.state.keys.get(key) {
-            Some(head) if !head.is_tombstone() => self.delete_head(key, &head),
-            _ => Ok(()),
+    /// Deletes a key of a revoked lease, if it exists. Reads nothing.
+    pub(crate) fn delete_detached(&mut self, key: &[u8]) {
+        if let Some(head) = self.state.keys.get(key).filter(|head| !head.is_tombstone()) {
+            self.delete_head(key, &head);
         }
     }
 
-    fn delete_head(&mut self, key: &[u8], old: &Head) -> Result<(), Fault> {
-        if is_leased(old.location) {
-            let lease = self.context().record(old.location, old.modified)?.change().kv_fields.lease;
-            self.reattach(key, lease, NO_LEASE);
-        }
+    fn delete_head(&mut self, key: &[u8], old: &Head) {
         let revision = self.next();
         let kv = KeyValueRef { key, mod_revision: revision.main, ..KeyValueRef::default() };
         let location = self.batch.change(true, revision, Some(old.modified), &kv);
         self.state.keys.insert(key, Head { modified: revision, created: 0, version: 0, location });
-        Ok(())
     }
 
     /// Executes a validated txn. Its ranges are skipped if no response is wanted.

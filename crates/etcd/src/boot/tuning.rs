@@ -29,6 +29,7 @@ pub fn store_settings(config: &Config, identity: Identity) -> store::Settings {
         lease_seconds_min: (config.election_timeout.as_millis() as u64 * 3 / 2).div_ceil(1_000) as i64,
         segment_bytes: STORE_SEGMENT_BYTES,
         resident_bytes: RESIDENT_BYTES,
+        reads_index: true,
         learners_max: config.max_learners,
         ..store::Settings::default()
     }

@@ -12,6 +12,7 @@ pub mod hub_loop;
 pub mod hub_queue;
 pub mod hub_views;
 pub mod inbox;
+pub mod index_loop;
 pub mod keeper_loop;
 pub mod log_executor;
 pub mod log_reader;

@@ -35,11 +35,12 @@ pub struct Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 15] = [
+pub const ALL: [Target; 16] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
     Target { name: "revisions_file", run: store_log::file, seeds: store_log::file_seeds },
     Target { name: "revisions_frames", run: store_log::frames, seeds: store_log::frame_seeds },
+    Target { name: "revisions_index", run: store_log::index, seeds: store_log::index_seeds },
     Target { name: "snapshot", run: snapshot::image, seeds: snapshot::seeds },
     Target { name: "peer_stream", run: streams::peer, seeds: streams::peer_seeds },
     Target { name: "entries", run: requests::entries, seeds: requests::entry_seeds },

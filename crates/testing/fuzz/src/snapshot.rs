@@ -63,7 +63,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         apply(&mut store, &request).expect("a valid request");
         if seeds.is_empty() || store.applied().0 == 9 {
             let plan = store.view().image().expect("the disk has no faults");
-            let metadata = plan.snapshot_data();
+            let metadata = plan.snapshot_data().expect("the disk has no faults");
             let mut seed = [&(metadata.len() as u32).to_le_bytes(), &metadata[..]].concat();
             plan.write(&mut |bytes| {
                 seed.extend_from_slice(bytes);

@@ -6,7 +6,14 @@ use store::{Settings, Store};
 pub(crate) const DIR: &str = "store";
 
 pub(crate) fn settings() -> Settings {
-    Settings { member_id: 1, cluster_id: 2, segment_bytes: 64 << 10, resident_bytes: 4 << 10, ..Settings::default() }
+    Settings {
+        member_id: 1,
+        cluster_id: 2,
+        segment_bytes: 64 << 10,
+        resident_bytes: 4 << 10,
+        reads_index: true,
+        ..Settings::default()
+    }
 }
 
 /// An empty store on a disk of its own.

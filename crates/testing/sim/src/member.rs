@@ -26,7 +26,7 @@ use proto::etcdserverpb::InternalRaftRequest;
 use raft::Append;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
-use store::{AppliedEvents, LeaseChange, Settings, View};
+use store::{AppliedEvents, IndexWriter, LeaseChange, Scrub, Settings, View};
 
 pub use job::{Done, Job};
 pub use tuning::Tuning;
@@ -55,6 +55,10 @@ pub struct Member {
     syncs: VecDeque<Sync<SimFile>>,
     /// The disk is syncing for Store.
     pub sync_busy: bool,
+    /// The index file that is being written.
+    index: Option<IndexWriter<SimDisk>>,
+    /// The segment that is being scrubbed.
+    scrub: Option<Scrub<SimDisk>>,
     /// Generates the request ids of this incarnation.
     pub ids: IdGenerator,
     leads: Option<u64>,
@@ -163,9 +167,10 @@ impl Member {
         let settings = Settings {
             member_id: identity.member_id,
             cluster_id: identity.cluster_id,
-            segment_bytes: 32 << 10,
+            segment_bytes: (2 * tuning.log_segment_bytes).min(32 << 10),
             resident_bytes: tuning.resident_bytes,
             frame_bytes: tuning.frame_bytes,
+            reads_index: true,
             reports_links: true,
             ..Settings::default()
         };
@@ -202,6 +207,8 @@ impl Member {
             store_busy: false,
             syncs: VecDeque::new(),
             sync_busy: false,
+            index: None,
+            scrub: None,
             ids: IdGenerator::new(identity.member_id, id_seed),
             leads: None,
             flushed: now,
@@ -283,6 +290,12 @@ impl Member {
     pub fn is_full_batch(&self, entries: &[store::Entry]) -> bool {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         entries.len() >= self.tuning.core.apply_batch || bytes >= self.tuning.core.apply_batch_bytes
+    }
+
+    /// Whether the start has used an index file. Call it before anything is applied.
+    pub fn has_used_index(&self) -> bool {
+        let stats = self.store.store().stats();
+        stats.replayed_bytes < stats.size_bytes
     }
 
     /// The published View.
@@ -397,7 +410,7 @@ impl Member {
         let conf_state = boot::raft_conf_state(&view.conf_state());
         let index = view.applied() - u64::from(self.has_mutant(Mutant::SnapshotIndexTooLow));
         let meta = raft::SnapshotMeta { index, term: view.term(), conf_state };
-        Ok((meta, Content { bytes: image, sidecar: plan.snapshot_data() }))
+        Ok((meta, Content { bytes: image, sidecar: plan.snapshot_data()? }))
     }
 
     /// Starts a read round for a renewal.

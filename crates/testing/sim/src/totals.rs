@@ -50,6 +50,7 @@ impl Totals {
         sum.watches_revoked += one.watches_revoked;
         sum.watches_compacted += one.watches_compacted;
         sum.replaced += one.replaced;
+        sum.indexed_starts += one.indexed_starts;
         self.kinds.add(&outcome.kinds);
         self.peak_queues.merge_max(&outcome.peak_queues);
     }
@@ -65,6 +66,7 @@ impl Totals {
             (self.counts.catch_up_snapshots, "a snapshot under load after the faults"),
             (self.counts.fetched, "an entry from the retained log"),
             (self.counts.replaced, "a replaced member"),
+            (self.counts.indexed_starts, "a start from an index file"),
             (self.counts.events, "a watch event"),
             (self.counts.progress, "a progress response"),
             (self.counts.watches_compacted, "a compacted watch"),

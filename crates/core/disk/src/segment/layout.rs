@@ -33,6 +33,8 @@ impl LogKind {
     pub const WAL: LogKind = LogKind(1);
     /// The revision log. Kind 2 is an unsupported format whose items are not tied to their position.
     pub const REVISIONS: LogKind = LogKind(3);
+    /// The index file of the revision log.
+    pub const INDEX: LogKind = LogKind(4);
 }
 
 /// The header at the start of a segment.

@@ -1,6 +1,7 @@
 //! Reads a segment from front to back in bounded memory, verifying every byte, and classifies its end.
 
 use std::io;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
@@ -63,7 +64,7 @@ pub struct Tail {
 /// Iterates over the frames of one segment.
 #[derive(Debug)]
 pub struct SegmentReader<F: DiskFile> {
-    file: F,
+    file: Arc<F>,
     path: String,
     position: SegmentPosition,
     salt: u32,
@@ -83,8 +84,13 @@ impl<F: DiskFile> SegmentReader<F> {
         path: &str,
         position: SegmentPosition,
     ) -> Result<SegmentReader<F>, SegmentError> {
+        let file = disk.open(path, OpenMode::Read).map_err(|source| SegmentError::Io { file: path.into(), source })?;
+        SegmentReader::of(Arc::new(file), path, position)
+    }
+
+    /// Like [`SegmentReader::open`], for a file that is open.
+    pub fn of(file: Arc<F>, path: &str, position: SegmentPosition) -> Result<SegmentReader<F>, SegmentError> {
         let io = |source| SegmentError::Io { file: path.into(), source };
-        let file = disk.open(path, OpenMode::Read).map_err(io)?;
         let file_len = file.len().map_err(io)?;
         let mut bytes = [0; HEADER_BYTES as usize];
         let count = file.read_at(0, &mut bytes).map_err(io)?;
@@ -171,8 +177,8 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// The file, for reading bodies again by their offset.
-    pub fn into_file(self) -> F {
-        self.file
+    pub fn file(&self) -> Arc<F> {
+        self.file.clone()
     }
 
     /// Reads one frame at the tail, of any kind.

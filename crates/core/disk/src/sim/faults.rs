@@ -28,9 +28,13 @@ pub struct SimFaults {
     pub power_loss_at: Option<u64>,
 }
 
-/// Counts of writes and injected faults.
+/// Counts of reads, writes and injected faults.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SimStats {
+    /// Reads that succeeded.
+    pub reads: u64,
+    /// The bytes that they returned.
+    pub read_bytes: u64,
     /// Reads that failed.
     pub read_errors: u64,
     /// Writes that failed.

@@ -303,6 +303,8 @@ impl DiskFile for SimFile {
             place = state.misdirect(offset);
         }
         let count = state.inode(self.inode).read(offset, place, buffer);
+        state.stats.reads += 1;
+        state.stats.read_bytes += count as u64;
         if state.rng.happens(faults.stale_read) {
             let state = &mut *state;
             let inode = state.inodes.get_mut(&self.inode).expect("an open file has an inode");

@@ -1,13 +1,29 @@
-//! Reads history in slices for watchers that are behind, many in one pass. Does the same for the synced watchers after
-//! Hub received a View without its events.
+//! Reads history in slices for watchers that are behind. Does the same for the synced watchers after Hub received a View
+//! without its events.
+//!
+//! The watchers of one range read together, and only the changes of their keys. Those whose keys change too often for
+//! that share one pass over all changes.
 
 use super::long::Span;
+use super::matching::Matching;
 use super::select::{Selected, Selector};
-use super::{Delivered, End, Hub, Response, WatchId, Watcher, WatcherId};
+use super::{Delivered, End, Hub, Response, StreamId, WatchId, WatcherId, watchers_of};
 use crate::{Fault, limits};
+use bytes::Bytes;
 use disk::Disk;
 use std::collections::BTreeMap;
-use store::Revision;
+use std::ops::Bound::{Excluded, Included};
+use store::keys::KeyRange;
+use store::{History, Revision};
+
+/// A watcher that could not skip reads this many slices of all changes before it tries again.
+const SCANNED_SLICES: i64 = 16;
+
+/// One call stops trying further ranges after this many that could not skip.
+const FAILED_RANGES_MAX: usize = 32;
+
+/// What reading an event costs in addition to its bytes, as a share of a slice.
+const EVENT_BYTES: usize = 256;
 
 /// In a revision with more events than this, each watcher's events are found by binary search.
 const SCANNED_EVENTS_MAX: usize = 8;
@@ -15,7 +31,12 @@ const SCANNED_EVENTS_MAX: usize = 8;
 impl<D: Disk> Hub<D> {
     /// Whether [`Hub::catch_up`] has something to do now.
     pub fn has_work(&self) -> bool {
-        self.lags() || self.behind.iter().any(|(stream, _)| self.streams[stream].can_catch_up())
+        self.lags() || self.ready.iter().any(|&stream| self.is_ready(stream))
+    }
+
+    /// Whether a stream has watchers that are behind, and can take their events.
+    fn is_ready(&self, stream: StreamId) -> bool {
+        self.behind.range(watchers_of(stream)).next().is_some() && self.streams[&stream].can_catch_up()
     }
 
     /// Advances all synced watchers, and some that are behind, by one slice of history. The slice is limited in
@@ -59,48 +80,104 @@ impl<D: Disk> Hub<D> {
     }
 
     fn catch_up_behind(&mut self) -> Result<(), Fault> {
-        let batch = self.next_batch();
-        let compacted = self.view.compacted();
-        let current = self.view.revision();
-        let mut reading = Vec::with_capacity(batch.len());
-        for id in batch {
-            let cursor = self.watchers[&id].cursor;
-            if cursor < compacted {
+        let (compacted, current) = (self.view.compacted(), self.view.revision());
+        let mut scanning = Vec::new();
+        // The watchers of each range, in the order of the batch.
+        let (mut groups, mut positions) = (Vec::<Vec<WatcherId>>::new(), BTreeMap::<(Bytes, End), usize>::new());
+        for id in self.next_batch() {
+            let watcher = &self.watchers[&id];
+            if watcher.cursor < compacted {
                 self.end_compacted(id, compacted);
-            } else if cursor > current {
+            } else if watcher.cursor > current {
                 self.synced(id);
+            } else if watcher.cursor < watcher.scans_until {
+                scanning.push(id);
             } else {
-                reading.push(id);
+                let at = *positions.entry((watcher.key.clone(), watcher.end.clone())).or_insert(groups.len());
+                groups.resize_with(groups.len().max(at + 1), Vec::new);
+                groups[at].push(id);
             }
         }
-        let Some(from) = reading.iter().map(|id| self.watchers[id].cursor).min() else { return Ok(()) };
-        let upto = current.min(from + self.settings.catch_up_revisions - 1);
-        let (gathered, reached) = self.gather(&reading, from, upto)?;
-        self.partial_slices += u64::from(reached < current);
-        self.deliver_slice(&reading, gathered, reached, current);
+        let (mut bytes, mut failed) = (0, 0);
+        for (at, group) in groups.iter().enumerate() {
+            if bytes >= self.settings.catch_up_bytes || failed == FAILED_RANGES_MAX {
+                // The next batch begins with the ranges that are left.
+                self.round_robin = groups[at - 1][0];
+                break;
+            }
+            match self.history_of(group) {
+                Some(history) => bytes += self.read_slice(group, history)?,
+                None => {
+                    for id in group {
+                        let watcher = self.watchers.get_mut(id).expect("the watcher exists");
+                        watcher.scans_until = watcher.cursor + SCANNED_SLICES * self.settings.catch_up_revisions;
+                    }
+                    scanning.extend(group);
+                    failed += 1;
+                }
+            }
+        }
+        if let Some(from) = self.first_cursor(&scanning) {
+            self.read_slice(&scanning, self.view.history(from, from + self.settings.catch_up_revisions - 1))?;
+        }
         Ok(())
+    }
+
+    fn first_cursor(&self, ids: &[WatcherId]) -> Option<i64> {
+        ids.iter().map(|id| self.watchers[id].cursor).min()
+    }
+
+    /// The next changes for the watchers of one range, if they can be found without reading others.
+    fn history_of(&self, group: &[WatcherId]) -> Option<History<D>> {
+        let watcher = &self.watchers[&group[0]];
+        let keys = KeyRange::from_wire(&watcher.key, watcher.end.range_end());
+        self.view.history_of(keys, self.first_cursor(group)?, self.settings.catch_up_revisions as usize)
     }
 
     /// Selects watchers whose stream has capacity, starting after the previous batch.
     fn next_batch(&mut self) -> Vec<WatcherId> {
-        let ready = |id: &&WatcherId| self.streams[&id.0].can_catch_up();
-        let after =
-            self.behind.range((std::ops::Bound::Excluded(self.round_robin), std::ops::Bound::Unbounded)).filter(ready);
-        let before = self.behind.range(..=self.round_robin).filter(ready);
-        let batch: Vec<WatcherId> = after.chain(before).take(limits::WATCH_CATCH_UP_BATCH).copied().collect();
-        if let Some(&last) = batch.last() {
-            self.round_robin = last;
+        let (last, mut batch, mut stalled) = (self.round_robin, Vec::new(), Vec::new());
+        let whole = |&stream| (stream, Included((stream, WatchId::MIN)), Included((stream, WatchId::MAX)));
+        let others = self.ready.range(last.0 + 1..).chain(self.ready.range(..last.0)).map(whole);
+        let own = self.ready.get(&last.0).map(whole);
+        let after = own.map(|(stream, _, end)| (stream, Excluded(last), end));
+        let before = own.map(|(stream, start, _)| (stream, start, Included(last)));
+        for (stream, start, end) in after.into_iter().chain(others).chain(before) {
+            if batch.len() == limits::WATCH_CATCH_UP_BATCH {
+                break;
+            } else if self.is_ready(stream) {
+                batch.extend(self.behind.range((start, end)).take(limits::WATCH_CATCH_UP_BATCH - batch.len()));
+            } else {
+                stalled.push(stream);
+            }
         }
+        for stream in stalled {
+            self.ready.remove(&stream);
+        }
+        self.round_robin = batch.last().copied().unwrap_or(last);
         batch
     }
 
-    /// Reads the revisions `from..=upto`, or fewer if the byte limit is reached. Returns the events of each watcher and
-    /// the last revision read. A revision that exceeds the limit, or is long for any watcher, is a slice of its own.
+    /// Delivers one slice of `history` to these watchers. Returns its cost in bytes.
+    fn read_slice(&mut self, reading: &[WatcherId], history: History<D>) -> Result<usize, Fault> {
+        let (current, events_before) = (self.view.revision(), self.events);
+        let (gathered, reached) = self.gather(reading, history)?;
+        let size = |selected: &Selected| match selected {
+            Selected::Inline(events) => events.iter().map(Delivered::size_bytes).sum(),
+            Selected::Long(_) => self.settings.inline_bytes,
+        };
+        let bytes: usize = gathered.values().map(size).sum();
+        self.partial_slices += u64::from(reached < current);
+        self.deliver_slice(reading, gathered, reached, current);
+        Ok(bytes + (self.events - events_before) as usize * EVENT_BYTES)
+    }
+
+    /// Reads `history`, or a part of it if the byte limit is reached. Returns the events of each watcher and the last
+    /// revision read. A revision that exceeds the limit, or is long for any watcher, is a slice of its own.
     fn gather(
         &self,
         reading: &[WatcherId],
-        from: i64,
-        upto: i64,
+        mut history: History<D>,
     ) -> Result<(BTreeMap<WatcherId, Selected>, i64), Fault> {
         let mut gathered: BTreeMap<WatcherId, Selected> = BTreeMap::new();
         let bytes_max = self.settings.catch_up_bytes.min(limits::WATCH_INLINE_BYTES_MAX);
@@ -108,19 +185,16 @@ impl<D: Disk> Hub<D> {
         // The matches in the current revision.
         let mut found: Vec<(WatcherId, Delivered)> = Vec::new();
         let mut long: Vec<(WatcherId, Selected)> = Vec::new();
-        let reading: Vec<(WatcherId, &Watcher)> = reading.iter().map(|&id| (id, &self.watchers[&id])).collect();
-        let has_ranges = reading.iter().any(|(_, watcher)| watcher.end != End::Single);
-        let mut keys: BTreeMap<&[u8], Vec<(WatcherId, &Watcher)>> = BTreeMap::new();
-        if !has_ranges {
-            for &(id, watcher) in &reading {
-                keys.entry(&watcher.key).or_default().push((id, watcher));
-            }
+        let mut matching = Matching::default();
+        let reading: BTreeMap<WatcherId, _> = reading.iter().map(|&id| (id, &self.watchers[&id])).collect();
+        for (&id, watcher) in &reading {
+            matching.insert(id, &watcher.key, &watcher.end);
         }
-        for change in self.view.history(from, upto) {
-            let change = change?;
+        let mut candidates = Vec::new();
+        while let Some(change) = history.next_of(|key| matching.has(key))? {
             let mut selector = Selector::new(&change, self.settings.inline_events);
             if change.events.len() > SCANNED_EVENTS_MAX {
-                for &(id, watcher) in reading.iter().filter(|(_, watcher)| change.revision >= watcher.cursor) {
+                for (&id, watcher) in reading.iter().filter(|(_, watcher)| change.revision >= watcher.cursor) {
                     match selector.search(&self.view, watcher, self.settings.inline_bytes)? {
                         Selected::Inline(events) => found.extend(events.into_iter().map(|event| (id, event))),
                         selected => long.push((id, selected)),
@@ -128,8 +202,8 @@ impl<D: Disk> Hub<D> {
                 }
             } else {
                 for (position, event) in change.events.iter().enumerate() {
-                    let candidates = if has_ranges { Some(&reading) } else { keys.get(&event.key[..]) };
-                    for &(id, watcher) in candidates.into_iter().flatten() {
+                    matching.find(&event.key, |id| candidates.push((id, reading[&id])));
+                    for (id, watcher) in candidates.drain(..) {
                         if change.revision >= watcher.cursor && watcher.wants(event) {
                             found.push((id, selector.event(&self.view, watcher, position)?));
                         }
@@ -151,7 +225,7 @@ impl<D: Disk> Hub<D> {
                 return Ok((gathered, change.revision));
             }
         }
-        Ok((gathered, upto))
+        Ok((gathered, history.upto()))
     }
 
     fn deliver_slice(

@@ -1,8 +1,6 @@
 //! An event as a watcher receives it.
 
 use bytes::Bytes;
-use disk::Disk;
-use store::{Fault, View};
 
 /// One event, with its key-values as encoded `mvccpb.KeyValue`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,15 +37,6 @@ impl Delivered {
     pub(super) fn size_bytes(&self) -> usize {
         self.kv.len() + self.previous.as_ref().map_or(0, Bytes::len) + EVENT_OVERHEAD_BYTES
     }
-}
-
-/// The key-value that an event of `revision` replaced, unless it is compacted.
-pub(super) fn previous_of<D: Disk>(
-    view: &View<D>,
-    revision: i64,
-    event: &store::Event,
-) -> Result<Option<Bytes>, Fault> {
-    if event.created { Ok(None) } else { view.kv_at(&event.key, revision - 1) }
 }
 
 /// Whether an event of `more` bytes must begin a new fragment, if the current one has `size`. A fragment has less than

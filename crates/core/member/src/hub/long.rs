@@ -3,7 +3,7 @@
 //! Only a position is kept between pieces. A clone reads the same events and fragments again, so the driver can measure
 //! a message before it sends it.
 
-use super::event::{Delivered, EVENT_OVERHEAD_BYTES, begins_fragment, previous_of};
+use super::event::{Delivered, EVENT_OVERHEAD_BYTES, begins_fragment};
 use super::watch::Watcher;
 use disk::Disk;
 use store::{Fault, Revision, View};
@@ -77,7 +77,7 @@ impl LongEvents {
                 break;
             }
             if self.watcher.wants(&event) {
-                let previous = if self.watcher.previous { previous_of(view, main, &event)? } else { None };
+                let previous = if self.watcher.previous { view.kv_before(main, &event)? } else { None };
                 let event = Delivered::new(&event, previous);
                 let more = event.size_bytes();
                 if begins_fragment(self.fragment_bytes, more, self.fragment_bytes_max) {

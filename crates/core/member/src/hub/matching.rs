@@ -1,4 +1,4 @@
-//! Finds the synced watchers that match an event.
+//! Finds the watchers that match an event.
 
 mod spans;
 
@@ -30,6 +30,11 @@ impl Matching {
             _ => self.spans.remove(id, key, end),
         };
         assert!(gone, "watcher {id:?} was indexed");
+    }
+
+    /// Whether the range of any watcher holds `key`.
+    pub fn has(&self, key: &[u8]) -> bool {
+        self.singles.contains_key(key) || self.spans.has(key)
     }
 
     /// Calls `found` for every watcher whose range holds `key`.

@@ -3,7 +3,7 @@
 //! A revision can change every key. The memory used here does not grow with the number of events times the number of
 //! watchers: a watcher with many events gets only a [`Span`].
 
-use super::event::{Delivered, previous_of};
+use super::event::Delivered;
 use super::long::Span;
 use super::watch::Watcher;
 use crate::{Fault, limits};
@@ -93,8 +93,7 @@ impl<'a> Selector<'a> {
         if let Some(previous) = self.previous.get(&position) {
             return Ok(Delivered::new(event, previous.clone()));
         }
-        // Copy, so that a queued event does not keep a whole read buffer alive.
-        let previous = previous_of(view, self.change.revision, event)?.map(|kv| Bytes::copy_from_slice(&kv));
+        let previous = view.kv_before(self.change.revision, event)?;
         self.previous_bytes += previous.as_ref().map_or(0, Bytes::len);
         self.previous.insert(position, previous.clone());
         Ok(Delivered::new(event, previous))

@@ -23,6 +23,8 @@ pub(super) struct Watcher {
     pub end: End,
     /// The next revision that this watcher must receive.
     pub cursor: i64,
+    /// Until its cursor reaches this revision, it reads all of history, because its keys change too often to skip much.
+    pub scans_until: i64,
     pub previous: bool,
     pub fragment: bool,
     pub no_put: bool,

@@ -177,7 +177,7 @@ fn write<D: Disk>(disk: &D, staged: &Staged<D>, tail: Vec<Entry>, report: &dyn F
     let Staged { identity, view, hard_state, .. } = staged;
     let plan = view.image()?;
     let snapshot = walpb::Snapshot { index: view.applied(), term: view.term(), conf_state: Some(view.conf_state()) };
-    let v2_store = plan.snapshot_data();
+    let v2_store = plan.snapshot_data()?;
     let records = [Record::Identity(*identity), Record::Snapshot(snapshot.clone())];
     let records =
         records.into_iter().chain(tail.into_iter().map(Record::Entry)).chain([Record::HardState(*hard_state)]);

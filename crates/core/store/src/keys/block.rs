@@ -51,14 +51,9 @@ impl Parts<'_> {
         [self.0, self.1].concat()
     }
 
-    /// Appends all but the first `skip` bytes to `out`.
-    fn append_from(&self, skip: usize, out: &mut Vec<u8>) {
-        if let Some(rest) = self.0.get(skip..) {
-            out.extend_from_slice(rest);
-            out.extend_from_slice(self.1);
-        } else {
-            out.extend_from_slice(&self.1[skip - self.0.len()..]);
-        }
+    /// All but the first `skip` bytes.
+    fn after(&self, skip: usize) -> (&[u8], &[u8]) {
+        self.0.get(skip..).map_or_else(|| (&self.1[skip - self.0.len()..], &[][..]), |rest| (rest, self.1))
     }
 
     /// The length of the common prefix.
@@ -95,7 +90,8 @@ impl Block {
         }
         for string in strings {
             let mut start = [0; START_LEN];
-            for (to, from) in start.iter_mut().zip(string.iter().skip(prefix_len)) {
+            let (head, tail) = string.after(prefix_len);
+            for (to, from) in start.iter_mut().zip(head.iter().chain(tail)) {
                 *to = *from;
             }
             push_start(&mut bytes, &start);
@@ -106,7 +102,9 @@ impl Block {
             push_end(&mut bytes, end, wide);
         }
         for string in strings {
-            string.append_from(prefix_len, &mut bytes);
+            let (head, tail) = string.after(prefix_len);
+            bytes.extend_from_slice(head);
+            bytes.extend_from_slice(tail);
         }
         Block::from_bytes(&bytes, prefix_len, strings.len(), wide)
     }

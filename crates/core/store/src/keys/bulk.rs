@@ -3,7 +3,7 @@
 use std::{mem, sync::Arc};
 
 use super::{
-    Head,
+    Head, Keys,
     block::{Block, Parts},
     leaf::{LEAF_KEY_BYTES_MAX, LEAF_KEYS_MAX, Leaf},
     records::Records,
@@ -16,7 +16,7 @@ const LEAF_KEY_BYTES: usize = LEAF_KEY_BYTES_MAX / 8 * 7;
 const BRANCH_CHILDREN: usize = BRANCH_CHILDREN_MAX / 8 * 7;
 
 /// Gathers keys into leaves, then leaves into branches.
-pub(super) struct Builder {
+pub(crate) struct Builder {
     /// The concatenated keys of the current leaf, and the end offset of each.
     keys: Vec<u8>,
     ends: Vec<usize>,
@@ -26,12 +26,12 @@ pub(super) struct Builder {
 }
 
 impl Builder {
-    pub(super) fn new() -> Builder {
+    pub(crate) fn new() -> Builder {
         Builder { keys: Vec::new(), ends: Vec::new(), heads: Vec::new(), leaves: Vec::new() }
     }
 
     /// Adds a key, which must be greater than the previous one.
-    pub(super) fn push(&mut self, key: &[u8], head: Head) {
+    pub(crate) fn push(&mut self, key: &[u8], head: Head) {
         let full = self.heads.len() >= LEAF_KEYS || self.keys.len() + key.len() > LEAF_KEY_BYTES;
         let last = self.last();
         assert!(last.is_none_or(|last| last < key), "keys for a bulk build must be in ascending order");
@@ -44,16 +44,17 @@ impl Builder {
         self.heads.push(head);
     }
 
-    pub(super) fn finish(mut self) -> Child {
+    pub(crate) fn finish(mut self) -> Keys {
         self.finish_leaf(Vec::new());
         let mut level = self.leaves;
         while level.len() > 1 {
             level = level_above(level);
         }
-        level.pop().map_or_else(|| Child::Leaf(Arc::new(Leaf::new())), |(_, root)| root)
+        level.pop().map_or_else(Keys::new, |(_, root)| Keys { root })
     }
 
-    fn last(&self) -> Option<&[u8]> {
+    /// The last key that was added.
+    pub(crate) fn last(&self) -> Option<&[u8]> {
         let before = self.ends.len().checked_sub(2).map_or(0, |at| self.ends[at]);
         self.ends.last().map(|end| &self.keys[before..*end])
     }

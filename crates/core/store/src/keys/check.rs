@@ -37,6 +37,7 @@ fn check_leaf(leaf: &Leaf, last: &mut Option<Vec<u8>>) -> Tally {
         *last = Some(key);
     }
     let live = (0..leaf.keys.len()).filter(|at| !leaf.heads.get(*at).is_tombstone()).count();
+    assert!(leaf.newest >= leaf.heads.newest(leaf.keys.len()));
     assert_eq!(leaf.tally().live, live);
     assert_eq!(leaf.tally().keys, leaf.keys.len());
     leaf.tally()
@@ -59,6 +60,7 @@ fn check_branch(branch: &Branch, last: &mut Option<Vec<u8>>) -> (usize, Tally) {
         assert_eq!(edge.tally, tally, "the tally of an edge matches its subtree");
         assert!(low.is_none_or(|low| branch.first_key(at) >= low), "a separator is not above the keys after it");
         assert!(high.is_none_or(|high| last.as_ref().is_some_and(|last| *last < high)));
+        assert!(edge.child.newest() <= Child::Branch(branch.clone().into()).newest());
         depths.push(depth);
         sum += tally;
     }

@@ -26,6 +26,8 @@ pub(super) struct Leaf {
     pub(super) keys: Block,
     pub(super) heads: Records,
     live: u32,
+    /// No key here was changed after this main revision.
+    pub(super) newest: i64,
 }
 
 /// The upper part of a leaf that was split, and the key that separates the two parts.
@@ -36,12 +38,13 @@ pub(super) struct LeafSplit {
 
 impl Leaf {
     pub(super) fn new() -> Leaf {
-        Leaf { keys: Block::new(), heads: Records::new(), live: 0 }
+        Leaf { keys: Block::new(), heads: Records::new(), live: 0, newest: 0 }
     }
 
     pub(super) fn from_parts(keys: Block, heads: Records) -> Leaf {
         let live = heads.live_in(0..keys.len()) as u32;
-        Leaf { keys, heads, live }
+        let newest = heads.newest(keys.len());
+        Leaf { keys, heads, live, newest }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Head> {
@@ -66,6 +69,7 @@ impl Leaf {
     /// Sets the head of `key`. Splits when the leaf is too large: `self` keeps the lower part.
     pub(super) fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<LeafSplit>) {
         let count = self.keys.len();
+        self.newest = self.newest.max(head.modified.main);
         match self.keys.search(key) {
             Ok(at) => {
                 let old = self.heads.replace(at, head, count);
@@ -108,6 +112,7 @@ impl Leaf {
             keys: self.keys.joined(None, &next.keys),
             heads: self.heads.joined(self.keys.len(), &next.heads, next.keys.len()),
             live: self.live + next.live,
+            newest: self.newest.max(next.newest),
         }
     }
 

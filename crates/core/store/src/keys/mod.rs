@@ -30,6 +30,7 @@ mod tree;
 
 use std::sync::Arc;
 
+pub(crate) use bulk::Builder;
 pub use head::{Head, Location};
 pub use range::KeyRange;
 pub use scan::Scan;
@@ -61,11 +62,11 @@ impl Keys {
     ///
     /// If a key is not greater than the previous one.
     pub fn bulk<K: AsRef<[u8]>>(sorted: impl IntoIterator<Item = (K, Head)>) -> Keys {
-        let mut builder = bulk::Builder::new();
+        let mut builder = Builder::new();
         for (key, head) in sorted {
             builder.push(key.as_ref(), head);
         }
-        Keys { root: builder.finish() }
+        builder.finish()
     }
 
     /// The head of `key`, tombstones included.

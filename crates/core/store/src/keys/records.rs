@@ -22,6 +22,7 @@ use crate::revision::Revision;
 
 /// Columns of a record, in this order: main, sub, created, version, segment, offset, size.
 const COLUMNS: usize = 7;
+const MAIN: usize = 0;
 const VERSION: usize = 3;
 /// Lets a word be read at the last column of the last record.
 const PADDING: usize = 8;
@@ -178,6 +179,11 @@ impl Records {
     /// How many of the records in `range` are not tombstones.
     pub(super) fn live_in(&self, range: Range<usize>) -> usize {
         range.filter(|at| self.column(*at, VERSION) != 0).count()
+    }
+
+    /// The highest main revision of the first `count` records.
+    pub(super) fn newest(&self, count: usize) -> i64 {
+        (0..count).map(|at| self.column(at, MAIN) as i64).max().unwrap_or(0)
     }
 
     /// How many records fit the buffer exactly, or `None` when records take no bytes at all.

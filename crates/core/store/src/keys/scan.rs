@@ -2,14 +2,14 @@
 //!
 //! A scan borrows the tree, so the tree cannot change under it. It holds the path from the root (a branch and a
 //! position per level) and a window of the current leaf. The bounds of the range are searched once per leaf, not
-//! compared for each key.
+//! compared for each key. A scan that wants only some keys skips the subtrees that have none.
 
 use std::ops::Range;
 
 use super::{
     Head, KeyRange,
     leaf::Leaf,
-    tree::{Branch, Child},
+    tree::{Branch, Child, Edge},
 };
 
 /// A scan over a range of keys, created by [`Keys::scan`](super::Keys::scan) or
@@ -32,6 +32,9 @@ pub struct Scan<'a> {
     key: Vec<u8>,
     prefix_len: usize,
     leaves: usize,
+    /// A key is returned if it was changed after this main revision, or if it exists and `wants_live` is set.
+    after: i64,
+    wants_live: bool,
 }
 
 impl<'a> Scan<'a> {
@@ -44,33 +47,50 @@ impl<'a> Scan<'a> {
             KeyRange::Span { end, .. } if back => branch.separators.below(end),
             KeyRange::Span { from, .. } => branch.route(from),
         });
+        let (window, more, key, prefix_len, leaves) = Default::default();
         let mut scan =
-            Scan { range, back, path, leaf, window: 0..0, more: false, key: Vec::new(), prefix_len: 0, leaves: 0 };
+            Scan { range, back, path, leaf, window, more, key, prefix_len, leaves, after: i64::MIN, wants_live: true };
         if !range.is_empty() {
             scan.enter(leaf);
         }
         scan
     }
 
-    /// The next key and its head, tombstones included.
+    /// Skips deleted keys.
+    pub fn live(self) -> Scan<'a> {
+        self.live_at(i64::MAX)
+    }
+
+    /// Skips the keys that were deleted at or before this main revision, and not put again.
+    pub fn live_at(self, at: i64) -> Scan<'a> {
+        Scan { after: at, wants_live: true, ..self }
+    }
+
+    /// Skips the keys that were not changed after this main revision.
+    pub fn changed_after(self, after: i64) -> Scan<'a> {
+        Scan { after, wants_live: false, ..self }
+    }
+
+    /// The next key and its head. Deleted keys are included unless the scan skips them.
     #[allow(clippy::should_implement_trait, reason = "lends the key, which Iterator cannot express")]
     pub fn next(&mut self) -> Option<(&[u8], Head)> {
-        while self.window.is_empty() {
-            if !self.more {
-                return None;
-            }
-            match self.next_leaf() {
-                Some(leaf) => self.enter(leaf),
-                None => {
-                    self.more = false;
-                    return None;
-                }
+        loop {
+            let Some(at) = (if self.back { self.window.next_back() } else { self.window.next() }) else {
+                let leaf = std::mem::take(&mut self.more).then(|| self.next_leaf())??;
+                self.enter(leaf);
+                continue;
+            };
+            let head = self.leaf.heads.get(at);
+            if self.wants(head.modified.main, !head.is_tombstone()) {
+                self.key.truncate(self.prefix_len);
+                self.key.extend_from_slice(self.leaf.keys.suffix(at));
+                return Some((&self.key, head));
             }
         }
-        let at = if self.back { self.window.next_back()? } else { self.window.next()? };
-        self.key.truncate(self.prefix_len);
-        self.key.extend_from_slice(self.leaf.keys.suffix(at));
-        Some((&self.key, self.leaf.heads.get(at)))
+    }
+
+    fn wants(&self, newest: i64, has_live: bool) -> bool {
+        (self.wants_live && has_live) || newest > self.after
     }
 
     /// The number of leaves visited, as a measure of cost.
@@ -94,22 +114,30 @@ impl<'a> Scan<'a> {
         self.prefix_len = keys.prefix().len();
     }
 
+    /// The next leaf that may have a wanted key.
     fn next_leaf(&mut self) -> Option<&'a Leaf> {
+        let mut edge = self.next_edge()?;
+        loop {
+            edge = match &edge.child {
+                child if !self.wants(child.newest(), edge.tally.live > 0) => self.next_edge()?,
+                Child::Leaf(leaf) => return Some(leaf),
+                Child::Branch(branch) => {
+                    let at = if self.back { branch.edges.len() - 1 } else { 0 };
+                    self.path.push((branch, at));
+                    &branch.edges[at]
+                }
+            };
+        }
+    }
+
+    /// Leaves the subtree at the end of the path, and returns the one after it.
+    fn next_edge(&mut self) -> Option<&'a Edge> {
         loop {
             let (branch, at) = self.path.pop()?;
             let next = if self.back { at.checked_sub(1) } else { Some(at + 1) };
-            if let Some(next) = next
-                && let Some(edge) = branch.edges.get(next)
-            {
+            if let Some(next) = next.filter(|next| *next < branch.edges.len()) {
                 self.path.push((branch, next));
-                let back = self.back;
-                return Some(descend(
-                    &edge.child,
-                    &mut self.path,
-                    |branch| {
-                        if back { branch.edges.len() - 1 } else { 0 }
-                    },
-                ));
+                return Some(&branch.edges[next]);
             }
         }
     }

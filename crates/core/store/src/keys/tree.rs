@@ -55,6 +55,8 @@ pub(super) struct Branch {
     pub(super) edges: Vec<Edge>,
     /// The sum over the edges.
     pub(super) sum: Tally,
+    /// No key below was changed after this main revision.
+    newest: i64,
 }
 
 impl Edge {
@@ -68,6 +70,14 @@ impl Child {
         match self {
             Child::Leaf(leaf) => leaf.tally(),
             Child::Branch(branch) => branch.tally(),
+        }
+    }
+
+    /// No key of the subtree was changed after this main revision.
+    pub(super) fn newest(&self) -> i64 {
+        match self {
+            Child::Leaf(leaf) => leaf.newest,
+            Child::Branch(branch) => branch.newest,
         }
     }
 
@@ -136,7 +146,8 @@ impl Branch {
         for edge in &edges {
             sum += edge.tally;
         }
-        Branch { separators, edges, sum }
+        let newest = edges.iter().map(|edge| edge.child.newest()).max().unwrap_or(0);
+        Branch { separators, edges, sum, newest }
     }
 
     /// Which child holds `key`.
@@ -151,6 +162,7 @@ impl Branch {
 
     fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<Split>) {
         let at = self.route(key);
+        self.newest = self.newest.max(head.modified.main);
         let (old, split) = self.edges[at].child.insert(key, head);
         self.recount(at);
         let Some(Split { separator, right }) = split else {

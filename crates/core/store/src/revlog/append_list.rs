@@ -12,19 +12,17 @@ const CHUNK: usize = 64;
 pub(crate) struct AppendList<T> {
     full: Arc<Vec<Arc<Vec<T>>>>,
     tail: Arc<Vec<T>>,
-    /// The number of elements removed from the front, in whole chunks.
-    dropped: usize,
 }
 
 impl<T> Clone for AppendList<T> {
     fn clone(&self) -> AppendList<T> {
-        AppendList { full: self.full.clone(), tail: self.tail.clone(), dropped: self.dropped }
+        AppendList { full: self.full.clone(), tail: self.tail.clone() }
     }
 }
 
 impl<T: Clone> AppendList<T> {
     pub(crate) fn new() -> AppendList<T> {
-        AppendList { full: Arc::default(), tail: Arc::default(), dropped: 0 }
+        AppendList { full: Arc::default(), tail: Arc::default() }
     }
 
     /// How many elements there are.
@@ -32,16 +30,12 @@ impl<T: Clone> AppendList<T> {
         self.full.len() * CHUNK + self.tail.len()
     }
 
-    /// The element at `at`, counted from the oldest remaining one.
+    /// The element at `at`.
     pub(crate) fn get(&self, at: usize) -> &T {
         match self.full.get(at / CHUNK) {
             Some(chunk) => &chunk[at % CHUNK],
             None => &self.tail[at - self.full.len() * CHUNK],
         }
-    }
-
-    pub(crate) fn last(&self) -> Option<&T> {
-        self.len().checked_sub(1).map(|at| self.get(at))
     }
 
     pub(crate) fn push(&mut self, value: T) {
@@ -53,15 +47,6 @@ impl<T: Clone> AppendList<T> {
         if tail.len() == CHUNK {
             let chunk = std::mem::take(&mut self.tail);
             Arc::make_mut(&mut self.full).push(chunk);
-        }
-    }
-
-    /// Removes the oldest full chunks while `can_drop` returns true for them.
-    pub(crate) fn drop_front(&mut self, mut can_drop: impl FnMut(&[T]) -> bool) {
-        let count = self.full.iter().take_while(|chunk| can_drop(chunk)).count();
-        if count > 0 {
-            Arc::make_mut(&mut self.full).drain(..count);
-            self.dropped += count * CHUNK;
         }
     }
 
@@ -90,21 +75,10 @@ mod tests {
         }
         for (count, snapshot) in snapshots.iter().enumerate() {
             assert_eq!(snapshot.len(), count);
-            assert_eq!(snapshot.last().copied(), count.checked_sub(1).map(|last| last * 2));
         }
         assert!((0..1000).all(|at| *list.get(at) == at * 2));
         for value in [0, 1, 2, 127, 128, 129, 1997, 1998, 5000] {
             assert_eq!(list.partition_point(|element| *element < value), value.div_ceil(2).min(1000));
         }
-    }
-
-    #[test]
-    fn the_front_is_dropped_in_whole_chunks() {
-        let mut list = AppendList::new();
-        (0..200usize).for_each(|number| list.push(number));
-        list.drop_front(|chunk| chunk[0] < 100);
-        assert_eq!(*list.get(0), 128);
-        assert_eq!(list.len(), 72);
-        assert_eq!(list.partition_point(|element| *element < 150), 22);
     }
 }

@@ -21,6 +21,7 @@
 //! Items are bound to their locations when their body is sealed.
 
 use bytes::{BufMut, BytesMut};
+use prost::encoding::encoded_len_varint;
 
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
@@ -29,7 +30,7 @@ use crate::revision::Revision;
 pub(crate) const ITEM_HEADER_BYTES: usize = 8;
 
 /// The longest item, in bytes.
-const ITEM_BYTES_MAX: usize = (1 << 28) - 1;
+pub(crate) const ITEM_BYTES_MAX: usize = (1 << 28) - 1;
 
 /// The type of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,9 +63,8 @@ pub(crate) enum ItemKind {
 impl ItemKind {
     fn from_number(number: u32) -> Option<ItemKind> {
         use ItemKind::*;
-        [Put, Delete, Lease, LeaseRevoked, Roster, Alarms, Origin, Base, Dropped, Chain, Auth]
-            .into_iter()
-            .find(|kind| *kind as u32 == number)
+        let kinds = [Put, Delete, Lease, LeaseRevoked, Roster, Alarms, Origin, Base, Dropped, Chain, Auth];
+        kinds.get(number.checked_sub(1)? as usize).copied()
     }
 
     pub(crate) fn is_key_change(self) -> bool {
@@ -177,7 +177,7 @@ impl<'a> Item<'a> {
         let previous_sub = if back > 0 { u32::try_from(take_varint(&mut rest)?).ok()? } else { 0 };
         let pair = KeyValueRef::decode(rest).ok()?;
         let main = pair.mod_revision;
-        let previous = (back > 0).then(|| Revision { main: main - (back as i64 - 1), sub: previous_sub });
+        let previous = (back > 0).then(|| Revision { main: main.wrapping_sub((back - 1) as i64), sub: previous_sub });
         Some(Change {
             tombstone: self.kind == ItemKind::Delete,
             revision: Revision { main, sub },
@@ -189,8 +189,14 @@ impl<'a> Item<'a> {
     }
 }
 
-/// The maximum offset of the KeyValue in a change: the header and three varints.
-pub(crate) const CHANGE_START_BYTES_MAX: usize = ITEM_HEADER_BYTES + 5 + 10 + 5;
+/// The offset of the KeyValue in the change of `revision`, which follows `previous`.
+pub(crate) fn kv_start_of(revision: Revision, previous: Option<Revision>) -> usize {
+    let of = |previous: Revision| {
+        encoded_len_varint(revision.main.wrapping_sub(previous.main) as u64 + 1)
+            + encoded_len_varint(previous.sub.into())
+    };
+    ITEM_HEADER_BYTES + encoded_len_varint(revision.sub.into()) + previous.map_or(1, of)
+}
 
 /// The offset of the KeyValue in a key change. Needs only the start of the item.
 pub(crate) fn kv_start(item: &[u8]) -> Option<usize> {
@@ -200,26 +206,6 @@ pub(crate) fn kv_start(item: &[u8]) -> Option<usize> {
         take_varint(&mut rest)?;
     }
     Some(item.len() - rest.len())
-}
-
-/// The revision of a key change, without decoding the rest. `None` if the encoding is not canonical.
-pub(crate) fn revision_of(item: &[u8]) -> Option<Revision> {
-    let mut rest = item.get(ITEM_HEADER_BYTES..)?;
-    let sub = u32::try_from(take_varint(&mut rest)?).ok()?;
-    if take_varint(&mut rest)? > 0 {
-        take_varint(&mut rest)?;
-    }
-    // The KeyValue starts with key, create_revision and mod_revision. Empty and zero fields are omitted.
-    if rest.first() == Some(&0x0a) {
-        rest = &rest[1..];
-        take_bytes(&mut rest)?;
-    }
-    if rest.first() == Some(&0x10) {
-        rest = &rest[1..];
-        take_varint(&mut rest)?;
-    }
-    let (0x18, mut rest) = rest.split_first().map(|(tag, rest)| (*tag, rest))? else { return None };
-    Some(Revision { main: take_varint(&mut rest)? as i64, sub })
 }
 
 /// A decoded key change.
@@ -301,7 +287,18 @@ pub(crate) fn put_varint(out: &mut impl BufMut, mut number: u64) {
     out.put_u8(number as u8);
 }
 
+#[inline]
 pub(crate) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
+    let (number, rest) = match *bytes {
+        [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
+        [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+        _ => return take_long_varint(bytes),
+    };
+    *bytes = rest;
+    Some(number)
+}
+
+fn take_long_varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0u64;
     for (at, byte) in bytes.iter().take(10).enumerate() {
         number |= u64::from(byte & 0x7f) << (7 * at);
@@ -355,11 +352,10 @@ mod tests {
             assert!(Item::decode(&out[start..], 8, offset).is_none(), "wrong segment");
             let change = item.change().expect("a change");
             assert_eq!((change.revision, change.previous, change.tombstone), (revision, previous, false));
-            assert_eq!(revision_of(&out[start..]), Some(revision));
             assert_eq!(change.kv, &out[kv_start..]);
             assert_eq!(change.kv_start, kv_start - start);
-            let beginning = &out[start..out.len().min(start + CHANGE_START_BYTES_MAX)];
-            assert_eq!(super::kv_start(beginning), Some(change.kv_start));
+            assert_eq!(super::kv_start(&out[start..]), Some(change.kv_start));
+            assert_eq!(kv_start_of(revision, previous), change.kv_start);
             assert_eq!(change.kv_fields, pair);
             for at in start..out.len() {
                 let mut damaged = out.clone();

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use disk::DiskFile;
 
-use super::item::{Change, Item};
+use super::item::{Change, Item, kv_start};
+use super::page::IndexEntry;
 use super::resident::Resident;
 use super::segment::Segment;
+use super::skip::Skip;
 use crate::keys::Location;
+use crate::revision::Revision;
 
 /// Set in [`Location::offset`] if the record attaches its key to a lease. This saves a read for keys without a lease.
 /// Offsets are below 4 GiB.
@@ -38,41 +41,24 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// `item` must be a verified key change.
-    pub(crate) fn new(item: Bytes) -> Option<Record> {
-        let record = Record { item };
-        record.decode().is_some().then_some(record)
-    }
-
-    fn decode(&self) -> Option<Change<'_>> {
-        Item::decode_unchecked(&self.item)?.change()
+    /// `item` is a key change that was verified, or never left this process.
+    pub(crate) fn new(item: Bytes) -> Record {
+        Record { item }
     }
 
     pub(crate) fn change(&self) -> Change<'_> {
-        match self.decode() {
-            Some(change) => change,
-            None => unreachable!("a record is validated on construction"),
-        }
+        Item::decode_unchecked(&self.item).and_then(|item| item.change()).expect("a record is a key change")
     }
 
     /// The encoded KeyValue, sharing the record's memory.
-    pub(crate) fn kv(&self) -> Bytes {
-        self.item.slice(self.change().kv_start..)
-    }
-
-    /// Converts `part`, a slice of this record, to `Bytes` without copying.
-    pub(crate) fn share(&self, part: &[u8]) -> Bytes {
-        if part.is_empty() { Bytes::new() } else { self.item.slice_ref(part) }
+    pub(crate) fn kv(mut self) -> Bytes {
+        self.item.advance(kv_start(&self.item).expect("a record is a key change"));
+        self.item
     }
 
     /// The item as it was written.
     pub(crate) fn item(&self) -> &[u8] {
         &self.item
-    }
-
-    /// Bytes of the whole item.
-    pub(crate) fn size_bytes(&self) -> usize {
-        self.item.len()
     }
 }
 
@@ -103,11 +89,39 @@ impl<F: DiskFile> Log<F> {
         self.sealed.len() + 1
     }
 
-    pub(crate) fn segment_of(&self, id: u32) -> Option<&Segment<F>> {
-        if self.active.id == id {
-            return Some(&self.active);
-        }
-        // Search the newest first, because most reads are of recent records.
-        self.sealed.iter().rev().find(|segment| segment.id == id).map(Arc::as_ref)
+    /// All segments, in revision order.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Segment<F>> {
+        self.sealed.iter().map(Arc::as_ref).chain([&self.active])
+    }
+
+    /// The hash chain contribution of the records in the log.
+    pub(crate) fn sum(&self) -> u64 {
+        self.all().map(|segment| segment.summary.sum).fold(0, u64::wrapping_add)
+    }
+
+    /// A log of one segment.
+    pub(crate) fn new(active: Segment<F>) -> Log<F> {
+        Log { sealed: Arc::default(), active, resident: Resident::default() }
+    }
+
+    /// The log `earlier`, if any, continued in `next`.
+    pub(crate) fn continued(earlier: Option<Log<F>>, next: Segment<F>) -> Log<F> {
+        let Some(mut log) = earlier else { return Log::new(next) };
+        log.continue_in(next);
+        log
+    }
+
+    /// Seals the active segment, and continues with `next`.
+    pub(crate) fn continue_in(&mut self, mut next: Segment<F>) {
+        next.summary.end = next.summary.end.max(self.active.summary.end);
+        let sealed = std::mem::replace(&mut self.active, next);
+        Arc::make_mut(&mut self.sealed).push(Arc::new(sealed));
+    }
+
+    /// Indexes the next record of the active segment, with a new skip pointer.
+    pub(crate) fn push(&mut self, revision: Revision, tombstone: bool, previous: Option<Revision>, location: Location) {
+        let skip = Skip::after(previous, |earlier| Some(self.find(earlier)?.entry.skip));
+        let (offset, size) = (offset_of(location) as u32, location.size_bytes);
+        self.active.push(&IndexEntry { revision, tombstone, offset, size, previous, skip });
     }
 }

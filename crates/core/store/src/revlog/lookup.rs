@@ -1,109 +1,116 @@
-//! Finds records in the revision log.
+//! Finds and reads records of the revision log.
 //!
-//! A lookup by [`Location`] takes one read. A lookup by revision selects the segment by its revision span, finds the
-//! nearest preceding mark in the segment's index, and walks from there. History is followed by revision, because a
-//! sweep moves records. A record whose segment has been rewritten is found by revision too.
+//! A record is read at its [`Location`]. If a sweep has moved it, the index has the new one under its revision.
 //!
 //! Reading changes nothing and takes no lock. Each item read from disk is verified.
 
-use bytes::Bytes;
 use disk::DiskFile;
 
-use super::item::{CHANGE_START_BYTES_MAX, ITEM_HEADER_BYTES, Item, item_size, kv_start};
-use super::log::{Log, Record, offset_of};
-use super::segment::Segment;
-use super::walk::Walk;
+use super::item::kv_start;
+use super::log::{Log, Record, location_of, offset_of};
+use super::page::IndexEntry;
+use super::segment::{Segment, position_of};
 use crate::fault::Fault;
 use crate::keys::Location;
 use crate::revision::Revision;
 
-/// The read size for a lookup by revision.
-const LOOKUP_BYTES: usize = 8 << 10;
+/// A record and its place in the log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Found {
+    pub(crate) entry: IndexEntry,
+    /// The position of its segment in the log, and the id of that segment.
+    pub(crate) segment: usize,
+    pub(crate) id: u32,
+    /// The number of records before it in the segment.
+    pub(crate) number: usize,
+}
 
-impl<F: DiskFile> Log<F> {
-    /// The record of `revision`, which was written at `location`.
-    pub(crate) fn record(&self, location: Location, revision: Revision) -> Result<Record, Fault> {
-        let (offset, size) = (offset_of(location), location.size_bytes as usize);
-        if let Some(mut body) = self.resident.from(location.segment, offset) {
-            body.truncate(size);
-            if let Some(record) = Record::new(body) {
-                return Ok(record);
-            }
-        }
-        if let Some(segment) = self.segment_of(location.segment) {
-            let item = read_item(segment, offset, size)?;
-            return match Record::new(item) {
-                Some(record) if record.change().revision == revision => Ok(record),
-                _ => Err(Fault::corrupt(
-                    &segment.path,
-                    offset,
-                    format!("this is not the record of revision {revision:?}"),
-                )),
-            };
-        }
-        match self.find(revision)? {
-            Some(record) => Ok(record),
-            None => {
-                Err(Fault::corrupt(&self.active.path, 0, format!("the record of revision {revision:?} is missing")))
-            }
-        }
-    }
-
-    /// The length of the encoded KeyValue in the record of `revision`, which was written at `location`. If the record
-    /// is on disk, only its start is read, without verification. Corruption is detected when the whole record is read.
-    pub(crate) fn kv_size(&self, location: Location, revision: Revision) -> Result<usize, Fault> {
-        let (offset, size) = (offset_of(location), location.size_bytes as usize);
-        if self.resident.from(location.segment, offset).is_none()
-            && let Some(segment) = self.segment_of(location.segment)
-        {
-            let mut start = [0; CHANGE_START_BYTES_MAX];
-            let start = &mut start[..size.min(CHANGE_START_BYTES_MAX)];
-            let count = segment.file.read_at(offset, start).map_err(|error| Fault::disk(&segment.path, error))?;
-            return match kv_start(&start[..count]) {
-                Some(at) if at <= size => Ok(size - at),
-                _ => Err(Fault::corrupt(&segment.path, offset, "invalid record header")),
-            };
-        }
-        Ok(self.record(location, revision)?.kv().len())
-    }
-
-    /// The record of `revision`, or `None` if it is not in the log.
-    pub(crate) fn find(&self, revision: Revision) -> Result<Option<Record>, Fault> {
-        Ok(self.locate(revision)?.map(|(record, _)| record))
-    }
-
-    /// Starts a walk at or before `revision` that reads `read_bytes` at a time.
-    pub(crate) fn walk_from(&self, revision: Revision, read_bytes: usize) -> Walk<F> {
-        let before = |segment: &Segment<F>| segment.span.is_some_and(|(_, last)| last < revision);
-        // A segment without records has no span, so the binary search can stop at it too early.
-        let mut at = self.sealed.partition_point(|segment| before(segment));
-        while at < self.sealed.len() && (self.sealed[at].span.is_none() || before(&self.sealed[at])) {
-            at += 1;
-        }
-        Walk::new(self.clone(), at, revision, read_bytes)
-    }
-
-    /// Starts a walk in the segment at this position: at its start, or at a record at or before `revision`.
-    pub(crate) fn walk_in(&self, segment: usize, revision: Revision, read_bytes: usize) -> Walk<F> {
-        Walk::new(self.clone(), segment, revision, read_bytes)
-    }
-
-    /// The record of `revision` and the id of the segment that holds it.
-    pub(crate) fn locate(&self, revision: Revision) -> Result<Option<(Record, u32)>, Fault> {
-        let mut walk = self.walk_from(revision, LOOKUP_BYTES);
-        let Some(found) = walk.next_from(revision)? else { return Ok(None) };
-        let id = self.segment(found.segment).map_or(self.active.id, |segment| segment.id);
-        Ok((found.record.change().revision == revision).then_some((found.record, id)))
+impl Found {
+    /// The location, which does not say whether the key has a lease.
+    pub(crate) fn location(&self) -> Location {
+        location_of(self.id, self.entry.offset.into(), self.entry.size as usize, false)
     }
 }
 
-/// Reads and verifies one item.
-fn read_item<F: DiskFile>(segment: &Segment<F>, offset: u64, size: usize) -> Result<Bytes, Fault> {
-    let mut bytes = vec![0; size];
-    let count = segment.file.read_at(offset, &mut bytes).map_err(|error| Fault::disk(&segment.path, error))?;
-    let is_complete = count == size && size >= ITEM_HEADER_BYTES && item_size(&bytes) == Some(size);
-    if !is_complete || Item::decode(&bytes, segment.salt, offset).is_none() {
-        return Err(Fault::corrupt(&segment.path, offset, "record checksum mismatch (corrupt or misplaced data)"));
+impl<F: DiskFile> Log<F> {
+    /// The only segment that can hold `revision`, and its position.
+    pub(crate) fn segment_of(&self, revision: Revision) -> (&Segment<F>, usize) {
+        let at = position_of(&self.sealed, revision);
+        (self.sealed.get(at).map_or(&self.active, AsRef::as_ref), at)
     }
-    Ok(bytes.into())
+
+    /// Finds the record of `revision` without reading it. `None` if it is not in the log.
+    pub(crate) fn find(&self, revision: Revision) -> Option<Found> {
+        let (segment, at) = self.segment_of(revision);
+        let (entry, number) = segment.index.find(revision)?;
+        Some(Found { entry, segment: at, id: segment.id, number })
+    }
+
+    /// Like [`Log::find`], for a record that must exist.
+    pub(crate) fn require(&self, revision: Revision) -> Result<Found, Fault> {
+        let missing = || format!("the record of revision {revision:?} is missing");
+        self.find(revision).ok_or_else(|| Fault::corrupt(&self.segment_of(revision).0.path, 0, missing()))
+    }
+
+    /// The newest change of a key at or before main revision `at`, given a change of that key that is not older. `at`
+    /// must not be below the compacted revision. A change that a sweep has removed is then a deletion, and gives `None`.
+    pub(crate) fn newest_at(&self, later: Revision, at: i64) -> Option<Found> {
+        let mut found = self.find(later)?;
+        while found.entry.revision.main > at {
+            let IndexEntry { skip, previous, .. } = found.entry;
+            found = self.find(skip.target.filter(|target| target.main > at).or(previous)?)?;
+        }
+        Some(found)
+    }
+
+    /// The segment and the offset of the record of `revision`, which was written at `location`.
+    fn resolve(&self, location: Location, revision: Revision) -> Result<(&Segment<F>, u64), Fault> {
+        let (segment, _) = self.segment_of(revision);
+        let has_moved = segment.id != location.segment;
+        Ok((segment, if has_moved { self.require(revision)?.entry.offset.into() } else { offset_of(location) }))
+    }
+
+    /// The record of `revision`, which was written at `location`.
+    pub(crate) fn record(&self, location: Location, revision: Revision) -> Result<Record, Fault> {
+        let size = location.size_bytes as usize;
+        if let Some((body, start)) = self.resident.find(location.segment, offset_of(location), size) {
+            return Ok(Record::new(body.slice(start..start + size)));
+        }
+        let (segment, offset) = self.resolve(location, revision)?;
+        let mut item = vec![0; size];
+        segment.read(offset, &mut item)?;
+        segment.verify(offset, &item, revision)?;
+        Ok(Record::new(item.into()))
+    }
+
+    /// Appends the encoded KeyValue of that record to `out`, after what `prefix` writes for its length. It is read
+    /// directly into `out`, which is left in an unspecified state after an error.
+    pub(crate) fn append_kv(
+        &self,
+        location: Location,
+        revision: Revision,
+        out: &mut Vec<u8>,
+        prefix: impl Fn(usize, &mut Vec<u8>),
+    ) -> Result<(), Fault> {
+        let size = location.size_bytes as usize;
+        if let Some((body, start)) = self.resident.find(location.segment, offset_of(location), size) {
+            let item = &body[start..start + size];
+            let kv = &item[kv_start(item).expect("a record is a key change")..];
+            prefix(kv.len(), out);
+            out.extend_from_slice(kv);
+            return Ok(());
+        }
+        let (segment, offset) = self.resolve(location, revision)?;
+        let start = out.len();
+        out.resize(start + size, 0);
+        segment.read(offset, &mut out[start..])?;
+        let skipped = segment.verify(offset, &out[start..], revision)?;
+        // The prefix replaces the header of the item, which is longer.
+        prefix(size - skipped, out);
+        let prefix_bytes = out.len() - start - size;
+        out.copy_within(start + size.., start);
+        out.copy_within(start + skipped..start + size, start + prefix_bytes);
+        out.truncate(start + prefix_bytes + size - skipped);
+        Ok(())
+    }
 }

@@ -9,18 +9,19 @@
 //!
 //! `item` documents the byte layout. The crate `disk` handles frames, segments and torn writes.
 //!
-//! Memory holds one location per key (the key tree), one index mark per 4 KiB of each segment, and the newest frame
-//! bodies. Everything else is found by walking: from a mark to a record, and from a record to the key's previous
-//! revision. Reading the current value is one lookup. Reading an older one costs a step for every later change of that
-//! key. etcd instead indexes every revision of every key in memory.
+//! Memory holds one location per key (the key tree), a few bytes per record (`record_index`), and the newest frame
+//! bodies. Any version of a key takes one read. Finding an old one takes a logarithmic number of steps in memory.
 //!
 //! This module encodes, finds and verifies records. `storage` writes them.
 
-pub(crate) mod append_list;
+mod append_list;
 pub(crate) mod item;
 pub(crate) mod log;
-mod lookup;
+pub(crate) mod lookup;
+pub(crate) mod page;
+pub(crate) mod record_index;
 pub(crate) mod resident;
 pub(crate) mod roster_item;
 pub(crate) mod segment;
+pub(crate) mod skip;
 pub(crate) mod walk;

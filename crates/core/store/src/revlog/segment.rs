@@ -1,25 +1,15 @@
-//! The read side of one segment of the revision log: its file, its readable length and its revision index.
-//!
-//! The index is sparse, with one mark for every few KiB of records. It is kept in memory and rebuilt on restart.
-//! Readers walk from the nearest mark. In return, the index takes only about 0.5% of the size of the log.
+//! The read side of one segment of the revision log: its file, its readable length and the index of its records.
 
 use std::sync::Arc;
 
-use super::append_list::AppendList;
+use disk::{DiskFile, SegmentHeader};
+
+use super::item::{Item, item_size};
+use super::page::IndexEntry;
+use super::record_index::RecordIndex;
+use crate::fault::Fault;
 use crate::revision::Revision;
-
-/// The minimum distance between two marks.
-const MARK_EVERY_BYTES: u64 = 4 << 10;
-
-/// An index entry: the revision and offset of a record.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark {
-    pub(crate) revision: Revision,
-    /// Where its item begins, in bytes from the start of the file.
-    pub(crate) at: u32,
-    /// Where the frame that holds it ends.
-    pub(crate) frame_end: u32,
-}
+use crate::state::NEVER_COMPACTED;
 
 /// A segment. Cloning is cheap, and later appends do not affect a clone.
 #[derive(Debug)]
@@ -30,19 +20,27 @@ pub(crate) struct Segment<F> {
     pub(crate) file: Arc<F>,
     /// Binds the checksums of frames and items to this segment.
     pub(crate) salt: u32,
-    /// Bytes that may be read.
-    pub(crate) len: u64,
-    /// The bytes written to the file. Later frames are entirely among the resident bodies.
-    pub(crate) written: u64,
-    /// The revisions of its first and last key change.
-    pub(crate) span: Option<(Revision, Revision)>,
-    pub(crate) marks: AppendList<Mark>,
-    /// The bytes of its key changes, live or dead. The rest is framing and items that a later checkpoint supersedes.
-    pub(crate) record_bytes: u64,
-    /// The hash chain contribution of its records, including those that a sweep has dropped.
-    pub(crate) sum: u64,
     /// The checksum that it starts from.
     pub(crate) chain_seed: u32,
+    /// The bytes written to the file. Later frames are entirely among the resident bodies.
+    pub(crate) written: u64,
+    pub(crate) summary: Summary,
+    pub(crate) index: RecordIndex,
+}
+
+/// The numbers that result from reading a whole segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Summary {
+    /// Bytes that may be read.
+    pub(crate) len: u64,
+    /// No record up to the end of this segment is newer, and every later record is.
+    pub(crate) end: Revision,
+    /// The bytes of its key changes, live or dead. The rest is framing and items that a later checkpoint supersedes.
+    pub(crate) record_bytes: u64,
+    /// The hash chain contribution of its records.
+    pub(crate) sum: u64,
+    /// The hash chain contribution of the records that sweeps have dropped.
+    pub(crate) dropped: u64,
     /// The checksum that its successor starts from; 0 until there is a successor.
     pub(crate) chain: u32,
     /// A sweep has removed all records that a compaction to this revision drops; -1 if the segment was never rewritten.
@@ -51,55 +49,56 @@ pub(crate) struct Segment<F> {
 
 impl<F> Clone for Segment<F> {
     fn clone(&self) -> Segment<F> {
-        Segment {
-            id: self.id,
-            path: self.path.clone(),
-            file: self.file.clone(),
-            salt: self.salt,
-            len: self.len,
-            written: self.written,
-            span: self.span,
-            marks: self.marks.clone(),
-            record_bytes: self.record_bytes,
-            sum: self.sum,
-            chain_seed: self.chain_seed,
-            chain: self.chain,
-            cleaned: self.cleaned,
+        Segment { path: self.path.clone(), file: self.file.clone(), index: self.index.clone(), ..*self }
+    }
+}
+
+impl<F: DiskFile> Segment<F> {
+    /// A segment of `len` bytes without records.
+    pub(crate) fn new(id: u32, path: &str, file: Arc<F>, header: SegmentHeader, len: u64) -> Segment<F> {
+        let end = Revision::default();
+        let summary = Summary { len, end, record_bytes: 0, sum: 0, dropped: 0, chain: 0, cleaned: NEVER_COMPACTED };
+        let (salt, chain_seed) = (header.salt(), header.chain_seed);
+        Segment { id, path: path.into(), file, salt, chain_seed, written: len, summary, index: RecordIndex::new() }
+    }
+
+    /// Indexes the next record.
+    pub(crate) fn push(&mut self, entry: &IndexEntry) {
+        self.summary.record_bytes += u64::from(entry.size);
+        self.summary.end = entry.revision;
+        self.index.push(entry);
+    }
+
+    /// Adds the hash chain contribution of new records.
+    pub(crate) fn add_sum(&mut self, sum: u64) {
+        self.summary.sum = self.summary.sum.wrapping_add(sum);
+    }
+
+    /// Fills `buffer` from `offset` on.
+    pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<(), Fault> {
+        let count = self.file.read_at(offset, buffer).map_err(|error| Fault::disk(&self.path, error))?;
+        if count < buffer.len() {
+            return Err(Fault::corrupt(&self.path, offset, "the segment ends in the middle of a record"));
+        }
+        Ok(())
+    }
+
+    /// Verifies that `item`, which was read at `offset`, is the record of `revision`. Returns the offset of its KeyValue.
+    pub(super) fn verify(&self, offset: u64, item: &[u8], revision: Revision) -> Result<usize, Fault> {
+        let corrupt = |what: String| Fault::corrupt(&self.path, offset, what);
+        let decoded = Item::decode(item, self.salt, offset).filter(|_| item_size(item) == Some(item.len()));
+        let item = decoded.ok_or_else(|| corrupt("record checksum mismatch (corrupt or misplaced data)".into()))?;
+        match item.change() {
+            Some(change) if change.revision == revision => Ok(change.kv_start),
+            _ => Err(corrupt(format!("this is not the record of revision {revision:?}"))),
         }
     }
 }
 
-impl<F> Segment<F> {
-    /// Indexes the record at offset `at`, in the frame that ends at `frame_end`. Records must come in order.
-    pub(crate) fn record_change(&mut self, revision: Revision, at: u64, size_bytes: usize, frame_end: u64) {
-        self.record_bytes += size_bytes as u64;
-        record_change(&mut self.span, &mut self.marks, revision, at, frame_end);
-    }
-
-    /// The last mark at or before `revision`, or else the first one. `None` when the segment holds no record.
-    pub(crate) fn mark_before(&self, revision: Revision) -> Option<Mark> {
-        let above = self.marks.partition_point(|mark| mark.revision <= revision);
-        (self.marks.len() > 0).then(|| *self.marks.get(above.saturating_sub(1)))
-    }
-}
-
-/// See [`Segment::record_change`].
-pub(crate) fn record_change(
-    span: &mut Option<(Revision, Revision)>,
-    marks: &mut AppendList<Mark>,
-    revision: Revision,
-    at: u64,
-    frame_end: u64,
-) {
-    let first = match *span {
-        None => revision,
-        Some((first, last)) => {
-            assert!(last < revision, "revisions of the log ascend");
-            first
-        }
-    };
-    *span = Some((first, revision));
-    if marks.last().is_none_or(|mark| at >= u64::from(mark.at) + MARK_EVERY_BYTES) {
-        marks.push(Mark { revision, at: at as u32, frame_end: frame_end as u32 });
+/// The position of the only one of these segments that can hold `revision`. Their number, if it is newer than all.
+pub(crate) fn position_of<F>(sealed: &[Arc<Segment<F>>], revision: Revision) -> usize {
+    match sealed.last() {
+        Some(last) if last.summary.end < revision => sealed.len(),
+        _ => sealed.partition_point(|segment| segment.summary.end < revision),
     }
 }

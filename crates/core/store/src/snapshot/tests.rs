@@ -80,7 +80,7 @@ fn stream(rows: &[Record]) -> impl Iterator<Item = Result<Record, Fault>> + '_ {
 }
 
 fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
-    let plan = Plan::new(metadata.clone(), stream(rows)).unwrap();
+    let plan = Plan::new(metadata.clone(), rows.iter().map(|row| (row.tombstone, row.kv.len()))).unwrap();
     let mut bytes = Vec::new();
     let mut sink = |piece: &[u8]| {
         bytes.extend_from_slice(piece);
@@ -231,7 +231,7 @@ fn invalid_and_unsupported_images_are_rejected() {
 
 #[test]
 fn a_sink_error_is_not_a_fault() {
-    let plan = Plan::new(metadata(), stream(&rows())).unwrap();
+    let plan = Plan::new(metadata(), rows().iter().map(|row| (row.tombstone, row.kv.len()))).unwrap();
     let broken = &mut |_: &[u8]| Err(std::io::ErrorKind::BrokenPipe.into());
     assert!(matches!(plan.write(stream(&rows()), broken), Err(WriteError::Sink(_))));
     let silent = &mut |_: &[u8]| Ok(());

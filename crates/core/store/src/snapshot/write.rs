@@ -11,7 +11,6 @@ use proto::{etcdserverpb, leasepb};
 
 use super::{Metadata, name};
 use crate::auth::Auth;
-use crate::chain;
 use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, append_pair, row_key};
 use crate::ids::MemberId;
@@ -40,35 +39,27 @@ impl From<bolt::Error> for WriteError {
     }
 }
 
-/// The result of the first pass, which determines the size of the image.
+/// The layout of an image, which determines its size.
 #[derive(Clone, Debug)]
 pub struct Plan {
     metadata: Metadata,
     pages: bolt::Plan,
-    /// The contribution of the rows to the hash chain.
-    sum: u64,
 }
 
 impl Plan {
-    /// Runs the first pass. The rows must be in revision order, without compacted ones.
-    pub fn new(metadata: Metadata, rows: impl IntoIterator<Item = Result<Record, Fault>>) -> Result<Plan, Fault> {
+    /// Lays out the pages. `rows` says of each row whether it is a deletion, and how long its KeyValue is. The rows must
+    /// be in revision order, without compacted ones.
+    pub fn new(metadata: Metadata, rows: impl IntoIterator<Item = (bool, usize)>) -> Result<Plan, Fault> {
         let mut planner = bolt::Planner::new();
-        let mut sum = 0u64;
-        let rows = rows.into_iter().inspect(|row| {
-            if let Ok(Record { revision, tombstone, kv, .. }) = row {
-                sum = sum.wrapping_add(chain::change(*tombstone, *revision, kv));
-            }
-        });
-        match walk(&metadata, rows, &mut planner) {
-            Ok(()) => Ok(Plan { metadata, pages: planner.finish(), sum }),
+        let plan_rows = |planner: &mut bolt::Planner| {
+            let mut rows = rows.into_iter();
+            Ok(rows.try_for_each(|(tombstone, bytes)| planner.entry(ROW_KEY_LENGTH + usize::from(tombstone), bytes))?)
+        };
+        match walk_with(&metadata, plan_rows, &mut planner) {
+            Ok(()) => Ok(Plan { metadata, pages: planner.finish() }),
             Err(WriteError::Fault(fault)) => Err(fault),
             Err(WriteError::Sink(error)) => unreachable!("planning has no sink: {error}"),
         }
-    }
-
-    /// The contribution of the rows to the hash chain.
-    pub(crate) fn sum(&self) -> u64 {
-        self.sum
     }
 
     /// Bytes of the whole image.
@@ -81,7 +72,7 @@ impl Plan {
         &self.metadata
     }
 
-    /// The second pass: writes the image, from its first byte to its last, given the same rows once more.
+    /// Writes the image, from its first byte to its last, given the rows that were planned.
     pub fn write(
         &self,
         rows: impl IntoIterator<Item = Result<Record, Fault>>,
@@ -199,6 +190,23 @@ fn walk(
     rows: impl IntoIterator<Item = Result<Record, Fault>>,
     visitor: &mut impl Visitor,
 ) -> Result<(), WriteError> {
+    let visit_rows = |visitor: &mut _| {
+        for row in rows {
+            let Record { revision, tombstone, kv, .. } = row?;
+            let (row, length) = row_key(revision, tombstone);
+            Visitor::pair(visitor, &row[..length], &kv)?;
+        }
+        Ok(())
+    };
+    walk_with(metadata, visit_rows, visitor)
+}
+
+/// Like [`walk`], with a function that visits the pairs of the key bucket.
+fn walk_with<V: Visitor>(
+    metadata: &Metadata,
+    visit_rows: impl FnOnce(&mut V) -> Result<(), WriteError>,
+    visitor: &mut V,
+) -> Result<(), WriteError> {
     let small = |bucket: &[u8], pairs: Pairs, visitor: &mut dyn Visitor| -> Result<(), bolt::Error> {
         visitor.bucket(bucket)?;
         pairs.iter().try_for_each(|(key, value)| visitor.pair(key, value))
@@ -207,11 +215,7 @@ fn walk(
     auth(&metadata.auth, visitor)?;
     small(name::CLUSTER, cluster(metadata), visitor)?;
     visitor.bucket(name::KEY)?;
-    for row in rows {
-        let Record { revision, tombstone, kv, .. } = row?;
-        let (row, length) = row_key(revision, tombstone);
-        visitor.pair(&row[..length], &kv)?;
-    }
+    visit_rows(visitor)?;
     visitor.bucket(name::LEASE)?;
     leases(metadata, visitor)?;
     small(name::MEMBERS, members(metadata), visitor)?;

@@ -4,8 +4,6 @@
 //! the first part as the start of the log. The switch is atomic. Until that checkpoint is durable, opening the log
 //! removes the parts. Afterwards it removes the old segments.
 
-use std::sync::Arc;
-
 use disk::Disk;
 
 use super::layout::{Layout, remove};
@@ -18,18 +16,15 @@ use crate::keys::{Head, Keys};
 use crate::records::Record;
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
-use crate::revlog::segment::Segment;
 use crate::state::State;
 
 /// Writes the new log.
-#[derive(Debug)]
 pub(crate) struct Installer<D: Disk> {
     layout: Layout<D>,
     base: u64,
     part: Part<D>,
     name: Name,
     names: Vec<Name>,
-    sealed: Vec<Arc<Segment<D::File>>>,
     next_id: u32,
     keys: Keys,
 }
@@ -48,7 +43,6 @@ impl<D: Disk> Installer<D> {
             part,
             name,
             names: Vec::new(),
-            sealed: Vec::new(),
             next_id: next_id + 1,
             keys: Keys::new(),
         })
@@ -76,18 +70,12 @@ impl<D: Disk> Installer<D> {
 
     /// The contribution of the rows so far to the hash chain.
     pub(crate) fn sum(&self) -> u64 {
-        self.sealed.iter().fold(self.part.sum(), |sum, segment| sum.wrapping_add(segment.sum))
+        self.part.sum()
     }
 
     fn next_part(&mut self) -> Result<(), Fault> {
         let name = Name::of(self.name.last + 1);
-        let path = name.path(&self.layout.dir);
-        // The next part starts from this part's final checksum, which is known only after closing it.
-        let begin = |chain| Part::create(&self.layout.disk, path, name.last, chain, self.next_id, None);
-        let chain = self.part.close()?;
-        let next = begin(chain)?;
-        let finished = std::mem::replace(&mut self.part, next).finish()?;
-        self.sealed.push(Arc::new(finished));
+        self.part.continue_in(&self.layout.disk, name.path(&self.layout.dir), name.last, self.next_id)?;
         self.names.push(self.name);
         self.name = name;
         self.next_id += 1;
@@ -97,14 +85,12 @@ impl<D: Disk> Installer<D> {
     /// Commits the new log and removes the old one. `state` has everything except the keys and the hash chain, which is
     /// `chain`.
     pub(crate) fn finish(self, mut state: State, chain: Chain, old: &Writer<D>) -> Result<(Writer<D>, State), Fault> {
-        let Installer { layout, base, part, name, mut names, mut sealed, next_id, keys } = self;
-        let last = part.finish()?;
-        let chain_seed = last.chain;
-        sealed.push(Arc::new(last));
+        let Installer { layout, base, part, name, mut names, next_id, keys } = self;
+        let log = part.finish()?;
         names.push(name);
         state.keys = keys;
         state.chain = chain;
-        let writer = Writer::after_sealed(layout, base, name.last + 1, chain_seed, next_id, names, sealed, &state)?;
+        let writer = Writer::after(layout, base, next_id, Some((names, log)), &state)?;
         old.remove_files()?;
         Ok((writer, state))
     }

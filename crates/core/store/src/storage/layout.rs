@@ -3,7 +3,7 @@
 use disk::{Disk, SegmentPosition, SegmentReader};
 
 use super::frame::FRAME_CHECKPOINT;
-use super::name::{Name, TEMPORARY};
+use super::name::{INDEX, Name, TEMPORARY};
 use crate::fault::Fault;
 
 /// Where and how a log is written.
@@ -22,6 +22,11 @@ pub(crate) struct Layout<D> {
 }
 
 impl<D: Disk> Layout<D> {
+    /// The path of a file in the directory.
+    pub(super) fn path(&self, file: &str) -> String {
+        if self.dir.is_empty() { file.to_owned() } else { format!("{}/{file}", self.dir) }
+    }
+
     /// The free space on the disk, if known.
     pub(super) fn free_bytes(&self) -> Option<u64> {
         self.disk.free_bytes(&self.dir).ok().flatten()
@@ -50,7 +55,7 @@ pub(super) fn clear<D: Disk>(layout: &Layout<D>) -> Result<(), Fault> {
         return Err(Fault::disk(dir, std::io::ErrorKind::AlreadyExists.into()));
     }
     for file in disk.list(dir).map_err(|error| Fault::disk(dir, error))? {
-        if file.ends_with(TEMPORARY) || Name::parse(&file).is_some() {
+        if file.ends_with(TEMPORARY) || file == INDEX || Name::parse(&file).is_some() {
             remove(layout, &file)?;
         }
     }
@@ -58,6 +63,6 @@ pub(super) fn clear<D: Disk>(layout: &Layout<D>) -> Result<(), Fault> {
 }
 
 pub(super) fn remove<D: Disk>(layout: &Layout<D>, file: &str) -> Result<(), Fault> {
-    let path = if layout.dir.is_empty() { file.to_owned() } else { format!("{}/{file}", layout.dir) };
+    let path = layout.path(file);
     layout.disk.remove(&path).map_err(|error| Fault::disk(&path, error))
 }

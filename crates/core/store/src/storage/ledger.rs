@@ -35,9 +35,9 @@ impl Ledger {
 
     /// Adds a segment that has been sealed.
     pub(super) fn seal<F>(&mut self, segment: &Segment<F>) {
-        assert!(segment.record_bytes <= segment.len, "the records fit in their segment");
-        self.sealed_bytes += segment.len;
-        self.reclaimable_bytes += segment.len - segment.record_bytes;
+        assert!(segment.summary.record_bytes <= segment.summary.len, "the records fit in their segment");
+        self.sealed_bytes += segment.summary.len;
+        self.reclaimable_bytes += segment.summary.len - segment.summary.record_bytes;
     }
 
     /// Counts a dead record.
@@ -53,7 +53,7 @@ impl Ledger {
 
     /// The bytes of live records in a segment.
     pub(super) fn live_bytes<F>(&self, segment: &Segment<F>) -> u64 {
-        segment.record_bytes.saturating_sub(self.dead.get(&segment.id).copied().unwrap_or(0))
+        segment.summary.record_bytes.saturating_sub(self.dead.get(&segment.id).copied().unwrap_or(0))
     }
 
     /// Bytes of all sealed segments.

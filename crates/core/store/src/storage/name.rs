@@ -3,7 +3,8 @@
 //! ```text
 //!   0000000000000003-0000000000000003-00000000.rev     segment 3 as it was written
 //!   0000000000000003-0000000000000007-00000002.rev     segments 3 to 7, rewritten by a sweep for the second time
-//!   ….tmp                                              a sweep that did not finish; removed at start
+//!   index                                              the index file
+//!   ….tmp                                              an unfinished sweep or index file; removed at start
 //! ```
 //!
 //! A file whose range is within that of another with a higher generation has been replaced and is only waiting to be
@@ -21,6 +22,7 @@ pub(crate) struct Name {
 }
 
 pub(crate) const TEMPORARY: &str = ".tmp";
+pub(crate) const INDEX: &str = "index";
 const EXTENSION: &str = ".rev";
 
 impl Name {

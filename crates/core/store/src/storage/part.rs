@@ -3,8 +3,6 @@
 //! It holds only key changes, in frames of about [`FRAME_BYTES`]. It joins the log only when it is committed: a sweep
 //! renames it, and an installation writes a checkpoint after its last part.
 
-use std::sync::Arc;
-
 use bytes::{BufMut, BytesMut};
 use disk::segment::FRAME_HEADER_BYTES;
 use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
@@ -15,12 +13,12 @@ use crate::fault::Fault;
 use crate::keys::Location;
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
-use crate::revlog::append_list::AppendList;
 use crate::revlog::item::{
-    Change, ItemKind, PRELUDE_BYTES, Prelude, bind_items, encode_change, encode_item, put_varint, unbind_item,
+    ItemKind, PRELUDE_BYTES, Prelude, bind_items, encode_change, encode_item, put_varint, unbind_item,
 };
-use crate::revlog::log::location_of;
-use crate::revlog::segment::{Mark, Segment, record_change};
+use crate::revlog::log::{Log, location_of};
+use crate::revlog::page::IndexEntry;
+use crate::revlog::segment::Segment;
 
 /// The size at which a frame is written.
 const FRAME_BYTES: usize = 256 << 10;
@@ -41,19 +39,10 @@ pub(super) struct Origin {
 #[derive(Debug)]
 pub(super) struct Part<D: Disk> {
     segment: SegmentWriter<D::File>,
-    path: String,
-    id: u32,
-    chain_seed: u32,
-    salt: u32,
+    /// The part is the active segment. The sealed ones are the earlier parts of a snapshot.
+    log: Log<D::File>,
     origin: Option<Origin>,
     body: BytesMut,
-    /// The revision, offset and size of each record in `body`.
-    buffered: Vec<(Revision, usize, usize)>,
-    record_bytes: u64,
-    /// The hash chain contribution of its records, including dropped ones.
-    sum: u64,
-    span: Option<(Revision, Revision)>,
-    marks: AppendList<Mark>,
 }
 
 impl<D: Disk> Part<D> {
@@ -68,20 +57,8 @@ impl<D: Disk> Part<D> {
     ) -> Result<Part<D>, Fault> {
         let header = SegmentHeader { kind: LogKind::REVISIONS, sequence, chain_seed };
         let segment = SegmentWriter::create(disk, &path, header).map_err(|error| Fault::disk(&path, error))?;
-        let mut part = Part {
-            segment,
-            path,
-            id,
-            chain_seed,
-            salt: header.salt(),
-            origin,
-            body: BytesMut::new(),
-            buffered: Vec::new(),
-            record_bytes: 0,
-            sum: 0,
-            span: None,
-            marks: AppendList::new(),
-        };
+        let log = Log::new(Segment::new(id, &path, segment.file(), header, segment.len()));
+        let mut part = Part { segment, log, origin, body: BytesMut::new() };
         part.begin_body();
         if let Some(Origin { chain, cleaned }) = origin {
             encode_item(&mut part.body, ItemKind::Origin, |out| {
@@ -92,9 +69,23 @@ impl<D: Disk> Part<D> {
         Ok(part)
     }
 
+    /// Closes this part, and continues in a new one at `path`.
+    pub(super) fn continue_in(&mut self, disk: &D, path: String, sequence: u64, id: u32) -> Result<(), Fault> {
+        self.close()?;
+        let next = Part::create(disk, path, sequence, self.segment.chain(), id, None)?;
+        self.segment = next.segment;
+        self.log.continue_in(next.log.active);
+        Ok(())
+    }
+
     /// Bytes of the segment so far.
     pub(super) fn size_bytes(&self) -> u64 {
         self.segment.len() + self.body.len() as u64
+    }
+
+    /// Where the next item begins.
+    fn next_offset(&self) -> u64 {
+        self.size_bytes() + FRAME_HEADER_BYTES
     }
 
     /// Adds a key change. Returns its location.
@@ -105,30 +96,30 @@ impl<D: Disk> Part<D> {
         previous: Option<Revision>,
         kv: &KeyValueRef<'_>,
     ) -> Result<Location, Fault> {
-        let offset = self.segment.len() + FRAME_HEADER_BYTES;
-        let (start, size, kv_start) = encode_change(&mut self.body, tombstone, revision, previous, kv);
-        self.sum = self.sum.wrapping_add(chain::change(tombstone, revision, &self.body[kv_start..]));
-        self.buffered.push((revision, start, size));
+        let offset = self.next_offset();
+        let (_, size, kv_start) = encode_change(&mut self.body, tombstone, revision, previous, kv);
+        let location = location_of(self.log.active.id, offset, size, kv.lease != 0);
+        self.log.active.add_sum(chain::change(tombstone, revision, &self.body[kv_start..]));
+        self.log.push(revision, tombstone, previous, location);
         self.flush_if(FRAME_BYTES)?;
-        Ok(location_of(self.id, offset + start as u64, size, kv.lease != 0))
+        Ok(location)
     }
 
-    /// The contribution of the records so far to the hash chain.
+    /// The contribution of the records so far to the hash chain, with those of earlier parts.
     pub(super) fn sum(&self) -> u64 {
-        self.sum
+        self.log.sum()
     }
 
     /// Stores the hash chain contribution of the dropped records. Call it once, after the last record.
     pub(super) fn dropped(&mut self, sum: u64) {
         encode_item(&mut self.body, ItemKind::Dropped, |out| out.put_u64_le(sum));
-        self.sum = self.sum.wrapping_add(sum);
+        self.log.active.summary.dropped = sum;
     }
 
-    /// Copies the encoded item of a change.
-    pub(super) fn copy(&mut self, change: &Change<'_>, item: &[u8]) -> Result<(), Fault> {
-        let revision = change.revision;
-        self.sum = self.sum.wrapping_add(chain::change(change.tombstone, revision, change.kv));
-        self.buffered.push((revision, self.body.len(), item.len()));
+    /// Copies a record, given its entry in the index, its KeyValue and its whole item.
+    pub(super) fn copy(&mut self, entry: &IndexEntry, kv: &[u8], item: &[u8]) -> Result<(), Fault> {
+        self.log.active.add_sum(chain::change(entry.tombstone, entry.revision, kv));
+        self.log.active.push(&IndexEntry { offset: self.next_offset() as u32, ..*entry });
         let start = self.body.len();
         self.body.extend_from_slice(item);
         unbind_item(&mut self.body[start..]);
@@ -140,41 +131,32 @@ impl<D: Disk> Part<D> {
         if self.segment.len() - self.segment.synced() < SYNC_BYTES {
             return Ok(());
         }
-        self.segment.sync().map_err(|error| Fault::disk(&self.path, error))
+        self.segment.sync().map_err(|error| Fault::disk(self.path(), error))
     }
 
-    /// Writes the buffered records and syncs. Returns the final checksum.
-    pub(super) fn close(&mut self) -> Result<u32, Fault> {
+    /// Writes the buffered records and syncs.
+    fn close(&mut self) -> Result<(), Fault> {
         if self.body.len() > PRELUDE_BYTES || self.segment.is_empty() {
             self.flush()?;
         }
-        self.segment.sync().map_err(|error| Fault::disk(&self.path, error))?;
-        Ok(self.segment.chain())
+        self.segment.sync().map_err(|error| Fault::disk(self.path(), error))?;
+        let Segment { written, summary, .. } = &mut self.log.active;
+        (*written, summary.len, summary.chain) = (self.segment.len(), self.segment.len(), self.segment.chain());
+        if let Some(Origin { chain, cleaned }) = self.origin {
+            (summary.chain, summary.cleaned) = (chain, cleaned);
+        }
+        Ok(())
     }
 
-    /// Closes the part and returns it as a readable segment. The caller renames the file if needed.
-    pub(super) fn finish(mut self) -> Result<Segment<D::File>, Fault> {
+    /// Closes the part and returns it as the active segment of a log. The caller renames the file if needed.
+    pub(super) fn finish(mut self) -> Result<Log<D::File>, Fault> {
         self.close()?;
-        Ok(Segment {
-            id: self.id,
-            path: self.path.into(),
-            file: self.segment.file(),
-            salt: self.salt,
-            len: self.segment.len(),
-            written: self.segment.len(),
-            span: self.span,
-            marks: self.marks,
-            record_bytes: self.record_bytes,
-            sum: self.sum,
-            chain_seed: self.chain_seed,
-            chain: self.origin.map_or(self.segment.chain(), |origin| origin.chain),
-            cleaned: self.origin.map_or(crate::state::NEVER_COMPACTED, |origin| origin.cleaned),
-        })
+        Ok(self.log)
     }
 
     /// The path of the file being written.
     pub(super) fn path(&self) -> &str {
-        &self.path
+        &self.log.active.path
     }
 
     fn begin_body(&mut self) {
@@ -190,22 +172,9 @@ impl<D: Disk> Part<D> {
         // A part does not correspond to a position of the store, so its prelude is zero.
         let prelude = Prelude { applied: 0, term: 0, revision: 0, compacted: 0 }.encode(self.body.len());
         self.body[..PRELUDE_BYTES].copy_from_slice(&prelude);
-        bind_items(&mut self.body, self.salt, self.segment.len() + FRAME_HEADER_BYTES);
-        let offset = append(&mut self.segment, &self.path, FRAME_PART, &self.body)?;
-        let frame_end = self.segment.len();
-        for (revision, start, size) in self.buffered.drain(..) {
-            self.record_bytes += size as u64;
-            record_change(&mut self.span, &mut self.marks, revision, offset + start as u64, frame_end);
-        }
+        bind_items(&mut self.body, self.log.active.salt, self.segment.len() + FRAME_HEADER_BYTES);
+        append(&mut self.segment, &self.log.active.path, FRAME_PART, &self.body)?;
         self.begin_body();
         Ok(())
-    }
-}
-
-impl<F> Segment<F> {
-    /// Updates the path after a rename.
-    pub(super) fn renamed(mut self, path: String) -> Segment<F> {
-        self.path = Arc::from(path);
-        self
     }
 }

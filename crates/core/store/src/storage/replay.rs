@@ -1,266 +1,147 @@
-//! Opens a log: reads and verifies all segments once, and rebuilds the state.
+//! Rebuilds the state from the segments of a log, in order. Changes no file.
 //!
-//! The log ends with the last segment that starts with a checkpoint. A later segment was still being created when the
-//! process exited. It holds no acknowledged data and is removed. The segments are then replayed in order: older ones
-//! only for their keys, the last one for all state. A torn tail is truncated, along with the frames of an incomplete
-//! batch. A gap anywhere else is a fault that reports file and offset.
+//! A segment that the index file covers is only opened. Every other one is read and verified: older ones for their
+//! keys, the last one for all state.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::BytesMut;
-use disk::{Disk, Ending, Frame, LogKind, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, Tail};
+use disk::{Disk, DiskFile, Frame, LogKind, SegmentHeader, SegmentPosition, SegmentReader, Tail};
 
 use super::checkpoint::{replay_item, take_chain};
 use super::frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED};
-use super::layout::{Layout, remove};
-use super::ledger::Ledger;
-use super::name::{Name, TEMPORARY};
-use super::writer::Writer;
+use super::index::Loaded;
+use super::layout::Layout;
+use super::name::Name;
 use crate::chain::{self, Chain};
 use crate::fault::Fault;
 use crate::ids::LeaseId;
-use crate::keys::Head;
+use crate::keys::{Head, KeyRange, Location};
 use crate::revision::Revision;
-use crate::revlog::append_list::AppendList;
 use crate::revlog::item::{Change, Item, ItemKind, PRELUDE_BYTES, Prelude, take_varint};
 use crate::revlog::log::{Log, is_leased, location_of};
-use crate::revlog::resident::Resident;
 use crate::revlog::segment::Segment;
-use crate::state::State;
+use crate::state::{NEVER_COMPACTED, State};
 
-/// Opens the log and builds the state at its end.
-pub(crate) fn open<D: Disk>(layout: Layout<D>) -> Result<(Writer<D>, State), Fault> {
-    let (mut names, mut obsolete) = list(&layout)?;
-    let ending = find_end(&layout, &mut names)?;
-    obsolete.extend(names.extract_if(.., |name| name.last < ending.base));
-    let Some(active) = names.pop() else {
-        let reason = format!("the last checkpoint names segment {} as the first, which is missing", ending.base);
-        return Err(Fault::corrupt(&layout.dir, 0, reason));
-    };
+/// The result of a replay.
+pub(super) struct Replayed<F> {
+    pub(super) log: Log<F>,
+    pub(super) state: State,
+    /// The end of the last complete batch.
+    pub(super) tail: Tail,
+    /// The bytes of dead records, by segment id.
+    pub(super) dead: BTreeMap<u32, u64>,
+    /// The ids of the segments that were not read.
+    pub(super) indexed: BTreeSet<u32>,
+    /// Bytes of those that were read.
+    pub(super) replayed_bytes: u64,
+}
+
+/// Replays the segments with these names, of which there is at least one.
+pub(super) fn replay<D: Disk>(layout: &Layout<D>, names: &[Name], loaded: Loaded) -> Result<Replayed<D::File>, Fault> {
+    let Loaded { revision, mut segments, keys, leased, mut next_id } = loaded;
     let mut replay = Replay {
-        state: State::new(),
-        dead: BTreeMap::new(),
-        leased: BTreeMap::new(),
-        compacted: ending.prelude.compacted,
-        last_change: Revision::default(),
-        at_end: false,
-        sum: 0,
+        state: State { keys, ..State::new() },
+        leased,
+        indexed_revision: revision,
+        is_last: false,
         chain: None,
-        complete: ending.base == 1,
+        is_complete: names[0].first == 1 && segments.is_empty(),
     };
-    let mut sealed = Vec::with_capacity(names.len());
-    let mut expected = None;
-    if names.first().unwrap_or(&active).first != ending.base {
-        let path = names.first().unwrap_or(&active).path(&layout.dir);
-        return Err(Fault::corrupt(&path, 0, format!("segment {} is missing before this one", ending.base)));
-    }
-    for (id, name) in names.iter().enumerate() {
-        let (segment, chain, _) =
-            replay.segment(&layout, *name, id as u32, SegmentPosition::Sealed, expected, u64::MAX)?;
-        sealed.push(Arc::new(segment));
-        expected = Some((name.last + 1, chain));
-    }
-    replay.at_end = true;
-    let id = names.len() as u32;
-    let (mut segment, _, tail) = replay.segment(&layout, active, id, SegmentPosition::Last, expected, ending.at)?;
-    let writer =
-        SegmentWriter::resume(&layout.disk, &segment.path, &tail).map_err(|error| Fault::disk(&segment.path, error))?;
-    segment.file = writer.file();
-    // After a process crash, the replacements of obsolete segments may exist only in the page cache. Their content is
-    // durable by now. Make their names durable before removing the old files.
-    if !obsolete.is_empty() {
-        layout.disk.sync_dir(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
-    }
-    for name in &obsolete {
-        remove(&layout, &name.file())?;
-    }
-    let (state, dead) = replay.finish()?;
-    let writer = Writer {
-        layout,
-        segment: writer,
-        names,
-        active,
-        base: ending.base,
-        ledger: Ledger::new(dead, &sealed),
-        log: Log { sealed: Arc::new(sealed), active: segment, resident: Resident::new() },
-        next_id: id + 1,
-        arena: BytesMut::new(),
-        auth_bytes: 0,
-        on_full: super::writer::FullDiskPolicy::default(),
-        background: super::background::Background::default(),
-        written: state.applied,
-        durable: state.applied,
-    };
-    Ok((writer, state))
-}
-
-/// Returns the current segments in order, and the replaced ones. Removes temporary files.
-fn list<D: Disk>(layout: &Layout<D>) -> Result<(Vec<Name>, Vec<Name>), Fault> {
-    let Layout { disk, dir, .. } = layout;
-    let mut names = Vec::new();
-    for file in disk.list(dir).map_err(|error| Fault::disk(dir, error))? {
-        if file.ends_with(TEMPORARY) {
-            remove(layout, &file)?;
-        } else if let Some(name) = Name::parse(&file) {
-            names.push(name);
-        }
-    }
-    let all = names.clone();
-    let replaced = names.extract_if(.., |name| all.iter().any(|other| name.is_replaced_by(other))).collect();
-    names.sort_unstable();
-    Ok((names, replaced))
-}
-
-/// Information about the whole log, read from its last segment.
-struct End {
-    /// The store's position at the end of the log.
-    prelude: Prelude,
-    /// The first valid segment.
-    base: u64,
-    /// The end offset of the last complete batch in the last segment.
-    at: u64,
-}
-
-/// Reads the last segment that begins with a checkpoint; removes those after it.
-fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<End, Fault> {
-    while let Some(name) = names.last().copied() {
+    let (mut earlier, mut tail): (Option<Log<D::File>>, _) = (None, None);
+    let (mut indexed, mut replayed_bytes) = (BTreeSet::new(), 0);
+    for (at, name) in names.iter().enumerate() {
         let path = name.path(&layout.dir);
-        let mut reader = SegmentReader::open(&layout.disk, &path, SegmentPosition::Last)?;
-        let first = reader.next()?;
-        if let Some(frame) = first.filter(|frame| frame.kind == FRAME_CHECKPOINT) {
-            let mut prelude = prelude_in(&path, &frame)?;
-            let base = base_in(&path, &frame)?;
-            let mut at = reader.tail().offset;
-            while let Some(frame) = reader.next()? {
-                let frame_prelude = prelude_in(&path, &frame)?;
-                if frame.kind != FRAME_UNFINISHED {
-                    (prelude, at) = (frame_prelude, reader.tail().offset);
-                }
-            }
-            return Ok(End { prelude, base, at });
+        if let Some(sequence) =
+            at.checked_sub(1).map(|before| names[before].last + 1).filter(|next| *next != name.first)
+        {
+            return Err(Fault::corrupt(&path, 0, format!("segment {sequence} is missing before this one")));
         }
-        remove(layout, &name.file())?;
-        names.pop();
+        replay.is_last = at + 1 == names.len();
+        let position = if replay.is_last { SegmentPosition::Last } else { SegmentPosition::Sealed };
+        let reader = SegmentReader::open(&layout.disk, &path, position)?;
+        let chain_seed = earlier.as_ref().map_or(reader.header().chain_seed, |log| log.active.summary.chain);
+        let header = SegmentHeader { kind: LogKind::REVISIONS, sequence: name.last, chain_seed };
+        reader.expect_header(header)?;
+        let file = reader.file();
+        let len = file.len().map_err(|error| Fault::disk(&path, error))?;
+        let segment = Segment::new(next_id, &path, file, header, len);
+        let known = segments.remove(name).filter(|known| (known.salt, known.summary.len) == (segment.salt, len));
+        earlier = Some(match known.filter(|_| !replay.is_last) {
+            Some(known) => {
+                indexed.insert(known.id);
+                Log::continued(earlier, Segment { id: known.id, summary: known.summary, index: known.index, ..segment })
+            }
+            None => {
+                let mut log = Log::continued(earlier, segment);
+                tail = Some(replay.segment(reader, &mut log)?);
+                (next_id, replayed_bytes) = (next_id + 1, replayed_bytes + len);
+                log
+            }
+        });
     }
-    Err(Fault::corrupt(&layout.dir, 0, "there is no segment with a checkpoint"))
+    let (log, tail) = earlier.zip(tail).expect("the last segment was replayed");
+    if revision > 0 && (indexed.is_empty() || revision > replay.state.revision) {
+        return Err(Fault::corrupt(&layout.dir, 0, "the index file belongs to another log"));
+    }
+    let (state, dead) = replay.finish(&log, &indexed);
+    Ok(Replayed { log, state, tail, dead, indexed, replayed_bytes })
 }
 
-fn prelude_in(path: &str, frame: &Frame) -> Result<Prelude, Fault> {
+pub(super) fn prelude_in(path: &str, frame: &Frame) -> Result<Prelude, Fault> {
     match Prelude::decode(&frame.body) {
         Some((prelude, size)) if size == frame.body.len() => Ok(prelude),
         _ => Err(Fault::corrupt(path, frame.offset, "invalid frame prelude")),
     }
 }
 
-fn base_in(path: &str, frame: &Frame) -> Result<u64, Fault> {
-    // The frame's checksum has been verified.
-    Item::decode_unchecked(&frame.body[PRELUDE_BYTES..])
-        .filter(|item| item.kind == ItemKind::Base)
-        .and_then(|item| take_varint(&mut &item.body[..]))
-        .ok_or_else(|| Fault::corrupt(path, frame.offset, "the checkpoint has no base segment"))
-}
-
 /// The state being rebuilt.
 struct Replay {
     state: State,
-    dead: BTreeMap<u32, u64>,
     /// The lease of every key that has one.
     leased: BTreeMap<Vec<u8>, LeaseId>,
-    /// The compacted revision at the end of the log.
-    compacted: i64,
-    last_change: Revision,
+    /// The keys already have the changes up to this main revision, from the index file.
+    indexed_revision: i64,
     /// Whether this is the last segment, in which items other than key changes are replayed too.
-    at_end: bool,
-    /// The hash chain contribution of all segments.
-    sum: u64,
+    is_last: bool,
     /// The base and offset of the hash chain, from the last segment.
     chain: Option<(u64, u64)>,
-    /// Whether the sum covers every change ever made.
-    complete: bool,
+    /// Whether the sums of the segments cover every change ever made.
+    is_complete: bool,
 }
 
 impl Replay {
-    /// Replays one segment. Returns it, the checksum that its successor starts from, and its tail. `expected` is the
-    /// sequence number and checksum that it must start with. Frames after `end` belong to an incomplete batch and are
-    /// ignored.
-    fn segment<D: Disk>(
-        &mut self,
-        layout: &Layout<D>,
-        name: Name,
-        id: u32,
-        segment_position: SegmentPosition,
-        expected: Option<(u64, u32)>,
-        end: u64,
-    ) -> Result<(Segment<D::File>, u32, Tail), Fault> {
-        let path = name.path(&layout.dir);
-        let mut reader = SegmentReader::open(&layout.disk, &path, segment_position)?;
-        let chain_seed = expected.map_or(reader.header().chain_seed, |(_, chain)| chain);
-        if let Some((sequence, _)) = expected
-            && name.first != sequence
-        {
-            return Err(Fault::corrupt(&path, 0, format!("segment {sequence} is missing before this one")));
-        }
-        reader.expect_header(SegmentHeader { kind: LogKind::REVISIONS, sequence: name.last, chain_seed })?;
-        let mut segment = Replayed {
-            id,
-            path: &path,
-            span: None,
-            marks: AppendList::new(),
-            record_bytes: 0,
-            sum: 0,
-            dropped: None,
-            origin: None,
-        };
-        let (mut tail, mut is_complete) = (reader.tail(), true);
+    /// Replays the active segment of `log`. Returns the end of its last complete batch.
+    fn segment<F: DiskFile>(&mut self, mut reader: SegmentReader<F>, log: &mut Log<F>) -> Result<Tail, Fault> {
+        let (mut tail, mut batch, mut found) = (reader.tail(), Vec::new(), Rewritten::default());
         while let Some(frame) = reader.next()? {
-            if frame.offset > end {
-                break;
+            let is_unfinished = frame.kind == FRAME_UNFINISHED;
+            batch.push(frame);
+            if !is_unfinished {
+                batch.drain(..).try_for_each(|frame| self.frame(&frame, log, &mut found))?;
+                tail = reader.tail();
             }
-            self.frame(&frame, &mut segment)?;
-            (tail, is_complete) = (reader.tail(), frame.kind != FRAME_UNFINISHED);
         }
-        if !is_complete {
-            return Err(Fault::corrupt(&path, tail.offset, "the last frame of a batch is missing"));
-        }
-        if let Some(ending) = reader.ending() {
-            assert!(ending == Ending::Clean || segment_position == SegmentPosition::Last);
+        if batch.is_empty() {
             // An empty frame may follow the last one.
             tail = reader.tail();
+        } else if !self.is_last {
+            return Err(Fault::corrupt(&log.active.path, reader.tail().offset, "the last frame of a batch is missing"));
         }
-        let Replayed { span, marks, record_bytes, sum, dropped, origin, .. } = segment;
         // Segments rewritten by older versions lack the sum of their dropped records.
-        self.complete &= origin.is_none() || dropped.is_some();
-        let sum = sum.wrapping_add(dropped.unwrap_or_default());
-        self.sum = self.sum.wrapping_add(sum);
-        let (chain, cleaned) = origin.unwrap_or((tail.chain, crate::state::NEVER_COMPACTED));
-        let salt = reader.header().salt();
-        let file = Arc::new(reader.into_file());
-        let len = tail.offset;
-        let segment = Segment {
-            id,
-            path: path.into(),
-            file,
-            salt,
-            len,
-            written: len,
-            span,
-            marks,
-            record_bytes,
-            sum,
-            chain_seed,
-            chain,
-            cleaned,
-        };
-        Ok((segment, chain, tail))
+        self.is_complete &= found.origin.is_none() || found.dropped.is_some();
+        let Segment { written, summary, .. } = &mut log.active;
+        (*written, summary.len, summary.dropped) = (tail.offset, tail.offset, found.dropped.unwrap_or_default());
+        (summary.chain, summary.cleaned) = found.origin.unwrap_or((tail.chain, NEVER_COMPACTED));
+        Ok(tail)
     }
 
-    fn frame(&mut self, frame: &Frame, segment: &mut Replayed<'_>) -> Result<(), Fault> {
-        let corrupt = |at: u64, what: String| Fault::corrupt(segment.path, at, what);
+    fn frame<F: DiskFile>(&mut self, frame: &Frame, log: &mut Log<F>, found: &mut Rewritten) -> Result<(), Fault> {
+        let path = log.active.path.clone();
+        let corrupt = |at: u64, what: String| Fault::corrupt(&path, at, what);
         if ![FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED].contains(&frame.kind) {
             return Err(corrupt(frame.offset, format!("a frame of unknown kind {}", frame.kind)));
         }
-        let prelude = prelude_in(segment.path, frame)?;
+        let prelude = prelude_in(&path, frame)?;
         let state = &mut self.state;
         if frame.kind != FRAME_PART {
             if prelude.applied < state.applied
@@ -286,8 +167,9 @@ impl Replay {
                 return Err(corrupt(at, "an item of unknown kind or wrong size".into()));
             };
             if let Some(change) = item.change() {
-                if change.revision <= self.last_change {
-                    return Err(corrupt(at, format!("revision {:?} follows {:?}", change.revision, self.last_change)));
+                let last = change.previous.unwrap_or_default().max(log.active.summary.end);
+                if change.revision <= last {
+                    return Err(corrupt(at, format!("revision {:?} follows {last:?}", change.revision)));
                 }
                 if frame.kind != FRAME_PART && change.revision.main > prelude.revision {
                     return Err(corrupt(
@@ -295,9 +177,12 @@ impl Replay {
                         format!("revision {:?} is above the revision of its frame", change.revision),
                     ));
                 }
-                self.change(&change, segment.id, at, item.size);
-                segment.sum = segment.sum.wrapping_add(chain::change(change.tombstone, change.revision, change.kv));
-                segment.record_change(change.revision, at, item.size, frame_end);
+                let location = location_of(log.active.id, at, item.size, change.kv_fields.lease != 0);
+                log.push(change.revision, change.tombstone, change.previous, location);
+                log.active.add_sum(chain::change(change.tombstone, change.revision, change.kv));
+                if change.revision.main > self.indexed_revision {
+                    self.change(&change, location);
+                }
             } else if item.kind.is_key_change() {
                 return Err(corrupt(at, "malformed key change".into()));
             } else if item.kind == ItemKind::Origin {
@@ -306,15 +191,15 @@ impl Replay {
                 let Some((chain, cleaned)) = origin else {
                     return Err(corrupt(at, "malformed origin item".into()));
                 };
-                segment.origin = Some((chain as u32, cleaned as i64));
+                found.origin = Some((chain as u32, cleaned as i64));
             } else if item.kind == ItemKind::Dropped {
                 let Ok(dropped) = item.body.try_into() else {
                     return Err(corrupt(at, "malformed sum of dropped records".into()));
                 };
-                segment.dropped = Some(u64::from_le_bytes(dropped));
-            } else if item.kind == ItemKind::Chain && self.at_end {
+                found.dropped = Some(u64::from_le_bytes(dropped));
+            } else if item.kind == ItemKind::Chain && self.is_last {
                 self.chain = take_chain(item.body);
-            } else if self.at_end {
+            } else if self.is_last {
                 replay_item(&mut self.state, &item).map_err(|what| corrupt(at, what))?;
             }
             at += item.size as u64;
@@ -322,14 +207,13 @@ impl Replay {
         Ok(())
     }
 
-    fn change(&mut self, change: &Change<'_>, segment: u32, at: u64, size: usize) {
-        self.last_change = change.revision;
+    fn change(&mut self, change: &Change<'_>, location: Location) {
         let kv = &change.kv_fields;
         let head = Head {
             modified: change.revision,
             created: if change.tombstone { 0 } else { kv.create_revision },
             version: if change.tombstone { 0 } else { kv.version },
-            location: location_of(segment, at, size, kv.lease != 0),
+            location,
         };
         let old = self.state.keys.insert(kv.key, head);
         if kv.lease != 0 {
@@ -337,60 +221,64 @@ impl Replay {
         } else if old.is_some_and(|old| is_leased(old.location)) {
             self.leased.remove(kv.key);
         }
-        if let Some(old) = old
-            && change.revision.main <= self.compacted
-        {
-            *self.dead.entry(old.location.segment).or_default() += u64::from(old.location.size_bytes);
-        }
     }
 
-    /// Returns the final state, after attaching keys to their leases and removing compacted tombstones.
-    fn finish(mut self) -> Result<(State, BTreeMap<u32, u64>), Fault> {
-        let mut compacted_keys = Vec::new();
-        let mut scan = self.state.keys.scan(crate::keys::KeyRange::ALL);
-        while let Some((key, head)) = scan.next() {
-            if head.is_tombstone() && head.modified.main < self.compacted {
-                compacted_keys.push(key.to_vec());
-                *self.dead.entry(head.location.segment).or_default() += u64::from(head.location.size_bytes);
+    /// Returns the final state, after attaching keys to their leases and removing compacted keys, and the dead bytes.
+    fn finish<F: DiskFile>(mut self, log: &Log<F>, indexed: &BTreeSet<u32>) -> (State, BTreeMap<u32, u64>) {
+        let compacted = self.state.compacted;
+        // All records up to the compacted revision are dead, except for the newest of each key.
+        let (_, last) = log.segment_of(Revision { main: compacted, sub: u32::MAX });
+        let mut dead: Vec<u64> = log.all().take(last).map(|segment| segment.summary.record_bytes).collect();
+        let in_last = log.walk_in(last, 0).take_while(|found| found.entry.revision.main <= compacted);
+        dead.push(in_last.map(|found| u64::from(found.entry.size)).sum());
+        let mut removed = Vec::new();
+        let mut scan = self.state.keys.scan(KeyRange::ALL);
+        while compacted > 0
+            && let Some((key, head)) = scan.next()
+        {
+            // A sweep after the index file can have removed a put, and the deletion that followed it.
+            let is_swept = || {
+                head.modified.main <= self.indexed_revision
+                    && !indexed.contains(&head.location.segment)
+                    && log.find(head.modified).is_none()
+            };
+            let newest = if head.modified.main > compacted {
+                log.newest_at(head.modified, compacted).map(|found| (found.segment, found.entry.size))
+            } else if (head.is_tombstone() && head.modified.main < compacted) || is_swept() {
+                removed.push(key.to_vec());
+                None
+            } else {
+                Some((log.segment_of(head.modified).1, head.location.size_bytes))
+            };
+            if let Some((dead, size)) = newest.and_then(|(segment, size)| Some((dead.get_mut(segment)?, size))) {
+                *dead = dead.saturating_sub(size.into());
             }
         }
-        for key in compacted_keys {
+        for key in removed {
             self.state.keys.remove(&key);
+            self.leased.remove(&key);
         }
         for (key, lease) in &self.leased {
             // Revoking a lease deletes its keys. An unknown lease (from an old snapshot) is ignored, as in etcd.
             self.state.leases.attach(*lease, key);
         }
+        let sum = log.all().map(|segment| segment.summary.dropped).fold(log.sum(), u64::wrapping_add);
         let (base, offset) = match self.chain {
             Some(known) => known,
-            None if self.complete => (chain::GENESIS, 0),
-            None => (Chain::foreign_base(self.state.applied, self.sum), 0),
+            None if self.is_complete => (chain::GENESIS, 0),
+            None => (Chain::foreign_base(self.state.applied, sum), 0),
         };
-        let keys = self.sum.wrapping_add(offset);
-        self.state.chain = Chain::of(&self.state.roster, &self.state.alarms, base, offset, keys);
+        self.state.chain = Chain::of(&self.state.roster, &self.state.alarms, base, offset, sum.wrapping_add(offset));
         self.state.chain.unwritten = self.chain.is_none();
-        Ok((self.state, self.dead))
+        (self.state, log.all().map(|segment| segment.id).zip(dead).collect())
     }
 }
 
-/// The index of the segment being replayed.
-struct Replayed<'a> {
-    id: u32,
-    path: &'a str,
-    span: Option<(Revision, Revision)>,
-    marks: AppendList<crate::revlog::segment::Mark>,
-    record_bytes: u64,
-    /// The hash chain contribution of its records.
-    sum: u64,
-    /// The hash chain contribution of the records that a sweep has dropped.
+/// The items of a segment that a sweep has written.
+#[derive(Default)]
+struct Rewritten {
+    /// The hash chain contribution of the records that the sweep has dropped.
     dropped: Option<u64>,
-    /// In a rewritten segment: the final checksum before the rewrite, and the compacted revision at the rewrite.
+    /// The final checksum before the rewrite, and the compacted revision at the rewrite.
     origin: Option<(u32, i64)>,
-}
-
-impl Replayed<'_> {
-    fn record_change(&mut self, revision: Revision, at: u64, size_bytes: usize, frame_end: u64) {
-        self.record_bytes += size_bytes as u64;
-        crate::revlog::segment::record_change(&mut self.span, &mut self.marks, revision, at, frame_end);
-    }
 }

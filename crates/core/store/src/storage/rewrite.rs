@@ -12,7 +12,7 @@ use crate::fault::Fault;
 use crate::read_context::ReadContext;
 use crate::records::CompactionFilter;
 use crate::revlog::log::Log;
-use crate::revlog::walk::{Found, Walk};
+use crate::revlog::walk::Walk;
 use crate::state::State;
 
 /// After a rewrite runs out of space, the next one waits until the log has grown by at least 1/N of a segment.
@@ -45,8 +45,6 @@ pub(crate) struct Sweep<D: Disk> {
     /// The revision that all older segments are cleaned to. Deletions up to it may be dropped.
     pub(super) droppable: i64,
     pub(super) compacted: i64,
-    /// A record that has been read but not processed.
-    pub(super) next: Option<Found>,
     /// Whether all records have been processed.
     pub(super) is_copied: bool,
     /// The hash chain contribution of the run.
@@ -62,28 +60,19 @@ impl<D: Disk> Sweep<D> {
         let context =
             ReadContext { keys: &state.keys, log, batch: None, revision: state.revision, compacted: state.compacted };
         while !self.is_copied && left > 0 {
-            let found = match self.next.take() {
-                Some(found) => found,
-                None => {
-                    let Some(found) = self.walk.next_change()?.filter(|found| found.segment <= self.last) else {
-                        self.is_copied = true;
-                        break;
-                    };
-                    left = left.saturating_sub(found.record.size_bytes() as u64);
-                    found
-                }
+            let Some(found) = self.walk.next().filter(|found| found.segment <= self.last) else {
+                self.is_copied = true;
+                break;
             };
-            let record = &found.record;
+            left = left.saturating_sub(found.entry.size.into());
+            let record = self.walk.read(&found)?;
             let change = record.change();
             let main = change.revision.main;
             // Use the compacted revision from the start of the sweep and ignore later compactions. A key may have
             // changed since, but its state at that revision has not.
-            let Some(survives) = self.filter.survives(&context, record, &mut left)? else {
-                self.next = Some(found);
-                break;
-            };
+            let survives = self.filter.survives(&context, &change);
             if survives || (change.tombstone && main < self.compacted && main > self.droppable) {
-                self.part.copy(&change, record.item())?;
+                self.part.copy(&found.entry, change.kv, record.item())?;
             }
         }
         self.part.sync_some()?;

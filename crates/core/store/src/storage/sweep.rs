@@ -22,7 +22,6 @@ use super::rewrite::{Backoff, Sweep, abort};
 use super::writer::Writer;
 use crate::fault::Fault;
 use crate::records::CompactionFilter;
-use crate::revision::Revision;
 use crate::revlog::segment::Segment;
 use crate::state::State;
 
@@ -102,7 +101,7 @@ impl<D: Disk> Sweep<D> {
         let generation = replaced.iter().map(|name| name.generation).max().unwrap_or(0) + 1;
         let name = Name { first: replaced[0].first, last: replaced[last - first].last, generation };
         let path = name.path(&writer.layout.dir) + TEMPORARY;
-        let origin = Origin { chain: sealed[last].chain, cleaned: state.compacted };
+        let origin = Origin { chain: sealed[last].summary.chain, cleaned: state.compacted };
         let id = writer.next_id;
         writer.next_id += 1;
         let seed = sealed[first].chain_seed;
@@ -114,28 +113,14 @@ impl<D: Disk> Sweep<D> {
             }
             part => part?,
         };
-        let droppable = sealed[..first].iter().map(|segment| segment.cleaned).min().unwrap_or(i64::MAX);
-        let start = sealed[first].span.map_or(Revision::default(), |(first, _)| first);
-        let walk = writer.log.walk_in(first, start, READ_BYTES);
+        let droppable = sealed[..first].iter().map(|segment| segment.summary.cleaned).min().unwrap_or(i64::MAX);
+        let walk = writer.log.walk_in(first, READ_BYTES);
         let filter = CompactionFilter::new(state.compacted);
         let compacted = state.compacted;
-        let sum = sealed[first..=last].iter().fold(0u64, |sum, segment| sum.wrapping_add(segment.sum));
-        let (next, is_copied) = (None, false);
-        let sweep = Sweep {
-            first,
-            last,
-            name,
-            replaced,
-            part,
-            walk,
-            filter,
-            droppable,
-            compacted,
-            next,
-            is_copied,
-            sum,
-            is_dead,
-        };
+        let sums = sealed[first..=last].iter().flat_map(|segment| [segment.summary.sum, segment.summary.dropped]);
+        let (sum, is_copied) = (sums.fold(0, u64::wrapping_add), false);
+        let sweep =
+            Sweep { first, last, name, replaced, part, walk, filter, droppable, compacted, is_copied, sum, is_dead };
         Ok(SweepStart::Sweep(Box::new(sweep)))
     }
 
@@ -153,7 +138,7 @@ impl<D: Disk> Sweep<D> {
         part.dropped(sum.wrapping_sub(part.sum()));
         let (disk, dir) = (writer.layout.disk.clone(), writer.layout.dir.clone());
         let temporary = part.path().to_owned();
-        let segment = match complete(part, writer, &name.path(&dir)) {
+        let mut segment = match complete(part, writer, &name.path(&dir)) {
             Err(fault) if fault.is_full() => {
                 return Ok(Err(abort(&writer.layout, writer.size_bytes(), &temporary, is_dead)));
             }
@@ -161,11 +146,12 @@ impl<D: Disk> Sweep<D> {
         };
         // The rename has committed the rewrite, so any later failure is a fault.
         disk.sync_dir(&dir).map_err(|error| Fault::disk(&dir, error))?;
-        let new_bytes = segment.len;
+        let new_bytes = segment.summary.len;
         let sealed = Arc::make_mut(&mut writer.log.sealed);
+        segment.summary.end = sealed[last].summary.end;
         let mut old_bytes = 0;
         for segment in sealed.splice(first..=last, [Arc::new(segment)]) {
-            old_bytes += segment.len;
+            old_bytes += segment.summary.len;
             writer.ledger.forget(segment.id);
         }
         writer.ledger.recount(sealed);
@@ -182,13 +168,13 @@ impl<D: Disk> Sweep<D> {
 /// Makes a rewritten segment durable and renames it.
 fn complete<D: Disk>(part: Part<D>, writer: &mut Writer<D>, path: &str) -> Result<Segment<D::File>, Fault> {
     let temporary = part.path().to_owned();
-    let segment = part.finish()?;
+    let segment = part.finish()?.active;
     // The compaction and the superseding changes must be durable before the dead records are removed. The flush must
     // not wait for space, because this rewrite may be holding it.
     writer.try_flush()?;
     writer.sync()?;
     writer.layout.disk.rename(&temporary, path).map_err(|error| Fault::disk(path, error))?;
-    Ok(segment.renamed(path.to_owned()))
+    Ok(Segment { path: path.into(), ..segment })
 }
 
 /// The dead data that cannot be reclaimed for lack of free space, if any.
@@ -221,7 +207,7 @@ fn is_dirty<D: Disk>(writer: &Writer<D>, at: usize) -> bool {
 }
 
 fn is_worth_rewriting<D: Disk>(writer: &Writer<D>, segment: &Segment<D::File>) -> bool {
-    let (live, len) = (writer.ledger.live_bytes(segment), segment.len);
+    let (live, len) = (writer.ledger.live_bytes(segment), segment.summary.len);
     let is_fragmented = needs_bytes(live) * DEAD_SHARE_DEFRAGMENTING < len * (DEAD_SHARE_DEFRAGMENTING - 1);
     len > SWEPT_BYTES_MIN && (live * LIVE_SHARE < len || (writer.background.is_defragmenting && is_fragmented))
 }
@@ -229,12 +215,16 @@ fn is_worth_rewriting<D: Disk>(writer: &Writer<D>, segment: &Segment<D::File>) -
 /// Seals the active segment if it is worth rewriting. Only sealed segments are rewritten.
 pub(crate) fn seal_if_dirty<D: Disk>(writer: &mut Writer<D>, state: &State) -> Result<(), Fault> {
     let active = &writer.log.active;
-    if active.len > SEALED_BYTES_MIN && is_worth_rewriting(writer, active) { writer.seal(state) } else { Ok(()) }
+    if active.summary.len > SEALED_BYTES_MIN && is_worth_rewriting(writer, active) {
+        writer.seal(state)
+    } else {
+        Ok(())
+    }
 }
 
 /// Whether a segment counts as dead: rewriting it frees much more space than it needs.
 fn is_dead<D: Disk>(writer: &Writer<D>, at: usize) -> bool {
-    let (live, len) = (live_bytes(writer, at), writer.log.sealed[at].len);
+    let (live, len) = (live_bytes(writer, at), writer.log.sealed[at].summary.len);
     live * DEAD_SHARE <= len && needs_bytes(live) * 2 <= len
 }
 
@@ -271,7 +261,7 @@ fn choose_of<D: Disk>(writer: &Writer<D>, free: Option<u64>, only_dead: bool) ->
         Some(free) if only_dead => needs_bytes(live) * JOINED_SHARE <= free,
         _ => fits(live),
     };
-    let is_small = |at: usize| sealed[at].len < full / SMALL_SHARE;
+    let is_small = |at: usize| sealed[at].summary.len < full / SMALL_SHARE;
     let joins = |at: usize| if only_dead { is_dead(writer, at) } else { is_dirty(writer, at) || is_small(at) };
     let mut at = 0;
     while at < sealed.len() {

@@ -6,7 +6,7 @@
 //! checkpoint, which is durable before anything else is appended. Older segments are then needed only for their keys,
 //! and replay needs only one checkpoint.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -22,7 +22,6 @@ use super::name::Name;
 use crate::batch::{Batch, Bodies};
 use crate::fault::{Fault, WaitForSpace};
 use crate::ids::Index;
-use crate::revlog::append_list::AppendList;
 use crate::revlog::item::{PRELUDE_BYTES, Prelude, bind_items};
 use crate::revlog::log::Log;
 use crate::revlog::resident::Resident;
@@ -31,7 +30,7 @@ use crate::state::State;
 
 /// The size of an arena, a buffer that many bodies share.
 const ARENA_BYTES: usize = 1 << 20;
-/// An arena with less free capacity than this is replaced.
+/// An arena is replaced unless it has this much more free capacity than a batch is expected to need.
 const ARENA_FREE_BYTES_MIN: usize = 16 << 10;
 /// Staged bytes beyond which a batch is written at once.
 const STAGED_BYTES_MAX: u64 = 256 << 10;
@@ -57,6 +56,8 @@ pub(crate) struct Writer<D: Disk> {
     pub(super) log: Log<D::File>,
     /// The id of the next segment.
     pub(super) next_id: u32,
+    /// The ids of the segments that the newest index file covers.
+    pub(super) indexed: BTreeSet<u32>,
     pub(super) ledger: Ledger,
     pub(super) arena: BytesMut,
     /// The size of the users and roles that this process has appended to the active segment.
@@ -93,39 +94,52 @@ impl<D: Disk> Writer<D> {
     pub(crate) fn create(layout: Layout<D>, state: &State) -> Result<Writer<D>, Fault> {
         layout.disk.create_dir(&layout.dir).map_err(|error| Fault::disk(&layout.dir, error))?;
         clear(&layout)?;
-        Writer::after_sealed(layout, 1, 1, 0, 0, Vec::new(), Vec::new(), state)
+        Writer::after(layout, 1, 0, None, state)
     }
 
-    /// Starts a new segment with a checkpoint after these sealed segments. It is durable when this returns.
-    #[allow(clippy::too_many_arguments, reason = "the parts of a log, put together in one place")]
-    pub(super) fn after_sealed(
+    /// Starts a new segment with a checkpoint, after the closed segments with these names, if any. It is durable when
+    /// this returns.
+    pub(super) fn after(
         layout: Layout<D>,
         base: u64,
-        sequence: u64,
-        chain_seed: u32,
         id: u32,
-        names: Vec<Name>,
-        sealed: Vec<Arc<Segment<D::File>>>,
+        earlier: Option<(Vec<Name>, Log<D::File>)>,
         state: &State,
     ) -> Result<Writer<D>, Fault> {
-        let active = Name::of(sequence);
-        let (segment, reader) = begin_segment(&layout, active, id, chain_seed, state, base)?;
-        Ok(Writer {
+        let (mut names, earlier) = earlier.map_or((Vec::new(), None), |(names, log)| (names, Some(log)));
+        let name = Name::of(names.last().map_or(base, |last| last.last + 1));
+        let chain_seed = earlier.as_ref().map_or(0, |log| log.active.summary.chain);
+        let (segment, active) = begin_segment(&layout, name, id, chain_seed, state, base)?;
+        names.push(name);
+        Ok(Writer::new(layout, segment, names, base, Log::continued(earlier, active), state))
+    }
+
+    /// A writer for a durable log whose segments have these names. It has no dead records and no index file.
+    pub(super) fn new(
+        layout: Layout<D>,
+        segment: SegmentWriter<D::File>,
+        mut names: Vec<Name>,
+        base: u64,
+        log: Log<D::File>,
+        state: &State,
+    ) -> Writer<D> {
+        Writer {
             layout,
             segment,
+            active: names.pop().expect("a log has an active segment"),
             names,
-            active,
             base,
-            ledger: Ledger::new(BTreeMap::new(), &sealed),
-            log: Log { sealed: Arc::new(sealed), active: reader, resident: Resident::new() },
-            next_id: id + 1,
+            ledger: Ledger::new(BTreeMap::new(), &log.sealed),
+            next_id: log.active.id + 1,
+            log,
+            indexed: BTreeSet::new(),
             arena: BytesMut::new(),
             auth_bytes: 0,
             written: state.applied,
             durable: state.applied,
             on_full: FullDiskPolicy::default(),
             background: Background::default(),
-        })
+        }
     }
 
     /// Removes all files of this log. Existing readers can still read them.
@@ -141,11 +155,13 @@ impl<D: Disk> Writer<D> {
         &self.log
     }
 
-    /// Begins a batch.
-    pub(crate) fn begin(&mut self) -> Batch {
+    /// Begins a batch for entries with this many bytes.
+    pub(crate) fn begin(&mut self, entry_bytes: usize) -> Batch {
         let mut buffer = std::mem::take(&mut self.arena);
-        if buffer.capacity() < ARENA_FREE_BYTES_MIN {
-            buffer = BytesMut::with_capacity(ARENA_BYTES);
+        // Records are a little longer than their entries. A buffer that grows is copied.
+        let wanted = (entry_bytes + entry_bytes / 8).min(self.layout.frame_bytes) + ARENA_FREE_BYTES_MIN;
+        if buffer.capacity() < wanted {
+            buffer = BytesMut::with_capacity(ARENA_BYTES.max(wanted));
         }
         let active = &self.log.active;
         let offset = self.segment.len() + FRAME_HEADER_BYTES;
@@ -162,19 +178,16 @@ impl<D: Disk> Writer<D> {
             let kind = if number < last { FRAME_UNFINISHED } else { FRAME_CHANGES };
             let offset = self.segment.stage(&[(kind, &[body])])[0];
             assert_eq!(offset, batch.offset(number), "a frame is at the offset that its batch assumed");
-            let active = &mut self.log.active;
-            active.len = self.segment.len();
-            for (revision, at, size) in batch.revisions(number) {
-                active.record_change(revision, at, size, active.len);
-            }
+            self.log.active.summary.len = self.segment.len();
             if last > 0 {
                 // A batch of several frames is written at once and is not cached, to bound memory use.
                 self.flush()?;
             } else {
-                self.log.resident.push(active.id, offset, body.clone(), self.layout.resident_bytes);
+                self.log.resident.push(self.log.active.id, offset, body.clone(), self.layout.resident_bytes);
             }
         }
-        self.log.active.sum = self.log.active.sum.wrapping_add(batch.sum());
+        batch.index(&mut self.log);
+        self.log.active.add_sum(batch.sum());
         self.auth_bytes += batch.auth_bytes();
         self.written = state.applied;
         if self.exceeds_staging_limit(0) {
@@ -217,17 +230,16 @@ impl<D: Disk> Writer<D> {
         Ok(())
     }
 
-    /// Whether the next batch begins another segment. The users and roles in its checkpoint must not fill a segment.
+    /// Whether the next batch begins another segment. Its checkpoint must not fill a segment.
     pub(crate) fn wants_rotation(&self, state: &State) -> bool {
-        self.segment.len() >= self.layout.segment_bytes.max(2 * state.auth.size_bytes() as u64)
+        self.segment.len() >= self.layout.segment_bytes.max(2 * checkpoint_bytes(state))
             || self.exceeds_auth_limit(state)
     }
 
     /// Whether the active segment has many replaced versions of users and roles. Each change writes a whole user or
     /// role, and only sealing the segment makes the old versions reclaimable.
     fn exceeds_auth_limit(&self, state: &State) -> bool {
-        self.auth_bytes >= AUTH_BYTES_MAX
-            && self.auth_bytes >= 2 * (state.auth.size_bytes() + state.leases.len() * LEASE_BYTES) as u64
+        self.auth_bytes >= AUTH_BYTES_MAX.max(2 * checkpoint_bytes(state))
     }
 
     /// Seals the active segment if it is long enough.
@@ -261,13 +273,12 @@ impl<D: Disk> Writer<D> {
         self.next_id += 1;
         if self.exceeds_auth_limit(state) {
             // Nothing reads those versions, but they share their buffers with records. All records are on disk now.
-            self.log.resident = Resident::new();
+            self.log.resident = Resident::default();
         }
         self.auth_bytes = 0;
-        let mut sealed = std::mem::replace(&mut self.log.active, reader);
-        sealed.chain = chain;
-        self.ledger.seal(&sealed);
-        Arc::make_mut(&mut self.log.sealed).push(Arc::new(sealed));
+        self.log.active.summary.chain = chain;
+        self.ledger.seal(&self.log.active);
+        self.log.continue_in(reader);
         self.names.push(self.active);
         self.active = name;
         self.segment = segment;
@@ -310,7 +321,7 @@ impl<D: Disk> Writer<D> {
 
     /// Bytes of all segments.
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.ledger.sealed_bytes() + self.log.active.len
+        self.ledger.sealed_bytes() + self.log.active.summary.len
     }
 
     /// Counts `bytes` of a segment as dead.
@@ -322,6 +333,11 @@ impl<D: Disk> Writer<D> {
     pub(crate) fn size_in_use_bytes(&self) -> u64 {
         self.size_bytes().saturating_sub(self.ledger.reclaimable_bytes())
     }
+}
+
+/// The approximate size of a checkpoint.
+fn checkpoint_bytes(state: &State) -> u64 {
+    (state.auth.size_bytes() + state.leases.len() * LEASE_BYTES) as u64
 }
 
 /// The prelude with the store's current position.
@@ -354,20 +370,6 @@ fn begin_segment<D: Disk>(
     bind_items(&mut body, header.salt(), segment.len() + FRAME_HEADER_BYTES);
     append(&mut segment, &path, FRAME_CHECKPOINT, &body)?;
     segment.sync().map_err(disk_fault)?;
-    let reader = Segment {
-        id,
-        path: path.into(),
-        file: segment.file(),
-        salt: header.salt(),
-        len: segment.len(),
-        written: segment.written(),
-        span: None,
-        marks: AppendList::new(),
-        record_bytes: 0,
-        sum: 0,
-        chain_seed,
-        chain: 0,
-        cleaned: crate::state::NEVER_COMPACTED,
-    };
+    let reader = Segment::new(id, &path, segment.file(), header, segment.len());
     Ok((segment, reader))
 }

@@ -65,7 +65,7 @@ fn users_and_roles_survive_crashes_checkpoints_and_sweeps() {
 fn installing_importing_and_restoring_keep_permissions() {
     let (source, ann) = protected(vec![permit("one", Read, "a", "")]);
     let view = source.view();
-    let (image, data) = (image_of(&view), view.image().unwrap().snapshot_data());
+    let (image, data) = (image_of(&view), view.image().unwrap().snapshot_data().unwrap());
     for way in ["install", "import", "restore"] {
         let disk = disk();
         let mut store = Store::create(disk.clone(), "store", settings()).unwrap();

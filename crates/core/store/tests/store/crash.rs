@@ -13,6 +13,7 @@ enum Step {
     Sync,
     Sweep(u64),
     Defragment,
+    Index,
     /// An image with its index and term.
     Install(Vec<u8>, u64, u64),
 }
@@ -38,8 +39,9 @@ fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
     let mut steps = Vec::new();
     for _ in 0..length {
         let before = store.applied().0;
-        let step = match rng.below(12) {
+        let step = match rng.below(13) {
             0 | 1 => Step::Sync,
+            12 => Step::Index,
             2 if rng.one_in(4) => Step::Defragment,
             2 | 3 => Step::Sweep(1 + rng.below(60_000)),
             4 if rng.one_in(3) => {
@@ -79,6 +81,7 @@ fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<u64>, Faul
         }
         Step::Sync => store.sync().map(Some),
         Step::Sweep(budget) => store.sweep(*budget).map(|_| None),
+        Step::Index => write_index(store).map(|_| None),
         Step::Defragment => {
             store.begin_defragmentation();
             while store.is_defragmenting() {

@@ -134,8 +134,7 @@ fn compactions_in_quick_succession_cache_no_hash() {
     assert_hashes(&store, &[(9, 840968994, 8)], &[]);
 }
 
-/// A hash looks up each key as of the previous compaction. That takes one read per later change, and the reads are
-/// spread over many steps.
+/// Hashing and counting many small records is spread over many steps.
 #[test]
 fn a_hot_key_is_hashed_in_small_steps() {
     const CHANGES: usize = 5_000;
@@ -155,7 +154,7 @@ fn a_hot_key_is_hashed_in_small_steps() {
         store.sweep(4 << 10).unwrap();
         steps += 1;
     }
-    assert!(steps > CHANGES / 16, "{steps}");
+    assert!(steps > CHANGES / 40, "{steps}");
     assert_eq!(store.view().hash_kv(revision).unwrap().compact_revision, 2);
 }
 

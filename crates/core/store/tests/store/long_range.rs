@@ -88,12 +88,12 @@ fn concatenated_pieces_equal_the_whole_response() {
             (left, right) => panic!("{request:?}: {left:?} and {right:?}"),
         };
         // `range_within` returns the whole response or nothing.
-        match view.range_within(&request, 8 << 10).unwrap() {
-            Some(within) => assert_eq!(within, whole, "{request:?}"),
+        match view.range_within(&request, &HEADER, 8 << 10).unwrap() {
+            Some(within) => assert_eq!(within, whole.encode(&HEADER), "{request:?}"),
             None => assert!(view.count(store::keys::KeyRange::ALL) > 20),
         }
         let bytes_max = view.count(store::keys::KeyRange::ALL) * 2_000;
-        assert!(view.range_within(&request, bytes_max).unwrap().is_some(), "{request:?}");
+        assert!(view.range_within(&request, &HEADER, bytes_max).unwrap().is_some(), "{request:?}");
     }
     assert!(succeeded > 500 && refused > 10, "{succeeded} answered, {refused} refused");
 }

@@ -5,16 +5,29 @@ use crate::support::compare::{assert_same, assert_same_history};
 use crate::support::model::Model;
 use crate::support::random::random_command;
 use crate::support::*;
-use store::{Settings, Store};
+use disk::{Overlay, SimDisk};
+use store::{Settings, Stats, Store};
 
-/// Returns the number of swept segments and the peak number of segments.
-fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64) {
+/// Opens the store with its index file, and checks that a replay of all segments gives the same. Returns whether the
+/// file spared any reading.
+fn reopen(disk: &SimDisk, settings: &Settings) -> (Store<SimDisk>, bool) {
+    let without_index = Settings { reads_index: false, ..settings.clone() };
+    let replayed = Store::open(Overlay::new(disk.clone()), "revisions", without_index).unwrap();
+    let store = Store::open(disk.clone(), "revisions", settings.clone()).unwrap();
+    let state = |stats: Stats| Stats { replayed_bytes: 0, keys_memory_bytes: 0, ..stats };
+    assert_eq!((state(store.stats()), store.view().link()), (state(replayed.stats()), replayed.view().link()));
+    let is_spared = store.stats().replayed_bytes < replayed.stats().replayed_bytes;
+    (store, is_spared)
+}
+
+/// Returns the number of swept segments, the peak number of segments, and the number of starts from an index file.
+fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64, u64) {
     let mut rng = Rng::new(seed);
     let disk = disk();
     let mut store = Store::create(disk.clone(), "revisions", settings.clone()).unwrap();
     let mut model = Model::default();
     let mut kept = Vec::new();
-    let (mut swept, mut segments) = (0, 0);
+    let (mut swept, mut segments, mut indexed) = (0, 0, 0);
     for step in 0..steps {
         let bound = if rng.one_in(4) { 20 } else { 3 };
         let count = 1 + rng.below(bound);
@@ -53,6 +66,9 @@ fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64) {
         if rng.one_in(10) {
             store.sweep(1 + rng.below(50_000)).unwrap();
         }
+        if rng.one_in(15) {
+            write_index(&mut store).unwrap();
+        }
         if rng.one_in(60) {
             // Replace the store with a snapshot of its current state.
             let view = store.view();
@@ -65,11 +81,13 @@ fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64) {
             // An image keeps no history below the compacted revision, and the model forgets it too.
             model.changes = model.rows();
         }
-        if rng.one_in(40) {
+        if rng.one_in(20) {
             store.sync().unwrap();
             swept += store.stats().segments_swept;
             drop(store);
-            store = Store::open(disk.clone(), "revisions", settings.clone()).unwrap();
+            let is_spared;
+            (store, is_spared) = reopen(&disk, settings);
+            indexed += u64::from(is_spared);
             assert_same(&store.view(), &model, &mut rng);
             assert_same_history(&store.view(), &model, model.compacted.max(1));
         }
@@ -80,17 +98,19 @@ fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64) {
         assert_same(view, model, &mut rng);
         assert_same_history(view, model, model.compacted.max(1));
     }
-    (swept, segments)
+    (swept, segments, indexed)
 }
 
 fn run_seeds(settings: &Settings) {
-    let (mut swept, mut segments) = (0, 0);
+    let (mut swept, mut segments, mut indexed) = (0, 0, 0);
     for seed in 0..8 {
-        let (more, most) = run_seed(seed, 250, settings);
+        let (more, most, starts) = run_seed(seed, 250, settings);
         swept += more;
+        indexed += starts;
         segments = segments.max(most);
     }
     assert!(swept > 10 && segments > 3, "the workloads covered only {swept} sweeps and {segments} segments");
+    assert!(indexed > 10, "only {indexed} starts used an index file");
 }
 
 #[test]

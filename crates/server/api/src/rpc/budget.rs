@@ -8,8 +8,9 @@
 //! longer need. A client that stops reading delays the large responses of others until it times out. It never delays
 //! small ones.
 
-use super::answer::{blocking, exit_on_fault, status_of};
+use super::answer::{blocking, blocking_if, exit_on_fault, status_of};
 use super::gate::Permit;
+use super::kv::is_long;
 use bytes::Bytes;
 use disk::OsDisk;
 use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
@@ -66,7 +67,7 @@ pub(super) async fn measured(
         .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
-    let measured = blocking(move || {
+    let measured = blocking_if(is_long(&view, &request), move || {
         let started = Instant::now();
         let range = view.long_range(&request);
         metrics::range_read(started.elapsed(), range.is_ok());
@@ -79,7 +80,7 @@ pub(super) async fn measured(
 
 /// A range response that is encoded as the client reads it.
 struct StreamedRange {
-    /// `None` while a piece is being encoded.
+    /// `None` while a piece is being encoded, and at the end.
     range: Option<LongRange<OsDisk>>,
     header: Header,
     size_bytes: usize,
@@ -94,7 +95,7 @@ impl LongMessage for StreamedRange {
 
     fn next(&mut self) -> Piece<'_> {
         Box::pin(async {
-            let mut range = self.range.take().expect("pieces are encoded one at a time");
+            let Some(mut range) = self.range.take().filter(|range| !range.is_done()) else { return Ok(None) };
             let header = self.header;
             let (range, piece) = blocking(move || {
                 let piece = range.next_piece(&header, PIECE_BYTES);

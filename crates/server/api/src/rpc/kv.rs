@@ -1,12 +1,13 @@
 //! `etcdserverpb.KV`: keys and values.
 
 use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, propose, read_error, refused, status_of};
-use super::budget::{inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation};
+use super::budget::{
+    INLINE_BYTES_MAX, inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation,
+};
 use super::gate::Permit;
 use bytes::Bytes;
 use grpc::{Answer, Status};
 use node::{Handle, View, metrics};
-use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest,
 };
@@ -15,9 +16,8 @@ use store::auth::Operation;
 use store::keys::KeyRange;
 use store::{RangeReply, ReadError, Refusal, check};
 
-/// A range that may return more than this many keys is read on the blocking pool, so that it does not stall the edge
-/// thread.
-pub(super) const KEYS_INLINE_MAX: usize = 1000;
+/// A read with more work than this, in keys, runs on the blocking pool, so that it does not stall the edge thread.
+pub(super) const WORK_INLINE_MAX: usize = 256;
 
 /// The fast path for a small serializable range while authentication is off. Returns `None` in any other case.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
@@ -70,12 +70,11 @@ pub(super) async fn read_range(view: View, request: RangeRequest) -> Result<Rang
 /// Returns the encoded response if it is small. A large one is read again, and is counted in the metrics then.
 fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<Bytes>, Status> {
     let started = Instant::now();
-    let reply = view.range_within(request, inline_bytes_max());
+    let reply = view.range_within(request, &handle.header(view.revision()), inline_bytes_max());
     if !matches!(reply, Ok(None)) {
         metrics::range_read(started.elapsed(), reply.is_ok());
     }
-    let reply = reply.map_err(read_error)?;
-    Ok(reply.map(|reply| reply.encode(&handle.header(reply.revision)).into()))
+    reply.map_err(read_error)
 }
 
 pub(super) fn put(permit: Permit<'_>, request: PutRequest) -> impl Future<Output = Result<Answer, Status>> + Send {
@@ -133,7 +132,7 @@ fn propose_with_budget<'a>(
 /// Estimates the response size of a deletion, and passes the request back.
 async fn deleted_bytes(handle: &Handle, request: DeleteRangeRequest) -> (usize, DeleteRangeRequest) {
     let view = handle.view();
-    let is_long = view.count(KeyRange::from_wire(&request.key, &request.range_end)) > KEYS_INLINE_MAX;
+    let is_long = view.count(KeyRange::from_wire(&request.key, &request.range_end)) > WORK_INLINE_MAX;
     blocking_if(is_long, move || (view.deleted_bytes(&request), request)).await
 }
 
@@ -143,21 +142,9 @@ async fn txn_bytes(handle: &Handle, request: TxnRequest) -> (usize, TxnRequest) 
     let sorted = handle.view().txn_sorted_bytes(&request);
     let _reservation = Box::pin(reserve_temporary(handle, sorted)).await;
     let view = handle.view();
-    let is_long = has_long(&view, &request);
+    let is_long = view.txn_work(&request) > WORK_INLINE_MAX;
     let (bytes, request) = blocking_if(is_long, move || (view.txn_response_bytes(&request), request)).await;
     (bytes.unwrap_or_else(|fault| exit_on_fault(&fault)), request)
-}
-
-/// Whether any range or deletion in a txn scans many keys.
-fn has_long(view: &View, request: &TxnRequest) -> bool {
-    request.success.iter().chain(&request.failure).any(|operation| match &operation.request {
-        Some(Request::RequestRange(range)) => is_long(view, range),
-        Some(Request::RequestDeleteRange(delete)) => {
-            delete.prev_kv && view.count(KeyRange::from_wire(&delete.key, &delete.range_end)) > KEYS_INLINE_MAX
-        }
-        Some(Request::RequestTxn(nested)) => has_long(view, nested),
-        Some(Request::RequestPut(_)) | None => false,
-    })
 }
 
 async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
@@ -170,7 +157,7 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
     let (bytes, request) = txn_bytes(handle, request).await;
     let reservation = Box::pin(reserve_response(handle, bytes)).await?;
     let view = permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
-    let is_long = has_long(&view, &request);
+    let is_long = bytes > INLINE_BYTES_MAX || view.txn_work(&request) > WORK_INLINE_MAX;
     let handle = handle.clone();
     let read = move || {
         let reply = view.txn(&request).map_err(read_error)?;
@@ -190,22 +177,7 @@ pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> R
     Ok(answer)
 }
 
-/// Whether a range may be slow because it returns, sorts or filters many keys.
-fn is_long(view: &View, request: &RangeRequest) -> bool {
-    let keys = KeyRange::from_wire(&request.key, &request.range_end);
-    if matches!(keys, KeyRange::One(_)) {
-        return false;
-    }
-    let is_plain = request.sort_order == 0
-        && request.sort_target == 0
-        && request.min_mod_revision == 0
-        && request.max_mod_revision == 0
-        && request.min_create_revision == 0
-        && request.max_create_revision == 0;
-    let is_latest = request.revision <= 0;
-    if is_plain && is_latest && (request.count_only || (1..=KEYS_INLINE_MAX as i64).contains(&request.limit)) {
-        return false;
-    }
-    // An earlier revision may have had more keys than the current one.
-    !is_latest || view.count(keys) > KEYS_INLINE_MAX
+/// Whether a range may be slow because it returns, sorts, filters or searches many keys.
+pub(super) fn is_long(view: &View, request: &RangeRequest) -> bool {
+    view.range_work(request) > WORK_INLINE_MAX
 }

@@ -18,7 +18,7 @@
 
 use super::actor::Actor;
 use super::answer::{blocking_if, without_code};
-use super::kv::KEYS_INLINE_MAX;
+use super::kv::WORK_INLINE_MAX;
 use super::watch_long::Pieces;
 use bytes::Bytes;
 use grpc::{Code, Status};
@@ -301,7 +301,7 @@ async fn check_position(actor: &Actor, purpose: &Purpose, entry: &Entry) -> Resu
 
 async fn predecessor(view: View, entry: &Entry) -> Option<Predecessor> {
     let (queue, before) = (entry.queue.clone(), entry.created);
-    let is_long = view.count(queue.keys()) > KEYS_INLINE_MAX;
+    let is_long = view.count(queue.keys()) > WORK_INLINE_MAX;
     let find = move || {
         let (key, created) = view.created_before(queue.keys(), before)?;
         Some(Predecessor { key, created, seen: view.revision() })

@@ -45,10 +45,10 @@ pub fn loss(disk: &OsDisk) -> Option<String> {
 
 fn find(disk: &OsDisk) -> Option<Change> {
     let [member, store, log] = links::PARTS;
-    // Files that are retained for other members are not part of the log.
+    // Files that are retained for other members, and the index file, are not part of a log.
     let is_data = |path: &str| match disk::parent(path) {
         dirs::LOG => path.ends_with(".wal"),
-        dirs::STORE => !links::is_record(Path::new(path)),
+        dirs::STORE => path.contains(".rev"),
         _ => false,
     };
     Some(match disk.find_change(&["", member, store, log], is_data)? {

@@ -19,8 +19,8 @@ use net::inline_poll;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
-use store::View;
 use store::auth::AuthChange;
+use store::{IndexWriter, View};
 use tokio::sync::oneshot;
 
 /// Work for Store.
@@ -51,14 +51,15 @@ pub struct Context {
     pub fatal: Fatal,
     pub tokens: Arc<Tokens>,
     pub syncs: Sender<Sync<OsFile>>,
+    pub indexes: Sender<IndexWriter<OsDisk>>,
     /// The threshold for logging a slow apply (`--warning-apply-duration`).
     pub slow_threshold: Duration,
 }
 
-/// The pause between sweep steps while Store is idle.
-const SWEEP_PAUSE: Duration = Duration::from_millis(2);
-/// The pause while jobs keep Store busy and no request waits for the sweeps.
-const BUSY_SWEEP_PAUSE: Duration = Duration::from_millis(50);
+/// While jobs keep Store busy and no request waits for the sweeps, a pause is this many times as long as a sweep step.
+const BUSY_PAUSE_FACTOR: u32 = 4;
+/// The longest pause between sweep steps.
+const SWEEP_PAUSE_MAX: Duration = Duration::from_millis(50);
 /// The interval at which buffered frames are written. A full buffer is written immediately.
 pub const FLUSH_EVERY: Duration = Duration::from_millis(limits::FLUSH_INTERVAL_MS);
 
@@ -69,6 +70,10 @@ pub struct Worker {
     reclaim: Reclaim,
     /// Whether the current job has changed users or roles.
     has_changed_auth: bool,
+    /// Whether the last sweep step has left work.
+    has_sweeps: bool,
+    /// How long that step took.
+    sweep_took: Duration,
 }
 
 impl Worker {
@@ -79,7 +84,7 @@ impl Worker {
             true
         }));
         let reclaim = Reclaim::new(context.disk.clone(), driver.store());
-        Worker { driver, context, reclaim, has_changed_auth: false }
+        Worker { driver, context, reclaim, has_changed_auth: false, has_sweeps: false, sweep_took: Duration::ZERO }
     }
 
     /// Runs the job if it is cheap and cannot block. Otherwise returns it.
@@ -169,13 +174,17 @@ impl Worker {
         Ok(())
     }
 
-    /// Writes the buffered frames.
+    /// Writes the buffered frames, and starts an index file if one is due.
     pub fn flush(&mut self) {
         let started = Instant::now();
         let flushed = self.driver.store_mut().flush();
         crate::metrics::disk::flushed(started, &self.driver.store().stats());
-        match flushed {
-            Ok(()) => self.context.fatal.written(LogKind::Revisions),
+        match flushed.and_then(|()| self.driver.store_mut().begin_index()) {
+            Ok(index) => {
+                self.context.fatal.written(LogKind::Revisions);
+                // The index thread outlives the worker.
+                drop(index.map(|index| self.context.indexes.send(index)));
+            }
             Err(fault) => self.context.fatal.stop(&fault.into()),
         }
     }
@@ -189,11 +198,13 @@ impl Worker {
                 Ok(None) => {}
                 Err(fault) => return self.context.fatal.stop(&fault),
             }
+            self.sweep_took = started.elapsed();
             crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
         }
         self.reclaim.finish_compactions(self.driver.store());
         self.reclaim.finish_defragmentation(self.driver.store());
-        if !self.driver.store().wants_sweep() {
+        self.has_sweeps = self.driver.store().wants_sweep();
+        if !self.has_sweeps {
             self.context.fatal.warn_if_unreclaimable(self.driver.store().blocked_sweep());
         }
     }
@@ -208,11 +219,13 @@ impl Worker {
     /// The minimum time between sweep steps. It leaves CPU time for other threads, and for further jobs if Store is
     /// busy.
     pub fn sweep_pause(&self, is_busy: bool) -> Duration {
-        match (self.reclaim.is_awaited(), is_busy) {
-            (true, false) => Duration::ZERO,
-            (true, true) | (false, false) => SWEEP_PAUSE,
-            (false, true) => BUSY_SWEEP_PAUSE,
-        }
+        let factor = match (self.reclaim.is_awaited(), is_busy) {
+            (true, false) => 0,
+            (true, true) | (false, false) => 1,
+            (false, true) => BUSY_PAUSE_FACTOR,
+        };
+        // Without work to do, a step only looks for some.
+        if self.has_sweeps || !is_busy { (self.sweep_took * factor).min(SWEEP_PAUSE_MAX) } else { SWEEP_PAUSE_MAX }
     }
 
     /// How long the store thread may wait for a job.
@@ -291,6 +304,7 @@ mod tests {
             fatal: Fatal::default(),
             tokens: Arc::new(Tokens::new(&auth::Settings::default())),
             syncs: mpsc::channel().0,
+            indexes: mpsc::channel().0,
             slow_threshold: Duration::MAX,
         };
         Worker::new(StoreDriver::new(store, 1, 0, SyncRule::after(10_000)), context)

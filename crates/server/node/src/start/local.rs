@@ -80,7 +80,7 @@ impl Local for LocalMember {
         };
         Ok(SnapshotBody {
             meta,
-            data: plan.snapshot_data().into(),
+            data: plan.snapshot_data().map_err(io::Error::other)?.into(),
             size_bytes: plan.size_bytes(),
             write: Box::new(move |sink| plan.write(sink).map_err(io::Error::other)),
         })

@@ -11,7 +11,7 @@ use crate::run::keeper_loop::{self, KeeperInput};
 use crate::run::log_executor::LogExecutor;
 use crate::run::store_executor::{self, StoreExecutor};
 use crate::run::waiters::AllWaiters;
-use crate::run::{core_loop, hub_loop, store_worker};
+use crate::run::{core_loop, hub_loop, index_loop, store_worker};
 use crate::settings::Settings;
 use arc_swap::ArcSwap;
 use auth::{self, Passwords, Tokens};
@@ -142,7 +142,7 @@ impl Wiring {
         queue
     }
 
-    /// Starts the store and sync threads. `committed` is the recovered commit index.
+    /// Starts the store, sync and index threads. `committed` is the recovered commit index.
     pub fn start_store(
         &self,
         store: Store<OsDisk>,
@@ -151,6 +151,9 @@ impl Wiring {
         keeper: &Sender<KeeperInput>,
     ) -> (Arc<StoreExecutor>, JoinHandle<()>) {
         let (syncs, sync_jobs) = mpsc::channel();
+        let (indexes, index_jobs) = mpsc::channel();
+        let (disk, view, fatal) = (self.disk.clone(), self.view.clone(), self.fatal.clone());
+        let index_thread = spawn("index", move || index_loop::drive(&index_jobs, &disk, &view, &fatal));
         let context = store_worker::Context {
             disk: self.disk.clone(),
             view: self.view.clone(),
@@ -162,6 +165,7 @@ impl Wiring {
             fatal: self.fatal.clone(),
             tokens: self.tokens.clone(),
             syncs,
+            indexes,
             slow_threshold: self.options.settings.warning_apply_duration,
         };
         let rule = SyncRule::after(self.options.snapshot_count);
@@ -170,7 +174,13 @@ impl Wiring {
         let executor = Arc::new(StoreExecutor::new(worker, self.deferred_commits.clone()));
         let (for_syncs, fatal, inbox) = (executor.clone(), self.fatal.clone(), self.inbox.clone());
         spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs, &fatal));
-        (executor.clone(), spawn("store", move || executor.drive(&inbox)))
+        let for_store = executor.clone();
+        let store_thread = spawn("store", move || {
+            for_store.drive(&inbox);
+            // No file may change after the member has stopped. A panic there has been reported.
+            let _ = index_thread.join();
+        });
+        (executor, store_thread)
     }
 
     /// Starts the log thread.

@@ -53,6 +53,6 @@ macro_rules! each {
 }
 
 each! {
-    wal_file wal_frames revisions_file revisions_frames snapshot peer_stream entries services peer_requests flags tokens
+    wal_file wal_frames revisions_file revisions_frames revisions_index snapshot peer_stream entries services peer_requests flags tokens
     config_file certificates json_gateway v2_requests
 }

@@ -96,6 +96,8 @@ pub struct Counts {
     pub progress: u64,
     /// Members replaced because their disk was lost.
     pub replaced: u64,
+    /// Starts that used an index file.
+    pub indexed_starts: u64,
     /// Leases renewed.
     pub renewals: u64,
     /// Leases revoked by clients.

@@ -14,6 +14,9 @@ use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 /// The interval at which staged frames are written.
 const FLUSH_EVERY: Micros = limits::FLUSH_INTERVAL_MS * 1_000;
 
+/// How much one step of a scrub reads.
+const SCRUB_BYTES: u64 = 2 << 10;
+
 impl Member {
     /// Whether a sync waits for the disk.
     pub fn has_syncs(&self) -> bool {
@@ -147,17 +150,31 @@ impl Member {
     /// Finishes a job after all its effects were executed.
     pub fn end_store_job(&mut self, now: Micros) -> Result<(), Fault> {
         self.flush_if_due(now)?;
+        // A frame for each job, so that faults and changes of the log fall between the frames.
+        self.index.take_if(|index| !matches!(index.step(), Ok(false)));
         if self.store_jobs.is_empty() && self.core.has_unsent_commits() {
             self.core.step(Input::SendCommits);
         }
         Ok(())
     }
 
-    /// Writes the staged frames if the flush interval has passed.
+    /// Writes the staged frames if the flush interval has passed. Then starts an index file, or continues the scrub.
     pub fn flush_if_due(&mut self, now: Micros) -> Result<(), Fault> {
         if now >= self.flushed + FLUSH_EVERY {
             self.flushed = now;
             self.store.store_mut().flush()?;
+            match self.store.store_mut().begin_index()? {
+                Some(index) => self.index = Some(index),
+                None => self.step_scrub()?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Scrubs one segment after the other, without a pause.
+    fn step_scrub(&mut self) -> Result<(), Fault> {
+        if self.scrub.as_mut().map(|scrub| scrub.step(&self.disk, SCRUB_BYTES)).transpose()?.flatten().is_none() {
+            self.scrub = self.published.scrub(self.scrub.as_ref());
         }
         Ok(())
     }

@@ -97,6 +97,7 @@ impl World {
                 if self.tuning.mutant == Some(Mutant::SweepsUnsynced) {
                     machine.disk.ignore_dir_syncs(member::boot::dirs::STORE);
                 }
+                self.record.counts.indexed_starts += u64::from(member.has_used_index());
                 let held = member.current_view();
                 check::chain::applied(&mut self.record, slot, held.applied(), held.link());
                 self.record.holds(&held);

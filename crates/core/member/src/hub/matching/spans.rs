@@ -49,6 +49,20 @@ impl Spans {
         remove(&mut self.root, id, from, end)
     }
 
+    /// Whether any range holds `key`.
+    pub fn has(&self, key: &[u8]) -> bool {
+        let reaches = |tree: &Tree| tree.as_ref().is_some_and(|node| node.max_end.is_beyond(key));
+        let mut tree = &self.root;
+        while let Some(node) = tree {
+            let has_begun = node.from[..] <= *key;
+            if has_begun && (node.end.is_beyond(key) || reaches(&node.left)) {
+                return true;
+            }
+            tree = if has_begun { &node.right } else { &node.left };
+        }
+        false
+    }
+
     /// Calls `found` for every watcher whose range holds `key`.
     pub fn find(&self, key: &[u8], mut found: impl FnMut(WatcherId)) {
         find(&self.root, key, &mut found);

@@ -269,3 +269,55 @@ fn fragments_of_history_add_up_to_the_unfragmented_response() {
     assert_eq!(received[&0], received[&1]);
     assert_eq!(received[&0].len(), 60);
 }
+
+/// A store with 30,000 revisions of 10,000 keys, almost all on disk.
+fn long_history() -> Fixture {
+    let mut fixture = Fixture::new();
+    for chunk in 0..300 {
+        fixture.publish((0..100).map(|at| put(&format!("k{:04}", (chunk * 100 + at) % 10_000), "value")).collect());
+    }
+    fixture
+}
+
+#[test]
+fn ten_thousand_watches_of_single_keys_read_only_their_events() {
+    let mut fixture = long_history();
+    for key in 0..10_000 {
+        fixture.watch(watch(&format!("k{key:04}"), "", 1 + key % 7));
+    }
+    let before = fixture.disk.stats().reads;
+    fixture.catch_up();
+    assert!(fixture.disk.stats().reads - before <= 30_000);
+    let events = fixture.events();
+    for key in 0..10_000 {
+        let expected = [2, 10_002, 20_002].map(|first| format!("k{key:04}@{}", first + key));
+        assert_eq!(events[&key], expected);
+    }
+}
+
+#[test]
+fn watches_of_ranges_with_many_changes_share_their_passes() {
+    let mut fixture = long_history();
+    for first in 0..100 {
+        fixture.watch(watch(&format!("k{first:04}"), &format!("k{:04}", first + 1_100), 1));
+    }
+    let before = fixture.disk.stats().read_bytes;
+    fixture.catch_up();
+    let (read_bytes, size_bytes) = (fixture.disk.stats().read_bytes - before, fixture.store.stats().size_bytes);
+    assert!(read_bytes < 10 * size_bytes, "{read_bytes} bytes were read of {size_bytes}");
+    assert!(fixture.events().values().map(Vec::len).eq([3_300; 100]));
+}
+
+#[test]
+fn a_watch_whose_key_changes_in_bursts_gets_every_change_once() {
+    let mut fixture = Fixture::new();
+    let is_watched = |revision: i64| revision % 20_000 < 1_500 || revision % 97 == 0;
+    for chunk in 0..450 {
+        let key = |at| if is_watched(2 + chunk * 100 + at) { "a" } else { "b" };
+        fixture.publish((0..100).map(|at| put(key(at), "value")).collect());
+    }
+    fixture.watch(watch("a", "", 1));
+    fixture.catch_up();
+    let expected: Vec<String> = (2..45_002).filter(|at| is_watched(*at)).map(|at| format!("a@{at}")).collect();
+    assert_eq!(fixture.events()[&0], expected);
+}

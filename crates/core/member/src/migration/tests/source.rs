@@ -159,7 +159,8 @@ fn members_come_from_the_v2_store_and_the_log() {
     let from_a_snapshot = member(&stale, &history);
     let early = store_of(history[..4].to_vec()).view();
     let recorded = proto::walpb::Snapshot { conf_state: Some(early.conf_state()), ..snapshot(4) };
-    let data = String::from_utf8(early.image().unwrap().snapshot_data()).unwrap().replace("QuorateChain", "Other");
+    let data =
+        String::from_utf8(early.image().unwrap().snapshot_data().unwrap()).unwrap().replace("QuorateChain", "Other");
     write(&from_a_snapshot, &snap::path(&recorded), &snap::encode(&recorded, data.into()));
     let later = history[4..].iter().cloned().map(Record::Entry);
     write(&from_a_snapshot, FILE, &log([Record::Snapshot(recorded)].into_iter().chain(later).collect(), 8));

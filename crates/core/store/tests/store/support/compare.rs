@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use store::keys::KeyRange;
 use store::{EventKind, ReadError, View};
 
 use super::Rng;
@@ -59,6 +60,13 @@ pub fn assert_same_history<D: disk::Disk>(view: &View<D>, model: &Model, from: i
         .map(|(main, sub, key, kv)| (*main, *sub, key.clone(), kv.as_ref().map(encoded)))
         .collect();
     assert_eq!(found, expected);
+    // The events of some keys are the same, however many are asked for at a time.
+    for (keys, changes_max) in [(KeyRange::ALL, 50), (KeyRange::From(b"k/03"), 1_000), (KeyRange::One(b"hot/1"), 9)] {
+        let Some(history) = view.history_of(keys, from, changes_max) else { continue };
+        let mut all = view.history(from, history.upto());
+        let expected: Vec<_> = std::iter::from_fn(|| all.next_of(|key| keys.contains(key)).unwrap()).collect();
+        assert_eq!(history.map(Result::unwrap).collect::<Vec<_>>(), expected, "{keys:?}");
+    }
 }
 
 fn deleted(key: &Bytes, revision: i64) -> Bytes {

@@ -40,7 +40,14 @@ impl Rng {
 }
 
 pub fn settings() -> Settings {
-    Settings { member_id: 1, cluster_id: 2, segment_bytes: 8 << 10, resident_bytes: 8 << 10, ..Settings::default() }
+    Settings {
+        member_id: 1,
+        cluster_id: 2,
+        segment_bytes: 8 << 10,
+        resident_bytes: 8 << 10,
+        reads_index: true,
+        ..Settings::default()
+    }
 }
 
 /// Like `settings`, with frames so short that most entries fill several.
@@ -125,6 +132,13 @@ pub fn apply<D: disk::Disk>(store: &mut Store<D>, request: pb::InternalRaftReque
     let (id, outcome) = applied.outcomes.into_iter().next().expect("a response");
     assert_eq!(id, applied.index);
     outcome
+}
+
+/// Writes the index file if it is due. Returns whether it was.
+pub fn write_index<D: disk::Disk>(store: &mut Store<D>) -> Result<bool, store::Fault> {
+    let Some(mut writer) = store.begin_index()? else { return Ok(false) };
+    while !writer.step()? {}
+    Ok(true)
 }
 
 /// The image of a view.

@@ -84,7 +84,7 @@ fn hash_kv(metadata: &Metadata, rows: &[Record], revision: i64) -> u32 {
 
 fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
     let stream = || rows.iter().cloned().map(Ok);
-    let plan = Plan::new(metadata.clone(), stream()).unwrap();
+    let plan = Plan::new(metadata.clone(), rows.iter().map(|row| (row.tombstone, row.kv.len()))).unwrap();
     let mut bytes = Vec::new();
     let mut sink = |piece: &[u8]| {
         bytes.extend_from_slice(piece);

@@ -1,0 +1,61 @@
+//! Reads a sealed segment again to find damage that no request has found. The index file spares a start this reading.
+
+use std::sync::Arc;
+
+use disk::{Disk, SegmentPosition, SegmentReader};
+
+use super::name::{INDEX, Name};
+use crate::fault::Fault;
+use crate::revlog::log::Log;
+use crate::revlog::segment::Segment;
+use crate::state::NEVER_COMPACTED;
+
+/// The check of one segment, from [`View::scrub`](crate::View::scrub). Any thread can run it.
+#[derive(Debug)]
+pub struct Scrub<D: Disk> {
+    segment: Arc<Segment<D::File>>,
+    reader: Option<SegmentReader<D::File>>,
+}
+
+impl<D: Disk> Scrub<D> {
+    /// See [`View::scrub`](crate::View::scrub).
+    pub(crate) fn after(log: &Log<D::File>, last: Option<&Scrub<D>>) -> Option<Scrub<D>> {
+        let sequence = |segment: &Segment<D::File>| Name::parse(segment.path.rsplit('/').next()?).map(|name| name.last);
+        let checked = last.and_then(|last| sequence(&last.segment));
+        let segment = log.sealed.iter().find(|segment| sequence(segment) > checked)?;
+        Some(Scrub { segment: segment.clone(), reader: None })
+    }
+
+    /// Verifies about `budget_bytes` more. Returns the number of bytes, or `None` if the segment is finished.
+    ///
+    /// # Errors
+    /// If the segment cannot be read or is damaged. The index file on `disk` is then removed, so that the next start
+    /// reads the segment too.
+    pub fn step(&mut self, disk: &D, budget_bytes: u64) -> Result<Option<u64>, Fault> {
+        self.verify(budget_bytes).inspect_err(|_| {
+            let dir = disk::parent(&self.segment.path);
+            // The damage is the fault to report. Another scrub finds it again if this fails.
+            let _ = disk.remove(format!("{dir}/{INDEX}").trim_start_matches('/'));
+        })
+    }
+
+    fn verify(&mut self, budget_bytes: u64) -> Result<Option<u64>, Fault> {
+        let Segment { file, path, summary, .. } = &*self.segment;
+        let reader = match &mut self.reader {
+            Some(reader) => reader,
+            none => none.insert(SegmentReader::of(file.clone(), path, SegmentPosition::Sealed)?),
+        };
+        let start = reader.tail().offset;
+        while reader.next()?.is_some() {
+            if reader.tail().offset - start >= budget_bytes {
+                return Ok(Some(reader.tail().offset - start));
+            }
+        }
+        // A rewritten segment ends with another checksum than the one that its successor starts from.
+        let tail = reader.tail();
+        if tail.offset != summary.len || (summary.cleaned == NEVER_COMPACTED && tail.chain != summary.chain) {
+            return Err(Fault::corrupt(path, tail.offset, "the segment does not end as it was written"));
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,135 @@
+//! Reads cost what their answer costs. These tests count reads of the disk and leaves of the tree, never time.
+
+use crate::support::*;
+use disk::SimDisk;
+use proto::etcdserverpb as pb;
+use store::keys::{Head, KeyRange, Keys, Location};
+use store::{Header, Revision, Settings, Store};
+
+/// A store in which each of `keys` keys was put `times` times, in turn. Almost nothing is resident.
+fn filled(disk: &SimDisk, keys: usize, times: usize) -> Store<SimDisk> {
+    let settings = Settings { segment_bytes: 64 << 10, resident_bytes: 0, ..settings() };
+    let mut store = Store::create(disk.clone(), "store", settings).unwrap();
+    let puts: Vec<_> = (0..keys * times).map(|at| put(&format!("k{:04}", at % keys), &format!("{at:0100}"))).collect();
+    for batch in puts.chunks(100) {
+        apply_all(&mut store, batch.to_vec());
+    }
+    store
+}
+
+/// The number of reads that `work` makes.
+fn reads<T>(disk: &SimDisk, work: impl FnOnce() -> T) -> (u64, T) {
+    let before = disk.stats().reads;
+    let result = work();
+    (disk.stats().reads - before, result)
+}
+
+#[test]
+fn an_old_version_takes_one_read() {
+    let disk = disk();
+    let view = filled(&disk, 1, 20_000).view();
+    for at in [2, 3, 10_000, 19_000] {
+        let (count, kv) = reads(&disk, || view.kv_at(b"k0000", at).unwrap().unwrap());
+        assert_eq!(count, 1);
+        assert!(kv.ends_with(format!("{:0100}", at - 2).as_bytes()));
+    }
+}
+
+#[test]
+fn a_list_at_an_old_revision_reads_each_returned_key_once() {
+    let disk = disk();
+    let view = filled(&disk, 200, 50).view();
+    let list = range_request("k", "l", 201);
+    let (count, reply) = reads(&disk, || view.range(&list).unwrap());
+    assert_eq!((count, reply.kvs.len()), (200, 200));
+    let (count, reply) = reads(&disk, || view.range(&pb::RangeRequest { limit: 10, ..list.clone() }).unwrap());
+    assert_eq!((count, reply.count), (10, 200), "the other keys are counted in memory");
+    let (count, mut long) = reads(&disk, || view.long_range(&list).unwrap());
+    assert_eq!(count, 0, "the sizes are in the index");
+    let (count, ()) = reads(&disk, || while long.next_piece(&Header::default(), 4_000).unwrap().is_some() {});
+    assert_eq!(count, 200);
+}
+
+#[test]
+fn a_record_that_a_sweep_has_moved_takes_one_read() {
+    let disk = disk();
+    let mut store = filled(&disk, 1_000, 1);
+    apply_all(&mut store, (0..1_000).filter(|at| at % 10 > 0).map(|at| delete(&format!("k{at:04}"), "")).collect());
+    let revision = store.view().revision();
+    apply(&mut store, compact(revision)).unwrap();
+    while store.wants_sweep() {
+        store.sweep(1 << 20).unwrap();
+    }
+    assert!(store.stats().segments_swept > 0);
+    let before = disk.stats();
+    assert_eq!(store.view().range(&range_request("k", "l", 0)).unwrap().kvs.len(), 100);
+    assert!(disk.stats().reads - before.reads <= 100 && disk.stats().read_bytes - before.read_bytes < 100 * 150);
+}
+
+#[test]
+fn the_history_of_one_key_reads_only_its_changes() {
+    let disk = disk();
+    let view = filled(&disk, 2_000, 10).view();
+    let history = view.history_of(KeyRange::One(b"k0007"), 1, 1_000).unwrap();
+    assert_eq!(history.upto(), view.revision());
+    let (count, events) = reads(&disk, || history.map(Result::unwrap).collect::<Vec<_>>());
+    assert_eq!((count, events.len()), (10, 10));
+    let (count, previous) = reads(&disk, || view.kv_before(events[1].revision, &events[1].events[0]).unwrap());
+    assert_eq!((count, previous), (1, Some(events[0].events[0].kv.clone())));
+    assert!(view.history_of(KeyRange::ALL, 1, 1_000).is_none(), "there is nothing to skip");
+}
+
+#[test]
+fn sorting_similar_values_reads_each_a_few_times() {
+    let disk = disk();
+    let view = filled(&disk, 3_000, 1).view();
+    let by_value = pb::RangeRequest { sort_target: 4, sort_order: 2, ..range_request("k", "l", 0) };
+    let (count, mut long) = reads(&disk, || view.long_range(&by_value).unwrap());
+    assert!(count < 3 * 3_000, "{count} reads");
+    assert_eq!(long.next_sorted(usize::MAX).unwrap(), view.range(&by_value).unwrap().kvs);
+}
+
+#[test]
+fn the_work_of_a_request_counts_searches_and_compares() {
+    let view = filled(&disk(), 300, 2).view();
+    let list = range_request("k", "l", 0);
+    assert_eq!(view.range_work(&list), 300);
+    assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, ..list.clone() }), 6);
+    assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, sort_target: 2, sort_order: 1, ..list.clone() }), 300);
+    assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, revision: 301, ..list.clone() }), 1_500);
+    assert_eq!(view.range_work(&range_request("k0001", "", 5)), 1);
+    let compare = pb::Compare { key: list.key, range_end: list.range_end, ..Default::default() };
+    assert_eq!(view.txn_work(&pb::TxnRequest { compare: vec![compare; 2], ..Default::default() }), 600);
+}
+
+#[test]
+fn a_scan_skips_the_leaves_without_wanted_keys() {
+    let head = |main, version| {
+        let location = Location { segment: 1, offset: 100, size_bytes: 100 };
+        Head { modified: Revision { main, sub: 0 }, created: 1, version, location }
+    };
+    let mut keys = Keys::bulk((0..100_000).map(|number| (format!("{number:06}"), head(5, 0))));
+    keys.insert(b"030000", head(4, 1));
+    keys.insert(b"070000", head(9, 0));
+    for back in [false, true] {
+        let all = || if back { keys.scan_back(KeyRange::ALL) } else { keys.scan(KeyRange::ALL) };
+        for (mut scan, expected) in [(all().live(), 1), (all().changed_after(5), 1), (all().live_at(5), 2)] {
+            assert_eq!(std::iter::from_fn(|| scan.next().map(|_| ())).count(), expected);
+            assert!(scan.leaves() <= 1 + expected, "{} leaves", scan.leaves());
+        }
+    }
+}
+
+#[test]
+fn an_image_is_planned_without_a_read_and_skips_compacted_records() {
+    let disk = disk();
+    let mut store = filled(&disk, 100, 50);
+    apply(&mut store, delete("k0090", "l")).unwrap();
+    let revision = store.view().revision();
+    apply(&mut store, compact(revision)).unwrap();
+    let (count, plan) = reads(&disk, || store.view().image().unwrap());
+    assert_eq!(count, 0);
+    let before = disk.stats().read_bytes;
+    plan.write(&mut |_| Ok(())).unwrap();
+    assert!(disk.stats().read_bytes - before < store.stats().size_bytes / 10);
+}
