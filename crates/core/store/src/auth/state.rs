@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use prost::Message;
 use proto::authpb::{Role, User};
 use proto::etcdserverpb::InternalRaftRequest;
@@ -50,6 +51,12 @@ struct IndexedRole {
     write: OnceLock<Coverage>,
 }
 
+impl PartialEq for IndexedRole {
+    fn eq(&self, other: &IndexedRole) -> bool {
+        self.role == other.role
+    }
+}
+
 impl IndexedRole {
     fn coverage(&self, access: Access) -> &Coverage {
         let coverage = match access {
@@ -87,6 +94,18 @@ impl Totals {
         self.hash = self.hash.wrapping_sub(XxHash3_64::oneshot_with_seed(seed, &encoded));
         self.bytes -= encoded.len();
     }
+}
+
+/// The values that differ between two maps. The parts that they share are skipped.
+fn changes<'a, T: PartialEq>(
+    before: &'a OrdMap<Bytes, T>,
+    after: &'a OrdMap<Bytes, T>,
+) -> impl Iterator<Item = [Option<&'a T>; 2]> {
+    before.diff(after).map(|item| match item {
+        DiffItem::Add(_, new) => [None, Some(new)],
+        DiffItem::Update { old: (_, old), new: (_, new) } => [Some(old), Some(new)],
+        DiffItem::Remove(_, old) => [Some(old), None],
+    })
 }
 
 /// The replicated auth state. Clones share their users and roles.
@@ -128,6 +147,16 @@ impl Auth {
     /// The auth revision. Changes of users and roles increase it, and so does disabling, but not enabling.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// The users that differ between this state and a later one, as they were and are, in the order of their names.
+    pub fn user_changes<'a>(&'a self, after: &'a Auth) -> impl Iterator<Item = [Option<&'a User>; 2]> {
+        changes(&self.users, &after.users).map(|both| both.map(|user| user.map(Arc::as_ref)))
+    }
+
+    /// Like [`Auth::user_changes`], for roles.
+    pub fn role_changes<'a>(&'a self, after: &'a Auth) -> impl Iterator<Item = [Option<&'a Role>; 2]> {
+        changes(&self.roles, &after.roles).map(|both| both.map(|indexed| indexed.map(|indexed| &indexed.role)))
     }
 
     /// A user by name.

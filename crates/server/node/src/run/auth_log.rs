@@ -13,18 +13,20 @@ pub(super) fn log_changes(before: &Auth, after: &Auth) {
         return;
     }
     let mut records = Vec::new();
-    for role in after.roles() {
-        role_records(before.role(text(&role.name)), role, &mut records);
+    let mut deleted_roles = Vec::new();
+    for change in before.role_changes(after) {
+        match change {
+            [old, Some(role)] => role_records(old, role, &mut records),
+            [old, None] => deleted_roles.extend(old.map(|role| role_record("deleted a role", role))),
+        }
     }
-    for user in after.users() {
-        user_records(before.user(text(&user.name)), user, &mut records);
+    for change in before.user_changes(after) {
+        match change {
+            [old, Some(user)] => user_records(old, user, &mut records),
+            [old, None] => records.extend(old.map(|user| user_record("deleted a user", user))),
+        }
     }
-    for user in before.users().filter(|user| after.user(text(&user.name)).is_none()) {
-        records.push(user_record("deleted a user", user));
-    }
-    for role in before.roles().filter(|role| after.role(text(&role.name)).is_none()) {
-        records.push(role_record("deleted a role", role));
-    }
+    records.append(&mut deleted_roles);
     match (before.is_enabled(), after.is_enabled()) {
         (false, true) => records.push(Record::new(Level::Info, "enabled authentication")),
         (true, false) => records.push(Record::new(Level::Info, "disabled authentication")),
@@ -36,7 +38,6 @@ pub(super) fn log_changes(before: &Auth, after: &Auth) {
 fn user_records(before: Option<&User>, user: &User, records: &mut Vec<Record>) {
     match before {
         None => records.push(user_record("added a user", user)),
-        Some(before) if before == user => return,
         Some(before) if before.password != user.password => {
             records.push(user_record("changed a password of a user", user))
         }
@@ -53,10 +54,8 @@ fn user_records(before: Option<&User>, user: &User, records: &mut Vec<Record>) {
 }
 
 fn role_records(before: Option<&Role>, role: &Role, records: &mut Vec<Record>) {
-    match before {
-        None => records.push(role_record("created a role", role)),
-        Some(before) if before == role => return,
-        Some(_) => {}
+    if before.is_none() {
+        records.push(role_record("created a role", role));
     }
     let old = before.map_or(&[][..], |before| &before.key_permission);
     let granted: HashSet<_> = old.iter().map(|old| (range(old), old.perm_type)).collect();
