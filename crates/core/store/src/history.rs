@@ -33,12 +33,13 @@ pub struct History<D: Disk> {
     /// The next change of `walk`.
     next: Option<Found>,
     upto: i64,
+    read_bytes: usize,
 }
 
 impl<D: Disk> History<D> {
     pub(crate) fn new(log: &Log<D::File>, from: i64, upto: i64) -> History<D> {
         let mut walk = log.walk_from(Revision { main: from, sub: 0 }, READ_BYTES);
-        History { next: walk.next(), walk, selection: None, upto }
+        History { next: walk.next(), walk, selection: None, upto, read_bytes: 0 }
     }
 
     /// See [`View::history_of`](crate::View::history_of).
@@ -59,7 +60,7 @@ impl<D: Disk> History<D> {
         loop {
             if let Some(changes) = changes_in(context.log, &newest, from, upto, changes_max) {
                 let (walk, selection) = (context.log.walk_in(0, 0), Some(changes.into_iter().peekable()));
-                return Some(History { walk, selection, next: None, upto });
+                return Some(History { walk, selection, next: None, upto, read_bytes: 0 });
             }
             upto = from + (upto - from) / SPAN_DIVISOR;
             if upto - from < changes_max as i64 {
@@ -71,6 +72,11 @@ impl<D: Disk> History<D> {
     /// The last main revision that this history covers.
     pub fn upto(&self) -> i64 {
         self.upto
+    }
+
+    /// Bytes of the records that were read so far.
+    pub fn read_bytes(&self) -> usize {
+        self.read_bytes
     }
 
     /// The next change, if its main revision is at most `upto`.
@@ -90,6 +96,7 @@ impl<D: Disk> History<D> {
         let (mut events, mut revision) = (Vec::new(), self.upto);
         while let Some(found) = self.next_change(revision) {
             let record = self.walk.read(&found).inspect_err(|_| (self.selection, self.next) = (None, None))?;
+            self.read_bytes += found.entry.size as usize;
             if wants(record.change().kv_fields.key) {
                 revision = found.entry.revision.main;
                 events.push(event_of(&record));

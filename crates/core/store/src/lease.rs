@@ -55,7 +55,12 @@ impl Lease {
 
     /// The attached keys, sorted.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.keys.iter()
+        self.keys_from(Bytes::new())
+    }
+
+    /// The attached keys from this one on, sorted.
+    pub(crate) fn keys_from(&self, from: Bytes) -> impl Iterator<Item = &Bytes> {
+        self.keys.iter_from(from)
     }
 
     /// The first and the last attached key.

@@ -22,11 +22,25 @@ const SCANNED_SLICES: i64 = 16;
 /// One call stops trying further ranges after this many that could not skip.
 const FAILED_RANGES_MAX: usize = 32;
 
-/// What reading an event costs in addition to its bytes, as a share of a slice.
+/// What delivering an event costs in addition to its bytes.
 const EVENT_BYTES: usize = 256;
 
 /// In a revision with more events than this, each watcher's events are found by binary search.
 const SCANNED_EVENTS_MAX: usize = 8;
+
+/// A slice ends after reading this much, whatever it has gathered.
+const READ_BYTES_MAX: usize = 16 << 20;
+
+/// What one pass over history has found.
+struct Slice {
+    gathered: BTreeMap<WatcherId, Selected>,
+    /// The bytes of the events in memory, for all watchers.
+    bytes: usize,
+    /// The first and the last revision of those events.
+    revisions: Option<(i64, i64)>,
+    /// The last revision that was read.
+    reached: i64,
+}
 
 impl<D: Disk> Hub<D> {
     /// Whether [`Hub::catch_up`] has something to do now.
@@ -159,29 +173,23 @@ impl<D: Disk> Hub<D> {
     }
 
     /// Delivers one slice of `history` to these watchers. Returns its cost in bytes.
-    fn read_slice(&mut self, reading: &[WatcherId], history: History<D>) -> Result<usize, Fault> {
+    fn read_slice(&mut self, reading: &[WatcherId], mut history: History<D>) -> Result<usize, Fault> {
         let (current, events_before) = (self.view.revision(), self.events);
-        let (gathered, reached) = self.gather(reading, history)?;
-        let size = |selected: &Selected| match selected {
-            Selected::Inline(events) => events.iter().map(Delivered::size_bytes).sum(),
-            Selected::Long(_) => self.settings.inline_bytes,
-        };
-        let bytes: usize = gathered.values().map(size).sum();
-        self.partial_slices += u64::from(reached < current);
-        self.deliver_slice(reading, gathered, reached, current);
+        let slice = self.gather(reading, &mut history)?;
+        let bytes = slice.bytes.max(history.read_bytes());
+        self.partial_slices += u64::from(slice.reached < current);
+        self.deliver_slice(reading, slice, current);
         Ok(bytes + (self.events - events_before) as usize * EVENT_BYTES)
     }
 
-    /// Reads `history`, or a part of it if the byte limit is reached. Returns the events of each watcher and the last
-    /// revision read. A revision that exceeds the limit, or is long for any watcher, is a slice of its own.
-    fn gather(
-        &self,
-        reading: &[WatcherId],
-        mut history: History<D>,
-    ) -> Result<(BTreeMap<WatcherId, Selected>, i64), Fault> {
-        let mut gathered: BTreeMap<WatcherId, Selected> = BTreeMap::new();
+    /// Reads `history`, or a part of it if a limit is reached. A revision that exceeds the byte limit, or is long for any
+    /// watcher, is a slice of its own.
+    fn gather(&self, reading: &[WatcherId], history: &mut History<D>) -> Result<Slice, Fault> {
+        let mut slice = Slice { gathered: BTreeMap::new(), bytes: 0, revisions: None, reached: history.upto() };
         let bytes_max = self.settings.catch_up_bytes.min(limits::WATCH_INLINE_BYTES_MAX);
-        let mut bytes = 0;
+        let inline_bytes_max = reading.iter().map(|id| self.inline_bytes_max(id.0)).min().unwrap_or(0);
+        // An upper bound for the bytes of any one watcher.
+        let mut watcher_bytes = 0;
         // The matches in the current revision.
         let mut found: Vec<(WatcherId, Delivered)> = Vec::new();
         let mut long: Vec<(WatcherId, Selected)> = Vec::new();
@@ -211,30 +219,35 @@ impl<D: Disk> Hub<D> {
                 }
             }
             let more: usize = found.iter().map(|(_, event)| event.size_bytes()).sum();
-            if bytes > 0 && (bytes + more > bytes_max || !long.is_empty()) {
-                return Ok((gathered, change.revision - 1));
+            let largest = found.iter().map(|(_, event)| event.size_bytes()).max().unwrap_or(0);
+            watcher_bytes += more.min(largest * change.events.len());
+            let (first, _) = slice.revisions.unwrap_or((change.revision, 0));
+            // A long response is read from all of history, so it must not span many revisions.
+            let is_wide =
+                watcher_bytes > inline_bytes_max && change.revision - first >= self.settings.catch_up_revisions;
+            if slice.bytes > 0 && (slice.bytes + more > bytes_max || is_wide || !long.is_empty()) {
+                return Ok(Slice { reached: change.revision - 1, ..slice });
             }
-            bytes += more;
+            slice.bytes += more;
+            if more > 0 {
+                slice.revisions = Some((first, change.revision));
+            }
             for (id, event) in found.drain(..) {
-                if let Selected::Inline(events) = gathered.entry(id).or_insert(Selected::Inline(Vec::new())) {
+                if let Selected::Inline(events) = slice.gathered.entry(id).or_insert(Selected::Inline(Vec::new())) {
                     events.push(event);
                 }
             }
-            if bytes >= bytes_max || !long.is_empty() {
-                gathered.extend(long);
-                return Ok((gathered, change.revision));
+            // Records that a filter rejects count too.
+            if slice.bytes >= bytes_max || history.read_bytes() >= READ_BYTES_MAX || !long.is_empty() {
+                slice.gathered.extend(long);
+                return Ok(Slice { reached: change.revision, ..slice });
             }
         }
-        Ok((gathered, history.upto()))
+        Ok(slice)
     }
 
-    fn deliver_slice(
-        &mut self,
-        reading: &[WatcherId],
-        mut gathered: BTreeMap<WatcherId, Selected>,
-        reached: i64,
-        current: i64,
-    ) {
+    fn deliver_slice(&mut self, reading: &[WatcherId], slice: Slice, current: i64) {
+        let Slice { mut gathered, revisions, reached, .. } = slice;
         for &id in reading {
             let cursor = self.watchers[&id].cursor;
             if cursor > reached {
@@ -244,7 +257,9 @@ impl<D: Disk> Hub<D> {
                 Some(Selected::Inline(events))
                     if events.iter().map(Delivered::size_bytes).sum::<usize>() > self.inline_bytes_max(id.0) =>
                 {
-                    let (first, last) = (Revision { main: cursor, sub: 0 }, Revision { main: reached, sub: u32::MAX });
+                    let (first, last) = revisions.expect("an event was gathered");
+                    let (first, last) =
+                        (Revision { main: first.max(cursor), sub: 0 }, Revision { main: last, sub: u32::MAX });
                     let span = Span { first, last, events: events.len() };
                     self.deliver(id, cursor, reached, current, Selected::Long(span));
                 }

@@ -37,11 +37,11 @@ impl KeySet {
         }
     }
 
-    /// The keys in ascending order.
-    pub fn iter(&self) -> impl Iterator<Item = &Bytes> {
+    /// The keys from this one on, in ascending order.
+    pub fn iter_from(&self, from: Bytes) -> impl Iterator<Item = &Bytes> {
         let (few, many) = match self {
-            KeySet::Few(keys) => (&keys[..], None),
-            KeySet::Many(keys) => (&[][..], Some(keys)),
+            KeySet::Few(keys) => (&keys[keys.partition_point(|key| *key < from)..], None),
+            KeySet::Many(keys) => (&[][..], Some(keys.range(from..))),
         };
         few.iter().chain(many.into_iter().flatten())
     }
@@ -104,7 +104,7 @@ mod tests {
             }
             for (set, model) in &clones {
                 assert_eq!((set.len(), set.bounds()), (model.len(), model.first().zip(model.last())));
-                assert!(set.iter().eq(model));
+                assert!(set.iter_from(Bytes::new()).eq(model));
             }
         }
     }

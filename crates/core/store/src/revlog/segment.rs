@@ -43,7 +43,7 @@ pub(crate) struct Summary {
     pub(crate) dropped: u64,
     /// The checksum that its successor starts from; 0 until there is a successor.
     pub(crate) chain: u32,
-    /// A sweep has removed all records that a compaction to this revision drops; -1 if the segment was never rewritten.
+    /// A sweep has removed all records that a compaction to this revision drops; -1 if it has removed none.
     pub(crate) cleaned: i64,
 }
 

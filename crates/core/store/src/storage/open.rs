@@ -41,6 +41,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
         return Err(Fault::corrupt(&first.path(&layout.dir), 0, format!("segment {base} is missing before this one")));
     }
     let loaded = if reads_index { index::load(&layout, base) } else { None };
+    let loaded = loaded.filter(|loaded| names.iter().any(|name| loaded.segments.contains_key(name)));
     let replayed = match loaded.and_then(|loaded| replay(&layout, &names, loaded).ok()) {
         Some(replayed) => replayed,
         None => {

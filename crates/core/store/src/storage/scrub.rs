@@ -8,7 +8,6 @@ use super::name::{INDEX, Name};
 use crate::fault::Fault;
 use crate::revlog::log::Log;
 use crate::revlog::segment::Segment;
-use crate::state::NEVER_COMPACTED;
 
 /// The check of one segment, from [`View::scrub`](crate::View::scrub). Any thread can run it.
 #[derive(Debug)]
@@ -20,7 +19,7 @@ pub struct Scrub<D: Disk> {
 impl<D: Disk> Scrub<D> {
     /// See [`View::scrub`](crate::View::scrub).
     pub(crate) fn after(log: &Log<D::File>, last: Option<&Scrub<D>>) -> Option<Scrub<D>> {
-        let sequence = |segment: &Segment<D::File>| Name::parse(segment.path.rsplit('/').next()?).map(|name| name.last);
+        let sequence = |segment: &Segment<D::File>| name_of(&segment.path).map(|name| name.last);
         let checked = last.and_then(|last| sequence(&last.segment));
         let segment = log.sealed.iter().find(|segment| sequence(segment) > checked)?;
         Some(Scrub { segment: segment.clone(), reader: None })
@@ -52,10 +51,14 @@ impl<D: Disk> Scrub<D> {
             }
         }
         // A rewritten segment ends with another checksum than the one that its successor starts from.
-        let tail = reader.tail();
-        if tail.offset != summary.len || (summary.cleaned == NEVER_COMPACTED && tail.chain != summary.chain) {
+        let (tail, is_original) = (reader.tail(), name_of(path).is_some_and(|name| name.generation == 0));
+        if tail.offset != summary.len || (is_original && tail.chain != summary.chain) {
             return Err(Fault::corrupt(path, tail.offset, "the segment does not end as it was written"));
         }
         Ok(None)
     }
+}
+
+fn name_of(path: &str) -> Option<Name> {
+    Name::parse(path.rsplit('/').next()?)
 }

@@ -161,7 +161,8 @@ impl<D: Disk> Writer<D> {
         // Records are a little longer than their entries. A buffer that grows is copied.
         let wanted = (entry_bytes + entry_bytes / 8).min(self.layout.frame_bytes) + ARENA_FREE_BYTES_MIN;
         if buffer.capacity() < wanted {
-            buffer = BytesMut::with_capacity(ARENA_BYTES.max(wanted));
+            // Refused entries write almost nothing. With the surplus, they do not pin an arena each.
+            buffer = BytesMut::with_capacity(ARENA_BYTES.max(wanted + ARENA_BYTES / 4));
         }
         let active = &self.log.active;
         let offset = self.segment.len() + FRAME_HEADER_BYTES;
@@ -176,7 +177,11 @@ impl<D: Disk> Writer<D> {
         for number in 0..=last {
             let body = bodies.get(number);
             let kind = if number < last { FRAME_UNFINISHED } else { FRAME_CHANGES };
-            let offset = self.segment.stage(&[(kind, &[body])])[0];
+            let offset = match body.len() as u64 > STAGED_BYTES_MAX {
+                // Staging would only copy it.
+                true => self.retry_while_full(|writer| writer.try_append(kind, body))?,
+                false => self.segment.stage(&[(kind, &[body])])[0],
+            };
             assert_eq!(offset, batch.offset(number), "a frame is at the offset that its batch assumed");
             self.log.active.summary.len = self.segment.len();
             if last > 0 {
@@ -205,8 +210,12 @@ impl<D: Disk> Writer<D> {
 
     /// Writes the staged frames.
     pub(crate) fn flush(&mut self) -> Result<(), Fault> {
+        self.retry_while_full(Writer::try_flush)
+    }
+
+    fn retry_while_full<T>(&mut self, write: impl Fn(&mut Self) -> Result<T, Fault>) -> Result<T, Fault> {
         loop {
-            match self.try_flush() {
+            match write(self) {
                 // Memory is already ahead of the disk, so the frames must be written. The failed attempt wrote nothing.
                 Err(fault) if fault.is_full() && (self.abort_background() || self.on_full.wait(&fault)) => {}
                 done => return done,
@@ -221,6 +230,14 @@ impl<D: Disk> Writer<D> {
         let backoff = sweep.abort(&self.layout, self.size_bytes());
         self.background.record_aborted(backoff);
         true
+    }
+
+    /// Writes the staged frames and then this one, without waiting for free space. Returns where its body begins.
+    fn try_append(&mut self, kind: u8, body: &[u8]) -> Result<u64, Fault> {
+        self.try_flush()?;
+        let offset = append(&mut self.segment, &self.log.active.path, kind, body)?;
+        self.log.active.written = self.segment.written();
+        Ok(offset)
     }
 
     /// Writes the staged frames without waiting for free space.

@@ -161,3 +161,31 @@ fn damage_that_a_start_does_not_read_is_found_by_a_read_and_by_a_scrub() {
     let refused = Store::open(disk, DIR, settings()).unwrap_err().to_string();
     assert_eq!(refused, found, "the next start refuses the directory");
 }
+
+#[test]
+fn a_segment_that_was_rewritten_without_a_compaction_passes_the_scrub() {
+    let disk = disk();
+    let mut store = Store::create(disk.clone(), DIR, settings()).unwrap();
+    for at in 0..300 {
+        apply(&mut store, put(&format!("k{at:03}"), "v")).unwrap();
+    }
+    store.begin_defragmentation();
+    while store.wants_sweep() {
+        store.sweep(1 << 20).unwrap();
+    }
+    assert!(store.stats().segments_swept > 0);
+    assert_eq!(scrub(&store, &disk).unwrap(), store.stats().segments - 1);
+}
+
+#[test]
+fn the_keys_of_one_lease_fill_several_frames() {
+    let disk = disk();
+    let mut store = indexed(&disk);
+    let leased = |at| Some(put_request(&format!("{at:0100}"), &"v".repeat(300), 7));
+    apply_all(&mut store, (0..4_000).map(|at| pb::InternalRaftRequest { put: leased(at), ..request() }).collect());
+    apply(&mut store, put("next", "segment")).unwrap();
+    assert!(write_index(&mut store).unwrap());
+    let mut reader = disk::SegmentReader::open(&disk, INDEX, disk::SegmentPosition::Sealed).unwrap();
+    assert!(std::iter::from_fn(|| reader.next().unwrap()).all(|frame| frame.body.len() < 150_000));
+    assert_eq!(reopened(store, &disk).0.view().lease_keys(7).len(), 4_020);
+}

@@ -182,8 +182,10 @@ impl Worker {
         match flushed.and_then(|()| self.driver.store_mut().begin_index()) {
             Ok(index) => {
                 self.context.fatal.written(LogKind::Revisions);
-                // The index thread outlives the worker.
-                drop(index.map(|index| self.context.indexes.send(index)));
+                if let Some(index) = index {
+                    // The index thread outlives the worker.
+                    drop(self.context.indexes.send(index));
+                }
             }
             Err(fault) => self.context.fatal.stop(&fault.into()),
         }

@@ -193,6 +193,33 @@ async fn a_flipped_bit_in_the_store_stops_the_member() {
     a_flipped_bit("flipped-store", "member/store").await;
 }
 
+/// A start does not read the segments that the index file covers.
+#[tokio::test]
+async fn the_scrub_finds_a_flipped_bit_in_an_older_segment() {
+    let mut cluster = Cluster::start("scrub", 1, &ELECTIONS).await;
+    let store = cluster.members[0].data.join("member/store");
+    for _ in 0..70 {
+        let put = PutRequest { key: "large".into(), value: vec![7; 1 << 20].into(), ..Default::default() };
+        cluster.client().put(put).await.expect("a put");
+    }
+    testkit::until("the index file", async || store.join("index").exists().then_some(())).await;
+    let member = &mut cluster.members[0];
+    member.kill();
+    let oldest = "0000000000000001-0000000000000001-00000000.rev";
+    let file = std::fs::File::options().write(true).open(store.join(oldest)).expect("the segment is there");
+    std::os::unix::fs::FileExt::write_all_at(&file, &[8], 1 << 19).expect("it can be written");
+
+    for finder in ["the scrub", "the next start"] {
+        let before = member.output().len();
+        member.start();
+        assert!(!member.ended().await.success());
+        let output = member.output()[before..].to_owned();
+        assert!(output.contains(&format!("{oldest} is corrupt at offset")), "{finder}: {output}");
+        assert_eq!(output.contains("fatal error; this member is exiting"), finder == "the scrub", "{output}");
+        assert!(!store.join("index").exists());
+    }
+}
+
 /// Acknowledged entries are removed from the end of one log. The member must not silently forget them: it exits with an
 /// error.
 #[tokio::test]

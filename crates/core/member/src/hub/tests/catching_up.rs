@@ -290,7 +290,7 @@ fn ten_thousand_watches_of_single_keys_read_only_their_events() {
     assert!(fixture.disk.stats().reads - before <= 30_000);
     let events = fixture.events();
     for key in 0..10_000 {
-        let expected = [2, 10_002, 20_002].map(|first| format!("k{key:04}@{}", first + key));
+        let expected = [2i64, 10_002, 20_002].map(|first| format!("k{key:04}@{}", first + key));
         assert_eq!(events[&key], expected);
     }
 }
@@ -312,12 +312,28 @@ fn watches_of_ranges_with_many_changes_share_their_passes() {
 fn a_watch_whose_key_changes_in_bursts_gets_every_change_once() {
     let mut fixture = Fixture::new();
     let is_watched = |revision: i64| revision % 20_000 < 1_500 || revision % 97 == 0;
-    for chunk in 0..450 {
-        let key = |at| if is_watched(2 + chunk * 100 + at) { "a" } else { "b" };
+    for chunk in 0..450i64 {
+        let key = |at: i64| if is_watched(2 + chunk * 100 + at) { "a" } else { "b" };
         fixture.publish((0..100).map(|at| put(key(at), "value")).collect());
     }
     fixture.watch(watch("a", "", 1));
     fixture.catch_up();
     let expected: Vec<String> = (2..45_002).filter(|at| is_watched(*at)).map(|at| format!("a@{at}")).collect();
     assert_eq!(fixture.events()[&0], expected);
+}
+
+#[test]
+fn events_that_a_filter_rejects_count_as_work() {
+    let mut fixture = Fixture::new();
+    for key in 0..100 {
+        fixture.put(&format!("k{key:02}"), &"v".repeat(200_000));
+    }
+    for key in 0..100 {
+        fixture.watch(pb::WatchCreateRequest { filters: vec![0], ..watch(&format!("k{key:02}"), "", 1) });
+    }
+    let before = fixture.disk.stats().read_bytes;
+    fixture.hub.catch_up().unwrap();
+    assert!(fixture.disk.stats().read_bytes - before < 2 * limits::WATCH_CATCH_UP_BYTES as u64);
+    fixture.catch_up();
+    assert_eq!(fixture.hub.stats().behind, 0);
 }

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use disk::{Disk, DiskFile, LogKind, SegmentHeader, SegmentWriter};
 
 use super::{FRAME_END, FRAME_KEYS, FRAME_LEASED, FRAME_PAGES, FRAME_SEGMENT, FRAME_START};
@@ -41,8 +42,8 @@ enum Next {
     Pages(usize, usize),
     /// The keys from this one on.
     Keys(Vec<u8>),
-    /// The keys of the leases from this id on.
-    Leased(LeaseId),
+    /// The keys of the leases from this id and key on.
+    Leased(LeaseId, Bytes),
     End,
 }
 
@@ -154,7 +155,7 @@ impl<D: Disk> IndexWriter<D> {
                 (FRAME_PAGES, if out.len() < FRAME_BYTES { segment_or_keys(at + 1) } else { Next::Pages(at, page) })
             }
             Next::Keys(ref from) => (FRAME_KEYS, self.encode_keys(from, out)),
-            Next::Leased(from) => (FRAME_LEASED, self.encode_leased(from, out)),
+            Next::Leased(id, ref from) => (FRAME_LEASED, self.encode_leased(id, from, out)),
             Next::End => (FRAME_END, Next::End),
         };
         self.next = next;
@@ -174,15 +175,15 @@ impl<D: Disk> IndexWriter<D> {
             last.extend_from_slice(&key[shared..]);
             put_head(out, &head, &self.log);
         }
-        Next::Leased(LeaseId::MIN)
+        Next::Leased(LeaseId::MIN, Bytes::new())
     }
 
-    fn encode_leased(&self, from: LeaseId, out: &mut Vec<u8>) -> Next {
-        for (id, lease) in self.state.leases.iter_from(from) {
-            if out.len() >= FRAME_BYTES {
-                return Next::Leased(id);
-            }
-            for key in lease.keys() {
+    fn encode_leased(&self, first: LeaseId, from: &Bytes, out: &mut Vec<u8>) -> Next {
+        for (id, lease) in self.state.leases.iter_from(first) {
+            for key in lease.keys_from(if id == first { from.clone() } else { Bytes::new() }) {
+                if out.len() >= FRAME_BYTES {
+                    return Next::Leased(id, key.clone());
+                }
                 out.extend_from_slice(&id.to_le_bytes());
                 put_bytes(out, key);
             }
