@@ -1,5 +1,8 @@
 //! A revision: the position of one change in the history of the whole store.
 
+/// The compacted revision before the first compaction. etcd returns it in HashKV.
+pub(crate) const NEVER_COMPACTED: i64 = -1;
+
 /// `main` counts transactions that wrote; `sub` counts the changes within one, from 0. Ordered by `main`, then `sub`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Revision {

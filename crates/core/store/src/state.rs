@@ -9,13 +9,11 @@ use crate::ids::{Index, Term};
 use crate::keys::Keys;
 use crate::lease::Leases;
 use crate::legacy::V2Keys;
+use crate::revision::NEVER_COMPACTED;
 use crate::roster::Roster;
 
 /// The revision of a store without changes.
 pub(crate) const FIRST_REVISION: i64 = 1;
-
-/// The compacted revision before the first compaction. etcd returns it in HashKV.
-pub(crate) const NEVER_COMPACTED: i64 = -1;
 
 /// The replicated state at one applied index. Cloning takes constant time.
 #[derive(Clone, Debug)]

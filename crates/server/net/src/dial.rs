@@ -92,7 +92,7 @@ impl Dialer {
         };
         socket.set_nodelay()?;
         // The connection works without it.
-        let _ = crate::protocol::enable_keepalive(&socket);
+        let _ = crate::keepalive::enable_keepalive(&socket);
         if !matches!(scheme, "https" | "unixs") {
             return Ok(Stream::Plain(socket));
         }

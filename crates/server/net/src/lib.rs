@@ -18,6 +18,7 @@ mod edge;
 pub mod http1;
 pub mod http_client;
 pub mod inline_poll;
+mod keepalive;
 mod origin;
 pub mod page;
 mod protocol;

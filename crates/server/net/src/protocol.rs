@@ -7,11 +7,11 @@
 
 use super::rejected::{Reason, Rejected, Rejections};
 use crate::acceptor::TlsAcceptor;
+use crate::keepalive::enable_keepalive;
 use bytes::{Bytes, BytesMut};
-use rustix::net::{RecvFlags, recv, sockopt};
+use rustix::net::{RecvFlags, recv};
 use std::io;
 use std::os::fd::AsFd;
-use std::time::Duration;
 use tls::{Socket, Stream};
 use tokio::io::{AsyncReadExt, Interest};
 
@@ -19,11 +19,6 @@ use tokio::io::{AsyncReadExt, Interest};
 const HTTP2: &[u8] = b"PRI * HTTP/2.0";
 /// The first byte of a TLS handshake: the record type.
 const TLS: u8 = 0x16;
-
-/// The TCP keepalive idle time and probe interval, as in Go.
-const PROBE_INTERVAL: Duration = Duration::from_secs(15);
-/// The number of unanswered probes after which the connection is closed.
-const PROBES: u32 = 9;
 
 /// Whether an endpoint accepts plain text, TLS or both.
 #[derive(Clone, Debug)]
@@ -66,16 +61,6 @@ pub(super) async fn detect(tls_mode: &TlsMode, socket: Socket, rejections: &Reje
     }
     let is_http2 = first[..] == *HTTP2;
     Ok(Accepted { stream, first, is_http2 })
-}
-
-/// Enables TCP keepalive, as Go's listeners and dialers do. Otherwise a client whose machine lost power would keep its
-/// connection and its watches, and a leader would wait long for such a member to acknowledge a snapshot.
-pub(crate) fn enable_keepalive(socket: &Socket) -> io::Result<()> {
-    let Socket::Tcp(stream) = socket else { return Ok(()) };
-    sockopt::set_tcp_keepidle(stream, PROBE_INTERVAL)?;
-    sockopt::set_tcp_keepintvl(stream, PROBE_INTERVAL)?;
-    sockopt::set_tcp_keepcnt(stream, PROBES)?;
-    Ok(sockopt::set_socket_keepalive(stream, true)?)
 }
 
 /// Performs the TLS handshake if the first byte begins one. Consumes no application data, so an idle client costs only
@@ -129,6 +114,8 @@ async fn sniff(mut stream: Stream) -> io::Result<(Stream, Bytes)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keepalive::PROBE_INTERVAL;
+    use rustix::net::sockopt;
     use tokio::io::AsyncWriteExt;
     use tokio::net::{TcpListener, TcpStream};
 

@@ -3,7 +3,7 @@
 use std::{mem, sync::Arc};
 
 use super::{
-    Head, Keys,
+    Head,
     block::{Block, Parts},
     leaf::{LEAF_KEY_BYTES_MAX, LEAF_KEYS_MAX, Leaf},
     records::Records,
@@ -44,13 +44,13 @@ impl Builder {
         self.heads.push(head);
     }
 
-    pub(crate) fn finish(mut self) -> Keys {
+    pub(super) fn finish(mut self) -> Child {
         self.finish_leaf(Vec::new());
         let mut level = self.leaves;
         while level.len() > 1 {
             level = level_above(level);
         }
-        level.pop().map_or_else(Keys::new, |(_, root)| Keys { root })
+        level.pop().map_or_else(|| Child::Leaf(Arc::new(Leaf::new())), |(_, root)| root)
     }
 
     /// The last key that was added.

@@ -66,7 +66,12 @@ impl Keys {
         for (key, head) in sorted {
             builder.push(key.as_ref(), head);
         }
-        builder.finish()
+        Keys::built(builder)
+    }
+
+    /// The map of the keys that were added to `builder`.
+    pub(crate) fn built(builder: Builder) -> Keys {
+        Keys { root: builder.finish() }
     }
 
     /// The head of `key`, tombstones included.

@@ -8,8 +8,7 @@ use super::item::{Item, item_size};
 use super::page::IndexEntry;
 use super::record_index::RecordIndex;
 use crate::fault::Fault;
-use crate::revision::Revision;
-use crate::state::NEVER_COMPACTED;
+use crate::revision::{NEVER_COMPACTED, Revision};
 
 /// A segment. Cloning is cheap, and later appends do not affect a clone.
 #[derive(Debug)]

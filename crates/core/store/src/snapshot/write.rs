@@ -15,9 +15,8 @@ use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, append_pair, row_key};
 use crate::ids::MemberId;
 use crate::records::Record;
-use crate::revision::Revision;
+use crate::revision::{NEVER_COMPACTED, Revision};
 use crate::roster::{conf_state_to_json, downgrade_to_json, member_to_json, storage_version};
-use crate::state::NEVER_COMPACTED;
 
 /// Why writing an image failed.
 #[derive(Debug, thiserror::Error)]

@@ -16,11 +16,11 @@ use crate::chain::{self, Chain};
 use crate::fault::Fault;
 use crate::ids::LeaseId;
 use crate::keys::{Head, KeyRange, Location};
-use crate::revision::Revision;
+use crate::revision::{NEVER_COMPACTED, Revision};
 use crate::revlog::item::{Change, Item, ItemKind, PRELUDE_BYTES, Prelude, take_varint};
 use crate::revlog::log::{Log, is_leased, location_of};
 use crate::revlog::segment::Segment;
-use crate::state::{NEVER_COMPACTED, State};
+use crate::state::State;
 
 /// The result of a replay.
 pub(super) struct Replayed<F> {

@@ -10,12 +10,11 @@
 
 use super::answer::{blocking, blocking_if, exit_on_fault, status_of};
 use super::gate::Permit;
-use super::kv::is_long;
 use bytes::Bytes;
 use disk::OsDisk;
 use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
 use node::budget::{BUDGET_BYTES, Reservation};
-use node::{Handle, metrics};
+use node::{Handle, View, metrics};
 use proto::etcdserverpb::RangeRequest;
 use std::time::Instant;
 use store::auth::Operation;
@@ -31,6 +30,14 @@ pub const INLINE_BYTES_MIN: usize = 4 << 10;
 pub const PIECE_BYTES: usize = 256 << 10;
 /// The response size limit of a txn, deletion or put. A request that would exceed it is refused before it is proposed.
 pub const WHOLE_BYTES_MAX: usize = BUDGET_BYTES / 2;
+
+/// A read with more work than this, in keys, runs on the blocking pool, so that it does not stall the edge thread.
+pub(super) const WORK_INLINE_MAX: usize = 256;
+
+/// Whether a range may be slow because it returns, sorts, filters or searches many keys.
+pub(super) fn is_long(view: &View, request: &RangeRequest) -> bool {
+    view.range_work(request) > WORK_INLINE_MAX
+}
 
 /// The current size limit for a response that is built at once.
 pub(super) fn inline_bytes_max() -> usize {

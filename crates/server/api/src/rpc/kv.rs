@@ -2,7 +2,8 @@
 
 use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, propose, read_error, refused, status_of};
 use super::budget::{
-    INLINE_BYTES_MAX, inline_bytes_max, long_range, reserve_response, reserve_temporary, with_reservation,
+    INLINE_BYTES_MAX, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range, reserve_response, reserve_temporary,
+    with_reservation,
 };
 use super::gate::Permit;
 use bytes::Bytes;
@@ -15,9 +16,6 @@ use std::time::Instant;
 use store::auth::Operation;
 use store::keys::KeyRange;
 use store::{RangeReply, ReadError, Refusal, check};
-
-/// A read with more work than this, in keys, runs on the blocking pool, so that it does not stall the edge thread.
-pub(super) const WORK_INLINE_MAX: usize = 256;
 
 /// The fast path for a small serializable range while authentication is off. Returns `None` in any other case.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
@@ -175,9 +173,4 @@ pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> R
         handle.await_compaction(request.revision).await.map_err(|error| status_of(&error))?;
     }
     Ok(answer)
-}
-
-/// Whether a range may be slow because it returns, sorts, filters or searches many keys.
-pub(super) fn is_long(view: &View, request: &RangeRequest) -> bool {
-    view.range_work(request) > WORK_INLINE_MAX
 }

@@ -18,7 +18,7 @@
 
 use super::actor::Actor;
 use super::answer::{blocking_if, without_code};
-use super::kv::WORK_INLINE_MAX;
+use super::budget::WORK_INLINE_MAX;
 use super::watch_long::Pieces;
 use bytes::Bytes;
 use grpc::{Code, Status};

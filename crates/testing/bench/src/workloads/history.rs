@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use client::Client;
 use proto::etcdserverpb::RangeRequest;
 
-use super::{Group, Session};
+use super::session::{Group, Session};
 use crate::dataset::Dataset;
 use crate::load::on_this_thread;
 

@@ -10,8 +10,8 @@ use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
 
+use super::session::{Group, Session, compact, connect, drive};
 use super::watchers::{Watch, Watchers};
-use super::{Group, Session, compact, connect, drive};
 use crate::dataset::{Dataset, revision_of};
 use crate::figure::Measurement;
 use crate::load::on_this_thread;

@@ -5,8 +5,8 @@
 use anyhow::Result;
 use futures_util::future::try_join_all;
 
+use super::session::{Group, Session, connect};
 use super::watchers::{Event, Watch, Watchers};
-use super::{Group, Session, connect};
 use crate::dataset::{Dataset, revision_of};
 use crate::keyspace::Rng;
 use crate::load::on_this_thread;

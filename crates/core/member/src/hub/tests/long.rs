@@ -80,9 +80,9 @@ fn a_watcher_reads_only_its_part_of_a_large_revision() {
     let mut keys = keys(40);
     keys.sort();
     fixture.publish(vec![put_all(&keys, &"x".repeat(100_000))]);
-    fixture.watch(watch("key/0018", "key/0022", 2));
+    fixture.watch(watch("key/0015", "key/0025", 2));
     fixture.catch_up();
-    assert_eq!((fixture.long, fixture.events()[&0].len(), fixture.empty_reads), (1, 4, 0));
+    assert_eq!((fixture.long, fixture.events()[&0].len(), fixture.empty_reads), (1, 10, 0));
 }
 
 #[test]

@@ -73,7 +73,7 @@ pub(crate) fn load<D: Disk>(layout: &Layout<D>, base: u64) -> Option<Loaded> {
         if frame.kind == FRAME_END {
             // The id `count` is that of the segment which was active. It stays unused, so those records are looked up.
             let (segments, leased) = (segments.into_iter().collect(), leased.into_iter().collect());
-            return Some(Loaded { revision, segments, keys: keys.finish(), leased, next_id: count + 1 });
+            return Some(Loaded { revision, segments, keys: Keys::built(keys), leased, next_id: count + 1 });
         }
     }
 }
