@@ -261,8 +261,7 @@ impl Core {
         for entry in restored.entries.iter().take_while(|entry| entry.index <= applied) {
             compaction.push(entry.data.len() as u64);
         }
-        let retain_ticks = if config.bounds.retained_bytes == 0 { 0 } else { config.raft.retain_ticks };
-        let raft = Raft::new(raft::Config { retain_ticks, ..config.raft }, restored);
+        let raft = Raft::new(raft::Config { retain_ticks: config.retain_ticks(0), ..config.raft }, restored);
         let conf_state = raft.conf_state();
         Core {
             reads: reads::Reads::new(IdGenerator::new(config.raft.id, config.incarnation), config.read_retry_ticks),
@@ -551,6 +550,7 @@ impl Core {
             self.dispatched
         );
         (self.applied, self.data_bytes) = (applied.index, applied.data_bytes);
+        self.raft.set_retain_ticks(self.config.retain_ticks(self.data_bytes));
         while let Some((_, size)) = self.backlog.pop_front_if(|(index, _)| *index <= applied.index) {
             self.backlog_bytes -= size;
         }

@@ -30,6 +30,11 @@ impl Raft {
         leader.retained.start().unwrap_or(self.tail.first() - 1)
     }
 
+    /// Changes [`Config::retain_ticks`](crate::Config::retain_ticks).
+    pub fn set_retain_ticks(&mut self, ticks: u32) {
+        self.config.retain_ticks = ticks;
+    }
+
     /// Delivers the result of a fetch: its first entries, or none if they cannot be read.
     pub fn fetched(&mut self, fetch: Fetch, entries: Vec<Entry>) {
         for (entry, index) in entries.iter().zip(fetch.first..) {

@@ -65,4 +65,27 @@ impl Config {
             incarnation,
         }
     }
+
+    /// The ticks for which a leader with this much data retains entries for a member that acknowledges none.
+    pub(super) fn retain_ticks(&self, data_bytes: u64) -> u32 {
+        if self.bounds.retained_bytes == 0 {
+            return 0;
+        }
+        let steps = u32::try_from(data_bytes / limits::RETAIN_STEP_BYTES + 1).unwrap_or(u32::MAX);
+        self.raft.retain_ticks.saturating_mul(steps)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_are_retained_longer_for_more_data() {
+        let timing = Timing { tick: Duration::from_millis(100), election_ticks: 10, request_timeout: Duration::ZERO };
+        let mut config = Config::new(1, 0, 0, timing, 5_000);
+        assert_eq!([0, 3 << 30, 20 << 30].map(|bytes| config.retain_ticks(bytes) / 600), [5, 5, 30]);
+        config.bounds.retained_bytes = 0;
+        assert_eq!(config.retain_ticks(20 << 30), 0);
+    }
 }
