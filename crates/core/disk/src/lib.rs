@@ -88,10 +88,24 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn exists(&self, path: &str) -> io::Result<bool>;
 }
 
+/// Implements [`DiskFile::read_to_vec`] for any file.
+fn read_to_zeroed(file: &(impl DiskFile + ?Sized), offset: u64, len: usize, out: &mut Vec<u8>) -> io::Result<usize> {
+    let start = out.len();
+    out.resize(start + len, 0);
+    let count = file.read_at(offset, &mut out[start..])?;
+    out.truncate(start + count);
+    Ok(count)
+}
+
 /// An open file. One owner writes; anyone may read at the same time (share it in an `Arc`).
 pub trait DiskFile: Send + Sync + 'static {
     /// Reads from `offset` and returns the number of bytes read. A read is short only at the end of the file.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Like [`DiskFile::read_at`], but appends up to `len` bytes to `out`.
+    fn read_to_vec(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> io::Result<usize> {
+        read_to_zeroed(self, offset, len, out)
+    }
 
     /// Writes the parts one after the other from `offset` on, in one call to the operating system. Writing beyond the
     /// end fills the gap with zeros. After an error any part of the bytes may have been written.

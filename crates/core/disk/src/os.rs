@@ -323,6 +323,20 @@ impl DiskFile for OsFile {
         Ok(filled)
     }
 
+    fn read_to_vec(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> io::Result<usize> {
+        let (start, end) = (out.len(), out.len() + len);
+        // Spare capacity needs no zeroing, but a read fills all of it. The general path handles errors and short reads.
+        if len > 0 && (end..=end + len / 16).contains(&out.capacity()) {
+            let is_whole = rustix::io::pread(&self.open.file, rustix::buffer::spare_capacity(out), offset)
+                .is_ok_and(|count| count >= len);
+            out.truncate(if is_whole { end } else { start });
+            if is_whole {
+                return Ok(len);
+            }
+        }
+        crate::read_to_zeroed(self, offset, len, out)
+    }
+
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()> {
         self.open.write_at(offset, data).map_err(|error| self.with_path(error))
     }

@@ -60,6 +60,7 @@ mod storage;
 mod store;
 mod txn;
 mod v2_store;
+mod versions;
 mod view;
 mod work;
 mod write;

@@ -24,6 +24,7 @@ use crate::reply::key_value::KeyValueRef;
 use crate::reply::wire::{delimited_len, put_bytes, scalar_len};
 use crate::reply::{Header, RangeReply};
 use crate::revision::Revision;
+use crate::versions::each_version;
 use crate::view::View;
 
 /// The memory needed per key of a response that is not in key order.
@@ -41,6 +42,8 @@ pub struct LongRange<D: Disk> {
     kvs_bytes: usize,
     /// The size of the largest record.
     record_bytes_max: usize,
+    /// The mean size of a KeyValue as a field. At least 1.
+    field_bytes_mean: usize,
     part: Part,
     rest: Rest,
 }
@@ -105,6 +108,7 @@ impl<D: Disk> LongRange<D> {
             count: 0,
             kvs_bytes: 0,
             record_bytes_max: 0,
+            field_bytes_mean: 1,
             part: Part::Header,
             rest: Rest::Keys(0, None),
         };
@@ -146,11 +150,9 @@ impl<D: Disk> LongRange<D> {
             header.at(view.revision()).put_field(&mut piece);
             self.part = Part::Kvs;
         }
-        while piece.len() < bytes && !self.is_done() {
-            if self.write_kvs(&view.context(), bytes, &mut piece)? {
-                range::put_trailer(self.more, self.count, &mut piece);
-                self.part = Part::Done;
-            }
+        if self.write_kvs(&view.context(), bytes, &mut piece)? {
+            range::put_trailer(self.more, self.count, &mut piece);
+            self.part = Part::Done;
         }
         Ok((!piece.is_empty()).then(|| piece.into()))
     }
@@ -203,6 +205,7 @@ impl<D: Disk> LongRange<D> {
         })?;
         let Walked { count, passed } = walked.expect("the callback never breaks");
         (self.count, self.kvs_bytes, self.record_bytes_max) = (count, bytes, largest);
+        self.field_bytes_mean = (bytes / returned.max(1)).max(1);
         self.more = passed > limit;
         self.rest = Rest::Keys(returned, None);
         Ok(())
@@ -242,7 +245,7 @@ impl<D: Disk> LongRange<D> {
         Ok(())
     }
 
-    /// Writes KeyValues until the piece has `bytes`. Returns true if none are left.
+    /// Writes at least one KeyValue, and more until the piece has about `bytes`. Returns true if none are left.
     fn write_kvs(
         &mut self,
         context: &ReadContext<'_, D::File>,
@@ -251,10 +254,9 @@ impl<D: Disk> LongRange<D> {
     ) -> Result<bool, Fault> {
         let (mut left, last_key) = match &mut self.rest {
             Rest::Keys(left, last_key) => (*left, last_key.take()),
-            Rest::Sorted(hits) => {
-                let Some(hit) = hits.next() else { return Ok(true) };
-                put_bytes(KVS, &self.sorted_kv(context, &hit)?, piece);
-                return Ok(false);
+            Rest::Sorted(_) => {
+                self.next_sorted(bytes)?.iter().for_each(|kv| put_bytes(KVS, kv, piece));
+                return Ok(self.held_bytes() == 0);
             }
         };
         let back = self.options.back;
@@ -267,23 +269,28 @@ impl<D: Disk> LongRange<D> {
             (KeyRange::Span { from, .. }, Some(end)) if back => KeyRange::Span { from, end },
             (KeyRange::Span { end, .. }, Some(from)) => KeyRange::Span { from, end },
         };
-        let mut last = None;
-        let mut scan = range::scan(context.keys, keys, &self.request, &self.options);
-        while left > 0
-            && piece.len() < bytes
-            && let Some((key, head)) = scan.next()
-        {
-            let Some(mut version) = context.version_at(&head, self.options.at) else { continue };
-            if !range::passes(context, &self.request, &mut version)? {
-                continue;
+        if left == 0 {
+            return Ok(true);
+        }
+        let (request, mut last, mut versions, mut length) = (&self.request, None, Vec::new(), piece.len());
+        let expected = left.min((bytes / self.field_bytes_mean).saturating_add(1));
+        let scan = range::scan(context.keys, keys, request, &self.options);
+        each_version(context, scan, self.options.at, expected, |key, mut version| {
+            if !range::passes(context, request, &mut version)? {
+                return Ok(ControlFlow::Continue(()));
             }
-            match self.request.keys_only {
-                true => put_bytes(KVS, &range::bare(context, key, version)?.encode(), piece),
-                false => context.put_kv(KVS, &version, piece)?,
+            if request.keys_only {
+                put_bytes(KVS, &range::bare(context, key, version)?.encode(), piece);
+                length = piece.len();
+            } else {
+                versions.push(version);
+                length += version.size_bytes();
             }
             left -= 1;
-            last = (piece.len() >= bytes).then(|| key.to_vec());
-        }
+            last = (length >= bytes).then(|| key.to_vec());
+            Ok(if left == 0 || last.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        context.put_kvs(KVS, versions.iter(), piece)?;
         if left > 0 && last.is_none() {
             return Err(Fault::corrupt("the keys", 0, "the second walk over a view found fewer keys than the first"));
         }

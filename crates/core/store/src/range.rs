@@ -20,6 +20,7 @@ use crate::reply::key_value::KeyValueRef;
 use crate::reply::wire::{delimited_len, put_bytes, put_scalar};
 use crate::reply::{Header, RangePart, RangeReply};
 use crate::revlog::log::Record;
+use crate::versions::each_version;
 
 /// The field of KeyValues in a `RangeResponse`.
 pub(crate) const KVS: u32 = 2;
@@ -103,10 +104,10 @@ pub(crate) fn encoded_within<F: DiskFile>(
     let bytes: usize = hits.iter().map(Hit::size_bytes).sum();
     let mut out = Vec::with_capacity(bytes + SUMMARY_BYTES_MAX);
     header.at(context.revision).put_field(&mut out);
-    for hit in &hits {
-        match &hit.kv {
+    for run in hits.chunk_by(|hit, next| hit.kv.is_none() && next.kv.is_none()) {
+        match &run[0].kv {
             Some(kv) => put_bytes(KVS, kv, &mut out),
-            None => context.put_kv(KVS, &hit.version, &mut out)?,
+            None => context.put_kvs(KVS, run.iter().map(|hit| &hit.version), &mut out)?,
         }
     }
     put_trailer(summary.more, summary.count, &mut out);
@@ -243,15 +244,13 @@ pub(crate) fn walk<F: DiskFile>(
         };
         return Ok(visit(key, version, &mut passed)?.is_continue().then_some(Walked { count: 1, passed }));
     }
-    let mut scan = scan(context.keys, keys, request, options);
-    while passed < fetch_limit
-        && let Some((key, head)) = scan.next()
-    {
-        if let Some(version) = context.version_at(&head, at)
-            && visit(key, version, &mut passed)?.is_break()
-        {
-            return Ok(None);
-        }
+    let mut flow = ControlFlow::Continue(());
+    each_version(context, scan(context.keys, keys, request, options), at, fetch_limit, |key, version| {
+        flow = visit(key, version, &mut passed)?;
+        Ok(if passed < fetch_limit { flow } else { ControlFlow::Break(()) })
+    })?;
+    if flow.is_break() {
+        return Ok(None);
     }
     let is_all = passed < fetch_limit && !filters(request);
     Ok(Some(Walked { count: if is_all { passed as i64 } else { count(context, keys, at) }, passed }))

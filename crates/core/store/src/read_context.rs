@@ -9,9 +9,9 @@ use disk::DiskFile;
 use crate::batch::Batch;
 use crate::fault::Fault;
 use crate::keys::{Head, Keys, Location};
-use crate::reply::wire::put_delimited;
 use crate::revision::Revision;
 use crate::revlog::log::{Log, Record};
+use crate::revlog::lookup::Found;
 use crate::state::State;
 
 /// The keys and records visible at one point in time.
@@ -90,6 +90,11 @@ impl Version {
         Version { modified, location, numbers: None }
     }
 
+    /// The version that a change in the log has written. `None` for a deletion.
+    pub(crate) fn of(found: &Found) -> Option<Version> {
+        (!found.entry.tombstone).then(|| Version::new(found.entry.revision, found.location()))
+    }
+
     /// Bytes of its record.
     pub(crate) fn size_bytes(&self) -> usize {
         self.location.size_bytes as usize
@@ -120,8 +125,7 @@ impl<F: DiskFile> ReadContext<'_, F> {
             }
             later = previous?;
         }
-        let found = self.log.newest_at(later, at)?;
-        (!found.entry.tombstone).then(|| Version::new(found.entry.revision, found.location()))
+        Version::of(&self.log.newest_at(later, at)?)
     }
 
     /// Whether the key existed at main revision `at`. Like [`ReadContext::version_at`], but usually needs no search.
@@ -149,9 +153,14 @@ impl<F: DiskFile> ReadContext<'_, F> {
         Ok(self.log.require(version.modified)?.entry.kv_bytes())
     }
 
-    /// Appends the KeyValue of such a version as a field of a message.
-    pub(crate) fn put_kv(&self, field: u32, version: &Version, out: &mut Vec<u8>) -> Result<(), Fault> {
-        self.log.append_kv(version.location, version.modified, out, |bytes, out| put_delimited(field, bytes, out))
+    /// Appends the KeyValues of such versions as fields of a message.
+    pub(crate) fn put_kvs<'v>(
+        &self,
+        field: u32,
+        versions: impl ExactSizeIterator<Item = &'v Version>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Fault> {
+        self.log.put_kvs(field, versions.map(|version| (version.location, version.modified)), out)
     }
 
     /// The encoded KeyValue of a key as it was at main revision `at`, which is not below the compacted revision.

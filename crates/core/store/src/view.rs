@@ -217,9 +217,7 @@ impl<D: Disk> View<D> {
     pub fn kv_before(&self, revision: i64, event: &Event) -> Result<Option<Bytes>, Fault> {
         match event.previous {
             Some(previous) if previous.main < revision && revision > self.compacted() => {
-                let (location, mut kv) = (self.log().require(previous)?.location(), Vec::new());
-                self.log().append_kv(location, previous, &mut kv, |_, _| {})?;
-                Ok(Some(kv.into()))
+                self.log().owned_kv(self.log().require(previous)?.location(), previous).map(Some)
             }
             _ if event.created => Ok(None),
             // The key was changed twice in one revision, or its history was removed by etcd.
@@ -323,6 +321,11 @@ impl<D: Disk> View<D> {
     /// All leases, by ascending id.
     pub fn leases(&self) -> impl Iterator<Item = (LeaseId, &Lease)> {
         self.inner.state.leases.iter()
+    }
+
+    /// The number of leases.
+    pub fn lease_count(&self) -> usize {
+        self.inner.state.leases.len()
     }
 
     /// The keys attached to a lease, sorted; none for an unknown lease.

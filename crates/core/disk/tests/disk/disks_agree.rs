@@ -83,6 +83,12 @@ fn trace<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
                     11 => {
                         let mut bytes = vec![0; size];
                         let result = kind(file.read_at(offset, &mut bytes));
+                        for spare in [0, size, size + size / 20, 2 * size] {
+                            let mut out = Vec::with_capacity(1 + spare);
+                            out.push(7);
+                            assert_eq!(kind(file.read_to_vec(offset, size, &mut out)), result);
+                            assert_eq!(out, [&[7], &bytes[..result.unwrap()]].concat());
+                        }
                         format!("read {which} {offset}: {result:?} {bytes:?}")
                     }
                     12 => format!("truncate {which}: {:?}", kind(file.truncate(offset))),

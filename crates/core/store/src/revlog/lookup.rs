@@ -4,15 +4,19 @@
 //!
 //! Reading changes nothing and takes no lock. Each item read from disk is verified.
 
+use bytes::Bytes;
 use disk::DiskFile;
 
-use super::item::kv_start;
 use super::log::{Log, Record, location_of, offset_of};
 use super::page::IndexEntry;
+use super::record_index::Cursor;
 use super::segment::{Segment, position_of};
 use crate::fault::Fault;
 use crate::keys::Location;
 use crate::revision::Revision;
+
+/// The most keys that [`Log::newest_at_each`] searches together.
+pub(crate) const SEARCHES_MAX: usize = 1 << 10;
 
 /// A record and its place in the log.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +33,29 @@ impl Found {
     /// The location, which does not say whether the key has a lease.
     pub(crate) fn location(&self) -> Location {
         location_of(self.id, self.entry.offset.into(), self.entry.size as usize, false)
+    }
+}
+
+/// Where the bytes of a record are now.
+pub(super) enum Source<'a, F> {
+    /// In this body, from this position on.
+    Resident(&'a Bytes, usize),
+    /// At this offset of this segment.
+    File(&'a Segment<F>, u64),
+}
+
+impl<F: DiskFile> Source<'_, F> {
+    /// The record of `revision`, which has `size` bytes.
+    fn record(&self, size: usize, revision: Revision) -> Result<Record, Fault> {
+        match *self {
+            Source::Resident(body, start) => Ok(Record::new(body.slice(start..start + size))),
+            Source::File(segment, offset) => {
+                let mut item = Vec::with_capacity(size);
+                segment.append(offset, size, &mut item)?;
+                segment.verify(offset, &item, revision)?;
+                Ok(Record::new(item.into()))
+            }
+        }
     }
 }
 
@@ -57,60 +84,67 @@ impl<F: DiskFile> Log<F> {
     pub(crate) fn newest_at(&self, later: Revision, at: i64) -> Option<Found> {
         let mut found = self.find(later)?;
         while found.entry.revision.main > at {
-            let IndexEntry { skip, previous, .. } = found.entry;
-            found = self.find(skip.target.filter(|target| target.main > at).or(previous)?)?;
+            found = self.find(found.entry.towards(at)?)?;
         }
         Some(found)
     }
 
-    /// The segment and the offset of the record of `revision`, which was written at `location`.
-    fn resolve(&self, location: Location, revision: Revision) -> Result<(&Segment<F>, u64), Fault> {
+    /// [`Log::newest_at`] for up to [`SEARCHES_MAX`] keys. `later` has a change and a number for each key, and is
+    /// overwritten. Calls `found` with the number and the result, if there is one.
+    ///
+    /// Each round follows one pointer of every key, in revision order. Keys that changed at about the same time then
+    /// share the search for a page of the index.
+    pub(crate) fn newest_at_each(&self, later: &mut [(Revision, usize)], at: i64, mut found: impl FnMut(usize, Found)) {
+        assert!(later.len() <= SEARCHES_MAX, "a position fits in the last bits of a word");
+        // Words sort twice as fast as pairs. Each ends with a position in `later`.
+        let mut words: Vec<u64> = (0..later.len()).map(|position| word_of(later[position].0, position)).collect();
+        while !words.is_empty() {
+            words.sort_unstable();
+            let (mut segment, mut position, mut cursor) = (&self.active, 0, Cursor::default());
+            let mut last = None;
+            words.retain_mut(|word| {
+                let search = *word as usize % SEARCHES_MAX;
+                let (revision, key) = later[search];
+                if last.replace(revision).is_none_or(|last| last >= revision) || segment.summary.end < revision {
+                    ((segment, position), cursor) = (self.segment_of(revision), Cursor::default());
+                }
+                let Some((entry, number)) = segment.index.find_after(&mut cursor, revision) else { return false };
+                if revision.main <= at {
+                    found(key, Found { entry, segment: position, id: segment.id, number });
+                    return false;
+                }
+                let Some(earlier) = entry.towards(at) else { return false };
+                (later[search].0, *word) = (earlier, word_of(earlier, search));
+                true
+            });
+        }
+    }
+
+    /// Finds the bytes of the record of `revision`, which was written at `location`.
+    pub(super) fn source(&self, location: Location, revision: Revision) -> Result<Source<'_, F>, Fault> {
+        let (offset, size) = (offset_of(location), location.size_bytes as usize);
+        if let Some((body, start)) = self.resident.find(location.segment, offset, size) {
+            return Ok(Source::Resident(body, start));
+        }
         let (segment, _) = self.segment_of(revision);
         let has_moved = segment.id != location.segment;
-        Ok((segment, if has_moved { self.require(revision)?.entry.offset.into() } else { offset_of(location) }))
+        Ok(Source::File(segment, if has_moved { self.require(revision)?.entry.offset.into() } else { offset }))
     }
 
     /// The record of `revision`, which was written at `location`.
     pub(crate) fn record(&self, location: Location, revision: Revision) -> Result<Record, Fault> {
-        let size = location.size_bytes as usize;
-        if let Some((body, start)) = self.resident.find(location.segment, offset_of(location), size) {
-            return Ok(Record::new(body.slice(start..start + size)));
-        }
-        let (segment, offset) = self.resolve(location, revision)?;
-        let mut item = vec![0; size];
-        segment.read(offset, &mut item)?;
-        segment.verify(offset, &item, revision)?;
-        Ok(Record::new(item.into()))
+        self.source(location, revision)?.record(location.size_bytes as usize, revision)
     }
 
-    /// Appends the encoded KeyValue of that record to `out`, after what `prefix` writes for its length. It is read
-    /// directly into `out`, which is left in an unspecified state after an error.
-    pub(crate) fn append_kv(
-        &self,
-        location: Location,
-        revision: Revision,
-        out: &mut Vec<u8>,
-        prefix: impl Fn(usize, &mut Vec<u8>),
-    ) -> Result<(), Fault> {
-        let size = location.size_bytes as usize;
-        if let Some((body, start)) = self.resident.find(location.segment, offset_of(location), size) {
-            let item = &body[start..start + size];
-            let kv = &item[kv_start(item).expect("a record is a key change")..];
-            prefix(kv.len(), out);
-            out.extend_from_slice(kv);
-            return Ok(());
-        }
-        let (segment, offset) = self.resolve(location, revision)?;
-        let start = out.len();
-        out.resize(start + size, 0);
-        segment.read(offset, &mut out[start..])?;
-        let skipped = segment.verify(offset, &out[start..], revision)?;
-        // The prefix replaces the header of the item, which is longer.
-        prefix(size - skipped, out);
-        let prefix_bytes = out.len() - start - size;
-        out.copy_within(start + size.., start);
-        out.copy_within(start + skipped..start + size, start + prefix_bytes);
-        out.truncate(start + prefix_bytes + size - skipped);
-        Ok(())
+    /// The encoded KeyValue of that record. It keeps no larger buffer alive.
+    pub(crate) fn owned_kv(&self, location: Location, revision: Revision) -> Result<Bytes, Fault> {
+        let source = self.source(location, revision)?;
+        let kv = source.record(location.size_bytes as usize, revision)?.kv();
+        Ok(if matches!(source, Source::Resident(..)) { Bytes::copy_from_slice(&kv) } else { kv })
     }
+}
+
+/// The low bits of a revision, followed by a position. Words are nearly always in the order of their revisions.
+fn word_of(revision: Revision, position: usize) -> u64 {
+    ((revision.main as u64) << 16 | u64::from(revision.sub as u16)) << SEARCHES_MAX.ilog2() | position as u64
 }

@@ -10,11 +10,12 @@
 //! `item` documents the byte layout. The crate `disk` handles frames, segments and torn writes.
 //!
 //! Memory holds one location per key (the key tree), a few bytes per record (`record_index`), and the newest frame
-//! bodies. Any version of a key takes one read. Finding an old one takes a logarithmic number of steps in memory.
+//! bodies. Any version of a key takes at most one read. Finding an old one takes a logarithmic number of steps in memory.
 //!
 //! This module encodes, finds and verifies records. `storage` writes them.
 
 mod append_list;
+mod fields;
 pub(crate) mod item;
 pub(crate) mod log;
 pub(crate) mod lookup;

@@ -51,6 +51,11 @@ impl IndexEntry {
     pub(crate) fn kv_bytes(&self) -> usize {
         (self.size as usize).saturating_sub(kv_start_of(self.revision, self.previous))
     }
+
+    /// The next change of the same key to look at, in a search for its version at the earlier main revision `at`.
+    pub(super) fn towards(&self, at: i64) -> Option<Revision> {
+        self.skip.target.filter(|target| target.main > at).or(self.previous)
+    }
 }
 
 /// A place in a page, with what the next entry is relative to.
@@ -140,19 +145,26 @@ impl Page {
         }
     }
 
-    /// The last restart point at or before `revision`, or else the first.
-    pub(super) fn seek(&self, revision: Revision) -> Place {
-        let restarts = &self.restarts[..self.len().div_ceil(RUN_ENTRIES)];
-        let after = restarts.partition_point(|&at| {
+    /// The last restart point at or before `revision`, or `place` if that is later.
+    #[inline]
+    pub(super) fn seek(&self, place: Place, revision: Revision) -> Place {
+        let run = place.number / RUN_ENTRIES;
+        let later = self.restarts.get(run + 1..self.len().div_ceil(RUN_ENTRIES)).unwrap_or_default();
+        let has_begun = |&at: &u16| {
             let mut rest = self.bytes.get(usize::from(at) + 1..).unwrap_or_default();
             take_revision(&mut rest, self.first).is_some_and(|first| first <= revision)
-        });
-        let run = after.saturating_sub(1);
-        Place { number: run * RUN_ENTRIES, at: self.restarts[run].into(), ..Place::default() }
+        };
+        match later.split_first() {
+            Some((next, rest)) if has_begun(next) => {
+                let run = run + 1 + rest.partition_point(has_begun);
+                Place { number: run * RUN_ENTRIES, at: self.restarts[run].into(), ..Place::default() }
+            }
+            _ => place,
+        }
     }
 
     /// Returns the entry at `place`, and advances it.
-    #[inline]
+    #[inline(always)]
     pub(super) fn next(&self, place: &mut Place) -> Option<IndexEntry> {
         let (&tag, mut rest) = self.bytes.get(place.at..).filter(|_| place.number < self.len())?.split_first()?;
         let rest = &mut rest;

@@ -78,7 +78,7 @@ impl RecordIndex {
             Some(open) if open.first <= revision => self.full.len(),
             _ => self.full.partition_point(|(first, _)| *first <= revision).saturating_sub(1),
         };
-        Cursor { page, place: self.page(page).map(|page| page.seek(revision)).unwrap_or_default() }
+        Cursor { page, place: self.page(page).map(|page| page.seek(Place::default(), revision)).unwrap_or_default() }
     }
 
     /// Returns the entry at `cursor`, and advances it.
@@ -93,7 +93,27 @@ impl RecordIndex {
 
     /// The entry of `revision`, and the number of entries before it.
     pub(crate) fn find(&self, revision: Revision) -> Option<(IndexEntry, usize)> {
-        let mut cursor = self.seek(revision);
+        self.find_at(&mut self.seek(revision), revision)
+    }
+
+    /// Like [`RecordIndex::find`], with a cursor that has not passed `revision`. Afterwards it has passed no later one.
+    #[inline]
+    pub(crate) fn find_after(&self, cursor: &mut Cursor, revision: Revision) -> Option<(IndexEntry, usize)> {
+        if self.page(cursor.page + 1).is_some_and(|next| next.first <= revision) {
+            *cursor = self.seek(revision);
+        } else {
+            cursor.place = self.page(cursor.page)?.seek(cursor.place, revision);
+        }
+        let before = *cursor;
+        let found = self.find_at(cursor, revision);
+        if found.is_none() {
+            *cursor = before;
+        }
+        found
+    }
+
+    #[inline]
+    fn find_at(&self, cursor: &mut Cursor, revision: Revision) -> Option<(IndexEntry, usize)> {
         let page = self.page(cursor.page)?;
         loop {
             let entry = page.next(&mut cursor.place)?;
@@ -162,6 +182,17 @@ mod tests {
                 assert_eq!(index.find(Revision { sub: 500, ..entry.revision }), None);
             }
             assert_eq!(index.find(Revision::default()), None);
+            for stride in [1, 2, 7, 8, 9, 255, 256, 700] {
+                let mut cursor = Cursor::default();
+                for (number, entry) in entries.iter().enumerate().step_by(stride) {
+                    assert_eq!(index.find_after(&mut cursor, entry.revision), Some((*entry, number)));
+                    let next = Revision { sub: entry.revision.sub + 1, ..entry.revision };
+                    assert_eq!(index.find_after(&mut cursor.clone(), next), index.find(next));
+                    if index.find(next).is_none() {
+                        assert_eq!(index.find_after(&mut cursor, next), None, "a miss passes no entry");
+                    }
+                }
+            }
         }
     }
 

@@ -75,8 +75,16 @@ impl<F: DiskFile> Segment<F> {
 
     /// Fills `buffer` from `offset` on.
     pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<(), Fault> {
-        let count = self.file.read_at(offset, buffer).map_err(|error| Fault::disk(&self.path, error))?;
-        if count < buffer.len() {
+        self.check_read(self.file.read_at(offset, buffer), offset, buffer.len())
+    }
+
+    /// Appends `size` bytes from `offset` on.
+    pub(super) fn append(&self, offset: u64, size: usize, out: &mut Vec<u8>) -> Result<(), Fault> {
+        self.check_read(self.file.read_to_vec(offset, size, out), offset, size)
+    }
+
+    fn check_read(&self, count: std::io::Result<usize>, offset: u64, size: usize) -> Result<(), Fault> {
+        if count.map_err(|error| Fault::disk(&self.path, error))? < size {
             return Err(Fault::corrupt(&self.path, offset, "the segment ends in the middle of a record"));
         }
         Ok(())

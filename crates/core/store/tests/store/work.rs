@@ -4,7 +4,7 @@ use crate::support::*;
 use disk::SimDisk;
 use proto::etcdserverpb as pb;
 use store::keys::{Head, KeyRange, Keys, Location};
-use store::{Header, Revision, Settings, Store};
+use store::{Header, Reply, Revision, Settings, Store};
 
 /// A store in which each of `keys` keys was put `times` times, in turn. Almost nothing is resident.
 fn filled(disk: &SimDisk, keys: usize, times: usize) -> Store<SimDisk> {
@@ -36,7 +36,7 @@ fn an_old_version_takes_one_read() {
 }
 
 #[test]
-fn a_list_at_an_old_revision_reads_each_returned_key_once() {
+fn a_list_at_an_old_revision_reads_only_the_returned_keys() {
     let disk = disk();
     let view = filled(&disk, 200, 50).view();
     let list = range_request("k", "l", 201);
@@ -47,7 +47,44 @@ fn a_list_at_an_old_revision_reads_each_returned_key_once() {
     let (count, mut long) = reads(&disk, || view.long_range(&list).unwrap());
     assert_eq!(count, 0, "the sizes are in the index");
     let (count, ()) = reads(&disk, || while long.next_piece(&Header::default(), 4_000).unwrap().is_some() {});
-    assert_eq!(count, 200);
+    assert!(count <= 10, "{count} reads for adjacent records");
+}
+
+#[test]
+fn small_records_share_a_read_unless_they_are_far_apart() {
+    let disk = disk();
+    let mut store = filled(&disk, 2_000, 1);
+    let read = |store: &Store<SimDisk>, request: &pb::RangeRequest| {
+        let (view, before) = (store.view(), disk.stats());
+        let message = view.range_within(request, &Header::default(), usize::MAX).unwrap().unwrap();
+        let cost = (disk.stats().reads - before.reads, disk.stats().read_bytes - before.read_bytes);
+        assert_eq!(message, Reply::Range(view.range(request).unwrap()).encode(&Header::default()));
+        cost
+    };
+    let (count, bytes) = read(&store, &range_request("k0100", "k1100", 0));
+    assert!(count <= 3 && bytes < 1_000 * 140, "{count} reads of {bytes} bytes");
+    let far_apart = (0..1_000).map(|at| put(&format!("{}{at:04}", if at % 10 == 0 { "m" } else { "n" }), "value"));
+    far_apart.collect::<Vec<_>>().chunks(1).for_each(|batch| drop(apply_all(&mut store, batch.to_vec())));
+    let (count, bytes) = read(&store, &range_request("m", "n", 0));
+    assert!(count <= 100 && bytes < 100 * 40, "{count} reads of {bytes} bytes");
+}
+
+#[test]
+fn large_values_are_read_into_their_place_in_a_response() {
+    let disk = disk();
+    let mut store = filled(&disk, 1, 1);
+    for (turn, size) in [3_000, 40_000, 70_000, 5, 33_000].into_iter().cycle().take(12).enumerate() {
+        apply(&mut store, put(&format!("k{}", turn % 4), &turn.to_string().repeat(size))).unwrap();
+    }
+    let (view, header) = (store.view(), Header::default());
+    for at in 2..=view.revision() {
+        let list = range_request("k", "l", at);
+        let expected = Reply::Range(view.range(&list).unwrap()).encode(&header);
+        assert_eq!(view.range_within(&list, &header, usize::MAX).unwrap().unwrap(), expected);
+        let mut long = view.long_range(&list).unwrap();
+        let pieces: Vec<_> = std::iter::from_fn(|| long.next_piece(&header, 10_000).unwrap()).collect();
+        assert_eq!(pieces.concat(), expected);
+    }
 }
 
 #[test]
@@ -132,4 +169,20 @@ fn an_image_is_planned_without_a_read_and_skips_compacted_records() {
     let before = disk.stats().read_bytes;
     plan.write(&mut |_| Ok(())).unwrap();
     assert!(disk.stats().read_bytes - before < store.stats().size_bytes / 10);
+}
+
+/// The sub revisions of a large deletion do not fit in the words by which a batch of searches is sorted.
+#[test]
+fn a_list_at_an_old_revision_finds_the_version_of_each_key() {
+    let mut store = Store::create(disk(), "store", Settings { segment_bytes: 256 << 10, ..settings() }).unwrap();
+    let key = |number: usize| format!("k{number:05}");
+    apply_all(&mut store, (0..67_000).map(|number| put(&key(number), "first")).collect());
+    apply(&mut store, delete(&key(0), "l")).unwrap();
+    let deleted = store.view().revision();
+    apply_all(&mut store, (0..6_000).map(|turn| put(&key(64_000 + turn * turn % 2_999), &turn.to_string())).collect());
+    let view = store.view();
+    for at in [65_700, deleted - 1, deleted, deleted + 1_000, deleted + 5_000] {
+        let versions = (64_000..67_000).filter_map(|number| view.kv_at(key(number).as_bytes(), at).unwrap());
+        assert_eq!(view.range(&range_request(&key(64_000), "l", at)).unwrap().kvs, versions.collect::<Vec<_>>());
+    }
 }

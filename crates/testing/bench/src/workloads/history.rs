@@ -36,9 +36,9 @@ async fn run(session: &mut Session<'_>) -> Result<()> {
 /// Lists 1,000 keys at a revision since which each changed 100 times.
 async fn list(session: &mut Session<'_>) -> Result<()> {
     let (dataset, client) = (Dataset::new("nodes", 1000, session.plan.value_bytes), session.client()?);
-    let numbers = dataset.shuffled(0);
-    let revision = dataset.fill(&client, &numbers, BATCH).await?;
-    dataset.fill(&client, &numbers.repeat(100 * session.plan.scale), BATCH).await?;
+    let revision = dataset.fill(&client, &dataset.shuffled(0), BATCH).await?;
+    let changes: Vec<_> = (1..=100 * session.plan.scale as u64).flat_map(|turn| dataset.shuffled(turn)).collect();
+    dataset.fill(&client, &changes, BATCH).await?;
     session.repeat(LIST, 4, async |client, _| dataset.read(client, dataset.all(), revision).await).await
 }
 
