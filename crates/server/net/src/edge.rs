@@ -97,6 +97,9 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     }
 }
 
+/// A list of more ids or keys than this, which are in memory, is processed through [`blocking`].
+pub const ELEMENTS_INLINE_MAX: usize = 4096;
+
 /// Runs `work` through [`blocking`] if `is_long`, and inline otherwise.
 pub async fn blocking_if<T: Send + 'static>(is_long: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
     if is_long { blocking(work).await } else { work() }

@@ -30,7 +30,7 @@ pub use accept::{Endpoint, accept};
 pub use acceptor::TlsAcceptor;
 pub use allowance::{Allowance, Share};
 pub use dial::{Dialer, resolve};
-pub use edge::{Edge, blocking, blocking_if};
+pub use edge::{ELEMENTS_INLINE_MAX, Edge, blocking, blocking_if};
 pub use protocol::{Accepted, TlsMode, open_stream};
 pub use rejected::Rejections;
 pub use shutdown::shutdown_signal;

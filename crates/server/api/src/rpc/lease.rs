@@ -1,6 +1,6 @@
 //! `etcdserverpb.Lease`.
 
-use super::answer::{encoded, propose, status_of, wire_header};
+use super::answer::{blocking_if, encoded, propose, status_of, wire_header};
 use super::budget::{reserve_temporary, with_reservation};
 use super::gate::{Guarded, Permit, Unchecked};
 use super::streams::Responses;
@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use grpc::{Answer, Status};
+use net::ELEMENTS_INLINE_MAX;
 use node::Error;
 use proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
@@ -75,20 +76,23 @@ async fn renew(request: Unchecked<'_, LeaseKeepAliveRequest>) -> Result<LeaseKee
 
 pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiveRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
+    let view = handle.view();
+    let count = view.lease(request.id).filter(|_| request.keys).map_or(0, Lease::key_count);
     // A follower holds each key twice: in the leader's response and in its own.
-    let of_keys = |lease: &Lease| lease.keys().map(|key| 2 * key.len() + ELEMENT_BYTES).sum();
-    let bytes = if request.keys { handle.view().lease(request.id).map_or(0, of_keys) } else { 0 };
+    let of_keys = move |lease: &Lease| lease.keys().take(count).map(|key| 2 * key.len() + ELEMENT_BYTES).sum();
+    let bytes = blocking_if(count > ELEMENTS_INLINE_MAX, move || view.lease(request.id).map_or(0, of_keys)).await;
     let reservation = reserve_temporary(handle, bytes).await;
     let found = handle.time_to_live(request.id, request.keys).await.map_err(|error| status_of(&error))?;
     check_keys(&mut permit, &found.keys).await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.view().revision());
-    let response = encoded(&LeaseTimeToLiveResponse {
+    let response = LeaseTimeToLiveResponse {
         header: Some(wire_header(&header)),
         id: request.id,
         ttl: found.ttl,
         granted_ttl: found.granted_ttl,
         keys: found.keys,
-    });
+    };
+    let response = blocking_if(response.keys.len() > ELEMENTS_INLINE_MAX, move || encoded(&response)).await;
     Ok(with_reservation(response, reservation))
 }
 
@@ -99,19 +103,21 @@ async fn check_keys(permit: &mut Permit<'_>, keys: &[Bytes]) -> Result<(), Error
     }
     for key in keys {
         permit.view(Operation::Read { key, range_end: &[] }).await?;
+        // Let the thread serve its other connections.
+        tokio::task::coop::consume_budget().await;
     }
     Ok(())
 }
 
 pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
-    let bytes = handle.view().leases().count() * ELEMENT_BYTES;
+    let bytes = handle.view().lease_count() * ELEMENT_BYTES;
     let reservation = reserve_temporary(handle, bytes).await;
     let leases = handle.leases().await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.view().revision());
-    let response = encoded(&LeaseLeasesResponse {
-        header: Some(wire_header(&header)),
-        leases: leases.into_iter().map(|id| LeaseStatus { id }).collect(),
+    let response = blocking_if(leases.len() > ELEMENTS_INLINE_MAX, move || {
+        let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
+        encoded(&LeaseLeasesResponse { header: Some(wire_header(&header)), leases })
     });
-    Ok(with_reservation(response, reservation))
+    Ok(with_reservation(response.await, reservation))
 }

@@ -4,8 +4,10 @@ use super::{Error, Handle, Unavailable};
 use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
 use member::keeper::{NotLeading, Remaining};
+use net::ELEMENTS_INLINE_MAX;
 use net::descriptors::FORWARDS;
 use std::time::{Duration, Instant};
+use store::Lease;
 use tokio::sync::{oneshot, watch};
 
 /// The result of `LeaseTimeToLive`.
@@ -115,7 +117,10 @@ impl Handle {
             Err(NotLeading) => Err(Unavailable::NotLeader.into()),
             Ok(None) => Ok(TimeToLive { ttl: -1, granted_ttl: 0, keys: Vec::new() }),
             Ok(Some(Remaining { granted_seconds, left_seconds })) => {
-                let keys = if keys { self.view().lease_keys(id) } else { Vec::new() };
+                let view = self.view();
+                let count = view.lease(id).filter(|_| keys).map_or(0, Lease::key_count);
+                let list = move || if keys { view.lease_keys(id) } else { Vec::new() };
+                let keys = net::blocking_if(count > ELEMENTS_INLINE_MAX, list).await;
                 Ok(TimeToLive { ttl: left_seconds, granted_ttl: granted_seconds, keys })
             }
         }
