@@ -16,10 +16,13 @@ use std::io;
 use std::ops::RangeInclusive;
 use store::Revision;
 use store::auth::Caller;
+use store::keys::KeyRange;
 use v2keys::{Action, Path};
 
-/// More revisions than this are read on the blocking pool.
-const INLINE_REVISIONS_MAX: i64 = 16;
+/// A search of more revisions than this begins at the first change of a covered key.
+const UNSKIPPED_REVISIONS_MAX: i64 = 16;
+/// That change is not looked up if there are more changes than this.
+const LOOKED_UP_CHANGES_MAX: usize = 256;
 /// The rest of a revision with more events than this is not read.
 const SKIPPED_EVENTS_MAX: u32 = 32;
 /// One search covers at most this many revisions.
@@ -58,6 +61,18 @@ impl Filter {
         }
         let may_read = |node: &tree::Node| who.may_access(Mode::Read, &node.path, node.is_dir());
         change.action != Action::Refresh && may_read(&change.node) && change.previous.iter().all(may_read)
+    }
+
+    /// A revision from `from` on, before which no covered key changes. It reads only the records of covered keys.
+    fn skip(&self, view: &View, from: i64) -> i64 {
+        let nodes: Vec<Path> = std::iter::successors(Some(self.path.clone()), Path::parent).collect();
+        let (first, end) = self.path.descendants();
+        let below = self.is_recursive.then_some(KeyRange::Span { from: &first, end: &end });
+        let first_change = |keys| match view.history_of(keys, from, LOOKED_UP_CHANGES_MAX) {
+            Some(mut history) => history.next().map_or(history.upto() + 1, |events| tree::intact(events).revision),
+            None => from,
+        };
+        nodes.iter().map(|path| KeyRange::One(path.key())).chain(below).map(first_change).min().unwrap_or(from)
     }
 
     /// The first change to report in these revisions. Those up to `started` precede the request.
@@ -154,10 +169,14 @@ impl Waiter {
             if !is_served || is_compacted(&who.view, self.next) {
                 return Ok(None);
             }
-            let (from, upto) = (self.next, self.last.min(self.next + SEARCH_REVISIONS_MAX));
-            let (filter, started) = (self.filter.clone(), self.started);
-            let search = move || filter.search(&who, from..=upto, started);
-            let found = net::blocking_if(upto - from > INLINE_REVISIONS_MAX, search).await;
+            let (filter, next, last, started) = (self.filter.clone(), self.next, self.last, self.started);
+            let search = move || {
+                let from = if last - next > UNSKIPPED_REVISIONS_MAX { filter.skip(&who.view, next) } else { next };
+                let upto = last.min(from + SEARCH_REVISIONS_MAX);
+                (upto, (from <= upto).then(|| filter.search(&who, from..=upto, started)).flatten())
+            };
+            // Revisions of other keys can be large.
+            let (upto, found) = net::blocking_if(last > next, search).await;
             self.next = found.as_ref().map_or(upto, |change| change.revision) + 1;
             if found.is_some() {
                 return Ok(found);

@@ -48,6 +48,32 @@ async fn a_wait_ends_with_its_first_event_or_its_client() {
 }
 
 #[tokio::test]
+async fn a_wait_from_an_old_index_skips_the_changes_of_other_keys() {
+    let member = start(&[]).await;
+    let port = member.client_port;
+    for line in ["PUT /d/e/f", "PUT /d/g", "DELETE /d?recursive=true", "PUT /last"] {
+        for _ in 0..20 {
+            succeed(port, "PUT /other").await;
+        }
+        succeed(port, line).await;
+    }
+    for (query, expected) in [
+        ("/d/e/f?", &["set /d/e/f", "delete /d"][..]),
+        ("/d?recursive=true&", &["set /d/e/f", "set /d/g", "delete /d"]),
+        ("/d/never?", &["delete /d"]),
+        ("/last?", &["set /last"]),
+    ] {
+        let mut events = wait(port, &format!("{query}wait=true&stream=true&waitIndex=1")).await;
+        for expected in expected {
+            assert_eq!(events.next().await.as_deref(), Some(*expected), "{query}");
+        }
+    }
+    let mut quiet = wait(port, "/quiet?wait=true&waitIndex=1").await;
+    succeed(port, "PUT /quiet").await;
+    assert_eq!(quiet.next().await.as_deref(), Some("set /quiet"));
+}
+
+#[tokio::test]
 async fn keys_and_directories_expire() {
     let member = start(&[]).await;
     let port = member.client_port;
