@@ -119,6 +119,10 @@ impl Access<'_> {
         if matches!(operation, Operation::WriteLease(_) | Operation::ReadLease(_)) {
             view.may(&caller, Operation::Authenticated)?;
         }
+        if matches!(operation, Operation::ListLeases) && view.lease_count() > net::ELEMENTS_INLINE_MAX {
+            let check = move || view.may(&caller, Operation::ListLeases).map(|()| (caller, view));
+            return Box::pin(net::blocking(check)).await;
+        }
         view.may(&caller, operation)?;
         Ok((caller, view))
     }

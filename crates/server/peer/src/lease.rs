@@ -13,6 +13,9 @@ use super::transport::Transport;
 use net::http_client::{self, Connection, RequestError};
 use syntax::hex;
 
+/// A longer list of keys is decoded on the blocking pool.
+const INLINE_BYTES_MAX: usize = 64 << 10;
+
 /// Why a forwarded lease request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ForwardError {
@@ -56,8 +59,8 @@ pub(super) async fn time_to_live(
     let Some(body) = post(transport, leader, "/leases/internal", request.encode_to_vec().into()).await? else {
         return Ok(RemainingLease { ttl: -1, ..RemainingLease::default() });
     };
-    let response = LeaseInternalResponse::decode(body).map_err(|error| ForwardError::Unexpected(error.to_string()))?;
-    match response.lease_time_to_live_response {
+    let response = net::blocking_if(body.len() > INLINE_BYTES_MAX, || LeaseInternalResponse::decode(body)).await;
+    match response.map_err(|error| ForwardError::Unexpected(error.to_string()))?.lease_time_to_live_response {
         Some(response) if response.id == id => {
             Ok(RemainingLease { ttl: response.ttl, granted_ttl: response.granted_ttl, keys: response.keys })
         }

@@ -397,7 +397,9 @@ async fn leases_internal(transport: &Transport, request: Request<Incoming>) -> R
                 granted_ttl: found.granted_ttl,
                 keys: found.keys,
             };
-            protobuf(LeaseInternalResponse { lease_time_to_live_response: Some(response) }.encode_to_vec())
+            let is_long = response.keys.len() > net::ELEMENTS_INLINE_MAX;
+            let encode = || LeaseInternalResponse { lease_time_to_live_response: Some(response) }.encode_to_vec();
+            protobuf(net::blocking_if(is_long, encode).await)
         }
         Err(error) => lease_refusal(error),
     }

@@ -80,7 +80,7 @@ impl Coverage {
     }
 
     /// The end of the span that contains `key`.
-    fn reach(&self, key: &[u8]) -> Option<&Bound> {
+    pub(super) fn reach(&self, key: &[u8]) -> Option<&Bound> {
         let at = self.0.partition_point(|span| !span.start.is_above(key)).checked_sub(1)?;
         Some(&self.0[at].end).filter(|end| end.is_above(key))
     }

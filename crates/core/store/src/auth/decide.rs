@@ -7,7 +7,7 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};
 
 use super::caller::{CallerRef, ROOT};
-use super::coverage::Access;
+use super::coverage::{Access, Bound};
 use super::reversed::Trees;
 use super::state::{Auth, has_role};
 use crate::ids::LeaseId;
@@ -135,11 +135,15 @@ impl Check<'_> {
             return Ok(());
         }
         for lease in leases {
-            let Some((first, last)) = lease.key_bounds() else { continue };
+            let Some((mut key, last)) = lease.key_bounds() else { continue };
             self.keys(access, last, &[])?;
-            // Usually one permission covers all keys, which then need not be visited.
-            if first < last && self.keys(access, first, last).is_err() {
-                lease.keys().try_for_each(|key| self.keys(access, key, &[]))?;
+            // Each step skips all keys that one permission covers.
+            while key < last {
+                let reach = self.user.and_then(|user| self.auth.reach(user, access, key));
+                key = match reach.ok_or(Refusal::PermissionDenied)? {
+                    Bound::Key(end) if end < last => lease.keys_from(end.clone()).next().unwrap_or(last),
+                    _ => last,
+                };
             }
         }
         Ok(())

@@ -233,6 +233,12 @@ impl Auth {
         trees.permit(permissions, access, key, range_end)
     }
 
+    /// The end of a permission that grants a user this access to `key`.
+    pub(super) fn reach(&self, user: &User, access: Access, key: &[u8]) -> Option<&coverage::Bound> {
+        let roles = user.roles.iter().filter_map(|name| self.roles.get(name.as_bytes()));
+        roles.filter_map(|indexed| indexed.coverage(access).reach(key)).max()
+    }
+
     /// Whether authentication is enabled; `None` if it never was.
     pub(crate) fn enabled(&self) -> Option<bool> {
         self.enabled

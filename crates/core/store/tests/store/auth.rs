@@ -85,6 +85,17 @@ fn a_lease_needs_permission_for_its_keys() {
 }
 
 #[test]
+fn the_keys_of_a_lease_may_be_spread_over_permissions() {
+    let permissions =
+        vec![permit("one", Read, "b", "d"), permit("two", Read, "c", "e"), permit("one", Read, "g", ""), grant(1, 60)];
+    for (extra, allowed) in [("d", true), ("g", true), ("a", false), ("e", false), ("g\0", false), ("z", true)] {
+        let (mut store, ann) = protected([permissions.clone(), vec![permit("two", Read, "x", "\0")]].concat());
+        apply_all(&mut store, ["b", "c", "dd", "x", "y", extra].map(|key| as_root(leased(key, 1))).into());
+        assert_eq!(store.view().may(&ann, Operation::ReadLease(1)).is_ok(), allowed, "{extra:?}");
+    }
+}
+
+#[test]
 fn checking_the_keys_of_a_large_lease_is_not_cheap() {
     let (mut store, _) = protected(vec![grant(1, 60), grant(2, 60)]);
     apply_all(&mut store, (0..40).map(|key| as_root(leased(&key.to_string(), 1))).collect());

@@ -1,6 +1,7 @@
 //! Keys live as long as their lease on every member, whichever member receives the renewals.
 
 use client::{Client, Error};
+use futures_util::future::join_all;
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest};
 use rustix::process::Signal;
 use std::sync::Arc;
@@ -200,5 +201,26 @@ mod timed {
     #[tokio::test]
     async fn expires_soon_after_a_change_of_leader() {
         testkit::assert_in_time("the expiry", expire_at_the_next_leader(3).await, seconds(12));
+    }
+}
+
+/// Such lists are built on the blocking pool, in the leader and in a follower.
+#[tokio::test]
+async fn long_lists_of_leases_and_keys_are_complete() {
+    let cluster = Cluster::start("lease-lists", 3, &[]).await;
+    let leader = cluster.leader().await;
+    let client = cluster.members[leader].client();
+    let (ids, key): (Vec<i64>, _) = ((1..=5_000).collect(), |id| format!("a/key/of/the/first/lease/{id:05}"));
+    for ids in ids.chunks(500) {
+        join_all(ids.iter().map(|id| grant(&client, *id, 600))).await;
+        join_all(ids.iter().map(async |id| put(&client, &key(*id), 1).await)).await;
+    }
+    for member in [leader, cluster.others(leader)[0]] {
+        let client = cluster.members[member].client();
+        let found = client.lease_time_to_live(LeaseTimeToLiveRequest { id: 1, keys: true }).await.expect("the keys");
+        assert!(found.keys.iter().cloned().eq(ids.iter().map(|id| key(*id))), "{} keys", found.keys.len());
+        let mut listed: Vec<i64> = client.lease_list().await.expect("a list").leases.iter().map(|of| of.id).collect();
+        listed.sort_unstable();
+        assert_eq!(listed, ids);
     }
 }
