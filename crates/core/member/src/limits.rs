@@ -72,7 +72,7 @@ pub const fn retained_bytes(data_bytes: u64) -> u64 {
 /// How long a leader retains entries for a member that acknowledges none. This covers installing a snapshot.
 pub const RETAIN_MS: u32 = 300_000;
 
-/// That time is granted once more for each this many bytes of data, which a slow disk installs within it.
+/// That time grows by [`RETAIN_MS`] for every this many bytes of data. A slow disk installs them within it.
 pub const RETAIN_STEP_BYTES: u64 = 4 << 30;
 
 /// Responses in flight to one watch stream. Beyond this its watches fall behind and catch up from history (etcd: 128).

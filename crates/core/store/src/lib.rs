@@ -40,6 +40,7 @@ mod apply;
 mod batch;
 mod command;
 mod compact;
+mod counts;
 mod entry;
 mod event;
 mod hashes;

@@ -136,7 +136,7 @@ impl<D: Disk> LongRange<D> {
         }
     }
 
-    /// The next piece of the response message. It exceeds `bytes` by about one KeyValue at most. `None` after the last piece.
+    /// The next piece of the response message. It exceeds `bytes` by about one KeyValue at most. `None` after the last.
     ///
     /// # Errors
     /// If the disk cannot be read, or its content differs from what was measured.
@@ -172,10 +172,8 @@ impl<D: Disk> LongRange<D> {
         let mut kvs: Vec<Bytes> = Vec::new();
         let mut length = 0;
         while length < bytes
-            && let Rest::Sorted(hits) = &mut self.rest
-            && let Some(hit) = hits.next()
+            && let Some(kv) = self.next_sorted_kv(&view.context())?
         {
-            let kv = self.sorted_kv(&view.context(), &hit)?;
             length += kv.len();
             kvs.push(kv);
         }
@@ -245,7 +243,7 @@ impl<D: Disk> LongRange<D> {
         Ok(())
     }
 
-    /// Writes at least one KeyValue, and more until the piece has about `bytes`. Returns true if none are left.
+    /// Writes KeyValues until the piece has about `bytes`. Returns true if none are left.
     fn write_kvs(
         &mut self,
         context: &ReadContext<'_, D::File>,
@@ -255,8 +253,13 @@ impl<D: Disk> LongRange<D> {
         let (mut left, last_key) = match &mut self.rest {
             Rest::Keys(left, last_key) => (*left, last_key.take()),
             Rest::Sorted(_) => {
-                self.next_sorted(bytes)?.iter().for_each(|kv| put_bytes(KVS, kv, piece));
-                return Ok(self.held_bytes() == 0);
+                while let Some(kv) = self.next_sorted_kv(context)? {
+                    put_bytes(KVS, &kv, piece);
+                    if piece.len() >= bytes {
+                        return Ok(false);
+                    }
+                }
+                return Ok(true);
             }
         };
         let back = self.options.back;
@@ -296,6 +299,11 @@ impl<D: Disk> LongRange<D> {
         }
         self.rest = Rest::Keys(left, last);
         Ok(left == 0)
+    }
+
+    fn next_sorted_kv(&mut self, context: &ReadContext<'_, D::File>) -> Result<Option<Bytes>, Fault> {
+        let Rest::Sorted(hits) = &mut self.rest else { return Ok(None) };
+        hits.next().map(|hit| self.sorted_kv(context, &hit)).transpose()
     }
 
     fn sorted_kv(&self, context: &ReadContext<'_, D::File>, hit: &Sorted) -> Result<Bytes, Fault> {

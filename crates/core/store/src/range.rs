@@ -2,7 +2,8 @@
 //!
 //! It selects the keys at the requested revision, then filters by revision, sorts and applies the limit. Values are
 //! read last, and only for returned keys. Without filters or sorting, the limit ends the walk early. The count ignores
-//! the filters and the limit. It takes logarithmic time, and one step for each key that has changed since.
+//! the filters and the limit. It takes logarithmic time, and one step for each key that has changed since. The pages of
+//! a list share these steps (`counts`).
 
 use std::ops::ControlFlow;
 
@@ -189,14 +190,18 @@ pub(crate) fn part<F: DiskFile>(
 
 /// How many keys of the range existed at main revision `at`.
 pub(crate) fn count<F: DiskFile>(context: &ReadContext<'_, F>, keys: KeyRange<'_>, at: i64) -> i64 {
-    let mut count = context.keys.count_live(keys) as i64;
-    if at < context.revision {
+    if at >= context.revision {
+        return context.keys.count_live(keys) as i64;
+    }
+    let count = |keys: KeyRange<'_>| {
+        let mut count = context.keys.count_live(keys) as i64;
         let mut changed = context.keys.scan(keys).changed_after(at);
         while let Some((_, head)) = changed.next() {
             count += i64::from(context.existed_at(&head, at)) - i64::from(!head.is_tombstone());
         }
-    }
-    count
+        count
+    };
+    context.counts.map_or_else(|| count(keys), |counts| counts.of(context.keys, keys, at, count))
 }
 
 /// The live key in a range with the highest create revision below `before`, and that revision. Reads no record.

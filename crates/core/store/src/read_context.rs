@@ -7,6 +7,7 @@ use bytes::Bytes;
 use disk::DiskFile;
 
 use crate::batch::Batch;
+use crate::counts::Counts;
 use crate::fault::Fault;
 use crate::keys::{Head, Keys, Location};
 use crate::revision::Revision;
@@ -21,6 +22,8 @@ pub(crate) struct ReadContext<'a, F> {
     pub(crate) log: &'a Log<F>,
     /// Changes that are not in the log yet.
     pub(crate) batch: Option<&'a Batch>,
+    /// The cache for counts at old revisions, if it may be used.
+    pub(crate) counts: Option<&'a Counts>,
     /// The main revision of the newest visible change.
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
@@ -62,6 +65,7 @@ impl<F> OwnedReadContext<F> {
             keys: &self.keys,
             log: &self.log,
             batch: None,
+            counts: None,
             revision: self.revision,
             compacted: self.compacted,
         }
@@ -98,6 +102,14 @@ impl Version {
     /// Bytes of its record.
     pub(crate) fn size_bytes(&self) -> usize {
         self.location.size_bytes as usize
+    }
+}
+
+impl<'a, F> ReadContext<'a, F> {
+    /// The context of a state whose changes are all in `log`.
+    pub(crate) fn new(state: &'a State, log: &'a Log<F>) -> ReadContext<'a, F> {
+        let State { ref keys, ref counts, revision, compacted, .. } = *state;
+        ReadContext { keys, log, batch: None, counts: Some(counts), revision, compacted }
     }
 }
 
@@ -153,7 +165,7 @@ impl<F: DiskFile> ReadContext<'_, F> {
         Ok(self.log.require(version.modified)?.entry.kv_bytes())
     }
 
-    /// Appends the KeyValues of such versions as fields of a message.
+    /// Appends the KeyValues of versions as fields of a message. They must be in the log, and not in the batch.
     pub(crate) fn put_kvs<'v>(
         &self,
         field: u32,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::alarm::Alarms;
 use crate::auth::Auth;
 use crate::chain::{Chain, Link};
+use crate::counts::Counts;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
 use crate::lease::Leases;
@@ -32,6 +33,8 @@ pub(crate) struct State {
     pub(crate) chain: Chain,
     /// Not replicated or stored: it covers only the snapshot and the entries since the store was opened.
     pub(crate) etcd_v2_keys: Arc<V2Keys>,
+    /// Not replicated or stored: a cache that the views of one history share.
+    pub(crate) counts: Counts,
 }
 
 impl State {
@@ -60,6 +63,7 @@ impl State {
             term: 0,
             chain: Chain::default(),
             etcd_v2_keys: Arc::default(),
+            counts: Counts::default(),
         }
     }
 }

@@ -127,8 +127,7 @@ impl<D: Disk> View<D> {
     }
 
     pub(crate) fn context(&self) -> ReadContext<'_, D::File> {
-        let Inner { state, log, .. } = &*self.inner;
-        ReadContext { keys: &state.keys, log, batch: None, revision: state.revision, compacted: state.compacted }
+        ReadContext::new(&self.inner.state, &self.inner.log)
     }
 
     /// The last entry applied.

@@ -24,16 +24,18 @@ impl<D: Disk> View<D> {
     /// An upper bound for the work of a range request.
     pub fn range_work(&self, request: &RangeRequest) -> usize {
         let (context, keys) = (self.context(), KeyRange::from_wire(&request.key, &request.range_end));
-        let options = match Options::of(&context, request) {
-            Ok(options) if !matches!(keys, KeyRange::One(_)) => options,
-            _ => return 1,
-        };
-        let per_key = if options.target == SortTarget::Value { VALUE_WORK } else { 1 };
-        if options.at < context.revision {
+        let Ok(options) = Options::of(&context, request) else { return 1 };
+        let is_old = options.at < context.revision;
+        let per_key = if reads_more_than_it_returns(request, &options, is_old) { VALUE_WORK } else { 1 };
+        match keys {
+            KeyRange::One(_) => per_key,
             // Every key may have changed since, or have been deleted.
-            return context.keys.count(keys).saturating_mul(per_key + SEARCH_WORK);
+            _ if is_old => context.keys.count(keys).saturating_mul(per_key + SEARCH_WORK),
+            _ if request.count_only => 1,
+            // This scan visits deleted keys too.
+            _ if request.min_mod_revision > 0 => context.keys.count(keys).saturating_mul(per_key),
+            _ => self.count(keys).min(options.fetch_limit).saturating_mul(per_key),
         }
-        if request.count_only { 1 } else { self.count(keys).min(options.fetch_limit).saturating_mul(per_key) }
     }
 
     /// An upper bound for the work of the compares and reads of a txn, in both branches.
@@ -65,4 +67,13 @@ impl<D: Disk> View<D> {
             keys => self.count(keys).saturating_mul(if reads { VALUE_WORK } else { 1 }),
         }
     }
+}
+
+/// Whether a range may read values that are not in its response. Only the records of old versions have their create
+/// revision and version number.
+fn reads_more_than_it_returns(request: &RangeRequest, options: &Options, is_old: bool) -> bool {
+    let by_numbers = matches!(options.target, SortTarget::Create | SortTarget::Version)
+        || request.min_create_revision != 0
+        || request.max_create_revision != 0;
+    options.target == SortTarget::Value || (is_old && by_numbers) || (request.keys_only && (is_old || !options.by_key))
 }

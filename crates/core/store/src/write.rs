@@ -50,6 +50,7 @@ impl<'a, F: DiskFile> Write<'a, F> {
     /// The current state, including the changes so far.
     pub(crate) fn context(&self) -> ReadContext<'_, F> {
         ReadContext {
+            counts: None,
             keys: &self.state.keys,
             log: self.log,
             batch: Some(self.batch),

@@ -10,7 +10,7 @@
 //! `item` documents the byte layout. The crate `disk` handles frames, segments and torn writes.
 //!
 //! Memory holds one location per key (the key tree), a few bytes per record (`record_index`), and the newest frame
-//! bodies. Any version of a key takes at most one read. Finding an old one takes a logarithmic number of steps in memory.
+//! bodies. Any version of a key takes at most one read. The search for an old one is logarithmic, and in memory.
 //!
 //! This module encodes, finds and verifies records. `storage` writes them.
 

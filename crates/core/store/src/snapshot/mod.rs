@@ -70,7 +70,20 @@ pub(crate) fn state(
     }
     Arc::make_mut(&mut roster).set_conf_state(conf_state);
     let (keys, chain) = (Keys::new(), Chain::default());
-    State { keys, leases, roster, alarms, auth, revision, compacted, applied, term, chain, etcd_v2_keys }
+    State {
+        keys,
+        leases,
+        roster,
+        alarms,
+        auth,
+        revision,
+        compacted,
+        applied,
+        term,
+        chain,
+        etcd_v2_keys,
+        ..State::new()
+    }
 }
 
 /// Raft's configuration in a received snapshot whose message is lost.

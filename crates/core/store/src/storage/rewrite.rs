@@ -57,8 +57,7 @@ impl<D: Disk> Sweep<D> {
     /// copied.
     pub(crate) fn step(&mut self, log: &Log<D::File>, state: &State, budget_bytes: u64) -> Result<(u64, bool), Fault> {
         let mut left = budget_bytes;
-        let context =
-            ReadContext { keys: &state.keys, log, batch: None, revision: state.revision, compacted: state.compacted };
+        let context = ReadContext::new(state, log);
         while !self.is_copied && left > 0 {
             let Some(found) = self.walk.next().filter(|found| found.segment <= self.last) else {
                 self.is_copied = true;

@@ -153,6 +153,8 @@ fn damage_that_a_start_does_not_read_is_found_by_a_read_and_by_a_scrub() {
     let store = Store::open(disk.clone(), DIR, settings()).unwrap();
     let read = store.view().range(&range_request("k", "l", 0)).unwrap_err().to_string();
     assert!(read.contains(&damaged), "{read}");
+    let shared = store.view().range_within(&range_request("k", "l", 0), &Default::default(), usize::MAX);
+    assert_eq!(shared.unwrap_err().to_string(), read, "records that share a read are verified too");
     let strict = Store::open(disk::Overlay::new(disk.clone()), DIR, Settings { reads_index: false, ..settings() });
     assert!(strict.is_err(), "tools read everything");
     let found = scrub(&store, &disk).unwrap_err().to_string();

@@ -34,6 +34,8 @@ fn read_history(view: &View<SimDisk>) -> Vec<(String, Result<String, String>)> {
             let value = view.kv_at(key.as_bytes(), at).map(|kv| format!("{kv:?}")).map_err(|fault| fault.to_string());
             reads.push((format!("{key} at {at}"), value));
         }
+        let list = view.range_within(&range_request("k", "l", at), &Default::default(), usize::MAX);
+        reads.push((format!("list at {at}"), list.map(|list| format!("{list:?}")).map_err(|error| error.to_string())));
         let events: Result<Vec<_>, _> = view.history(at, at + 9).collect();
         reads.push((
             format!("history from {at}"),

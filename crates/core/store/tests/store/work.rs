@@ -135,8 +135,27 @@ fn the_work_of_a_request_counts_searches_and_compares() {
     assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, sort_target: 2, sort_order: 1, ..list.clone() }), 300);
     assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, revision: 301, ..list.clone() }), 1_500);
     assert_eq!(view.range_work(&range_request("k0001", "", 5)), 1);
+    let (old, keys_only) = (range_request("k0000", "k0002", 301), true);
+    for reads_values in [
+        pb::RangeRequest { keys_only, ..old.clone() },
+        pb::RangeRequest { sort_target: 1, limit: 1, ..old.clone() },
+        pb::RangeRequest { max_create_revision: 1, ..old.clone() },
+        pb::RangeRequest { keys_only, sort_target: 3, revision: 0, ..old },
+        pb::RangeRequest { keys_only, ..range_request("k0001", "", 5) },
+    ] {
+        assert!(view.range_work(&reads_values) >= 256, "{reads_values:?}");
+    }
     let compare = pb::Compare { key: list.key, range_end: list.range_end, ..Default::default() };
     assert_eq!(view.txn_work(&pb::TxnRequest { compare: vec![compare; 2], ..Default::default() }), 600);
+}
+
+#[test]
+fn the_work_of_a_filter_by_revision_counts_deleted_keys() {
+    let mut store = filled(&disk(), 300, 1);
+    apply(&mut store, delete("k", "l")).unwrap();
+    let list = range_request("k", "l", 0);
+    assert_eq!(store.view().range_work(&list), 0);
+    assert_eq!(store.view().range_work(&pb::RangeRequest { min_mod_revision: 1, ..list }), 300);
 }
 
 #[test]
@@ -184,5 +203,23 @@ fn a_list_at_an_old_revision_finds_the_version_of_each_key() {
     for at in [65_700, deleted - 1, deleted, deleted + 1_000, deleted + 5_000] {
         let versions = (64_000..67_000).filter_map(|number| view.kv_at(key(number).as_bytes(), at).unwrap());
         assert_eq!(view.range(&range_request(&key(64_000), "l", at)).unwrap().kvs, versions.collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn the_pages_of_a_list_have_the_counts_of_its_revision_while_keys_change() {
+    let mut store = filled(&disk(), 2_000, 1);
+    let at = store.view().revision();
+    for first in (0..2_000).step_by(100) {
+        let (deleted, created) = (format!("k{:04}", first * 7 % 1_999), format!("k{:04}+", first * 13 % 1_999));
+        apply_all(&mut store, vec![delete(&deleted, ""), put(&created, "")]);
+        let count = |end, at| {
+            let page = pb::RangeRequest { limit: 100, ..range_request(&format!("k{first:04}"), end, at) };
+            store.view().range(&page).unwrap().count
+        };
+        assert_eq!(
+            [count("l", at), count("\0", at), count("l", at - 1)],
+            [2_000 - first, 2_000 - first, 1_999 - first]
+        );
     }
 }
