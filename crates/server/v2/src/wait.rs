@@ -19,7 +19,7 @@ use store::auth::Caller;
 use store::keys::KeyRange;
 use v2keys::{Action, Path};
 
-/// A search of more revisions than this begins at the first change of a covered key.
+/// After this many revisions without a result, a search continues at the next change of a covered key.
 const UNSKIPPED_REVISIONS_MAX: i64 = 16;
 /// That change is not looked up if there are more changes than this.
 const LOOKED_UP_CHANGES_MAX: usize = 256;
@@ -171,9 +171,14 @@ impl Waiter {
             }
             let (filter, next, last, started) = (self.filter.clone(), self.next, self.last, self.started);
             let search = move || {
-                let from = if last - next > UNSKIPPED_REVISIONS_MAX { filter.skip(&who.view, next) } else { next };
-                let upto = last.min(from + SEARCH_REVISIONS_MAX);
-                (upto, (from <= upto).then(|| filter.search(&who, from..=upto, started)).flatten())
+                let search_from = |from: i64, revisions: i64| {
+                    let upto = last.min(from + revisions);
+                    (upto, (from <= upto).then(|| filter.search(&who, from..=upto, started)).flatten())
+                };
+                match search_from(next, UNSKIPPED_REVISIONS_MAX) {
+                    (upto, None) if upto < last => search_from(filter.skip(&who.view, upto + 1), SEARCH_REVISIONS_MAX),
+                    near => near,
+                }
             };
             // Revisions of other keys can be large.
             let (upto, found) = net::blocking_if(last > next, search).await;

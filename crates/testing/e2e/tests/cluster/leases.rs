@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use testkit::{Cluster, ELECTIONS};
+use testkit::{Cluster, ELECTIONS, until};
 
 /// The shortest TTL in a cluster with a stable leader, in seconds.
 const TTL: i64 = 8;
@@ -219,7 +219,10 @@ async fn long_lists_of_leases_and_keys_are_complete() {
         let client = cluster.members[member].client();
         let found = client.lease_time_to_live(LeaseTimeToLiveRequest { id: 1, keys: true }).await.expect("the keys");
         assert!(found.keys.iter().cloned().eq(ids.iter().map(|id| key(*id))), "{} keys", found.keys.len());
-        let mut listed: Vec<i64> = client.lease_list().await.expect("a list").leases.iter().map(|of| of.id).collect();
+        // The list is local, and a follower may lag.
+        let complete =
+            async || Some(client.lease_list().await.expect("a list").leases).filter(|all| all.len() >= 5_000);
+        let mut listed: Vec<i64> = until("all leases are listed", complete).await.iter().map(|of| of.id).collect();
         listed.sort_unstable();
         assert_eq!(listed, ids);
     }

@@ -57,11 +57,15 @@ async fn a_wait_from_an_old_index_skips_the_changes_of_other_keys() {
         }
         succeed(port, line).await;
     }
+    // These changes are too many to look up.
+    for _ in 0..300 {
+        succeed(port, "PUT /last").await;
+    }
     for (query, expected) in [
         ("/d/e/f?", &["set /d/e/f", "delete /d"][..]),
         ("/d?recursive=true&", &["set /d/e/f", "set /d/g", "delete /d"]),
         ("/d/never?", &["delete /d"]),
-        ("/last?", &["set /last"]),
+        ("/last?", &["set /last"; 301]),
     ] {
         let mut events = wait(port, &format!("{query}wait=true&stream=true&waitIndex=1")).await;
         for expected in expected {
