@@ -1,4 +1,4 @@
-//! Remembers the counts of recent ranges at old revisions, so that paging takes linear time.
+//! Remembers the counts of recent ranges at old revisions, so that paging in ascending order takes linear time.
 //!
 //! Each page has the number of keys from its start to the end of the list. At an old revision, counting takes a step
 //! for each key that has changed since. History does not change, so the count of a page is that of the previous page,

@@ -3,7 +3,7 @@
 //! It selects the keys at the requested revision, then filters by revision, sorts and applies the limit. Values are
 //! read last, and only for returned keys. Without filters or sorting, the limit ends the walk early. The count ignores
 //! the filters and the limit. It takes logarithmic time, and one step for each key that has changed since. The pages of
-//! a list share these steps (`counts`).
+//! an ascending list share these steps (`counts`).
 
 use std::ops::ControlFlow;
 

@@ -33,12 +33,10 @@ fn reopened(mut store: Store<SimDisk>, disk: &SimDisk) -> (Store<SimDisk>, u64) 
     (store, read_bytes)
 }
 
-fn sweep_all(store: &mut Store<SimDisk>) {
+fn compact_and_sweep(store: &mut Store<SimDisk>) {
     let revision = store.view().revision();
     apply(store, compact(revision)).unwrap();
-    while store.wants_sweep() {
-        store.sweep(1 << 20).unwrap();
-    }
+    sweep_all(store);
 }
 
 #[test]
@@ -60,7 +58,7 @@ fn keys_that_were_deleted_and_swept_since_the_index_file_stay_deleted() {
         }
         // Only a segment that is rewritten loses its deletions, and only after all before it.
         apply(&mut store, delete("k100", "k190")).unwrap();
-        sweep_all(&mut store);
+        compact_and_sweep(&mut store);
         assert_eq!(store.view().count(store::keys::KeyRange::ALL), 11, "round {round}");
     }
     let (store, _) = reopened(store, &disk);
@@ -143,7 +141,7 @@ fn damage_that_a_start_does_not_read_is_found_by_a_read_and_by_a_scrub() {
     let disk = disk();
     let mut store = indexed(&disk);
     apply(&mut store, delete("k100", "k150")).unwrap();
-    sweep_all(&mut store);
+    compact_and_sweep(&mut store);
     assert_eq!(scrub(&store, &disk).unwrap(), store.stats().segments - 1, "rewritten segments pass too");
     store.sync().unwrap();
     drop(store);
@@ -172,9 +170,7 @@ fn a_segment_that_was_rewritten_without_a_compaction_passes_the_scrub() {
         apply(&mut store, put(&format!("k{at:03}"), "v")).unwrap();
     }
     store.begin_defragmentation();
-    while store.wants_sweep() {
-        store.sweep(1 << 20).unwrap();
-    }
+    sweep_all(&mut store);
     assert!(store.stats().segments_swept > 0);
     assert_eq!(scrub(&store, &disk).unwrap(), store.stats().segments - 1);
 }

@@ -17,16 +17,6 @@ fn new_store() -> Store<disk::SimDisk> {
     Store::create(disk(), "revisions", settings()).unwrap()
 }
 
-fn sweep_all(store: &mut Store<disk::SimDisk>) {
-    for _ in 0..1000 {
-        if !store.wants_sweep() {
-            return;
-        }
-        store.sweep(10_000).unwrap();
-    }
-    panic!("sweeping does not finish: {:?}", store.stats());
-}
-
 fn alarm(action: pb::alarm_request::AlarmAction, member_id: u64, kind: AlarmKind) -> pb::InternalRaftRequest {
     let alarm = pb::AlarmRequest { action: action.into(), member_id, alarm: kind.0 };
     pb::InternalRaftRequest { alarm: Some(alarm), ..request() }

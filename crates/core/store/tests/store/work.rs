@@ -94,9 +94,7 @@ fn a_record_that_a_sweep_has_moved_takes_one_read() {
     apply_all(&mut store, (0..1_000).filter(|at| at % 10 > 0).map(|at| delete(&format!("k{at:04}"), "")).collect());
     let revision = store.view().revision();
     apply(&mut store, compact(revision)).unwrap();
-    while store.wants_sweep() {
-        store.sweep(1 << 20).unwrap();
-    }
+    sweep_all(&mut store);
     assert!(store.stats().segments_swept > 0);
     let before = disk.stats();
     assert_eq!(store.view().range(&range_request("k", "l", 0)).unwrap().kvs.len(), 100);
@@ -213,6 +211,10 @@ fn the_pages_of_a_list_have_the_counts_of_its_revision_while_keys_change() {
     for first in (0..2_000).step_by(100) {
         let (deleted, created) = (format!("k{:04}", first * 7 % 1_999), format!("k{:04}+", first * 13 % 1_999));
         apply_all(&mut store, vec![delete(&deleted, ""), put(&created, "")]);
+        if first == 1_000 {
+            apply(&mut store, compact(at - 1)).unwrap();
+            sweep_all(&mut store);
+        }
         let count = |end, at| {
             let page = pb::RangeRequest { limit: 100, ..range_request(&format!("k{first:04}"), end, at) };
             store.view().range(&page).unwrap().count

@@ -153,3 +153,14 @@ pub fn image_of<D: disk::Disk>(view: &store::View<D>) -> Vec<u8> {
     assert_eq!(image.len() as u64, plan.size_bytes());
     image
 }
+
+/// Finishes the physical compaction.
+pub fn sweep_all(store: &mut Store<SimDisk>) {
+    for _ in 0..1000 {
+        if !store.wants_sweep() {
+            return;
+        }
+        store.sweep(10_000).unwrap();
+    }
+    panic!("sweeping does not finish: {:?}", store.stats());
+}
