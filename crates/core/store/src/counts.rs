@@ -95,6 +95,7 @@ mod tests {
                 assert_eq!(counts.of(&keys, range, at, count), at * (end - from).max(0));
             }
         }
-        assert!(visited.get() < 2 * 64_000 + 4 * KEYS_MIN, "{} keys were visited", visited.get());
+        // The lists have 64,000 keys. The second one begins with the count of the first, which is then counted again.
+        assert!(visited.get() < 2 * 64_000 + 20_000, "{} keys were visited", visited.get());
     }
 }
