@@ -3,7 +3,7 @@
 //! ```text
 //!   entries ──▶ Store::apply ──▶ one frame of the revision log ──▶ outcomes, events, lease and roster changes
 //!                    │
-//!                    └──▶ Store::view ──▶ View: an immutable snapshot, readable from any thread without a lock
+//!                    └──▶ Store::view ──▶ View: an immutable snapshot, which any thread reads without delaying the writer
 //! ```
 //!
 //! [`Store`] has one owner and is the only thing that changes replicated state, only in [`Store::apply`] and

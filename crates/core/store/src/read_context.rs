@@ -22,7 +22,7 @@ pub(crate) struct ReadContext<'a, F> {
     pub(crate) log: &'a Log<F>,
     /// Changes that are not in the log yet.
     pub(crate) batch: Option<&'a Batch>,
-    /// The cache for counts at old revisions, if it may be used.
+    /// The cache for counts at old revisions. Applying an entry does not use it, and so never waits for its lock.
     pub(crate) counts: Option<&'a Counts>,
     /// The main revision of the newest visible change.
     pub(crate) revision: i64,

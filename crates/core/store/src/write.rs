@@ -50,10 +50,10 @@ impl<'a, F: DiskFile> Write<'a, F> {
     /// The current state, including the changes so far.
     pub(crate) fn context(&self) -> ReadContext<'_, F> {
         ReadContext {
-            counts: None,
             keys: &self.state.keys,
             log: self.log,
             batch: Some(self.batch),
+            counts: None,
             revision: self.revision(),
             compacted: self.state.compacted,
         }

@@ -38,6 +38,7 @@ use std::sync::Arc;
 use proto::raftpb::ConfState;
 
 use crate::chain::{Chain, SnapshotChain};
+use crate::counts::Counts;
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
@@ -69,21 +70,8 @@ pub(crate) fn state(
         etcd_v2_keys = Arc::new(v2_store.keys);
     }
     Arc::make_mut(&mut roster).set_conf_state(conf_state);
-    let (keys, chain) = (Keys::new(), Chain::default());
-    State {
-        keys,
-        leases,
-        roster,
-        alarms,
-        auth,
-        revision,
-        compacted,
-        applied,
-        term,
-        chain,
-        etcd_v2_keys,
-        ..State::new()
-    }
+    let (keys, chain, counts) = (Keys::new(), Chain::default(), Counts::default());
+    State { keys, leases, roster, alarms, auth, revision, compacted, applied, term, chain, etcd_v2_keys, counts }
 }
 
 /// Raft's configuration in a received snapshot whose message is lost.
