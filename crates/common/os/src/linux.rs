@@ -6,14 +6,16 @@ mod usage;
 pub use routes::{default_address, is_routing_table};
 pub use usage::usage;
 
-use rustix::fs::{FallocateFlags, MemfdFlags, SealFlags, fallocate, fcntl_add_seals, memfd_create};
+use rustix::fs::{Advice, FallocateFlags, MemfdFlags, SealFlags, fadvise, fallocate, fcntl_add_seals, memfd_create};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix, sendmsg_addr};
 use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process};
 use rustix::thread::{CapabilitySet, capabilities};
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, IoSliceMut, Write};
 use std::mem::MaybeUninit;
+use std::num::NonZeroU64;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -22,6 +24,17 @@ use std::path::{Path, PathBuf};
 /// Reserves disk space for a file that grows from `present` to `len` bytes.
 pub fn allocate(file: &File, present: u64, len: u64) -> io::Result<()> {
     Ok(fallocate(file, FallocateFlags::empty(), present, len - present)?)
+}
+
+/// Whether reading the byte at `offset` would wait for the device. False if the file system cannot tell.
+pub fn is_uncached(file: &File, offset: u64) -> bool {
+    preadv2(file, &mut [IoSliceMut::new(&mut [0])], offset, ReadWriteFlags::NOWAIT) == Err(Errno::AGAIN)
+}
+
+/// Starts reading bytes into the page cache, and does not wait for them.
+pub fn prefetch(file: &File, offset: u64, len: NonZeroU64) {
+    // This is only advice. The read itself reports errors.
+    let _ = fadvise(file, offset, Some(len), Advice::WillNeed);
 }
 
 /// The path that an open file or directory has now.

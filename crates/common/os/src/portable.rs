@@ -7,6 +7,7 @@ use crate::usage::Usage;
 use std::fs::File;
 use std::io;
 use std::net::IpAddr;
+use std::num::NonZeroU64;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 
@@ -14,6 +15,12 @@ use std::path::{Path, PathBuf};
 pub fn allocate(file: &File, _present: u64, len: u64) -> io::Result<()> {
     file.set_len(len)
 }
+
+pub fn is_uncached(_file: &File, _offset: u64) -> bool {
+    false
+}
+
+pub fn prefetch(_file: &File, _offset: u64, _len: NonZeroU64) {}
 
 pub fn path_of(_file: &File) -> Option<PathBuf> {
     None

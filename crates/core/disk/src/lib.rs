@@ -107,6 +107,14 @@ pub trait DiskFile: Send + Sync + 'static {
         read_to_zeroed(self, offset, len, out)
     }
 
+    /// Whether a read at `offset` is known to wait for the device.
+    fn is_uncached(&self, _offset: u64) -> bool {
+        false
+    }
+
+    /// Announces a read, so that the device can serve several at once. This is only an optimization.
+    fn prefetch(&self, _offset: u64, _len: u64) {}
+
     /// Writes the parts one after the other from `offset` on, in one call to the operating system. Writing beyond the
     /// end fills the gap with zeros. After an error any part of the bytes may have been written.
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()>;

@@ -10,6 +10,7 @@ mod directory;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, RwLock};
@@ -335,6 +336,16 @@ impl DiskFile for OsFile {
             }
         }
         crate::read_to_zeroed(self, offset, len, out)
+    }
+
+    fn is_uncached(&self, offset: u64) -> bool {
+        os::is_uncached(&self.open.file, offset)
+    }
+
+    fn prefetch(&self, offset: u64, len: u64) {
+        if let Some(len) = NonZeroU64::new(len) {
+            os::prefetch(&self.open.file, offset, len);
+        }
     }
 
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()> {

@@ -1,8 +1,8 @@
-//! Remembers the counts of recent ranges at old revisions, so that paging in ascending order takes linear time.
+//! Remembers the counts of recent ranges at old revisions, so that paging takes linear time.
 //!
 //! Each page has the number of keys from its start to the end of the list. At an old revision, counting takes a step
 //! for each key that has changed since. History does not change, so the count of a page is that of the previous page,
-//! minus the keys between their starts.
+//! minus the keys between their starts. In a descending list, the end moves instead of the start.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,6 +25,19 @@ struct Counted {
     count: i64,
 }
 
+impl Counted {
+    /// The rest of this range, if a range with these bounds is its first or its last part.
+    fn beyond<'a>(&'a self, from: &'a [u8], end: Option<&'a [u8]>) -> Option<KeyRange<'a>> {
+        match (end, self.end.as_deref()) {
+            (end, own) if end == own && *self.from <= *from => Some(KeyRange::Span { from: &self.from, end: from }),
+            _ if *self.from != *from => None,
+            (Some(end), None) => Some(KeyRange::From(end)),
+            (Some(end), Some(own)) if end < own => Some(KeyRange::Span { from: end, end: own }),
+            _ => None,
+        }
+    }
+}
+
 /// Recent counts, oldest first. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts(Arc<Mutex<VecDeque<Counted>>>);
@@ -41,8 +54,8 @@ impl Counts {
         if size < KEYS_MIN || from.len() + end.map_or(0, <[u8]>::len) > BOUNDS_BYTES_MAX {
             return count(range);
         }
-        let from_earlier = self.take(at, from, end).and_then(|earlier| {
-            let between = KeyRange::Span { from: &earlier.from, end: from };
+        let from_earlier = self.take(keys, at, from, end).and_then(|earlier| {
+            let between = earlier.beyond(from, end)?;
             (keys.count(between) < size).then(|| earlier.count - count(between))
         });
         let count = from_earlier.unwrap_or_else(|| count(range));
@@ -54,12 +67,12 @@ impl Counts {
         count
     }
 
-    /// Removes the count of the same list that starts closest before `from`, or at it.
-    fn take(&self, at: i64, from: &[u8], end: Option<&[u8]>) -> Option<Counted> {
+    /// Removes the count of the same list that has the fewest keys beyond these bounds.
+    fn take(&self, keys: &Keys, at: i64, from: &[u8], end: Option<&[u8]>) -> Option<Counted> {
         let mut recent = self.lock();
-        let precedes = |counted: &Counted| counted.at == at && counted.end.as_deref() == end && *counted.from <= *from;
-        let earlier = recent.iter().enumerate().filter(|(_, counted)| precedes(counted));
-        let (position, _) = earlier.max_by_key(|(_, counted)| &counted.from)?;
+        let same_revision = recent.iter().enumerate().filter(|(_, counted)| counted.at == at);
+        let earlier = same_revision.filter_map(|(position, counted)| Some((position, counted.beyond(from, end)?)));
+        let (position, _) = earlier.min_by_key(|(_, between)| keys.count(*between))?;
         recent.remove(position)
     }
 
@@ -76,12 +89,33 @@ mod tests {
     use crate::keys::{Head, Location};
     use crate::revision::Revision;
 
-    #[test]
-    fn lists_that_are_paged_at_once_visit_each_key_about_twice() {
+    fn key(number: i64) -> Vec<u8> {
+        format!("{number:06}").into_bytes()
+    }
+
+    fn keys() -> Keys {
         let location = Location { segment: 0, offset: 0, size_bytes: 0 };
         let head = Head { modified: Revision::default(), created: 1, version: 1, location };
-        let key = |number: i64| format!("{number:06}").into_bytes();
-        let (keys, counts) = (Keys::bulk((0..20_000).map(|number| (key(number), head))), Counts::default());
+        Keys::bulk((0..20_000).map(|number| (key(number), head)))
+    }
+
+    #[test]
+    fn a_descending_list_visits_each_key_about_twice() {
+        let (keys, counts, visited) = (keys(), Counts::default(), Cell::new(0));
+        let count = |range: KeyRange<'_>| {
+            visited.set(visited.get() + keys.count(range));
+            keys.count(range) as i64
+        };
+        assert_eq!(counts.of(&keys, KeyRange::From(&key(50)), 1, count), 19_950);
+        for end in (1..200).rev().map(|page| page * 100) {
+            assert_eq!(counts.of(&keys, KeyRange::Span { from: &key(50), end: &key(end) }, 1, count), end - 50);
+        }
+        assert!(visited.get() < 41_000, "{} keys were visited", visited.get());
+    }
+
+    #[test]
+    fn lists_that_are_paged_at_once_visit_each_key_about_twice() {
+        let (keys, counts) = (keys(), Counts::default());
         let visited = Cell::new(0);
         for page in 0..200 {
             // At revision `at`, each key counts `at` times.

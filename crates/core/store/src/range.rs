@@ -3,7 +3,7 @@
 //! It selects the keys at the requested revision, then filters by revision, sorts and applies the limit. Values are
 //! read last, and only for returned keys. Without filters or sorting, the limit ends the walk early. The count ignores
 //! the filters and the limit. It takes logarithmic time, and one step for each key that has changed since. The pages of
-//! an ascending list share these steps (`counts`).
+//! a list share these steps (`counts`).
 
 use std::ops::ControlFlow;
 
@@ -173,17 +173,27 @@ pub(crate) fn part<F: DiskFile>(
 ) -> Result<RangePart, ReadError> {
     let at = read_revision(context, request)?;
     let mut part = RangePart::default();
-    let mut bytes = 0;
+    let (mut keys, mut bytes, mut unread) = (0, 0, Vec::new());
     let mut scan = context.keys.scan(KeyRange::from_wire(from, &request.range_end)).live_at(at);
     while let Some((key, head)) = scan.next() {
-        if part.kvs.len() >= keys_max || bytes >= bytes_max {
+        if keys >= keys_max || bytes >= bytes_max {
             part.rest = Some(Bytes::copy_from_slice(key));
             break;
         }
         let Some(version) = context.version_at(&head, at) else { continue };
-        let kv = if request.keys_only { bare(context, key, version)?.encode() } else { context.read(&version)?.kv() };
-        bytes += kv.len();
-        part.kvs.push(kv);
+        keys += 1;
+        if request.keys_only {
+            let kv = bare(context, key, version)?.encode();
+            bytes += kv.len();
+            part.kvs.push(kv);
+        } else {
+            bytes += version.size_bytes();
+            unread.push(version);
+        }
+    }
+    context.prefetch(unread.iter());
+    for version in &unread {
+        part.kvs.push(context.read(version)?.kv());
     }
     Ok(part)
 }

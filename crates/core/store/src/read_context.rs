@@ -165,13 +165,19 @@ impl<F: DiskFile> ReadContext<'_, F> {
         Ok(self.log.require(version.modified)?.entry.kv_bytes())
     }
 
+    /// Prepares to read the records of many versions. See [`Log::prefetch`].
+    pub(crate) fn prefetch<'v>(&self, versions: impl ExactSizeIterator<Item = &'v Version> + Clone) {
+        self.log.prefetch(versions.map(|version| (version.location, version.modified)));
+    }
+
     /// Appends the KeyValues of versions as fields of a message. They must be in the log, and not in the batch.
     pub(crate) fn put_kvs<'v>(
         &self,
         field: u32,
-        versions: impl ExactSizeIterator<Item = &'v Version>,
+        versions: impl ExactSizeIterator<Item = &'v Version> + Clone,
         out: &mut Vec<u8>,
     ) -> Result<(), Fault> {
+        self.prefetch(versions.clone());
         self.log.put_kvs(field, versions.map(|version| (version.location, version.modified)), out)
     }
 

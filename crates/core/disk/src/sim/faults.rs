@@ -35,6 +35,8 @@ pub struct SimStats {
     pub reads: u64,
     /// The bytes that they returned.
     pub read_bytes: u64,
+    /// The bytes of announced reads. The simulated disk has no cache.
+    pub prefetched_bytes: u64,
     /// Reads that failed.
     pub read_errors: u64,
     /// Writes that failed.

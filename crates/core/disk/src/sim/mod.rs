@@ -313,6 +313,16 @@ impl DiskFile for SimFile {
         Ok(count)
     }
 
+    fn is_uncached(&self, _offset: u64) -> bool {
+        true
+    }
+
+    fn prefetch(&self, _offset: u64, len: u64) {
+        if let Ok(mut state) = self.locked() {
+            state.stats.prefetched_bytes += len;
+        }
+    }
+
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()> {
         let mut state = self.locked()?;
         self.check_writable()?;

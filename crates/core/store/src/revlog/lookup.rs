@@ -18,6 +18,11 @@ use crate::revision::Revision;
 /// The most keys that [`Log::newest_at_each`] searches together.
 pub(crate) const SEARCHES_MAX: usize = 1 << 10;
 
+/// [`Log::prefetch`] tests the page cache for one of this many records.
+const RECORDS_PER_PROBE: usize = 8;
+/// The most records that it tests.
+const PROBES_MAX: usize = 8;
+
 /// A record and its place in the log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Found {
@@ -129,6 +134,21 @@ impl<F: DiskFile> Log<F> {
         let (segment, _) = self.segment_of(revision);
         let has_moved = segment.id != location.segment;
         Ok(Source::File(segment, if has_moved { self.require(revision)?.entry.offset.into() } else { offset }))
+    }
+
+    /// Announces the reads of these records if a sample of them is not in the page cache. The device then serves them in
+    /// parallel.
+    pub(crate) fn prefetch(&self, records: impl ExactSizeIterator<Item = (Location, Revision)> + Clone) {
+        let in_file = |(location, revision): (Location, Revision)| match self.source(location, revision) {
+            Ok(Source::File(segment, offset)) => Some((&segment.file, offset, location.size_bytes)),
+            // The read reports an error.
+            Ok(Source::Resident(..)) | Err(_) => None,
+        };
+        let step = (records.len() / PROBES_MAX).max(RECORDS_PER_PROBE);
+        let mut sample = records.clone().skip(step - 1).step_by(step).filter_map(in_file);
+        if sample.any(|(file, offset, _)| file.is_uncached(offset)) {
+            records.filter_map(in_file).for_each(|(file, offset, size)| file.prefetch(offset, size.into()));
+        }
     }
 
     /// The record of `revision`, which was written at `location`.

@@ -70,6 +70,23 @@ fn small_records_share_a_read_unless_they_are_far_apart() {
 }
 
 #[test]
+fn a_list_announces_its_reads_and_a_get_does_not() {
+    let disk = disk();
+    let (view, header, list) = (filled(&disk, 1_000, 1).view(), Header::default(), range_request("k0100", "k0300", 0));
+    let announced = |work: &dyn Fn()| {
+        let before = disk.stats().prefetched_bytes;
+        work();
+        disk.stats().prefetched_bytes - before
+    };
+    let bytes = announced(&|| drop(view.range_within(&list, &header, usize::MAX).unwrap()));
+    assert!((200 * 100..200 * 150).contains(&bytes), "{bytes} bytes");
+    assert_eq!(announced(&|| drop(view.long_range(&list).unwrap().next_piece(&header, 1 << 20).unwrap())), bytes);
+    assert_eq!(announced(&|| drop(view.range_part(&list, b"k0100", 500, 1 << 20).unwrap())), bytes);
+    let get = range_request("k0100", "", 0);
+    assert_eq!(announced(&|| drop(view.range_within(&get, &header, usize::MAX).unwrap())), 0);
+}
+
+#[test]
 fn large_values_are_read_into_their_place_in_a_response() {
     let disk = disk();
     let mut store = filled(&disk, 1, 1);
