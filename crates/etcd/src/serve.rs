@@ -119,6 +119,9 @@ async fn run_member(
     if let Some((file, offset)) = &opened.torn_tail {
         tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
     }
+    if opened.store.stats().is_index_discarded {
+        tracing::warn!("the index file was damaged or outdated; all segments were read instead, and no data is lost");
+    }
     signals.enable_graceful_shutdown();
     lifecycle_log::starting(config, commit, &settings, is_initialized);
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);

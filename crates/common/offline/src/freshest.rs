@@ -35,8 +35,14 @@ pub struct Survivor {
 /// # Errors
 /// If a directory cannot be read, or the directories belong to different clusters.
 pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survivor>, Error> {
-    let survivors = dirs.iter().map(|dir| survivor(dir, lock_timeout)).collect::<Result<Vec<Survivor>, Error>>();
-    let mut survivors = survivors?;
+    let inspect = |dir: &PathBuf| match survivor(dir, lock_timeout) {
+        // These name a file relative to the directory, or none.
+        Err(error @ (Error::Member(_) | Error::Damaged(_))) => {
+            Err(Error::Refused(format!("{}: {error}; leave this directory out to compare the others", dir.display())))
+        }
+        result => result,
+    };
+    let mut survivors = dirs.iter().map(inspect).collect::<Result<Vec<Survivor>, Error>>()?;
     let differs = |pair: &&[Survivor]| pair[0].identity.cluster_id != pair[1].identity.cluster_id;
     if let Some([one, other]) = survivors.windows(2).find(differs) {
         return Err(Error::Refused(format!(

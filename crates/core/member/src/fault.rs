@@ -64,6 +64,16 @@ impl Fault {
         }
     }
 
+    /// Whether a file is corrupt. The message of such a fault needs [`REPAIR_ADVICE`].
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Fault::Corrupt(_)
+                | Fault::Segment(disk::SegmentError::Corrupt { .. })
+                | Fault::Store(store::Fault::Corrupt { .. })
+        )
+    }
+
     /// Whether the disk is full or over its quota. Nothing was written, and the write may be retried.
     pub fn is_full(&self) -> bool {
         match self {

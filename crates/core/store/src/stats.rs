@@ -45,6 +45,8 @@ pub struct Stats {
     pub size_in_use_bytes: u64,
     /// Bytes of the segments that were read to open the store.
     pub replayed_bytes: u64,
+    /// Whether opening the store removed an index file that was damaged or did not match the segments.
+    pub is_index_discarded: bool,
     /// The estimated memory use of the key tree.
     pub keys_memory_bytes: u64,
 }

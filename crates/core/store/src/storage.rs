@@ -25,7 +25,7 @@ pub(crate) use install::Installer;
 pub(crate) use layout::{Layout, exists};
 pub(crate) use open::{Opened, open};
 pub(crate) use rewrite::Sweep;
-pub use scrub::Scrub;
+pub use scrub::{Scrub, remove_index_of};
 pub use sweep::BlockedSweep;
 pub(crate) use sweep::{SweepStart, blocked, seal_if_dirty};
 pub(crate) use writer::Writer;

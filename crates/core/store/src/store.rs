@@ -54,10 +54,11 @@ impl<D: Disk> Store<D> {
     /// Opens the store in a directory. A tail torn by a crash is truncated. The store is then at an earlier entry, but
     /// never before the last one that [`Store::sync`] returned.
     pub fn open(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
-        let Opened { writer, mut state, replayed_bytes } =
+        let Opened { writer, mut state, replayed_bytes, is_index_discarded } =
             storage::open(layout(disk, dir, &settings), settings.reads_index)?;
         state.sample_link();
-        Ok(Store { stats: Stats { replayed_bytes, ..Stats::default() }, ..Store::new(settings, writer, state) })
+        let stats = Stats { replayed_bytes, is_index_discarded, ..Stats::default() };
+        Ok(Store { stats, ..Store::new(settings, writer, state) })
     }
 
     fn new(settings: Settings, writer: Writer<D>, state: State) -> Store<D> {

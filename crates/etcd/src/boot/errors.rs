@@ -1,7 +1,6 @@
 //! Error messages of a failed start. Each is one line that names the cause and, where possible, the flag.
 
 use config::Config;
-use disk::SegmentError;
 use member::Fault;
 use member::fault::REPAIR_ADVICE;
 use node::DISK_FULL_ADVICE;
@@ -20,13 +19,9 @@ pub fn unusable(config: &Config, error: &io::Error) -> String {
 
 /// The error message for a fault in the stored data, with advice if the fault does not include any.
 pub fn unreadable(config: &Config, fault: &Fault) -> String {
-    let is_damaged = matches!(
-        fault,
-        Fault::Corrupt(_) | Fault::Segment(SegmentError::Corrupt { .. }) | Fault::Store(store::Fault::Corrupt { .. })
-    );
     let advice = match fault.disk_error() {
         Some(error) => advice(error.reason),
-        None if is_damaged => format!("; {REPAIR_ADVICE}"),
+        None if fault.is_damage() => format!("; {REPAIR_ADVICE}"),
         None => String::new(),
     };
     format!("data directory {}: {fault}{advice}", config.data_dir.display())

@@ -19,10 +19,3 @@ pub fn exit_by_signal(kind: SignalKind) -> i32 {
 pub fn is_pid_1() -> bool {
     std::process::id() == 1
 }
-
-/// Logs that the data on disk is corrupt, and panics, which exits the process. A restart recovers from the write-ahead
-/// log.
-pub fn exit_on_fault(fault: &store::Fault) -> ! {
-    tracing::error!(error = %fault, "a read found corrupt data; this member is exiting");
-    panic!("a read found corrupt data: {fault}");
-}

@@ -20,8 +20,9 @@ mod settings;
 mod start;
 pub mod tasks;
 
-pub use exit::{exit_by_signal, exit_on_fault, is_pid_1};
+pub use exit::{exit_by_signal, is_pid_1};
 pub use handle::{Error, Handle, Unavailable, View, budget};
+pub use run::fail::exit_on_fault;
 pub use run::fail::{DISK_FULL_ADVICE, FULL};
 pub use run::hub_loop::WatchStream;
 pub use run::hub_views::StreamViews;

@@ -59,7 +59,7 @@ pub(crate) fn fields(encoded: &[u8]) -> KeyValueRef<'_> {
 
 /// The result of a read. A fault exits the process.
 pub(crate) fn intact<T>(result: Result<T, Fault>) -> T {
-    result.unwrap_or_else(|fault| exit_on_fault(&fault))
+    result.unwrap_or_else(|fault| exit_on_fault(fault))
 }
 
 /// The node at `path` as it was at a revision that is not compacted.
@@ -83,7 +83,7 @@ pub(crate) fn scan(view: &View, range: &RangeRequest, from: &[u8], keys_max: usi
     const BYTES_MAX: usize = 1 << 20;
     match view.range_part(range, from, keys_max, BYTES_MAX) {
         Ok(part) => (part.kvs, part.rest),
-        Err(ReadError::Fault(fault)) => exit_on_fault(&fault),
+        Err(ReadError::Fault(fault)) => exit_on_fault(fault),
         Err(ReadError::Refusal(refusal)) => unreachable!("the latest revision is readable: {refusal:?}"),
     }
 }

@@ -150,11 +150,17 @@ fn a_data_directory_is_a_backup_too() {
     assert_eq!(restore(&flags(&file, second.clone())).unwrap().revision, 6);
     let [before, after] = defrag(&second, lock_timeout, |_| ()).unwrap();
     assert!(after.size_bytes <= before.size_bytes);
-    let found = freshest(&[first.clone(), second], lock_timeout).unwrap();
+    let found = freshest(&[first.clone(), second.clone()], lock_timeout).unwrap();
     assert_eq!(
         (found[0].dir.clone(), found[0].last_term, found[0].last_index, found[0].revision),
         (first.clone(), 1, 2, 6)
     );
+
+    for segment in fs::read_dir(second.join("member/store")).unwrap() {
+        fs::write(segment.unwrap().path(), [7; 100]).unwrap();
+    }
+    let damaged = freshest(&[first.clone(), second.clone()], lock_timeout).unwrap_err().to_string();
+    assert!(damaged.starts_with(&format!("{}: member/store", second.display())), "{damaged}");
 
     let _running = OsDisk::lock(&first).unwrap();
     let refused = hash_kv(&first, 0, lock_timeout).unwrap_err();

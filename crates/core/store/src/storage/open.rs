@@ -26,6 +26,8 @@ pub(crate) struct Opened<D: Disk> {
     pub(crate) state: State,
     /// Bytes of the segments that were read.
     pub(crate) replayed_bytes: u64,
+    /// Whether an index file was found and removed.
+    pub(crate) is_index_discarded: bool,
 }
 
 /// Opens the log, with the help of its index file if `reads_index` is set.
@@ -42,14 +44,11 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
     }
     let loaded = if reads_index { index::load(&layout, base) } else { None };
     let loaded = loaded.filter(|loaded| names.iter().any(|name| loaded.segments.contains_key(name)));
-    let replayed = match loaded.and_then(|loaded| replay(&layout, &names, loaded).ok()) {
-        Some(replayed) => replayed,
+    let (replayed, is_index_discarded) = match loaded.and_then(|loaded| replay(&layout, &names, loaded).ok()) {
+        Some(replayed) => (replayed, false),
         None => {
-            if reads_index {
-                let path = layout.path(INDEX);
-                layout.disk.remove_if_exists(&path).map_err(|error| Fault::disk(&path, error))?;
-            }
-            replay(&layout, &names, Loaded::default())?
+            let is_discarded = reads_index && discard_index(&layout)?;
+            (replay(&layout, &names, Loaded::default())?, is_discarded)
         }
     };
     let Replayed { mut log, state, tail, dead, indexed, replayed_bytes } = replayed;
@@ -66,7 +65,17 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
     }
     let ledger = Ledger::new(dead, &log.sealed);
     let writer = Writer { ledger, indexed, ..Writer::new(layout, segment, names, base, log, &state) };
-    Ok(Opened { writer, state, replayed_bytes })
+    Ok(Opened { writer, state, replayed_bytes, is_index_discarded })
+}
+
+/// Removes the index file. Returns whether there was one.
+fn discard_index<D: Disk>(layout: &Layout<D>) -> Result<bool, Fault> {
+    let path = layout.path(INDEX);
+    match layout.disk.remove(&path) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(Fault::disk(&path, error)),
+    }
 }
 
 /// Returns the current segments in order, and the replaced ones. Removes temporary files.

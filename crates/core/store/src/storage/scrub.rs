@@ -31,11 +31,7 @@ impl<D: Disk> Scrub<D> {
     /// If the segment cannot be read or is damaged. The index file on `disk` is then removed, so that the next start
     /// reads the segment too.
     pub fn step(&mut self, disk: &D, budget_bytes: u64) -> Result<Option<u64>, Fault> {
-        self.verify(budget_bytes).inspect_err(|_| {
-            let dir = disk::parent(&self.segment.path);
-            // The damage is the fault to report. Another scrub finds it again if this fails.
-            let _ = disk.remove(format!("{dir}/{INDEX}").trim_start_matches('/'));
-        })
+        self.verify(budget_bytes).inspect_err(|_| remove_index_of(disk, &self.segment.path))
     }
 
     fn verify(&mut self, budget_bytes: u64) -> Result<Option<u64>, Fault> {
@@ -56,6 +52,15 @@ impl<D: Disk> Scrub<D> {
             return Err(Fault::corrupt(path, tail.offset, "the segment does not end as it was written"));
         }
         Ok(None)
+    }
+}
+
+/// Removes the index file if `damaged` is the path of a segment. The next start then reads all segments, and refuses
+/// the directory if the damage is still there.
+pub fn remove_index_of(disk: &impl Disk, damaged: &str) {
+    if name_of(damaged).is_some() {
+        // The damage is the fault to report. A scrub finds it again if this fails.
+        let _ = disk.remove(format!("{}/{INDEX}", disk::parent(damaged)).trim_start_matches('/'));
     }
 }
 

@@ -78,7 +78,7 @@ fn a_damaged_index_file_is_removed() {
             _ => disk.open(INDEX, OpenMode::ReadWrite).unwrap().truncate(at).unwrap(),
         }
         let (mut store, read_bytes) = reopened(store, &disk);
-        assert!(read_bytes > 400_000 && !disk.exists(INDEX).unwrap());
+        assert!(read_bytes > 400_000 && !disk.exists(INDEX).unwrap() && store.stats().is_index_discarded);
         assert!(write_index(&mut store).unwrap(), "a new one is due at once");
     }
 }

@@ -93,6 +93,6 @@ pub(super) fn refused(refusal: Refusal) -> Status {
 pub(super) fn read_error(error: ReadError) -> Status {
     match error {
         ReadError::Refusal(refusal) => refused(refusal),
-        ReadError::Fault(fault) => exit_on_fault(&fault),
+        ReadError::Fault(fault) => exit_on_fault(fault),
     }
 }

@@ -110,7 +110,7 @@ impl LongMessage for StreamedRange {
             })
             .await;
             self.range = Some(range);
-            piece.map_err(|fault| -> Status { exit_on_fault(&fault) })
+            piece.map_err(|fault| -> Status { exit_on_fault(fault) })
         })
     }
 }

@@ -142,7 +142,7 @@ async fn txn_bytes(handle: &Handle, request: TxnRequest) -> (usize, TxnRequest) 
     let view = handle.view();
     let is_long = view.txn_work(&request) > WORK_INLINE_MAX;
     let (bytes, request) = blocking_if(is_long, move || (view.txn_response_bytes(&request), request)).await;
-    (bytes.unwrap_or_else(|fault| exit_on_fault(&fault)), request)
+    (bytes.unwrap_or_else(|fault| exit_on_fault(fault)), request)
 }
 
 async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {

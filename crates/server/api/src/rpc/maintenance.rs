@@ -52,7 +52,7 @@ pub(super) async fn hash(permit: Permit<'_>, _: HashRequest) -> Result<Bytes, St
     let view = handle.view();
     let header = handle.header(view.revision());
     let started = Instant::now();
-    let hash = blocking(move || view.hash().unwrap_or_else(|fault| exit_on_fault(&fault))).await;
+    let hash = blocking(move || view.hash().unwrap_or_else(|fault| exit_on_fault(fault))).await;
     metrics::hashed(started, false);
     Ok(encoded(&HashResponse { header: Some(wire_header(&header)), hash }))
 }

@@ -85,7 +85,7 @@ async fn sorted(permit: Permit<'_>, request: RangeRequest, outbound: Responses<'
             (range, kvs)
         })
         .await;
-        let kvs = kvs.unwrap_or_else(|fault| exit_on_fault(&fault));
+        let kvs = kvs.unwrap_or_else(|fault| exit_on_fault(fault));
         // The sorted keys are not kept for a client that has stopped reading.
         let ready = timeout(Limits::default().stall_timeout, outbound.ready()).await;
         ready.map_err(|_| Status::canceled())??;

@@ -50,7 +50,7 @@ pub(super) async fn snapshot(
     let _reading = node::metrics::InFlight::reading();
     // The blocking threads hold the slot, because they outlive a cancelled call.
     let (plan, slot) = blocking(move || (view.image(), slot)).await;
-    let plan = plan.unwrap_or_else(|fault| exit_on_fault(&fault));
+    let plan = plan.unwrap_or_else(|fault| exit_on_fault(fault));
     let total = plan.size_bytes();
     tracing::info!("total-bytes" = total, "storage-version" = version, "sending database snapshot to client");
 
@@ -90,7 +90,7 @@ fn write(plan: &ImagePlan<disk::OsDisk>, piece_bytes: usize, pieces: &mpsc::Send
     let send = |piece| pieces.blocking_send(piece).map_err(|_| io::ErrorKind::BrokenPipe.into());
     match plan.write(&mut |bytes| bytes.chunks(piece_bytes).map(Bytes::copy_from_slice).try_for_each(send)) {
         Ok(()) | Err(WriteError::Sink(_)) => {}
-        Err(WriteError::Fault(fault)) => exit_on_fault(&fault),
+        Err(WriteError::Fault(fault)) => exit_on_fault(fault),
     }
 }
 

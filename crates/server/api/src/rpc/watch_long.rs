@@ -84,7 +84,7 @@ async fn read<T: Default + Send + 'static>(
     })
     .await;
     *events = rest;
-    Ok((result, stop.unwrap_or_else(|fault| exit_on_fault(&fault))))
+    Ok((result, stop.unwrap_or_else(|fault| exit_on_fault(fault))))
 }
 
 fn lost() -> Status {

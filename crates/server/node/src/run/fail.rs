@@ -2,10 +2,11 @@
 
 use super::file_check;
 use disk::{OsDisk, PathAndReason};
+use member::fault::REPAIR_ADVICE;
 use member::{Fault, limits};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use store::BlockedSweep;
 use tokio::signal::unix::SignalKind;
@@ -81,6 +82,14 @@ const FULL_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The interval between warnings about space that cannot be reclaimed.
 const RECLAIM_LOG_INTERVAL: Duration = Duration::from_secs(300);
 
+/// The handler of the member that this process runs.
+static OF_PROCESS: OnceLock<Fatal> = OnceLock::new();
+
+/// Exits the process because a request could not read the store.
+pub fn exit_on_fault(fault: store::Fault) -> ! {
+    OF_PROCESS.get_or_init(Fatal::default).stop(&fault.into())
+}
+
 impl Fatal {
     /// `stopping` is set when the member begins to shut down.
     pub fn new(data_dir: &Path, stopping: Arc<AtomicBool>) -> Fatal {
@@ -89,9 +98,11 @@ impl Fatal {
         Fatal { data_dir, stopping, ..Fatal::default() }
     }
 
-    /// Enables the check for files that another program has replaced or deleted.
+    /// Enables the check for files that another program has replaced or deleted, and handles [`exit_on_fault`].
     pub fn with_disk(self, disk: OsDisk) -> Fatal {
-        Fatal { disk: Some(disk), ..self }
+        let fatal = Fatal { disk: Some(disk), ..self };
+        OF_PROCESS.get_or_init(|| fatal.clone());
+        fatal
     }
 
     /// Exits the process if files are replaced or deleted. Returns when the member stops.
@@ -205,15 +216,19 @@ impl Fatal {
     }
 
     /// Logs the fault and exits the process. A restart recovers from the write-ahead log.
-    pub fn stop(&self, fault: &Fault) {
+    pub fn stop(&self, fault: &Fault) -> ! {
+        if let (Some(disk), Fault::Store(store::Fault::Corrupt { file, .. })) = (&self.disk, fault) {
+            store::remove_index_of(disk, file);
+        }
         // The fault may be the result of a loss that the periodic check has not seen yet.
         match self.disk.as_ref().filter(|_| is_sign_of_loss(fault)).and_then(file_check::loss) {
             Some(loss) => self.exit(&format!("{fault}; {loss}")),
+            None if fault.is_damage() => self.exit(&format!("{fault}; {REPAIR_ADVICE}")),
             None => self.exit(&fault.to_string()),
         }
     }
 
-    fn exit(&self, fault: &str) {
+    fn exit(&self, fault: &str) -> ! {
         let data_dir = self.data_dir.display();
         tracing::error!("data-dir" = %data_dir, error = %fault, "fatal error; this member is exiting");
         telemetry::logging::plain(&format!("etcd: data directory {data_dir}: {fault}"));

@@ -129,7 +129,7 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
         let mut taken = 0;
         while let Some(one) = input.take() {
             if let Err(fault) = worker.process(one) {
-                return fatal.stop(&fault);
+                fatal.stop(&fault);
             }
             taken += 1;
             if taken < INPUTS_PER_ROUND {
@@ -137,7 +137,7 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
             }
         }
         if let Err(fault) = worker.hub.catch_up() {
-            return fatal.stop(&fault);
+            fatal.stop(&fault);
         }
         let now = Instant::now();
         if now >= next_tick {

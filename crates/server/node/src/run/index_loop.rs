@@ -35,7 +35,7 @@ pub fn drive(jobs: &Receiver<IndexWriter<OsDisk>>, disk: &OsDisk, view: &ArcSwap
             },
             (Err(RecvTimeoutError::Timeout), None) => match step_scrub(&mut scrub, disk, view) {
                 Ok(pause) => scrub_due = Instant::now() + pause,
-                Err(fault) => return fatal.stop(&fault.into()),
+                Err(fault) => fatal.stop(&fault.into()),
             },
         }
     }

@@ -156,7 +156,7 @@ impl<D: Disk> LogExecutor<D> {
         while let Some((owner, release)) = self.wait(&mut batch) {
             let mark = match self.fatal.retry_while_full(LogKind::WriteAhead, || self.write(&batch)) {
                 Ok(mark) => mark,
-                Err(fault) => return self.fatal.stop(&fault),
+                Err(fault) => self.fatal.stop(&fault),
             };
             batch.clear();
             if let Some(release) = release {
@@ -164,7 +164,7 @@ impl<D: Disk> LogExecutor<D> {
                     // It continues with the next batch, unless a newer one replaces it.
                     Ok(true) => self.combiner.lock().jobs.push_front(LogJob::Release(release)),
                     Ok(false) => {}
-                    Err(fault) => return self.fatal.stop(&fault),
+                    Err(fault) => self.fatal.stop(&fault),
                 }
             }
             drop(owner);

@@ -152,7 +152,7 @@ pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreExecutor, fata
     while let Ok(job) = jobs.recv() {
         let started = Instant::now();
         if let Err(source) = job.0.sync() {
-            return fatal.stop(&store::Fault::disk(boot::dirs::STORE, source).into());
+            fatal.stop(&store::Fault::disk(boot::dirs::STORE, source).into());
         }
         crate::metrics::disk::saved(started);
         if executor.put(StoreJob::Synced(job)).is_err() {

@@ -198,7 +198,7 @@ impl Worker {
             match self.driver.sweep(&self.context.view.load_full()) {
                 Ok(Some(view)) => self.context.view.store(Arc::new(view)),
                 Ok(None) => {}
-                Err(fault) => return self.context.fatal.stop(&fault),
+                Err(fault) => self.context.fatal.stop(&fault),
             }
             self.sweep_took = started.elapsed();
             crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());

@@ -2,7 +2,7 @@
 //! only that member.
 
 use disk::{OsDisk, OsFile, SegmentPosition, SegmentReader, SegmentWriter};
-use proto::etcdserverpb::PutRequest;
+use proto::etcdserverpb::{PutRequest, RangeRequest};
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
 use testkit::{Cluster, ELECTIONS};
@@ -193,30 +193,46 @@ async fn a_flipped_bit_in_the_store_stops_the_member() {
     a_flipped_bit("flipped-store", "member/store").await;
 }
 
-/// A start does not read the segments that the index file covers.
+/// A start does not read the segments that the index file covers. Whoever finds the damage removes that file.
 #[tokio::test]
-async fn the_scrub_finds_a_flipped_bit_in_an_older_segment() {
+async fn the_scrub_and_a_read_find_a_flipped_bit_in_an_older_segment() {
     let mut cluster = Cluster::start("scrub", 1, &ELECTIONS).await;
     let store = cluster.members[0].data.join("member/store");
     for _ in 0..70 {
         let put = PutRequest { key: "large".into(), value: vec![7; 1 << 20].into(), ..Default::default() };
         cluster.client().put(put).await.expect("a put");
     }
-    testkit::until("the index file", async || store.join("index").exists().then_some(())).await;
-    let member = &mut cluster.members[0];
-    member.kill();
+    let index = testkit::until("the index file", async || std::fs::read(store.join("index")).ok()).await;
+    cluster.members[0].kill();
     let oldest = "0000000000000001-0000000000000001-00000000.rev";
     let file = std::fs::File::options().write(true).open(store.join(oldest)).expect("the segment is there");
-    std::os::unix::fs::FileExt::write_all_at(&file, &[8], 1 << 19).expect("it can be written");
+    // This is in the value of revision 32. The scrub takes two seconds to get there, so a read is usually first.
+    std::os::unix::fs::FileExt::write_all_at(&file, &[8], 61 << 19).expect("it can be written");
 
-    for finder in ["the scrub", "the next start"] {
-        let before = member.output().len();
-        member.start();
-        assert!(!member.ended().await.success());
-        let output = member.output()[before..].to_owned();
+    for finder in ["the scrub", "a read", "the next start"] {
+        if finder == "a read" {
+            std::fs::write(store.join("index"), &index).expect("it can be written");
+        }
+        let before = cluster.members[0].output().len();
+        cluster.members[0].start();
+        let client = cluster.client();
+        let read = async {
+            if finder == "a read" {
+                let get = RangeRequest { key: "large".into(), revision: 32, ..Default::default() };
+                testkit::until("the damaged record is served", async || client.range(get.clone()).await.ok()).await;
+            } else {
+                std::future::pending::<()>().await;
+            }
+        };
+        let status = tokio::select! {
+            status = cluster.members[0].ended() => status,
+            () = read => panic!("a damaged record was served"),
+        };
+        let output = cluster.members[0].output()[before..].to_owned();
+        assert_eq!(status.code(), Some(if finder == "the next start" { 1 } else { 2 }), "{finder}: {output}");
         assert!(output.contains(&format!("{oldest} is corrupt at offset")), "{finder}: {output}");
-        assert_eq!(output.contains("fatal error; this member is exiting"), finder == "the scrub", "{output}");
-        assert!(!store.join("index").exists());
+        assert!(output.contains("do not delete this data") && !output.contains("panicked"), "{finder}: {output}");
+        assert!(!store.join("index").exists(), "{finder}");
     }
 }
 
