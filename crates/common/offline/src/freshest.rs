@@ -38,7 +38,7 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
     let inspect = |dir: &PathBuf| match survivor(dir, lock_timeout) {
         // These name a file relative to the directory, or none.
         Err(error @ (Error::Member(_) | Error::Damaged(_))) => {
-            Err(Error::Refused(format!("{}: {error}; leave this directory out to compare the others", dir.display())))
+            Err(Error::Refused(format!("{}: {error}", dir.display())))
         }
         result => result,
     };

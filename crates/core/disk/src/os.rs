@@ -382,6 +382,14 @@ mod tests {
     use std::fs;
 
     #[test]
+    fn bytes_that_were_just_written_need_no_prefetch() {
+        let scratch = tempfile::tempdir().unwrap();
+        let file = OsDisk::new(scratch.path()).unwrap().open("file", OpenMode::Create).unwrap();
+        file.write_at(0, &[&[7; 10_000]]).unwrap();
+        assert!(!file.is_uncached(5_000) && !file.is_uncached(50_000));
+    }
+
+    #[test]
     fn a_directory_can_be_mapped_to_another_path() {
         let scratch = tempfile::tempdir().unwrap();
         let (root, place) = (scratch.path().join("data"), scratch.path().join("fast/log"));

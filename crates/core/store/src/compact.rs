@@ -69,7 +69,7 @@ impl<D: Disk> Reclaimer<D> {
     ) -> Result<u64, Fault> {
         let hashes = &writer.background.hashes;
         if !hashes.is_idle() {
-            // An unreadable record only cancels the hash. The member keeps running; a request that reads the record gets the error.
+            // An unreadable record only cancels the hash. The scrub or a read reports it.
             let stepped = hashes.step(budget_bytes / HASHED_SHARE);
             if stepped.is_err() || writer.is_low_on_space() {
                 hashes.abort();

@@ -8,6 +8,7 @@
 //! The result must equal that of [`range`](crate::range::range) for the same request. The tests compare the two.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -30,6 +31,14 @@ use crate::view::View;
 /// The memory needed per key of a response that is not in key order.
 const SORTED_BYTES: usize = size_of::<Sorted>();
 
+/// A sorted `keys_only` response keeps the KeyValues of records of this size or more, instead of reading them.
+const KEPT_RECORD_BYTES_MIN: usize = 1 << 10;
+/// The memory for them: for each key of the range, and in all.
+const KEPT_BYTES_PER_KEY: usize = 256;
+const KEPT_BYTES_MAX: usize = 16 << 20;
+/// The memory of a kept KeyValue, apart from its bytes.
+const KEPT_ENTRY_BYTES: usize = 128;
+
 /// A range response that is measured first and encoded in pieces. Holds its view.
 #[derive(Debug)]
 pub struct LongRange<D: Disk> {
@@ -46,6 +55,9 @@ pub struct LongRange<D: Disk> {
     field_bytes_mean: usize,
     part: Part,
     rest: Rest,
+    /// KeyValues without their values, by revision, and their memory.
+    kept: BTreeMap<Revision, Bytes>,
+    kept_bytes: usize,
 }
 
 /// The part of the message that comes next.
@@ -82,7 +94,9 @@ impl Sorted {
 /// The peak memory that [`LongRange::measure`] uses for sorting, in bytes.
 pub(crate) fn sorted_bytes<F>(context: &ReadContext<'_, F>, request: &RangeRequest) -> usize {
     match Options::of(context, request) {
-        Ok(options) if !options.by_key && !request.count_only => sorted_max(context, request, &options) * SORTED_BYTES,
+        Ok(options) if !options.by_key && !request.count_only => {
+            sorted_max(context, request, &options) * SORTED_BYTES + kept_bytes_max(context, request, &options)
+        }
         // The range is in key order, count-only or refused.
         _ => 0,
     }
@@ -111,6 +125,8 @@ impl<D: Disk> LongRange<D> {
             field_bytes_mean: 1,
             part: Part::Header,
             rest: Rest::Keys(0, None),
+            kept: BTreeMap::new(),
+            kept_bytes: 0,
         };
         if request.count_only {
             measured.count = range::count(&context, keys_of(request), measured.options.at);
@@ -131,8 +147,8 @@ impl<D: Disk> LongRange<D> {
     /// The memory held for the sorted keys that are not written yet, in bytes.
     pub fn held_bytes(&self) -> usize {
         match &self.rest {
-            Rest::Keys(..) => 0,
-            Rest::Sorted(hits) => hits.len() * SORTED_BYTES,
+            Rest::Sorted(hits) if hits.len() > 0 => hits.len() * SORTED_BYTES + self.kept_bytes,
+            _ => 0,
         }
     }
 
@@ -171,6 +187,7 @@ impl<D: Disk> LongRange<D> {
         let view = self.view.clone();
         let mut kvs: Vec<Bytes> = Vec::new();
         let mut length = 0;
+        self.prefetch_sorted(&view.context(), bytes);
         while length < bytes
             && let Some(kv) = self.next_sorted_kv(&view.context())?
         {
@@ -213,8 +230,14 @@ impl<D: Disk> LongRange<D> {
         let LongRange { request, options, .. } = &*self;
         let limit = options.limit;
         let mut hits: Vec<Sorted> = Vec::with_capacity(sorted_max(context, request, options));
-        let walked = range::walk(context, request, options, |_, mut version| {
+        let (mut kept, mut kept_bytes, kept_max) = (BTreeMap::new(), 0, kept_bytes_max(context, request, options));
+        let walked = range::walk(context, request, options, |key, mut version| {
             let by = range::sort_number(context, options.target, &mut version)? as u64;
+            let bytes = key.len() + KEPT_ENTRY_BYTES;
+            if version.size_bytes() >= KEPT_RECORD_BYTES_MIN && kept_bytes + bytes <= kept_max {
+                kept.insert(version.modified, range::bare(context, key, version)?.encode());
+                kept_bytes += bytes;
+            }
             hits.push(Sorted { by, revision: version.modified, location: version.location });
             // Drop the hits that can no longer be within the limit.
             if options.limits_after_sort() && hits.len() / 2 > limit {
@@ -225,7 +248,7 @@ impl<D: Disk> LongRange<D> {
         })?;
         let Walked { count, passed } = walked.expect("the callback never breaks");
         sort(context, options, &mut hits)?;
-        self.count = count;
+        (self.count, self.kept, self.kept_bytes) = (count, kept, kept_bytes);
         self.more = limit > 0 && passed > limit;
         if self.more {
             hits.truncate(limit);
@@ -253,6 +276,7 @@ impl<D: Disk> LongRange<D> {
         let (mut left, last_key) = match &mut self.rest {
             Rest::Keys(left, last_key) => (*left, last_key.take()),
             Rest::Sorted(_) => {
+                self.prefetch_sorted(context, bytes);
                 while let Some(kv) = self.next_sorted_kv(context)? {
                     put_bytes(KVS, &kv, piece);
                     if piece.len() >= bytes {
@@ -294,11 +318,21 @@ impl<D: Disk> LongRange<D> {
             Ok(if left == 0 || last.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
         context.put_kvs(KVS, versions.iter(), piece)?;
-        if left > 0 && last.is_none() {
-            return Err(Fault::corrupt("the keys", 0, "the second walk over a view found fewer keys than the first"));
-        }
+        assert!(left == 0 || last.is_some(), "the second walk over a view finds as many keys as the first");
         self.rest = Rest::Keys(left, last);
         Ok(left == 0)
+    }
+
+    /// Prepares to read the records for the next `bytes` of a response with values.
+    fn prefetch_sorted(&self, context: &ReadContext<'_, D::File>, bytes: usize) {
+        let (Rest::Sorted(hits), false) = (&self.rest, self.request.keys_only) else { return };
+        let (hits, mut length) = (hits.as_slice(), 0);
+        let last = hits.iter().position(|hit| {
+            length += hit.location.size_bytes as usize;
+            length >= bytes
+        });
+        let next = &hits[..last.map_or(hits.len(), |last| last + 1)];
+        context.log.prefetch(next.iter().map(|hit| (hit.location, hit.revision)));
     }
 
     fn next_sorted_kv(&mut self, context: &ReadContext<'_, D::File>) -> Result<Option<Bytes>, Fault> {
@@ -307,6 +341,9 @@ impl<D: Disk> LongRange<D> {
     }
 
     fn sorted_kv(&self, context: &ReadContext<'_, D::File>, hit: &Sorted) -> Result<Bytes, Fault> {
+        if let Some(kv) = self.kept.get(&hit.revision) {
+            return Ok(kv.clone());
+        }
         let record = context.read(&hit.version())?;
         if !self.request.keys_only {
             return Ok(record.kv());
@@ -324,6 +361,14 @@ fn sorted_max<F>(context: &ReadContext<'_, F>, request: &RangeRequest, options: 
     // Deleted keys are still in the tree, so this also bounds reads at past revisions.
     let keys = context.keys.count(keys_of(request));
     if options.limit == 0 { keys } else { keys.min(options.limit.saturating_add(1).saturating_mul(2)) }
+}
+
+/// The memory for the KeyValues that a sorted response keeps. With a limit, most of them would not be returned.
+fn kept_bytes_max<F>(context: &ReadContext<'_, F>, request: &RangeRequest, options: &Options) -> usize {
+    if !request.keys_only || options.target == SortTarget::Value || options.limits_after_sort() {
+        return 0;
+    }
+    sorted_max(context, request, options).saturating_mul(KEPT_BYTES_PER_KEY).min(KEPT_BYTES_MAX)
 }
 
 /// A stable sort: ties stay in key order, even in a descending response.

@@ -89,6 +89,9 @@ pub(crate) fn range<F: DiskFile>(
     let Some((hits, summary)) = select(context, request, usize::MAX)? else {
         unreachable!("no response exceeds usize::MAX")
     };
+    if hits.first().is_some_and(|hit| hit.kv.is_none()) {
+        context.prefetch(hits.iter().map(|hit| &hit.version));
+    }
     let read = |hit: Hit| hit.kv.map_or_else(|| Ok(context.read(&hit.version)?.kv()), Ok);
     Ok(RangeReply { kvs: hits.into_iter().map(read).collect::<Result<_, Fault>>()?, ..summary })
 }
@@ -310,14 +313,15 @@ fn collect<F: DiskFile>(
     Ok(walked.map(|walked| (hits, walked)))
 }
 
-/// A key without its value and lease, as in etcd 3.7. The newest version needs no read.
+/// A key without its value and lease, as in etcd 3.7. The newest version needs no read, nor does a
+/// large and recent one.
 pub(crate) fn bare<'a, F: DiskFile>(
     context: &ReadContext<'_, F>,
     key: &'a [u8],
     mut version: Version,
 ) -> Result<KeyValueRef<'a>, Fault> {
     let mod_revision = version.modified.main;
-    let Numbers { created, version } = context.numbers(&mut version)?;
+    let Numbers { created, version } = context.numbers_of(key, &mut version)?;
     Ok(KeyValueRef { key, create_revision: created, mod_revision, version, ..KeyValueRef::default() })
 }
 

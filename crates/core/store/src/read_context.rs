@@ -15,6 +15,9 @@ use crate::revlog::log::{Log, Record};
 use crate::revlog::lookup::Found;
 use crate::state::State;
 
+/// A step through the history of a key takes less time than reading this many bytes.
+const BYTES_PER_STEP: usize = 1 << 10;
+
 /// The keys and records visible at one point in time.
 #[derive(Debug)]
 pub(crate) struct ReadContext<'a, F> {
@@ -158,6 +161,25 @@ impl<F: DiskFile> ReadContext<'_, F> {
         let record = self.read(version)?;
         let fields = record.change().kv_fields;
         Ok(*version.numbers.insert(Numbers { created: fields.create_revision, version: fields.version }))
+    }
+
+    /// [`ReadContext::numbers`] for a version of `key`. Counts the later changes instead, if that costs less than the
+    /// read and the key has not been deleted since.
+    pub(crate) fn numbers_of(&self, key: &[u8], version: &mut Version) -> Result<Numbers, Fault> {
+        let steps_max = version.size_bytes() / BYTES_PER_STEP;
+        if version.numbers.is_none()
+            && steps_max > 0
+            && let Some(head) = self.keys.get(key)
+            && !head.is_tombstone()
+            && head.created <= version.modified.main
+        {
+            let earlier = |later: &Revision| self.log.find(*later)?.entry.previous;
+            let mut changes = std::iter::successors(Some(head.modified), earlier).take(steps_max + 1);
+            let steps = changes.position(|change| change == version.modified);
+            version.numbers =
+                steps.map(|steps| Numbers { created: head.created, version: head.version - steps as i64 });
+        }
+        self.numbers(version)
     }
 
     /// The length of the encoded KeyValue of a version, which must be in the log and not in the batch. Reads nothing.

@@ -15,9 +15,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use v2keys::Path;
 
-/// A piece ends when it has this size, or after this many look-ups.
+/// A piece ends when it has this size, or after this many look-ups. The first piece is made on an edge thread.
 const PIECE_BYTES: usize = 64 * 1024;
-const PIECE_STEPS: usize = 1_000;
+const PIECE_STEPS: usize = 250;
 /// A response is aborted if its client does not read a piece for this long, because it keeps old files on disk.
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -35,7 +35,9 @@ pub struct SimStats {
     pub reads: u64,
     /// The bytes that they returned.
     pub read_bytes: u64,
-    /// The bytes of announced reads. The simulated disk has no cache.
+    /// Announcements of reads. The simulated disk has no cache.
+    pub prefetches: u64,
+    /// The bytes that they covered.
     pub prefetched_bytes: u64,
     /// Reads that failed.
     pub read_errors: u64,

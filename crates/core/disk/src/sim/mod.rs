@@ -319,6 +319,7 @@ impl DiskFile for SimFile {
 
     fn prefetch(&self, _offset: u64, len: u64) {
         if let Ok(mut state) = self.locked() {
+            state.stats.prefetches += 1;
             state.stats.prefetched_bytes += len;
         }
     }

@@ -130,7 +130,7 @@ pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::
         let disk::PathAndReason { file, reason } = disk::path_and_reason(&path, &error);
         Fault::incomplete(&format!(
             "the write-ahead log starts after index {index}, but the revision log ends before it, and there is no \
-             snapshot to close the gap ({file}: {reason}): the logs may have been copied at different times"
+             snapshot to close the gap ({file}: {reason}): it was deleted, or the logs come from different times"
         ))
     })?;
     Ok(Image(file))

@@ -22,6 +22,8 @@ pub(crate) const SEARCHES_MAX: usize = 1 << 10;
 const RECORDS_PER_PROBE: usize = 8;
 /// The most records that it tests.
 const PROBES_MAX: usize = 8;
+/// Records are announced together if no more than this lies between them.
+const GAP_BYTES_MAX: u64 = 4 << 10;
 
 /// A record and its place in the log.
 #[derive(Clone, Copy, Debug)]
@@ -140,14 +142,22 @@ impl<F: DiskFile> Log<F> {
     /// parallel.
     pub(crate) fn prefetch(&self, records: impl ExactSizeIterator<Item = (Location, Revision)> + Clone) {
         let in_file = |(location, revision): (Location, Revision)| match self.source(location, revision) {
-            Ok(Source::File(segment, offset)) => Some((&segment.file, offset, location.size_bytes)),
+            Ok(Source::File(segment, offset)) => Some((segment, offset, offset + u64::from(location.size_bytes))),
             // The read reports an error.
             Ok(Source::Resident(..)) | Err(_) => None,
         };
         let step = (records.len() / PROBES_MAX).max(RECORDS_PER_PROBE);
         let mut sample = records.clone().skip(step - 1).step_by(step).filter_map(in_file);
-        if sample.any(|(file, offset, _)| file.is_uncached(offset)) {
-            records.filter_map(in_file).for_each(|(file, offset, size)| file.prefetch(offset, size.into()));
+        if !sample.any(|(segment, offset, _)| segment.file.is_uncached(offset)) {
+            return;
+        }
+        let mut extents: Vec<_> = records.filter_map(in_file).collect();
+        extents.sort_unstable_by_key(|(segment, offset, _)| (segment.id, *offset));
+        for run in
+            extents.chunk_by(|(one, _, end), (next, start, _)| one.id == next.id && *start <= end + GAP_BYTES_MAX)
+        {
+            let ((segment, start, _), (.., end)) = (run[0], run[run.len() - 1]);
+            segment.file.prefetch(start, end - start);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::support::*;
 use disk::SimDisk;
+use prost::Message;
 use proto::etcdserverpb as pb;
 use store::keys::{Head, KeyRange, Keys, Location};
 use store::{Header, Reply, Revision, Settings, Store};
@@ -80,10 +81,45 @@ fn a_list_announces_its_reads_and_a_get_does_not() {
     };
     let bytes = announced(&|| drop(view.range_within(&list, &header, usize::MAX).unwrap()));
     assert!((200 * 100..200 * 150).contains(&bytes), "{bytes} bytes");
+    assert!(disk.stats().prefetches <= 2, "adjacent records are announced together");
+    assert_eq!(announced(&|| drop(view.range(&list).unwrap())), bytes);
+    let sorted = pb::RangeRequest { sort_target: 3, sort_order: 2, ..list.clone() };
+    assert_eq!(announced(&|| drop(view.long_range(&sorted).unwrap().next_sorted(1 << 20).unwrap())), bytes);
     assert_eq!(announced(&|| drop(view.long_range(&list).unwrap().next_piece(&header, 1 << 20).unwrap())), bytes);
     assert_eq!(announced(&|| drop(view.range_part(&list, b"k0100", 500, 1 << 20).unwrap())), bytes);
     let get = range_request("k0100", "", 0);
     assert_eq!(announced(&|| drop(view.range_within(&get, &header, usize::MAX).unwrap())), 0);
+}
+
+#[test]
+fn keys_without_their_large_values_take_no_read() {
+    let disk = disk();
+    let mut store = filled(&disk, 0, 0);
+    for turn in 0..150 {
+        apply(&mut store, put(&format!("k{:02}", turn * 7 % 50), &"v".repeat(4_000))).unwrap();
+    }
+    // Three keys are deleted. One is created again, and another changes more often than is worth counting.
+    apply(&mut store, delete("k10", "k13")).unwrap();
+    for key in ["k11"].into_iter().chain(["k20"; 9]) {
+        apply(&mut store, put(key, "v")).unwrap();
+    }
+    let (view, header) = (store.view(), Header::default());
+    for at in [0, 51, 101, 151] {
+        for sort_target in [0, 3] {
+            let full = pb::RangeRequest { sort_target, sort_order: 2, ..range_request("k", "l", at) };
+            let mut expected = view.range(&full).unwrap();
+            for kv in &mut expected.kvs {
+                let decoded = proto::mvccpb::KeyValue::decode(kv.clone()).unwrap();
+                *kv = proto::mvccpb::KeyValue { value: Default::default(), ..decoded }.encode_to_vec().into();
+            }
+            let (list, expected) =
+                (pb::RangeRequest { keys_only: true, ..full }, Reply::Range(expected).encode(&header));
+            let (count, short) = reads(&disk, || view.range_within(&list, &header, usize::MAX).unwrap().unwrap());
+            assert!(short == expected && count <= 4, "{count} reads for {list:?}");
+            let (count, long) = reads(&disk, || view.long_range(&list).unwrap().next_piece(&header, 1 << 20).unwrap());
+            assert!(long.unwrap() == expected && count <= 8, "{count} reads for {list:?}");
+        }
+    }
 }
 
 #[test]

@@ -87,7 +87,12 @@ static OF_PROCESS: OnceLock<Fatal> = OnceLock::new();
 
 /// Exits the process because a request could not read the store.
 pub fn exit_on_fault(fault: store::Fault) -> ! {
-    OF_PROCESS.get_or_init(Fatal::default).stop(&fault.into())
+    let fatal = OF_PROCESS.get_or_init(Fatal::default);
+    // A bad sector is damage too. A failed write is not, so `stop` keeps the index file after an I/O error.
+    if let (Some(disk), store::Fault::Disk { file, .. }) = (&fatal.disk, &fault) {
+        store::remove_index_of(disk, file);
+    }
+    fatal.stop(&fault.into())
 }
 
 impl Fatal {
@@ -215,7 +220,7 @@ impl Fatal {
         );
     }
 
-    /// Logs the fault and exits the process. A restart recovers from the write-ahead log.
+    /// Logs the fault and exits the process. A restart recovers from the write-ahead log, or refuses damaged data.
     pub fn stop(&self, fault: &Fault) -> ! {
         if let (Some(disk), Fault::Store(store::Fault::Corrupt { file, .. })) = (&self.disk, fault) {
             store::remove_index_of(disk, file);

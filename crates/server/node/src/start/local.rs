@@ -2,6 +2,7 @@
 
 use crate::access::{Access, Credentials, Freshness};
 use crate::handle::{Error, Unavailable, View, WeakHandle};
+use crate::run::fail::exit_on_fault;
 use crate::run::inbox::Inbox;
 use crate::run::log_executor::LogExecutor;
 use arc_swap::ArcSwap;
@@ -13,8 +14,10 @@ use peer::{BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, S
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use store::ReadError;
 use store::auth::Operation;
 use store::roster::Member;
+use store::snapshot::WriteError;
 
 /// The parts of this member that the peer transport uses.
 pub struct LocalMember {
@@ -72,7 +75,7 @@ impl Local for LocalMember {
 
     fn snapshot(&self) -> io::Result<SnapshotBody> {
         let view = self.view();
-        let plan = view.image().map_err(io::Error::other)?;
+        let plan = view.image().unwrap_or_else(|fault| exit_on_fault(fault));
         let meta = raft::SnapshotMeta {
             index: view.applied(),
             term: view.term(),
@@ -80,9 +83,14 @@ impl Local for LocalMember {
         };
         Ok(SnapshotBody {
             meta,
-            data: plan.snapshot_data().map_err(io::Error::other)?.into(),
+            data: plan.snapshot_data().unwrap_or_else(|fault| exit_on_fault(fault)).into(),
             size_bytes: plan.size_bytes(),
-            write: Box::new(move |sink| plan.write(sink).map_err(io::Error::other)),
+            write: Box::new(move |sink| {
+                plan.write(sink).map_err(|error| match error {
+                    WriteError::Sink(_) => io::Error::other(error),
+                    WriteError::Fault(fault) => exit_on_fault(fault),
+                })
+            }),
         })
     }
 
@@ -143,7 +151,10 @@ impl Local for LocalMember {
 
     fn hash_kv(&self, revision: i64) -> Result<HashKv, String> {
         let view = self.view();
-        let hash = view.hash_kv(revision).map_err(|error| error.to_string())?;
+        let hash = view.hash_kv(revision).map_err(|error| match error {
+            ReadError::Refusal(_) => error.to_string(),
+            ReadError::Fault(fault) => exit_on_fault(fault),
+        })?;
         Ok(HashKv {
             hash: hash.hash,
             compact_revision: hash.compact_revision,

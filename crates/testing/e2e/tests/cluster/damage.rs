@@ -1,11 +1,13 @@
 //! Damage on disk. A torn tail is truncated. Damage that no crash can cause is reported with file and offset, and stops
 //! only that member.
 
+use bytes::Bytes;
 use disk::{OsDisk, OsFile, SegmentPosition, SegmentReader, SegmentWriter};
-use proto::etcdserverpb::{PutRequest, RangeRequest};
+use http::Request;
+use proto::etcdserverpb::PutRequest;
 use std::path::{Path, PathBuf};
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS};
+use testkit::{Cluster, ELECTIONS, http1};
 
 /// The newest file of a directory, by name.
 fn newest(directory: &Path) -> PathBuf {
@@ -193,9 +195,10 @@ async fn a_flipped_bit_in_the_store_stops_the_member() {
     a_flipped_bit("flipped-store", "member/store").await;
 }
 
-/// A start does not read the segments that the index file covers. Whoever finds the damage removes that file.
+/// A start does not read the segments that the index file covers. The scrub and a read both remove that file.
 #[tokio::test]
-async fn the_scrub_and_a_read_find_a_flipped_bit_in_an_older_segment() {
+async fn the_scrub_and_reads_find_a_flipped_bit_in_an_older_segment() {
+    const OLDEST: &str = "0000000000000001-0000000000000001-00000000.rev";
     let mut cluster = Cluster::start("scrub", 1, &ELECTIONS).await;
     let store = cluster.members[0].data.join("member/store");
     for _ in 0..70 {
@@ -204,36 +207,42 @@ async fn the_scrub_and_a_read_find_a_flipped_bit_in_an_older_segment() {
     }
     let index = testkit::until("the index file", async || std::fs::read(store.join("index")).ok()).await;
     cluster.members[0].kill();
-    let oldest = "0000000000000001-0000000000000001-00000000.rev";
-    let file = std::fs::File::options().write(true).open(store.join(oldest)).expect("the segment is there");
-    // This is in the value of revision 32. The scrub takes two seconds to get there, so a read is usually first.
+    let file = std::fs::File::options().write(true).open(store.join(OLDEST)).expect("the segment is there");
+    // This is in the value of revision 32. The scrub takes two seconds to get there.
     std::os::unix::fs::FileExt::write_all_at(&file, &[8], 61 << 19).expect("it can be written");
 
-    for finder in ["the scrub", "a read", "the next start"] {
-        if finder == "a read" {
+    let member = &mut cluster.members[0];
+    let get = (member.client_port, http1::request("POST", "/v3/kv/range", &[], r#"{"key":"bGFyZ2U=","revision":32}"#));
+    let peer_hash = (member.peer_port, http1::request("GET", "/members/hashkv", &[], r#"{"revision":0}"#));
+    // Starts the member, repeats a request until the member exits, and returns its output.
+    let mut run = async |has_index: bool, request: Option<(u16, Request<Bytes>)>| {
+        if has_index {
             std::fs::write(store.join("index"), &index).expect("it can be written");
         }
-        let before = cluster.members[0].output().len();
-        cluster.members[0].start();
-        let client = cluster.client();
-        let read = async {
-            if finder == "a read" {
-                let get = RangeRequest { key: "large".into(), revision: 32, ..Default::default() };
-                testkit::until("the damaged record is served", async || client.range(get.clone()).await.ok()).await;
-            } else {
-                std::future::pending::<()>().await;
-            }
-        };
+        let before = member.output().len();
+        member.start();
+        let served = testkit::until("the member exits", async || {
+            let (port, request) = request.clone()?;
+            http1::try_ask(port, request).await.ok().filter(|answer| answer.status == 200)
+        });
         let status = tokio::select! {
-            status = cluster.members[0].ended() => status,
-            () = read => panic!("a damaged record was served"),
+            status = member.ended() => status,
+            _ = served => panic!("a damaged record was served"),
         };
-        let output = cluster.members[0].output()[before..].to_owned();
-        assert_eq!(status.code(), Some(if finder == "the next start" { 1 } else { 2 }), "{finder}: {output}");
-        assert!(output.contains(&format!("{oldest} is corrupt at offset")), "{finder}: {output}");
-        assert!(output.contains("do not delete this data") && !output.contains("panicked"), "{finder}: {output}");
-        assert!(!store.join("index").exists(), "{finder}");
+        let output = member.output()[before..].to_owned();
+        assert_eq!(status.code(), Some(if has_index { 2 } else { 1 }), "{output}");
+        assert!(output.contains(&format!("{OLDEST} is corrupt at offset")), "{output}");
+        assert!(output.contains("do not delete this data") && !output.contains("panicked"), "{output}");
+        assert!(!store.join("index").exists());
+        output
+    };
+    assert!(run(true, None).await.contains("a frame body"), "the scrub verifies frames");
+    for request in [get, peer_hash] {
+        let is_first = |output: String| output.contains("record checksum mismatch").then_some(());
+        testkit::until("a read is faster than the scrub", async || is_first(run(true, Some(request.clone())).await))
+            .await;
     }
+    run(false, None).await;
 }
 
 /// Acknowledged entries are removed from the end of one log. The member must not silently forget them: it exits with an
