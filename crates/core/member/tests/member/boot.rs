@@ -329,7 +329,10 @@ fn a_missing_snapshot_file_is_reported() {
     let disk = disk();
     pending_snapshot(&disk, None);
     let message = refusal(&disk);
-    assert!(message.contains("snapshot at index") && message.contains("removed and added again"), "{message}");
+    assert!(
+        message.contains("no snapshot to close the gap") && message.contains("removed and added again"),
+        "{message}"
+    );
 }
 
 #[test]
