@@ -2,7 +2,7 @@
 //! `cargo x check --all` runs these tests one at a time.
 //!
 //! The tests assert memory use and correctness, never duration. They can also measure any etcd at any scale;
-//! docs/reference/performance.md has the figures and commands. With `QUORATE_SCALE_PROGRAM`, they run that program
+//! docs/reference/performance.md has the commands. With `QUORATE_SCALE_PROGRAM`, they run that program
 //! and only print its memory use. `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS`, `_LEASES` and `_MEGABYTES` set the counts.
 
 mod bulk_load;
