@@ -22,6 +22,8 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         host_whitelist: config.host_whitelist.clone(),
         enable_grpc_gateway: config.enable_grpc_gateway,
         enable_v2: config.enable_v2,
+        enable_console: config.enable_console,
+        has_auto_compaction: config.retention.is_some(),
         client_cert_auth: config.security.clients.needs_certificate,
         enable_pprof: config.enable_pprof,
         warning_unary_request_duration: config.warning_unary_request_duration,

@@ -169,6 +169,7 @@ async fn run_member(
     if config.enable_v2 {
         runtime.spawn(v2::upkeep(handle.clone(), !config.is_retention_given));
     }
+    runtime.spawn(api::serve_inspection(handle.clone()));
     runtime.spawn(expiry::watch(secure.clone()));
     runtime.spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.

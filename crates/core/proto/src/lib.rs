@@ -76,6 +76,12 @@ pub mod v3electionpb {
     include!(concat!(env!("OUT_DIR"), "/v3electionpb.rs"));
 }
 
+/// Sizes, health and activity. Only Quorate has this service (`inspect.proto`).
+#[allow(clippy::all, missing_docs)]
+pub mod quoratepb {
+    include!(concat!(env!("OUT_DIR"), "/quoratepb.rs"));
+}
+
 /// Leases as stored, and lease requests on the peer port (`lease.proto`).
 #[allow(clippy::all, missing_docs)]
 pub mod leasepb {

@@ -1,4 +1,4 @@
-//! The RPCs that a member serves, as constants: 52 of etcd and two for reflection.
+//! The RPCs that a member serves, as constants: 52 of etcd, two for reflection and three of Quorate.
 //!
 //! [`path`] holds the HTTP/2 `:path` of each RPC, for match arms. [`METHODS`] is the same list for iteration. Gateway
 //! routes, metrics and handlers are defined elsewhere and refer to these constants. A test compares the list with the
@@ -158,6 +158,13 @@ pub mod path {
     pub const REFLECTION: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
     /// `grpc.reflection.v1alpha.ServerReflection.ServerReflectionInfo`
     pub const REFLECTION_V1ALPHA: &str = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
+
+    /// `quoratepb.Inspect.Usage`
+    pub const USAGE: &str = "/quoratepb.Inspect/Usage";
+    /// `quoratepb.Inspect.Survey`
+    pub const SURVEY: &str = "/quoratepb.Inspect/Survey";
+    /// `quoratepb.Inspect.Activity`
+    pub const ACTIVITY: &str = "/quoratepb.Inspect/Activity";
 }
 
 const KV: &str = "etcdserverpb.KV";
@@ -171,9 +178,10 @@ const ELECTION: &str = "v3electionpb.Election";
 const HEALTH: &str = "grpc.health.v1.Health";
 const REFLECTION: &str = "grpc.reflection.v1.ServerReflection";
 const REFLECTION_V1ALPHA: &str = "grpc.reflection.v1alpha.ServerReflection";
+const INSPECT: &str = "quoratepb.Inspect";
 
 /// Every RPC, in the order of the protocol files: etcd's own six services, then
-/// lock, election, health and reflection.
+/// lock, election, health and reflection, and Quorate's own.
 pub const METHODS: &[Method] = &[
     Method::unary(KV, "Range", path::RANGE),
     Method::server_stream(KV, "RangeStream", path::RANGE_STREAM),
@@ -229,4 +237,7 @@ pub const METHODS: &[Method] = &[
     Method::server_stream(HEALTH, "Watch", path::HEALTH_WATCH),
     Method::bidi(REFLECTION, "ServerReflectionInfo", path::REFLECTION),
     Method::bidi(REFLECTION_V1ALPHA, "ServerReflectionInfo", path::REFLECTION_V1ALPHA),
+    Method::unary(INSPECT, "Usage", path::USAGE),
+    Method::unary(INSPECT, "Survey", path::SURVEY),
+    Method::unary(INSPECT, "Activity", path::ACTIVITY),
 ];

@@ -28,6 +28,7 @@ use crate::records::{Records, Survivors};
 use crate::refusal::Refusal;
 use crate::reply::{Header, RangePart, RangeReply, TxnReply};
 use crate::revision::Revision;
+use crate::revlog::item::kv_start_of;
 use crate::revlog::log::Log;
 use crate::roster::Roster;
 use crate::settings::Settings;
@@ -227,6 +228,16 @@ impl<D: Disk> View<D> {
     /// How many keys exist in a range.
     pub fn count(&self, keys: KeyRange<'_>) -> usize {
         self.inner.state.keys.count_live(keys)
+    }
+
+    /// Calls `visit` for each key of a range, in order, with the size of its KeyValue and its version. It reads no
+    /// record, so the size of a key that has a history is a few bytes too high.
+    pub fn each_size(&self, keys: KeyRange<'_>, mut visit: impl FnMut(&[u8], u64, i64)) {
+        let mut scan = self.inner.state.keys.scan(keys).live();
+        while let Some((key, head)) = scan.next() {
+            let bytes = u64::from(head.location.size_bytes).saturating_sub(kv_start_of(head.modified, None) as u64);
+            visit(key, bytes, head.version);
+        }
     }
 
     /// The create revision of a key; `None` if the key does not exist.

@@ -2,6 +2,10 @@
 
 use node::Handle;
 use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// A longer user name is cut in the description of a client.
+const USER_BYTES_MAX: usize = 64;
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +18,10 @@ pub struct Client {
     pub may_list_members: bool,
     /// Whether it calls through the JSON gateway.
     pub uses_gateway: bool,
+    /// Whether it has presented a certificate.
+    pub has_certificate: bool,
+    /// The user of its latest permitted call, for the list of the busiest clients.
+    pub last_user: Arc<Mutex<String>>,
 }
 
 impl Client {
@@ -22,8 +30,23 @@ impl Client {
         Client {
             address: stream.peer().map(|address| address.ip()),
             common_name: handle.settings().client_cert_auth.then(|| stream.common_name()).flatten(),
-            may_list_members: false,
-            uses_gateway: false,
+            has_certificate: stream.peer_certificate().is_some(),
+            ..Client::default()
+        }
+    }
+
+    /// Sets [`Client::last_user`].
+    pub(crate) fn identified_as(&self, user: &str) {
+        user.clone_into(&mut self.last_user.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// Its address and its user, such as `10.0.0.1 root`.
+    pub(crate) fn describe(&self) -> String {
+        let address = self.address.map_or("unix".to_owned(), |address| address.to_canonical().to_string());
+        let user = self.last_user.lock().unwrap_or_else(PoisonError::into_inner);
+        match if user.is_empty() { self.common_name.as_deref().unwrap_or_default() } else { &user } {
+            "" => address,
+            user => format!("{address} {}", &user[..user.floor_char_boundary(USER_BYTES_MAX)]),
         }
     }
 }

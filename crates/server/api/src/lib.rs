@@ -1,4 +1,5 @@
 //! etcd's API for clients: its gRPC services with their permission check, its JSON gateway and its HTTP pages.
+//! Quorate adds the service `Inspect` and the console.
 //!
 //! ```text
 //!   listen ─┬─ gRPC ─────────────────────▶ rpc ─▶ node
@@ -12,10 +13,13 @@
 
 mod client;
 mod http;
+mod inspection;
 mod limits;
 mod listen;
 mod metrics;
 mod rpc;
+mod status;
 
+pub use inspection::serve_inspection;
 pub use listen::{Protocols, serve, serve_http};
 pub use metrics::configure_metrics;

@@ -120,12 +120,17 @@ pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)
 
 /// Renders all metrics as text, with the current state of the member.
 pub(crate) fn render(handle: &Handle) -> Vec<u8> {
-    TABLE.scrapes_in_flight.inc();
     {
         let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
         handle.refresh_metrics();
     }
-    let text = telemetry::metrics::render(CALLS.handling());
+    telemetry::metrics::render(CALLS.handling())
+}
+
+/// Like [`render`], and counts a request for `/metrics`.
+pub(crate) fn scrape(handle: &Handle) -> Vec<u8> {
+    TABLE.scrapes_in_flight.inc();
+    let text = render(handle);
     TABLE.scrapes_in_flight.dec();
     TABLE.scrapes.inc();
     text

@@ -128,6 +128,8 @@ pub struct Config {
     pub host_whitelist: Vec<String>,
     /// Serve the JSON gateway.
     pub enable_grpc_gateway: bool,
+    /// `--enable-console`
+    pub enable_console: bool,
     /// `--enable-v2`
     pub enable_v2: bool,
     /// Serve profiles below `/debug/pprof/`.

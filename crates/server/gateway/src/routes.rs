@@ -56,6 +56,9 @@ pub(crate) const ROUTES: &[(&str, &str)] = &[
     ("/v3/election/leader", path::ELECTION_LEADER),
     ("/v3/election/observe", path::ELECTION_OBSERVE),
     ("/v3/election/resign", path::ELECTION_RESIGN),
+    ("/v3/inspect/usage", path::USAGE),
+    ("/v3/inspect/survey", path::SURVEY),
+    ("/v3/inspect/activity", path::ACTIVITY),
 ];
 
 /// The RPC of a path, which may be percent-encoded.

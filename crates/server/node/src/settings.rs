@@ -28,6 +28,10 @@ pub struct Settings {
     pub enable_grpc_gateway: bool,
     /// `--enable-v2`
     pub enable_v2: bool,
+    /// `--enable-console`
+    pub enable_console: bool,
+    /// Whether `--auto-compaction-retention` is in effect.
+    pub has_auto_compaction: bool,
     /// `--client-cert-auth`: the common name of a client's certificate is a user name.
     pub client_cert_auth: bool,
     /// `--enable-pprof`

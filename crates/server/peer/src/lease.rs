@@ -6,11 +6,12 @@ use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 
+use super::exchange::exchange;
 use super::headers::set;
 use super::local::RemainingLease;
 use super::remote::Remote;
 use super::transport::Transport;
-use net::http_client::{self, Connection, RequestError};
+use net::http_client::{self, RequestError};
 use syntax::hex;
 
 /// A longer list of keys is decoded on the blocking pool.
@@ -102,25 +103,6 @@ async fn attempt(
         set(request.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
         request
     };
-    // Lease requests are safe to repeat, so a failure on an idle connection is retried on a new one.
-    let reused = match remote.take_connection(&url) {
-        Some(mut connection) => connection.request(build()).await.ok().map(|response| (connection, response)),
-        None => None,
-    };
-    let (connection, response) = match reused {
-        Some(both) => both,
-        None => {
-            let mut connection =
-                Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?;
-            let response = connection.request(build()).await?;
-            (connection, response)
-        }
-    };
-    let (status, headers, text) = http_client::read_response(&url, response).await?;
     // Another cluster at the leader's URL would report the lease as expired.
-    if transport.is_same_cluster(&headers) == Some(false) {
-        return Err(ForwardError::NotPrimary);
-    }
-    remote.keep_connection(connection);
-    Ok((status, text))
+    exchange(transport, remote, &url, build).await?.ok_or(ForwardError::NotPrimary)
 }

@@ -17,7 +17,7 @@
 //! - encoding: `wire`, [`frame`]
 //! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
-//! - other requests: `snapshot`, `lease`, `promotion`, `chain`, `membership`
+//! - other requests: `snapshot`, `lease`, `promotion`, `chain`, `membership`, `inspection`
 //! - the peer listener: `server`, `admission`
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -25,9 +25,11 @@
 mod admission;
 mod chain;
 mod chunks;
+mod exchange;
 mod first_start_check;
 pub mod frame;
 mod headers;
+mod inspection;
 mod lease;
 mod links;
 mod local;
@@ -55,6 +57,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use proto::quoratepb::PeerRequest;
 use raft::{Message, MessageKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -72,6 +75,7 @@ use sender_filter::SenderFilter;
 pub use stats::{LinkStats, RoundTrips};
 use syntax::{Version, hex};
 use telemetry::logging::throttle::Throttle;
+pub use transport::Inspection;
 use transport::{Remotes, Transport};
 
 /// A handle to this member's links to all peers. Clones share the links.
@@ -100,6 +104,7 @@ impl Peers {
             sender_filter: SenderFilter::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             receiving: std::sync::Mutex::default(),
+            inspections: std::sync::OnceLock::new(),
         };
         Peers { transport: Arc::new(transport) }
     }
@@ -252,6 +257,17 @@ impl Peers {
     /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.
     pub async fn chains(&self, timeout: Duration) -> BTreeMap<u64, store::chain::Report> {
         chain::fetch_all(&self.transport, timeout).await
+    }
+
+    /// Asks a member for its state or activity. Returns the encoded answer, or `None` if it runs etcd or an older
+    /// Quorate. The caller sets the timeout.
+    pub async fn inspect(&self, id: u64, request: &PeerRequest) -> Result<Option<bytes::Bytes>, String> {
+        inspection::ask(&self.transport, id, request).await
+    }
+
+    /// Passes such requests of other members to this queue. Only the first call has an effect.
+    pub fn set_inspection_queue(&self, queue: tokio::sync::mpsc::Sender<Inspection>) {
+        let _ = self.transport.inspections.set(queue);
     }
 
     /// Renews a lease on the leader. Returns the TTL in seconds, or 0 if the lease does not exist.

@@ -32,7 +32,7 @@ use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
-use super::{admission, chain, pipeline, promotion, refusals, wire};
+use super::{admission, chain, inspection, pipeline, promotion, refusals, wire};
 use net::connections::{PEERS, PEERS_MAX, SlotId};
 use net::http1::{self, HalfClose};
 use net::inline_poll::InlineConnection;
@@ -140,6 +140,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         "/leases/internal" => (Method::POST, Path::LeasesInternal),
         "/version" => (Method::GET, Path::Version),
         "/downgrade/enabled" => (Method::GET, Path::Downgrade),
+        inspection::PATH => (Method::POST, Path::Inspection),
         chain::PATH => (Method::GET, Path::Chain),
         other if other.starts_with("/raft/stream/") => (Method::GET, Path::Stream),
         other if other.starts_with(promotion::PREFIX) => (Method::POST, Path::Promotion),
@@ -162,6 +163,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
             Path::LeasesInternal => leases_internal(transport, request).await,
             Path::Version => json(version::json(transport.local.cluster_version().as_deref())),
             Path::Downgrade => downgrade_enabled(transport).await,
+            Path::Inspection => inspect(transport, request).await,
             Path::Chain => own_chain(transport, &request),
         }
     };
@@ -181,6 +183,7 @@ enum Path {
     LeasesInternal,
     Version,
     Downgrade,
+    Inspection,
     Chain,
 }
 
@@ -367,6 +370,20 @@ fn own_chain(transport: &Transport, request: &Request<Incoming>) -> Reply {
         Some(chain) => with_type(StatusCode::OK, "application/octet-stream", chain),
         None => text(StatusCode::NOT_FOUND, "404 page not found"),
     }
+}
+
+async fn inspect(transport: &Transport, request: Request<Incoming>) -> Reply {
+    if let Some(refusal) = admission::check_member(transport, &request) {
+        return refusal;
+    }
+    let query = match read_message(transport, request).await {
+        Ok(query) => query,
+        Err(refusal) => return *refusal,
+    };
+    let (sender, answer) = tokio::sync::oneshot::channel();
+    // Without a queue, or if it is full, the sender is dropped.
+    drop(transport.inspections.get().map(move |queue| queue.try_send((query, sender))));
+    answer.await.map_or_else(|_| text(StatusCode::SERVICE_UNAVAILABLE, "the member is busy"), protobuf)
 }
 
 async fn leases(transport: &Transport, request: Request<Incoming>) -> Reply {

@@ -32,7 +32,11 @@ pub(super) struct Transport {
     pub refusals: Mutex<Throttle>,
     /// The senders of the snapshots that are being received.
     pub receiving: Mutex<BTreeSet<Sender>>,
+    pub inspections: std::sync::OnceLock<tokio::sync::mpsc::Sender<Inspection>>,
 }
+
+/// The request of another member for this member's state or activity, and where the encoded answer goes.
+pub type Inspection = (proto::quoratepb::PeerRequest, tokio::sync::oneshot::Sender<Vec<u8>>);
 
 #[derive(Clone, Default)]
 pub(super) struct Remotes {

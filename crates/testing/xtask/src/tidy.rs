@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 35] = [
+const LAYERS: [(&str, &str); 36] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
@@ -18,10 +18,11 @@ const LAYERS: [(&str, &str); 35] = [
     ("raft", ""),
     ("proto", ""),
     ("bolt", ""),
+    ("inspect", "proto syntax"),
     ("disk", "os"),
     ("store", "disk proto bolt"),
     ("member", "raft store disk proto bolt"),
-    ("offline", "member store raft disk proto bolt v2keys syntax os"),
+    ("offline", "inspect member store raft disk proto bolt v2keys syntax os"),
     ("telemetry", "os syntax proto"),
     ("net", "telemetry os tls"),
     ("auth", "telemetry os tls store"),
@@ -31,9 +32,9 @@ const LAYERS: [(&str, &str); 35] = [
     ("peer", "grpc net telemetry syntax tls member store raft proto"),
     ("node", "peer auth net offline telemetry syntax member store raft disk proto"),
     ("v2", "node peer net telemetry v2keys syntax member store raft proto"),
-    ("api", "v2 node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
+    ("api", "inspect v2 node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto tls"),
-    ("etcdctl", "client offline v2keys syntax proto tls"),
+    ("etcdctl", "inspect client offline v2keys syntax proto tls"),
     ("etcd", "api v2 config node peer net telemetry etcdctl offline os syntax tls member store disk proto"),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),

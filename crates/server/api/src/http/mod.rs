@@ -1,9 +1,10 @@
-//! HTTP on the client port: the JSON gateway below `/v3/`, API version 2 below `/v2/`, and pages such as `/health`,
-//! `/version`, `/metrics`, `/livez` and `/readyz`.
+//! HTTP on the client port: the JSON gateway below `/v3/`, API version 2 below `/v2/`, the console below
+//! `/console/`, and pages such as `/health`, `/version`, `/metrics`, `/livez` and `/readyz`.
 //!
 //! HTTP/1 requests and HTTP/2 requests that are not gRPC get the same responses. The pages read no body and change no
 //! state.
 
+mod console;
 mod cors;
 mod debug;
 mod health;
@@ -53,14 +54,19 @@ pub struct Site {
     client: Client,
     /// `None` if the gateway is disabled (`--enable-grpc-gateway=false`).
     gateway: Option<Gateway>,
+    /// The gateway of the console, if that is enabled.
+    console: Option<Gateway>,
 }
 
 impl Site {
     /// `is_tls` is whether the connection uses TLS.
     pub fn new(listener: Listener, handle: Handle, client: &Client, is_tls: bool) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
-        let gateway = has_gateway.then(|| services::gateway(&handle, client, serve_non_grpc));
-        Site { listener, handle, is_tls, client: client.clone(), gateway }
+        // As in etcd, only a token identifies a client of `/v3/`.
+        let anonymous = || Client { common_name: None, may_list_members: client.common_name.is_some(), ..client.clone() };
+        let gateway = has_gateway.then(|| services::gateway(&handle, anonymous(), serve_non_grpc));
+        let console = handle.settings().enable_console.then(|| services::gateway(&handle, client.clone(), serve_non_grpc));
+        Site { listener, handle, is_tls, client: client.clone(), gateway, console }
     }
 
     /// Handles one request.
@@ -79,6 +85,16 @@ impl Site {
             return refusal.map(full_body);
         }
         let origin = cors::allowed(&settings.cors, &head.headers);
+        if let Some(gateway) = &self.console {
+            if console::owns(head.uri.path()) {
+                return Box::pin(console::answer(gateway, head, body)).await;
+            }
+            // A certificate that was installed for the console would open every other path too.
+            let is_listed = !settings.cors.is_empty() && origin.is_some();
+            if self.client.has_certificate && !is_listed && console::is_from_another_site(&head) {
+                return console::refusal().map(full_body);
+            }
+        }
         paths::rewrite_beta(&mut head.uri);
         let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
         let common_name = self.client.common_name.as_deref().filter(|name| !name.is_empty());
@@ -133,6 +149,9 @@ async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Byt
             static ADVICE: Once = Once::new();
             ADVICE.call_once(|| tracing::info!("a client has asked for API version 2, which needs --enable-v2"));
         }
+        if listener == Listener::Client && console::owns(path) {
+            return error(StatusCode::NOT_FOUND, "404 page not found; the console needs --enable-console");
+        }
         return not_found();
     }
     if head.method != Method::GET {
@@ -146,7 +165,7 @@ async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Byt
 }
 
 fn metrics_page(handle: &Handle, head: &Parts) -> Response<Bytes> {
-    let text = metrics::render(handle);
+    let text = metrics::scrape(handle);
     let compressed = if accepts_gzip(head) { gzip(&text) } else { None };
     let is_compressed = compressed.is_some();
     let mut response = Response::new(Bytes::from(compressed.unwrap_or(text)));

@@ -19,12 +19,10 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Creates a gateway. Its first request opens an in-memory gRPC connection to the services, which is served on the
 /// calling thread until the gateway is dropped. At shutdown, the services end their own calls.
-pub(super) fn gateway(handle: &Handle, client: &Client, http: HttpHandler) -> Gateway {
+pub(super) fn gateway(handle: &Handle, client: Client, http: HttpHandler) -> Gateway {
     let handle = handle.clone();
     let limits = client_limits(handle.settings());
-    // As in etcd, only a token identifies a client of the gateway.
-    let may_list_members = client.common_name.is_some();
-    let client = Client { address: client.address, common_name: None, may_list_members, uses_gateway: true };
+    let client = Client { uses_gateway: true, ..client };
     Gateway::new(limits.message_bytes_max, log_ignored, move || {
         let (near, far) = tokio::io::duplex(DUPLEX_BYTES);
         let (handle, client) = (handle.clone(), client.clone());

@@ -19,7 +19,7 @@ pub(super) struct Admission {
 fn serves_state(path: &str) -> bool {
     let services =
         ["/etcdserverpb.KV/", "/etcdserverpb.Watch/", "/etcdserverpb.Lease/", "/v3lockpb.", "/v3electionpb."];
-    services.iter().any(|service| path.starts_with(service))
+    services.iter().any(|service| path.starts_with(service)) || path == proto::methods::path::USAGE
 }
 
 impl Admission {

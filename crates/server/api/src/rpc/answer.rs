@@ -4,12 +4,13 @@ use bytes::Bytes;
 use grpc::{Code, Status};
 use node::{Error, Handle, Unavailable};
 use prost::{DecodeError, Message};
-use proto::etcdserverpb::{InternalRaftRequest, ResponseHeader, TxnRequest};
+use proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
 use std::borrow::Cow;
 use std::future::Future;
 use store::auth::Caller;
-use store::{Header, ReadError, Refusal, Reply, nested};
+use store::{ReadError, Refusal, Reply, nested};
 
+pub(super) use crate::status::wire_header;
 pub(super) use net::{blocking, blocking_if};
 pub(super) use node::exit_on_fault;
 
@@ -30,16 +31,6 @@ fn decode_error(error: DecodeError) -> Status {
 /// Encodes a response that is not a [`Reply`] of the store.
 pub(super) fn encoded(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
-}
-
-/// Converts a header to its protobuf message.
-pub(super) fn wire_header(header: &Header) -> ResponseHeader {
-    ResponseHeader {
-        cluster_id: header.cluster_id,
-        member_id: header.member_id,
-        revision: header.revision,
-        raft_term: header.raft_term,
-    }
 }
 
 /// Proposes a client's command and returns the encoded response.

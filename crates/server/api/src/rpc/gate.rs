@@ -100,7 +100,10 @@ impl<'a> Gate<'a> {
             return Ok(Permit { gate: self, caller: Caller::default() });
         };
         match Box::pin(self.access.authorize(operation, need.freshness)).await {
-            Ok((caller, _)) => Ok(Permit { gate: self, caller }),
+            Ok((caller, _)) => {
+                self.client.identified_as(&caller.user);
+                Ok(Permit { gate: self, caller })
+            }
             Err(Error::Refused(refusal)) if refusal != Refusal::InvalidAuthToken => {
                 Err(earlier_refusal(self.access.handle, operation).unwrap_or(refusal).into())
             }

@@ -28,6 +28,28 @@ pub(super) async fn authenticate(permit: Permit<'_>, request: AuthenticateReques
     Ok(encoded(&response.map_err(|error| status_of(&error))?))
 }
 
+/// Checks a password against this member's users, without a quorum and without a token. Returns the user, which is
+/// nobody while authentication is off.
+pub(super) async fn check_password(permit: &Permit<'_>, name: String, password: String) -> Result<String, Status> {
+    let (handle, address) = (permit.handle(), permit.address());
+    let AuthenticateRequest { name, password } = shortened(AuthenticateRequest { name, password });
+    if !handle.is_auth_enabled() {
+        return Ok(String::new());
+    }
+    let stored = || handle.with_auth(|auth| auth.password_hash(&name)).ok().flatten();
+    let (passwords, hash) = (handle.passwords(), stored());
+    if hash.as_ref().is_some_and(|hash| passwords.recalls(address, &name, &password, hash)) {
+        return Ok(name);
+    }
+    let matches = passwords.verify_and_remember(address, &name, password, hash.clone()).await;
+    if matches.map_err(|error| status_of(&error.into()))? && stored() == hash {
+        return Ok(name);
+    }
+    let error = Refusal::AuthFailed.into();
+    log_failed_login(handle, address, &name, &error);
+    Err(status_of(&error))
+}
+
 /// A request with the same result that holds little memory. Any client can make thousands of logins wait.
 fn shortened(AuthenticateRequest { name, password }: AuthenticateRequest) -> AuthenticateRequest {
     // No user has a longer name, or an empty one. The name is copied to free its spare capacity.

@@ -5,15 +5,13 @@ use super::gate::Permit;
 use crate::metrics;
 use bytes::Bytes;
 use grpc::{Code, Status};
-use node::FULL;
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::etcdserverpb::{
-    AlarmRequest, DefragmentRequest, DefragmentResponse, DowngradeInfo, DowngradeRequest, DowngradeResponse,
+    AlarmRequest, DefragmentRequest, DefragmentResponse, DowngradeRequest, DowngradeResponse,
     HashKvRequest, HashKvResponse, HashRequest, HashResponse, InternalRaftRequest, MoveLeaderRequest,
-    MoveLeaderResponse, StatusRequest, StatusResponse,
+    MoveLeaderResponse, StatusRequest,
 };
 use std::time::Instant;
-use store::Alarm;
 use syntax::version::{self, Version};
 
 pub(super) async fn alarm(permit: Permit<'_>, request: AlarmRequest) -> Result<Bytes, Status> {
@@ -22,29 +20,7 @@ pub(super) async fn alarm(permit: Permit<'_>, request: AlarmRequest) -> Result<B
 }
 
 pub(super) async fn status(permit: Permit<'_>, _: StatusRequest) -> Result<Bytes, Status> {
-    let handle = permit.handle();
-    let view = handle.view();
-    let core_status = handle.status();
-    let roster = view.roster();
-    let no_leader = (core_status.leader == 0).then(|| "etcdserver: no leader".to_owned());
-    let full = handle.is_full().then(|| FULL.to_owned());
-    let downgrade = roster.downgrade().cloned().unwrap_or_default();
-    Ok(encoded(&StatusResponse {
-        header: Some(wire_header(&handle.header(view.revision()))),
-        version: version::SERVER.to_owned(),
-        db_size: bytes_on_wire(view.size_bytes()),
-        leader: core_status.leader,
-        raft_index: core_status.commit,
-        raft_term: core_status.term,
-        raft_applied_index: core_status.applied,
-        errors: no_leader.into_iter().chain(full).chain(view.alarms().iter().map(alarm_text)).collect(),
-        db_size_in_use: bytes_on_wire(view.size_in_use_bytes()),
-        is_learner: core_status.is_learner,
-        // The storage format has no separate version, so the cluster version is reported.
-        storage_version: roster.cluster_version().unwrap_or_default().to_owned(),
-        db_size_quota: handle.settings().quota_bytes.map_or(-1, bytes_on_wire),
-        downgrade_info: Some(DowngradeInfo { enabled: downgrade.enabled, target_version: downgrade.target_version }),
-    }))
+    Ok(encoded(&crate::status::status(permit.handle())))
 }
 
 pub(super) async fn hash(permit: Permit<'_>, _: HashRequest) -> Result<Bytes, Status> {
@@ -99,13 +75,4 @@ pub(super) async fn downgrade(permit: Permit<'_>, request: DowngradeRequest) -> 
     let Version { major, minor, .. } = version.map_err(|error| status_of(&error))?;
     let header = Some(wire_header(&handle.header(handle.view().revision())));
     Ok(encoded(&DowngradeResponse { header, version: format!("{major}.{minor}") }))
-}
-
-/// Formats an alarm as etcd does in the errors of a status response.
-fn alarm_text(alarm: Alarm) -> String {
-    format!("memberID:{} alarm:{}", alarm.member, alarm.kind)
-}
-
-fn bytes_on_wire(bytes: u64) -> i64 {
-    i64::try_from(bytes).unwrap_or(i64::MAX)
 }

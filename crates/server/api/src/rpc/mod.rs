@@ -16,6 +16,7 @@ mod cluster;
 mod election;
 mod gate;
 mod health;
+mod inspect;
 mod kv;
 mod lease;
 mod lock;
@@ -99,15 +100,15 @@ impl Router {
                 start(self.gate(metadata), request)
             }
             Some(Row::Unary(start)) => {
-                self.admission.check(metadata, path == path::STATUS)?;
+                self.admission.check(metadata, matches!(path, path::STATUS | path::SURVEY | path::ACTIVITY))?;
                 match credentials(metadata, &self.client) {
                     Credentials::None if self.client.may_list_members && path == path::MEMBER_LIST => {
                         let access = Access { handle: &self.handle, credentials: Credentials::MemberListCertificate };
                         start(Gate::new(access, &self.client), message)
                     }
                     Credentials::None => start(self.gate(metadata), message),
-                    // A login has no caller, and must not keep its message while it waits.
-                    _ if path == path::AUTHENTICATE => start(self.gate(metadata), message),
+                    // A login proposes nothing in a caller's name, and must not keep its message while it waits.
+                    _ if matches!(path, path::AUTHENTICATE | path::SURVEY) => start(self.gate(metadata), message),
                     _ => Box::pin(self.with_retries(start, metadata, message)),
                 }
             }
@@ -190,7 +191,7 @@ impl Service for Router {
     async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         counted.received(message.len());
-        let call = Timer::begin(&self.handle, method.index, &message);
+        let call = Timer::begin(&self.handle, &self.client, method.index, &message);
         let answer = match self.start(METHODS[method.index].path, metadata, message) {
             Ok(Started::Answered(message)) => Ok(Answer::Whole(message)),
             Ok(Started::Pending(pending)) => pending.await,

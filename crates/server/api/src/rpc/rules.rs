@@ -5,6 +5,7 @@
 use super::answer::{refused, without_code};
 use super::cluster::peer_urls;
 use super::election::no_leader_key;
+use super::inspect::range_of;
 use super::need::{ErrorStyle, Need, Permission};
 use super::queue::Queue;
 use super::range_stream::check_stream;
@@ -13,7 +14,7 @@ use node::Settings;
 use node::access::Freshness::{self, Confirmed, Local, Rechecked};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::{etcdserverpb as pb, v3electionpb, v3lockpb};
+use proto::{etcdserverpb as pb, quoratepb, v3electionpb, v3lockpb};
 use store::auth::Operation;
 use store::{Refusal, check};
 
@@ -171,6 +172,17 @@ fn leader_key(leader: Option<&v3electionpb::LeaderKey>) -> Result<Need<'_>, Stat
         return Err(without_code(&Refusal::EmptyKey.into()));
     }
     Ok(Need { style: ErrorStyle::Uncoded, ..Need::new(Operation::Read { key, range_end: &[] }, Confirmed) })
+}
+
+pub(super) fn usage<'r>(request: &'r quoratepb::UsageRequest, _: &Settings) -> Result<Need<'r>, Status> {
+    let (key, range_end) = range_of(&request.prefix);
+    let freshness = if request.serializable { Local } else { Rechecked };
+    Ok(Need { permission: Permission::Read { key, range_end }, freshness, style: ErrorStyle::Coded })
+}
+
+/// Any user. If the request names one, the handler checks its password, as that of a login does.
+pub(super) fn survey<'r>(request: &'r quoratepb::SurveyRequest, settings: &Settings) -> Result<Need<'r>, Status> {
+    if request.name.is_empty() { local_user(request, settings) } else { public(request, settings) }
 }
 
 /// The descriptors are public.

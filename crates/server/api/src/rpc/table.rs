@@ -6,7 +6,7 @@ use super::answer::{decode, decode_txn};
 use super::gate::{Gate, Pending};
 use super::streams::Messages;
 use super::{
-    auth, cluster, election, health, kv, lease, lock, login, maintenance, range_stream, reflection, rules, snapshot,
+    auth, cluster, election, health, inspect, kv, lease, lock, login, maintenance, range_stream, reflection, rules, snapshot,
     watch,
 };
 use bytes::Bytes;
@@ -95,6 +95,10 @@ pub(super) fn row(path: &str) -> Option<Row> {
         path::HEALTH_WATCH => Stream(|gate, body| gate.stream(body, rules::public, health::watch)),
         path::REFLECTION => Stream(|gate, body| gate.duplex(body, rules::reflection, reflection::reflect)),
         path::REFLECTION_V1ALPHA => Stream(|gate, body| gate.duplex(body, rules::reflection, reflection::reflect)),
+
+        path::USAGE => Unary(|gate, body| gate.unary(decode(body), rules::usage, inspect::usage)),
+        path::SURVEY => Unary(|gate, body| gate.unary(decode(body), rules::survey, inspect::survey)),
+        path::ACTIVITY => Unary(|gate, body| gate.unary(decode(body), rules::local_user, inspect::activity)),
         _ => return None,
     })
 }

@@ -1,11 +1,14 @@
-//! Times every unary call. For a fast one that costs two reads of the clock and a copy of its first bytes.
+//! Times every unary call, for the log and for the samples of the activity. For a fast one that costs two reads of the
+//! clock, a copy of its first bytes and a random number.
 
-use grpc::{Answer, Status};
+use crate::client::Client;
+use crate::inspection::samples::{self, Sample};
+use grpc::{Answer, Code, Status};
 use node::Handle;
-use proto::methods::METHODS;
+use proto::methods::{METHODS, path};
 use std::time::{Duration, Instant};
 use telemetry::logging::level;
-use telemetry::slow::{Call, Keys, Outcome};
+use telemetry::slow::{self, Call, Keys, Outcome};
 
 /// The length of the request prefix that is kept for logging until the call ends.
 const HEAD_BYTES: usize = 256;
@@ -13,6 +16,7 @@ const HEAD_BYTES: usize = 256;
 /// The timer of one call. It is dropped without a response if the client disconnects or the deadline passes.
 pub(super) struct Timer<'a> {
     handle: &'a Handle,
+    client: &'a Client,
     started: Instant,
     /// The beginning of the request.
     head: Box<[u8]>,
@@ -24,11 +28,11 @@ pub(super) struct Timer<'a> {
 }
 
 impl Timer<'_> {
-    pub fn begin<'a>(handle: &'a Handle, index: usize, message: &[u8]) -> Timer<'a> {
+    pub fn begin<'a>(handle: &'a Handle, client: &'a Client, index: usize, message: &[u8]) -> Timer<'a> {
         let head = message[..message.len().min(HEAD_BYTES)].into();
         let size_bytes = u32::try_from(message.len()).unwrap_or(u32::MAX);
         let index = u16::try_from(index).expect("there are few methods");
-        Timer { handle, started: Instant::now(), head, size_bytes, index, is_answered: false }
+        Timer { handle, client, started: Instant::now(), head, size_bytes, index, is_answered: false }
     }
 
     /// Ends the call, and logs it if it was slow.
@@ -38,12 +42,43 @@ impl Timer<'_> {
     }
 
     fn check_duration(&self, answer: Option<&Result<Answer, Status>>) {
-        let took = self.started.elapsed();
+        let now = Instant::now();
+        let took = now - self.started;
         let settings = self.handle.settings();
         let threshold = settings.warning_unary_request_duration.min(settings.warning_apply_duration);
         if took > threshold || level::is_debug() {
             self.report(took, answer);
         }
+        let weight = samples::draw(now);
+        if took > threshold || weight.is_some() {
+            self.sample(took, answer, weight, took > threshold);
+        }
+    }
+
+    #[cold]
+    fn sample(&self, took: Duration, answer: Option<&Result<Answer, Status>>, weight: Option<u32>, is_slow: bool) {
+        let method = &METHODS[usize::from(self.index)];
+        // These wait for other clients or members by design.
+        if matches!(method.path, path::LOCK | path::ELECTION_CAMPAIGN | path::SURVEY | path::ACTIVITY) {
+            return;
+        }
+        let target = slow::target(method.path, &self.head, self.size_bytes as usize);
+        let (code, response_bytes) = match answer {
+            Some(Ok(answer)) => (Code::Ok, answer.size_bytes()),
+            Some(Err(status)) => (status.code(), 0),
+            None => (Code::Canceled, 0),
+        };
+        let sample = Sample {
+            ended: self.started + took,
+            took,
+            method,
+            key: target.map(|target| target.key.into()).unwrap_or_default(),
+            range_end: target.filter(|target| target.is_whole).map(|target| target.range_end.into()),
+            bytes: self.size_bytes as usize + response_bytes,
+            client: self.client.describe(),
+            outcome: code.name(),
+        };
+        samples::record(sample, weight, is_slow);
     }
 
     #[cold]

@@ -330,6 +330,7 @@ pub const FLAGS: &[Flag] = &[
     works(Auth, "bcrypt-cost", Uint, "10", "Specify the cost / strength of the bcrypt algorithm for hashing auth passwords. Valid values are between 4 and 31."),
     works(Auth, "auth-token-ttl", Uint, "300", "Time (in seconds) of the auth-token-ttl."),
 
+    works(Monitoring, "enable-console", Bool, "false", "Serve the web console at client URL + \"/console/\"."),
     works(Monitoring, "enable-pprof", Bool, "false", "Enable runtime profiling data via HTTP server. Address is at client URL + \"/debug/pprof/\"."),
     works(Monitoring, "metrics", Text, "basic", "Set level of detail for exported metrics, specify 'extensive' to include server side grpc histogram metrics."),
     works(Monitoring, "listen-metrics-urls", Urls, "", "List of URLs to listen on for the /metrics and /health endpoints."),

@@ -82,6 +82,7 @@ impl Config {
             cors: url::to_strings(&values.urls("cors")),
             host_whitelist: host_whitelist(values),
             enable_grpc_gateway: values.boolean("enable-grpc-gateway"),
+            enable_console: values.boolean("enable-console"),
             enable_v2: values.boolean("enable-v2"),
             enable_pprof: values.boolean("enable-pprof"),
             warning_unary_request_duration: values.duration("warning-unary-request-duration"),

@@ -1,6 +1,6 @@
 //! Slow requests: etcd's warnings in the log, and the page `/debug/requests`.
 //!
-//! No value, token or password leaves this module, and no key does while authentication is enabled.
+//! These contain no value, token or password, and no key while authentication is enabled.
 
 mod call;
 mod causes;
@@ -10,7 +10,7 @@ mod warnings;
 
 pub use call::{Call, Outcome, serving};
 pub use causes::{applied, synced};
-pub use text::Keys;
+pub use text::{Keys, Target, target};
 
 /// Empties the debug pages when authentication is enabled. They need no user, and may still name keys.
 pub fn forget_keys() {

@@ -5,6 +5,7 @@
 
 use prost::bytes::Buf;
 use prost::encoding::{WireType, decode_key, decode_varint};
+use proto::methods::path;
 
 /// The maximum depth of nested transactions that is printed.
 const DEPTH_MAX: usize = 4;
@@ -160,6 +161,36 @@ fn fields(mut rest: &[u8]) -> impl Iterator<Item = Field<'_>> {
         rest.advance(length);
         Some(Field { number, value, bytes })
     })
+}
+
+/// The keys that a request names first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Target<'a> {
+    /// The key, or the start of the range.
+    pub key: &'a [u8],
+    /// As on the wire. Empty for a txn.
+    pub range_end: &'a [u8],
+    /// Whether nothing was cut off the two.
+    pub is_whole: bool,
+}
+
+/// The target of a request with this path, of which `head` is the beginning. `None` if it has no key.
+pub fn target<'a>(method: &str, head: &'a [u8], size_bytes: usize) -> Option<Target<'a>> {
+    let field = |message: &'a [u8], number| fields(message).filter(|field| field.number == number).last();
+    let one = |key: Field<'a>| Target { key: key.bytes, range_end: &[], is_whole: key.value == key.bytes.len() as u64 };
+    match method {
+        path::PUT => field(head, 1).map(one),
+        path::RANGE | path::DELETE_RANGE => {
+            let range_end = field(head, 2).map_or(&[][..], |end| end.bytes);
+            Some(Target { key: field(head, 1)?.bytes, range_end, is_whole: head.len() == size_bytes })
+        }
+        path::TXN => match fields(head).next()? {
+            Field { number: 1, bytes: compare, .. } => field(compare, 3).map(one),
+            // A nested txn has the number 4.
+            operation => field(fields(operation.bytes).find(|request| request.number < 4)?.bytes, 1).map(one),
+        },
+        _ => None,
+    }
 }
 
 /// Formats a message, which may be truncated.

@@ -1,0 +1,155 @@
+//! Derives the state of each member and of the cluster from the observations.
+
+use std::cmp::Reverse;
+
+use proto::etcdserverpb::Member;
+use proto::quoratepb::member_survey::State;
+use proto::quoratepb::{Diagnosis, MemberSurvey, Observation};
+
+use crate::words::{count, list};
+use crate::{findings, rates};
+
+/// The members of a list, by name, without observations.
+pub fn members_of(list: Vec<Member>) -> Vec<MemberSurvey> {
+    let survey = |Member { id, name, peer_urls, client_urls, is_learner }| {
+        let name = if name.is_empty() { syntax::hex(id) } else { name };
+        MemberSurvey { id, name, peer_urls, client_urls, is_learner, ..MemberSurvey::default() }
+    };
+    let mut members: Vec<MemberSurvey> = list.into_iter().map(survey).collect();
+    members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+    members
+}
+
+/// Sets the state, lag and rates of each member, and judges the cluster. `previous` is an earlier survey, or empty.
+pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diagnosis {
+    let observations = || members.iter().filter_map(|member| member.observation.as_ref());
+    let committed = observations().map(|observation| observation.committed).max().unwrap_or(0);
+    let leader = leader(members);
+    let states: Vec<State> = members.iter().map(|member| state(member, members, leader)).collect();
+    for (member, state) in members.iter_mut().zip(states) {
+        member.set_state(state);
+        member.lag = member.observation.as_ref().map_or(0, |observation| committed.saturating_sub(observation.applied));
+        member.rates = rates::readings(member, previous).map(rates::rates);
+    }
+
+    let voters = || members.iter().filter(|member| !member.is_learner);
+    let quorum = voters().count() / 2 + 1;
+    let running = voters().filter(|member| member.state() != State::Unreachable).count();
+    // Without its leader's id, which only the status has, a follower still shows that there is one.
+    let has_leader = running >= quorum && members.iter().any(|it| matches!(it.state(), State::Leader | State::Follower));
+    let cut_off = if has_leader { voters().filter(|member| member.state() == State::NoLeader).count() } else { 0 };
+    let leader = members.iter().find(|member| has_leader && member.state() == State::Leader);
+    let mut diagnosis = Diagnosis {
+        leader: leader.map(|member| member.name.clone()).unwrap_or_default(),
+        voters: voters().count() as u32,
+        quorum: quorum as u32,
+        available: (running - cut_off) as u32,
+        spare: if has_leader { (running - cut_off).saturating_sub(quorum) as u32 } else { 0 },
+        ..Diagnosis::default()
+    };
+    diagnosis.summary = summary(members, &diagnosis, has_leader);
+    diagnosis.findings = findings::all(&findings::Cluster { members, previous, diagnosis: &diagnosis, has_leader });
+    diagnosis.findings.sort_by_key(|finding| Reverse(finding.severity));
+    diagnosis
+}
+
+/// The id of the leader in the highest term that has one, or 0.
+fn leader(members: &[MemberSurvey]) -> u64 {
+    let named = |it: &Observation| if it.is_leader { it.id } else { it.leader };
+    let observations = members.iter().filter_map(|member| member.observation.as_ref());
+    let leader = observations.filter(|it| named(it) != 0).max_by_key(|it| (it.term, it.is_leader)).map_or(0, named);
+    // Followers name their leader until the election timeout, although it has stopped or stepped down.
+    let is_gone = |member: &MemberSurvey| match &member.observation {
+        Some(observation) => !observation.is_leader,
+        None => !is_connected(member, members),
+    };
+    if members.iter().any(|member| member.id == leader && !is_gone(member)) { leader } else { 0 }
+}
+
+fn is_connected(member: &MemberSurvey, members: &[MemberSurvey]) -> bool {
+    members.iter().filter_map(|other| other.observation.as_ref()).any(|it| it.links.get(&member.id) == Some(&true))
+}
+
+fn state(member: &MemberSurvey, members: &[MemberSurvey], leader: u64) -> State {
+    match &member.observation {
+        _ if member.id == leader => State::Leader,
+        None if is_connected(member, members) => State::Connected,
+        None => State::Unreachable,
+        Some(it) if !it.has_leader || it.is_leader || (it.leader != 0 && leader == 0) => State::NoLeader,
+        Some(_) if member.is_learner => State::Learner,
+        Some(_) => State::Follower,
+    }
+}
+
+fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool) -> String {
+    let is_silent = |member: &&MemberSurvey| member.state() == State::Unreachable || !member.error.is_empty();
+    let silent: Vec<&str> = members.iter().filter(is_silent).map(|member| member.name.as_str()).collect();
+    let mut parts = vec![match diagnosis.leader.as_str() {
+        _ if !has_leader => "no leader".to_owned(),
+        "" => "there is a leader".to_owned(),
+        name => format!("{name} is the leader"),
+    }];
+    if !silent.is_empty() {
+        parts.push(format!("{} {} unreachable", list(&silent), if silent.len() == 1 { "is" } else { "are" }));
+    }
+    match diagnosis.spare {
+        _ if !has_leader => {}
+        0 => parts.push("the next failure stops the cluster".to_owned()),
+        spare => parts.push(format!("the cluster survives {}", count(spare.into(), "more failure"))),
+    }
+    parts.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each member is `None` if it does not answer, or its leader, its term and the members that it is connected to.
+    fn judged(answers: [Option<(u64, u64, &[u64])>; 3]) -> (String, Vec<String>) {
+        let member = |(id, answer): (u64, Option<(u64, u64, &[u64])>)| MemberSurvey {
+            id,
+            name: format!("m{id}"),
+            error: if answer.is_none() { "timed out".to_owned() } else { String::new() },
+            observation: answer.map(|(leader, term, connected)| Observation {
+                id,
+                leader,
+                term,
+                has_leader: leader != 0,
+                is_leader: leader == id,
+                links: (1..=3).filter(|other| *other != id).map(|other| (other, connected.contains(&other))).collect(),
+                ..Observation::default()
+            }),
+            ..MemberSurvey::default()
+        };
+        let diagnosis = diagnose(&mut (1..).zip(answers).map(member).collect::<Vec<_>>(), &[]);
+        (diagnosis.summary, diagnosis.findings.into_iter().map(|finding| finding.code).collect())
+    }
+
+    #[test]
+    fn a_leader_that_has_not_noticed_the_loss_of_its_quorum_does_not_count() {
+        let (summary, codes) = judged([Some((1, 2, &[])), None, None]);
+        assert_eq!(summary, "no leader; m2 and m3 are unreachable");
+        assert_eq!(codes, ["no-quorum", "unreachable", "unreachable"]);
+    }
+
+    #[test]
+    fn a_stopped_leader_does_not_count_although_its_followers_name_it() {
+        let (summary, codes) = judged([None, Some((1, 2, &[3])), Some((1, 2, &[2]))]);
+        assert_eq!(summary, "no leader; m1 is unreachable");
+        assert_eq!(codes, ["no-leader", "unreachable"]);
+    }
+
+    #[test]
+    fn a_leader_of_an_older_term_is_cut_off() {
+        let (summary, codes) = judged([Some((1, 2, &[])), Some((2, 3, &[3])), Some((2, 3, &[2]))]);
+        assert_eq!(summary, "m2 is the leader; the next failure stops the cluster");
+        assert_eq!(codes, ["cut-off"]);
+    }
+
+    #[test]
+    fn a_member_that_only_its_peers_reach_counts_for_the_quorum() {
+        let (summary, codes) = judged([None, Some((1, 2, &[1, 3])), Some((1, 2, &[1, 2]))]);
+        assert_eq!(summary, "m1 is the leader; m1 is unreachable; the cluster survives 1 more failure");
+        assert_eq!(codes, ["no-answer"]);
+    }
+}

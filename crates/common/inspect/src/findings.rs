@@ -1,0 +1,31 @@
+//! The findings of `etcdctl doctor`. `docs/guides/inspect.md` lists their thresholds.
+
+mod availability;
+mod cluster;
+mod machines;
+mod space;
+
+pub(crate) use cluster::Cluster;
+use proto::quoratepb::Finding;
+
+/// Applies every rule.
+pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let rules = [
+        availability::leader,
+        availability::silent_members,
+        availability::links,
+        availability::even_size,
+        availability::lag,
+        availability::leader_changes,
+        space::alarms,
+        space::quota,
+        space::compaction,
+        machines::disks,
+        machines::round_trips,
+        machines::clocks,
+        machines::certificates,
+        machines::versions,
+        machines::not_examined,
+    ];
+    rules.iter().flat_map(|rule| rule(cluster)).collect()
+}

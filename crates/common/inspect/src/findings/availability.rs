@@ -1,0 +1,139 @@
+//! Findings about the quorum and the replication.
+
+use proto::quoratepb::finding::Severity::{self, Critical, Warning};
+use proto::quoratepb::member_survey::State;
+use proto::quoratepb::{Diagnosis, Finding, MemberSurvey};
+
+use super::cluster::{Cluster, STATUS, argument, finding, shell_word};
+use crate::rates::readings;
+use crate::words::{count, duration, grouped, list};
+
+/// A member lags if it has not applied an entry that was committed this long ago.
+const LAG_SECONDS_MIN: f64 = 0.5;
+/// Leader changes are frequent from this number on, unless they are spread over more than an hour.
+const LEADER_CHANGES_MIN: f64 = 4.0;
+
+const READ_LOG: &str = "journalctl -u etcd -n 50";
+
+pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let Diagnosis { available, voters, quorum, .. } = cluster.diagnosis;
+    let evidence = format!("{available} of {} can be reached, and {quorum} must agree", count((*voters).into(), "voter"));
+    if cluster.has_leader {
+        Vec::new()
+    } else if available < quorum {
+        let advice = "Start the stopped members, on their machines. If their data is lost, see \"Repair a cluster\" in \
+                      the manual";
+        let summary = "there is no quorum, so writes and linearizable reads fail".to_owned();
+        vec![finding("no-quorum", Critical, summary, evidence, (advice, "systemctl start etcd"))]
+    } else {
+        let advice = "An election takes a few seconds. If this lasts, read the log of a member";
+        let summary = "there is no leader, so writes and linearizable reads fail".to_owned();
+        vec![finding("no-leader", Critical, summary, evidence, (advice, READ_LOG))]
+    }
+}
+
+/// The loss of a voter is serious if the cluster cannot lose another.
+fn severity_of_loss(cluster: &Cluster<'_>, member: &MemberSurvey) -> Severity {
+    if cluster.diagnosis.spare == 0 && !member.is_learner { Critical } else { Warning }
+}
+
+pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let of = |member: &MemberSurvey| {
+        let (name, error, severity) = (&member.name, &member.error, severity_of_loss(cluster, member));
+        let is_new = member.client_urls.is_empty() && !member.peer_urls.is_empty();
+        Some(match member.state() {
+            State::Unreachable if is_new => {
+                let evidence = format!("it was added with {}, and has never joined", member.peer_urls.join(","));
+                let next = ("Start it, or remove it", &*format!("etcdctl member remove {}", syntax::hex(member.id)));
+                finding("not-started", severity, format!("member {name} has not started"), evidence, next)
+            }
+            State::Unreachable => {
+                let evidence = if error.is_empty() { "no member is connected to it" } else { error }.to_owned();
+                let replace = format!(
+                    "Read its log on its machine, and start it. If its data is lost, run `etcdctl member replace {}`",
+                    argument(cluster, member)
+                );
+                // A replacement needs a quorum.
+                let without_quorum = "Read its log on its machine. After a restart, it serves clients only with a quorum";
+                let advice = if cluster.has_leader { &replace } else { without_quorum };
+                finding("unreachable", severity, format!("{name} is unreachable"), evidence, (advice, READ_LOG))
+            }
+            State::NoLeader if cluster.has_leader => {
+                let evidence = "it answers, but does not follow the leader of the others".to_owned();
+                let advice = "Check the network between its peer URL and the others. Its log names the failing links";
+                finding("cut-off", severity, format!("{name} is cut off from the leader"), evidence, (advice, READ_LOG))
+            }
+            _ if !error.is_empty() => {
+                let summary = format!("{name} does not answer, although other members are connected to it");
+                let advice = "It hangs, or a firewall or a certificate blocks the request. Try it from its own machine";
+                let url = shell_word(member.client_urls.first().map_or("127.0.0.1:2379", String::as_str));
+                let command = format!("etcdctl --endpoints {url} endpoint health");
+                finding("no-answer", Warning, summary, error.clone(), (advice, &command))
+            }
+            _ => return None,
+        })
+    };
+    cluster.members.iter().filter_map(of).collect()
+}
+
+pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let is_explained = |member: &MemberSurvey| cluster.has_leader && member.state() == State::NoLeader;
+    let members: Vec<_> = cluster.observed().filter(|(member, _)| !is_explained(member)).collect();
+    let mut found = Vec::new();
+    for (at, (a, of_a)) in members.iter().enumerate() {
+        for (b, of_b) in &members[at + 1..] {
+            let sides = [(a, of_a.links.get(&b.id)), (b, of_b.links.get(&a.id))];
+            let down: Vec<&str> = sides.iter().filter(|(_, link)| *link == Some(&false)).map(|(it, _)| &*it.name).collect();
+            if !down.is_empty() {
+                let summary = format!("the link between {} and {} is down", a.name, b.name);
+                let evidence = format!("both answer, but the link is inactive at {}", list(&down));
+                let next = ("Check the firewall and the peer certificates. The logs of both have the error", READ_LOG);
+                found.push(finding("link-down", Warning, summary, evidence, next));
+            }
+        }
+    }
+    found
+}
+
+pub(super) fn even_size(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let Diagnosis { voters, quorum, .. } = *cluster.diagnosis;
+    // Without the member list, learners cannot be told from voters.
+    if voters % 2 == 1 || cluster.members.iter().all(|member| member.peer_urls.is_empty()) {
+        return Vec::new();
+    }
+    let failures = count(voters.saturating_sub(quorum).into(), "failure");
+    let evidence = format!("{voters} voters survive {failures}, and so do {}", voters.saturating_sub(1));
+    let next = ("Add a member, or remove one", "etcdctl member add NAME --learner --peer-urls URL");
+    vec![finding("even-size", Warning, "the number of voters is even".to_owned(), evidence, next)]
+}
+
+pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let committed = cluster.previous.iter().filter_map(|it| Some(it.observation.as_ref()?.committed)).max().unwrap_or(0);
+    let elapsed = |member| readings(member, cluster.previous).map(|[now, before]| now.time - before.time);
+    let seconds = cluster.members.iter().filter_map(elapsed).reduce(f64::min).filter(|it| *it >= LAG_SECONDS_MIN);
+    let Some(seconds) = seconds else { return Vec::new() };
+    let behind = cluster.observed().filter(|(member, it)| member.state() != State::NoLeader && it.applied < committed);
+    let of = |(member, _): (&MemberSurvey, _)| {
+        let evidence = format!(
+            "it has not applied {} of the committed entries, and is at least {} behind",
+            grouped(member.lag),
+            duration(seconds)
+        );
+        let advice = "Its serializable reads and watches are out of date. See whether it catches up";
+        finding("lag", Warning, format!("{} lags behind", member.name), evidence, (advice, "etcdctl top"))
+    };
+    behind.map(of).collect()
+}
+
+pub(super) fn leader_changes(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let frequent = cluster.periods().filter_map(|(member, period)| {
+        // A member counts its first leader too.
+        let changes = period.now.leader_changes - period.earlier.map_or(0.0, |it| it.leader_changes).max(1.0);
+        (changes >= LEADER_CHANGES_MIN * (period.seconds() / 3600.0).max(1.0)).then_some((changes as u64, member, period))
+    });
+    let Some((changes, member, period)) = frequent.max_by_key(|(changes, ..)| *changes) else { return Vec::new() };
+    let evidence = format!("{} has seen {} {}", member.name, count(changes, "change"), period.text());
+    let advice = "Unless members were restarted, look for slow disks, slow links and busy processors, or raise \
+                  --election-timeout";
+    vec![finding("leader-changes", Warning, "the leader changes often".to_owned(), evidence, (advice, STATUS))]
+}

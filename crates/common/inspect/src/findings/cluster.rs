@@ -1,0 +1,76 @@
+//! What the rules look at, and how they state a finding.
+
+use proto::quoratepb::finding::Severity;
+use proto::quoratepb::{Counters, Diagnosis, Finding, MemberSurvey, Observation};
+
+use crate::words::duration;
+
+/// The command that shows the state of all members.
+pub(super) const STATUS: &str = "etcdctl endpoint status --cluster -w table";
+
+/// A survey with its derived states.
+pub(crate) struct Cluster<'a> {
+    pub members: &'a [MemberSurvey],
+    pub previous: &'a [MemberSurvey],
+    /// Without findings.
+    pub diagnosis: &'a Diagnosis,
+    pub has_leader: bool,
+}
+
+impl Cluster<'_> {
+    /// The members that have answered.
+    pub(super) fn observed(&self) -> impl Iterator<Item = (&MemberSurvey, &Observation)> {
+        self.members.iter().filter_map(|member| Some((member, member.observation.as_ref()?)))
+    }
+
+    /// The members with metrics.
+    pub(super) fn periods(&self) -> impl Iterator<Item = (&MemberSurvey, Period<'_>)> {
+        self.observed().filter_map(|(member, it)| {
+            Some((member, Period { now: it.counters.as_ref()?, earlier: it.earlier.as_ref() }))
+        })
+    }
+
+    pub(super) fn name(&self, id: u64) -> String {
+        self.members.iter().find(|member| member.id == id).map_or_else(|| syntax::hex(id), |member| member.name.clone())
+    }
+}
+
+/// The time between two readings of a member's counters, or since its start.
+#[derive(Clone, Copy)]
+pub(super) struct Period<'a> {
+    pub now: &'a Counters,
+    pub earlier: Option<&'a Counters>,
+}
+
+impl Period<'_> {
+    pub fn seconds(self) -> f64 {
+        (self.now.time - self.earlier.map_or(self.now.started, |earlier| earlier.time)).max(0.0)
+    }
+
+    pub fn text(self) -> String {
+        format!("in the last {}", duration(self.seconds()))
+    }
+}
+
+pub(super) fn finding(
+    code: &str,
+    severity: Severity,
+    summary: String,
+    evidence: String,
+    (advice, command): (&str, &str),
+) -> Finding {
+    let (code, advice, command) = (code.to_owned(), advice.to_owned(), command.to_owned());
+    Finding { code, severity: severity.into(), summary, evidence, advice, command }
+}
+
+/// A word for a command line. Names and URLs are chosen by whoever starts a member.
+pub(super) fn shell_word(text: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte);
+    if text.bytes().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
+/// The argument that selects a member: its name, unless that is ambiguous or looks like a flag.
+pub(super) fn argument(cluster: &Cluster<'_>, member: &MemberSurvey) -> String {
+    let is_unique = cluster.members.iter().filter(|other| other.name == member.name).count() == 1;
+    if is_unique && !member.name.starts_with('-') { shell_word(&member.name) } else { syntax::hex(member.id) }
+}

@@ -1,0 +1,94 @@
+//! Findings about alarms and the size of the database.
+
+use std::collections::BTreeMap;
+
+use proto::etcdserverpb::AlarmType;
+use proto::quoratepb::finding::Severity::{Critical, Warning};
+use proto::quoratepb::{Finding, Observation};
+use syntax::go::size::si;
+
+use super::cluster::{Cluster, finding};
+use crate::words::{count, duration, list};
+
+/// The shares of the quota at which a warning begins, and at which it becomes critical.
+const QUOTA_WARNING: f64 = 0.8;
+const QUOTA_CRITICAL: f64 = 0.95;
+/// A history is long from this many revisions on, if it also has [`REVISIONS_PER_KEY_MIN`].
+const REVISIONS_MIN: u64 = 10_000;
+const REVISIONS_PER_KEY_MIN: u64 = 10;
+/// A cluster that was compacted before needs a compaction in this period.
+const COMPACTION_SECONDS_MAX: f64 = 86_400.0;
+
+const DU: &str = "etcdctl du --depth 2";
+
+pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let mut raised: BTreeMap<AlarmType, Vec<String>> = BTreeMap::new();
+    // Alarms are replicated, so the member that has applied the most has the current ones.
+    let newest = cluster.observed().map(|(_, observation)| observation).max_by_key(|observation| observation.applied);
+    for alarm in newest.iter().flat_map(|observation| &observation.alarms) {
+        let name = if alarm.member_id == 0 { "the cluster".to_owned() } else { cluster.name(alarm.member_id) };
+        raised.entry(alarm.alarm()).or_default().push(name);
+    }
+    let of_alarm = |(kind, names): (AlarmType, Vec<String>)| {
+        let next = match kind {
+            AlarmType::Nospace => (
+                "Delete keys, compact and defragment, or raise --quota-backend-bytes. Then run `etcdctl alarm disarm`",
+                DU,
+            ),
+            _ => (
+                "Find the member whose hash differs, replace it, and run `etcdctl alarm disarm`",
+                "etcdctl endpoint hashkv --cluster -w table",
+            ),
+        };
+        let summary = format!("the alarm {} is active, so writes are refused", kind.as_str_name());
+        finding("alarm", Critical, summary, format!("it was raised for {}", list(&names)), next)
+    };
+    let full = cluster.observed().filter(|(_, observation)| observation.is_disk_full).map(|(member, _)| {
+        let evidence = "it is waiting for free space in its data directory".to_owned();
+        let next = ("Free space on its machine. It then continues without a restart", "df -h; df -i");
+        finding("disk-full", Critical, format!("the disk of {} is full", member.name), evidence, next)
+    });
+    raised.into_iter().map(of_alarm).chain(full).collect()
+}
+
+pub(super) fn quota(cluster: &Cluster<'_>) -> Vec<Finding> {
+    // etcd counts its free pages too.
+    let used = |it: &Observation| if it.program == crate::QUORATE { it.size_in_use_bytes } else { it.size_bytes };
+    let share = |it: &Observation| used(it) as f64 / it.quota_bytes as f64;
+    let limited = cluster.observed().filter(|(_, it)| it.quota_bytes > 0 && share(it) >= QUOTA_WARNING);
+    let Some((member, fullest)) = limited.max_by(|(_, a), (_, b)| share(a).total_cmp(&share(b))) else {
+        return Vec::new();
+    };
+    let severity = if share(fullest) >= QUOTA_CRITICAL { Critical } else { Warning };
+    let summary = format!("the database uses {:.0} % of its quota", 100.0 * share(fullest));
+    let (size, quota, in_use) = (si(used(fullest)), si(fullest.quota_bytes), si(fullest.size_in_use_bytes));
+    let evidence = format!("{} has {size} of {quota}; keys and their history take {in_use}", member.name);
+    let next = if fullest.size_in_use_bytes < used(fullest) / 2 {
+        ("Most of it is free pages. Release them", "etcdctl defrag --cluster")
+    } else {
+        ("Writes are refused at the quota. Compact the history, or find the largest prefixes", DU)
+    };
+    vec![finding("quota", severity, summary, evidence, next)]
+}
+
+pub(super) fn compaction(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let observations = || cluster.observed().map(|(_, observation)| observation);
+    let Some(newest) = observations().filter(|it| it.counters.is_some()).max_by_key(|it| it.applied) else {
+        return Vec::new();
+    };
+    let revisions = newest.revision.abs_diff(newest.compacted);
+    let quiet = |it: &Observation| it.counters.as_ref().map(|now| now.time - it.compacted_at.max(now.started));
+    let seconds = observations().filter_map(quiet).fold(0.0, f64::max);
+    if observations().any(|it| it.has_auto_compaction)
+        || revisions < REVISIONS_MIN.max(newest.keys.saturating_mul(REVISIONS_PER_KEY_MIN))
+        || (newest.compacted > 0 && seconds < COMPACTION_SECONDS_MAX)
+    {
+        return Vec::new();
+    }
+    let last = if newest.compacted > 0 { format!("none in the last {}", duration(seconds)) } else { "none".to_owned() };
+    let evidence =
+        format!("it has {} for {}; compactions: {last}", count(revisions, "revision"), count(newest.keys, "key"));
+    let advice = "Set --auto-compaction-retention on all members. To discard all but the last 1,000 revisions now";
+    let command = format!("etcdctl compaction {}", newest.revision.saturating_sub(1000));
+    vec![finding("no-compaction", Warning, "the history is not compacted".to_owned(), evidence, (advice, &command))]
+}

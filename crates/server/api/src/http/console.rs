@@ -1,0 +1,97 @@
+//! The web console (`--enable-console`): its embedded files, and a JSON gateway that only its own pages can call.
+//!
+//! Unlike `/v3/`, this gateway lets a certificate identify the user. A browser sends its certificate whichever site
+//! causes a request, so the origin of each request is checked.
+
+use bytes::Bytes;
+use gateway::Gateway;
+use grpc::HttpBody;
+use http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN, REFERRER_POLICY,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use http::request::Parts;
+use http::{Method, Request, Response, StatusCode};
+use net::page::{error, full_body, method_not_allowed, not_found, redirect};
+
+const ROOT: &str = "/console";
+const API: &str = "/console/api";
+
+/// Names relative to `console/src`, and contents.
+static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console.rs"));
+
+/// The console sends this header. Another site needs a preflight request for that, and is refused there.
+const MARKER: HeaderName = HeaderName::from_static("x-quorate-console");
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+const HEADERS: [(HeaderName, &str); 6] = [
+    (
+        CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
+    ),
+    (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (REFERRER_POLICY, "same-origin"),
+    (CACHE_CONTROL, "no-store"),
+    (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
+    (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+];
+
+/// Whether the path belongs to the console.
+pub(super) fn owns(path: &str) -> bool {
+    path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Answers a request for such a path.
+pub(super) async fn answer(gateway: &Gateway, mut head: Parts, body: HttpBody) -> Response<HttpBody> {
+    let call = head.uri.path().strip_prefix(API).filter(|rest| rest.starts_with(gateway::PREFIX));
+    let mut response = match call.and_then(|path| path.parse().ok()) {
+        None => file(&head).map(full_body),
+        Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refusal().map(full_body),
+        Some(uri) => {
+            head.uri = uri;
+            gateway.answer(Request::from_parts(head, body)).await
+        }
+    };
+    response.headers_mut().extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
+    response
+}
+
+fn file(head: &Parts) -> Response<Bytes> {
+    let name = match head.uri.path()[ROOT.len()..].strip_prefix('/') {
+        None => return redirect("/console/"),
+        Some("") => "index.html",
+        Some(name) => name,
+    };
+    let Some((_, content)) = FILES.iter().find(|(known, _)| *known == name) else { return not_found() };
+    if !matches!(head.method, Method::GET | Method::HEAD) {
+        return method_not_allowed("GET, HEAD");
+    }
+    let kind = match name.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/html; charset=utf-8",
+    };
+    let mut response = Response::new(Bytes::from_static(content));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
+}
+
+/// Whether a browser sends the request for a page of another origin.
+pub(super) fn is_from_another_site(head: &Parts) -> bool {
+    // This header is right behind a proxy too. Browsers omit it for WebSockets, and without TLS except on localhost.
+    if let Some(site) = head.headers.get(FETCH_SITE) {
+        return site != "same-origin" && site != "none";
+    }
+    let Some(origin) = head.headers.get(ORIGIN) else { return false };
+    let host = head.uri.authority().map(|authority| authority.as_str().as_bytes());
+    let host = host.or_else(|| head.headers.get(HOST).map(HeaderValue::as_bytes));
+    let origin = [&b"https://"[..], b"http://"].iter().find_map(|scheme| origin.as_bytes().strip_prefix(*scheme));
+    !origin.zip(host).is_some_and(|(origin, host)| origin.eq_ignore_ascii_case(host))
+}
+
+/// The response to a request of another site.
+pub(super) fn refusal() -> Response<Bytes> {
+    error(StatusCode::FORBIDDEN, "the request does not come from the console of this member")
+}

@@ -1,0 +1,89 @@
+//! Collects the state and the activity of all members, for the service `Inspect`.
+//!
+//! A member asks the others on their peer ports, so this needs no quorum and no credentials of a client.
+
+mod activity;
+mod observation;
+pub(crate) mod samples;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use net::blocking;
+use node::Handle;
+use prost::Message;
+use proto::quoratepb::{ActivityRequest, ActivityResponse, MemberSurvey, Observation, PeerRequest};
+use std::time::{Duration, SystemTime};
+
+/// How long another member may take to answer. The console asks once a second.
+const PEER_TIMEOUT: Duration = Duration::from_millis(800);
+/// The number of requests of other members that may wait.
+const QUEUE_MAX: usize = 64;
+
+/// Answers the other members, one at a time, and keeps earlier readings of the counters. Runs until shutdown.
+pub async fn serve_inspection(handle: Handle) {
+    let (queue, mut requests) = tokio::sync::mpsc::channel(QUEUE_MAX);
+    handle.peers().set_inspection_queue(queue);
+    let first = tokio::time::Instant::now() + observation::READING_INTERVAL;
+    let mut readings = tokio::time::interval_at(first, observation::READING_INTERVAL);
+    readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        let handle = handle.clone();
+        tokio::select! {
+            _ = readings.tick() => blocking(move || observation::keep_reading(&handle)).await,
+            Some((PeerRequest { activity, user }, sender)) = requests.recv() => {
+                let answer = blocking(move || match activity {
+                    Some(request) => activity::of_member(&handle, request, &user).encode_to_vec(),
+                    None => observation::observe(&handle).encode_to_vec(),
+                });
+                // The other member may have given up.
+                let _ = sender.send(answer.await);
+            }
+        }
+    }
+}
+
+/// All members, with the observation of this one, and unless `is_local` with those of the others.
+pub(crate) async fn survey(handle: &Handle, is_local: bool) -> Vec<MemberSurvey> {
+    let observe = async |mut member: MemberSurvey| {
+        let sent = inspect::seconds(SystemTime::now());
+        if member.id == handle.settings().member_id {
+            let handle = handle.clone();
+            member.observation = Some(blocking(move || observation::observe(&handle)).await);
+        } else if !is_local {
+            match ask::<Observation>(handle, member.id, &PeerRequest::default()).await {
+                Ok(Some(other)) if other.id != member.id => member.error = "another member has its peer URL".to_owned(),
+                Ok(observation) => member.observation = observation,
+                Err(error) => member.error = error,
+            }
+        }
+        if let Some(observation) = &mut member.observation {
+            inspect::measure_clock(observation, [sent, inspect::seconds(SystemTime::now())], 0.0);
+        }
+        member
+    };
+    join_all(members(handle).into_iter().map(observe)).await
+}
+
+/// The activity of all members, as far as `user` may see it.
+pub(crate) async fn activity(handle: &Handle, request: ActivityRequest, user: &str) -> ActivityResponse {
+    let of_member = async |member: MemberSurvey| {
+        let user = user.to_owned();
+        if member.id == handle.settings().member_id {
+            let handle = handle.clone();
+            return blocking(move || activity::of_member(&handle, request, &user)).await;
+        }
+        let answer = ask(handle, member.id, &PeerRequest { activity: Some(request), user }).await;
+        answer.ok().flatten().unwrap_or(ActivityResponse { missing: vec![member.name], ..Default::default() })
+    };
+    activity::merge(join_all(members(handle).into_iter().map(of_member)).await)
+}
+
+fn members(handle: &Handle) -> Vec<MemberSurvey> {
+    inspect::members_of(handle.view().roster().to_wire())
+}
+
+async fn ask<M: Message + Default>(handle: &Handle, id: u64, request: &PeerRequest) -> Result<Option<M>, String> {
+    let answer = tokio::time::timeout(PEER_TIMEOUT, handle.peers().inspect(id, request)).await;
+    let answer: Option<Bytes> = answer.map_err(|_| format!("no answer within {} ms", PEER_TIMEOUT.as_millis()))??;
+    answer.map(M::decode).transpose().map_err(|error| error.to_string())
+}

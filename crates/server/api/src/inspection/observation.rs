@@ -1,0 +1,33 @@
+//! This member's observation of itself. It is derived from the status and the metrics, like that of an etcd member.
+
+use crate::{metrics, status};
+use node::Handle;
+use proto::quoratepb::{Counters, Observation};
+use std::collections::VecDeque;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+/// The counters are kept at this interval, so that findings cover only the last 15 minutes.
+pub(super) const READING_INTERVAL: Duration = Duration::from_secs(180);
+const READINGS_MAX: usize = 5;
+
+/// Oldest first.
+static READINGS: Mutex<VecDeque<Counters>> = Mutex::new(VecDeque::new());
+
+/// Takes a few milliseconds.
+pub(super) fn observe(handle: &Handle) -> Observation {
+    let (metrics, status) = (metrics::render(handle), status::status(handle));
+    let now = inspect::observe(&String::from_utf8_lossy(&metrics), Some(&status), inspect::seconds(SystemTime::now()));
+    let readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
+    let earlier = readings.front().filter(|_| readings.len() == READINGS_MAX).cloned();
+    Observation { earlier, has_auto_compaction: handle.settings().has_auto_compaction, ..now }
+}
+
+pub(super) fn keep_reading(handle: &Handle) {
+    let counters = observe(handle).counters;
+    let mut readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
+    if readings.len() == READINGS_MAX {
+        readings.pop_front();
+    }
+    readings.extend(counters);
+}

@@ -1,0 +1,123 @@
+//! Samples of recent unary calls, and the latest slow ones. Their number and their size are bounded.
+//!
+//! Each thread records its first calls of a second, and later ones with a falling probability. A sample has the inverse
+//! of that probability as its weight, so sums of weights are unbiased. Of 100,000 calls a second, about 500 are
+//! recorded. The others cost a random number.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The weight grows by one after this many calls of a thread in one second.
+const CALLS_PER_WEIGHT: u32 = 64;
+const SAMPLES_MAX: usize = 4096;
+/// The period that the samples cover, unless there are too many.
+const WINDOW: Duration = Duration::from_secs(5);
+/// The number of slow calls that are kept, and for how long.
+pub(super) const SLOW_MAX: usize = 50;
+const SLOW_WINDOW: Duration = Duration::from_secs(15 * 60);
+
+/// A call that has ended.
+pub(crate) struct Sample {
+    pub ended: Instant,
+    pub took: Duration,
+    pub method: &'static proto::methods::Method,
+    /// The first key of the request. Empty if it has none.
+    pub key: Box<[u8]>,
+    /// The end of its range, as on the wire. `None` if the exact keys are unknown.
+    pub range_end: Option<Box<[u8]>>,
+    /// The size of the request and the response.
+    pub bytes: usize,
+    pub client: String,
+    /// The name of the gRPC code.
+    pub outcome: &'static str,
+}
+
+/// A sample, and the number of calls that it stands for.
+pub(super) type Weighted = (Arc<Sample>, u32);
+
+/// Oldest first.
+static SAMPLES: Mutex<VecDeque<Weighted>> = Mutex::new(VecDeque::new());
+static SLOW: Mutex<VecDeque<Arc<Sample>>> = Mutex::new(VecDeque::new());
+
+thread_local! {
+    /// The end of this thread's current second, and its calls in that second.
+    static SECOND: Cell<(Option<Instant>, u32)> = const { Cell::new((None, 0)) };
+}
+
+/// The weight of a call that ends now, if it is to be recorded.
+pub(crate) fn draw(now: Instant) -> Option<u32> {
+    let (end, calls) = match SECOND.get() {
+        (Some(end), calls) if now < end => (end, calls),
+        _ => (now + Duration::from_secs(1), 0),
+    };
+    SECOND.set((Some(end), calls + 1));
+    let weight = 1 + calls / CALLS_PER_WEIGHT;
+    (fastrand::u32(..weight) == 0).then_some(weight)
+}
+
+/// Records a call that was drawn, was slow, or both.
+pub(crate) fn record(sample: Sample, weight: Option<u32>, is_slow: bool) {
+    let sample = Arc::new(sample);
+    if is_slow {
+        let mut slow = SLOW.lock().unwrap_or_else(PoisonError::into_inner);
+        if slow.len() == SLOW_MAX {
+            slow.pop_front();
+        }
+        slow.push_back(sample.clone());
+    }
+    if let Some(weight) = weight {
+        let mut samples = SAMPLES.lock().unwrap_or_else(PoisonError::into_inner);
+        while samples.len() == SAMPLES_MAX || samples.front().is_some_and(|(it, _)| sample.ended - it.ended > WINDOW) {
+            samples.pop_front();
+        }
+        samples.push_back((sample, weight));
+    }
+}
+
+/// The recent samples, and the period that they cover.
+pub(super) fn recent(now: Instant) -> (Vec<Weighted>, Duration) {
+    let samples = SAMPLES.lock().unwrap_or_else(PoisonError::into_inner);
+    let oldest = samples.front().filter(|_| samples.len() == SAMPLES_MAX);
+    let window = oldest.map_or(WINDOW, |(oldest, _)| (now - oldest.ended).clamp(Duration::from_millis(1), WINDOW));
+    (samples.iter().filter(|(sample, _)| now - sample.ended <= window).cloned().collect(), window)
+}
+
+/// The recent slow calls.
+pub(super) fn slow(now: Instant) -> Vec<Arc<Sample>> {
+    let slow = SLOW.lock().unwrap_or_else(PoisonError::into_inner);
+    slow.iter().filter(|sample| now - sample.ended <= SLOW_WINDOW).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_calls_are_counted_exactly_and_many_are_estimated_from_few_samples() {
+        fastrand::seed(1);
+        let start = Instant::now();
+        let weights = |second, calls| (0..calls).filter_map(|_| draw(start + Duration::from_secs(second))).collect();
+        let many: Vec<u32> = weights(0, 100_000);
+        assert!(many.len() < 700, "{}", many.len());
+        assert!(many.iter().sum::<u32>().abs_diff(100_000) < 25_000);
+        assert_eq!(weights(1, 64), [1; 64]);
+    }
+
+    #[test]
+    fn memory_is_bounded_and_the_period_shrinks_instead() {
+        let start = Instant::now();
+        let at = |number| start + Duration::from_micros(100) * number;
+        for number in 0..10_000 {
+            let (method, took, client) = (&proto::methods::METHODS[0], Duration::ZERO, String::new());
+            let sample =
+                Sample { ended: at(number), took, method, key: [].into(), range_end: None, bytes: 0, client, outcome: "" };
+            record(sample, Some(1), true);
+        }
+        let (samples, window) = recent(at(10_000));
+        assert_eq!((samples.len(), window), (SAMPLES_MAX, Duration::from_micros(100) * SAMPLES_MAX as u32));
+        assert_eq!(slow(at(10_000)).len(), SLOW_MAX);
+        assert!(recent(at(100_000)).0.is_empty() && slow(at(10_000) + SLOW_WINDOW).is_empty());
+    }
+}

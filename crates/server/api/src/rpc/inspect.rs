@@ -1,0 +1,79 @@
+//! `quoratepb.Inspect`: sizes, health and activity.
+
+use super::answer::{blocking_if, encoded, linearizable, status_of, wire_header};
+use super::gate::Permit;
+use super::login::check_password;
+use crate::inspection;
+use bytes::Bytes;
+use grpc::Status;
+use node::Handle;
+use prost::Message;
+use proto::etcdserverpb::ResponseHeader;
+use proto::quoratepb::{
+    ActivityRequest, ActivityResponse, Counters, MemberSurvey, Observation, SurveyRequest, SurveyResponse, UsageRequest,
+    UsageResponse,
+};
+use store::auth::Operation;
+use store::keys::KeyRange;
+
+/// A longer cursor is ignored. That of seven members has about 4 KiB.
+const CURSOR_BYTES_MAX: usize = 16 << 10;
+
+/// The range of the keys with a prefix, as on the wire.
+pub(super) fn range_of(prefix: &Bytes) -> (Bytes, Bytes) {
+    let all = Bytes::from_static(&[0]);
+    let end = prefix.iter().rposition(|byte| *byte < u8::MAX).map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
+    (if prefix.is_empty() { all.clone() } else { prefix.clone() }, end.map_or(all, Bytes::from))
+}
+
+pub(super) async fn usage(mut permit: Permit<'_>, request: UsageRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    if !request.serializable {
+        linearizable(handle).await?;
+    }
+    let (key, range_end) = range_of(&request.prefix);
+    let view = permit.range_view(Operation::Read { key: &key, range_end: &range_end }).await;
+    let view = view.map_err(|error| status_of(&error))?;
+    let header = header(handle, view.revision());
+    let is_long = view.count(KeyRange::from_wire(&key, &range_end)) > net::ELEMENTS_INLINE_MAX;
+    let add_up = move || {
+        let mut usage = ::inspect::Usage::new(request);
+        view.each_size(KeyRange::from_wire(&key, &range_end), |key, bytes, version| usage.add(key, bytes, version));
+        encoded(&UsageResponse { header, ..usage.finish() })
+    };
+    Ok(blocking_if(is_long, add_up).await)
+}
+
+pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    let SurveyRequest { local, cursor, name, password } = request;
+    let cursor = Some(cursor).filter(|cursor| cursor.len() <= CURSOR_BYTES_MAX).map(|cursor| cursor.to_vec());
+    let user = match name.is_empty() {
+        true => permit.caller().user.clone(),
+        false => check_password(&permit, name, password).await?,
+    };
+    let mut members = inspection::survey(handle, local).await;
+    let previous = cursor.and_then(|cursor| SurveyResponse::decode(&cursor[..]).ok()).unwrap_or_default();
+    let diagnosis = (!local).then(|| ::inspect::diagnose(&mut members, &previous.members));
+    let cursor = encoded(&SurveyResponse { members: members.iter().map(for_cursor).collect(), ..Default::default() });
+    Ok(encoded(&SurveyResponse { header: header(handle, handle.view().revision()), members, diagnosis, cursor, user }))
+}
+
+/// What the next diagnosis needs of a member.
+fn for_cursor(member: &MemberSurvey) -> MemberSurvey {
+    let observation = member.observation.as_ref().map(|observation| {
+        let counters = observation.counters.clone().map(|all| Counters { round_trips: Default::default(), ..all });
+        Observation { committed: observation.committed, counters, ..Observation::default() }
+    });
+    MemberSurvey { id: member.id, observation, ..MemberSurvey::default() }
+}
+
+pub(super) async fn activity(permit: Permit<'_>, request: ActivityRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    let activity = inspection::activity(handle, request, &permit.caller().user).await;
+    Ok(encoded(&ActivityResponse { header: header(handle, handle.view().revision()), ..activity }))
+}
+
+fn header(handle: &Handle, revision: i64) -> Option<ResponseHeader> {
+    Some(wire_header(&handle.header(revision)))
+}
