@@ -128,6 +128,11 @@ impl Client {
         })
     }
 
+    /// A client with the same settings and its own connections, which sends no password and no token.
+    pub fn without_credentials(&self) -> Result<Self> {
+        self.elsewhere(self.endpoints().to_vec(), self.config().tls.clone(), None)
+    }
+
     /// Sets the timeout of each call. Connections stay shared.
     pub fn with_timeout(mut self, timeout: Option<Duration>) -> Self {
         self.timeout = timeout;

@@ -1,10 +1,13 @@
 //! The metrics and the versions of a member. These are the only requests that use HTTP/1 instead of gRPC.
 
+use std::time::SystemTime;
+
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
-use hyper::header::HOST;
+use hyper::header::{DATE, HOST};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use tls::verify::CertificateInfo;
 use tokio::time::Instant;
 
 use crate::Client;
@@ -17,19 +20,35 @@ use crate::error::Result;
 /// The size limit of the response. A member has about 100 kB of metrics.
 const METRICS_BYTES_MAX: usize = 16 << 20;
 
+/// A page, and what its response tells about the member.
+#[derive(Clone, Debug)]
+pub struct Page {
+    /// The body.
+    pub text: String,
+    /// The member's clock, rounded down to a second.
+    pub date: Option<SystemTime>,
+    /// The subject of the member's certificate, and its expiry in seconds since 1970.
+    pub certificate: Option<(String, i64)>,
+}
+
 impl Client {
     /// Fetches `/metrics` from the first endpoint, in Prometheus' text format. Uses a separate connection and does not
     /// retry.
     pub async fn metrics(&self) -> Result<String> {
+        Ok(self.metrics_page().await?.text)
+    }
+
+    /// Like [`Client::metrics`], with the member's clock and certificate.
+    pub async fn metrics_page(&self) -> Result<Page> {
         self.page("/metrics").await
     }
 
     /// Fetches `/version` in the same way: JSON with the versions of the server and of the cluster.
     pub async fn version_page(&self) -> Result<String> {
-        self.page("/version").await
+        Ok(self.page("/version").await?.text)
     }
 
-    async fn page(&self, path: &str) -> Result<String> {
+    async fn page(&self, path: &str) -> Result<Page> {
         let config = self.config();
         let endpoint = config.endpoints.first().map_or("", String::as_str);
         let address = Address::of(endpoint)?;
@@ -47,14 +66,9 @@ impl Client {
     }
 }
 
-/// Returns the response body.
-async fn get(
-    dialer: &Dialer,
-    host: &str,
-    path: &str,
-    connect_deadline: Instant,
-) -> std::result::Result<String, String> {
+async fn get(dialer: &Dialer, host: &str, path: &str, connect_deadline: Instant) -> std::result::Result<Page, String> {
     let stream = dialer.connect(connect_deadline).await?;
+    let certificate = stream.peer_certificate().and_then(|certificate| CertificateInfo::of(certificate).ok());
     let broken = |error: hyper::Error| error.to_string();
     let (mut requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     // The task exits after the last request. Connection errors are reported by the request.
@@ -64,7 +78,9 @@ async fn get(
     if response.status() != StatusCode::OK {
         return Err(format!("{path} returned {}", response.status()));
     }
+    let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
     let body =
         Limited::new(response.into_body(), METRICS_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;
-    Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
+    let text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
+    Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)) })
 }

@@ -1,6 +1,7 @@
 //! Global flags, their environment variables, and the session built from them.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -97,10 +98,16 @@ const PREFIX: &str = "ETCDCTL_";
 /// Read by `watch` itself.
 const WATCH_VARIABLES: [&str; 2] = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
 
+/// The first session of this process.
+static OPENED: OnceLock<Session> = OnceLock::new();
+
 /// A client and the output options. It has no `Debug`, because the environment may hold a password.
+#[derive(Clone)]
 pub struct Session {
     /// The client, without a timeout.
     pub client: Client,
+    /// Those of the client.
+    pub credentials: Option<Credentials>,
     /// The output options.
     pub style: Style,
     /// How long a short command may take.
@@ -168,9 +175,17 @@ impl Session {
             client::Error::Tls(text) => Failure::arguments(text),
             error => Failure::from(error).exiting(Exit::BadConnection),
         };
+        let credentials = config.credentials.clone();
         let client = Client::new(config).map_err(bad_connection)?;
         tokio::spawn(log_failing_endpoints(client.clone(), command_timeout));
-        Ok(Self { client, style, command_timeout, dial_timeout, environment })
+        let session = Self { client, credentials, style, command_timeout, dial_timeout, environment };
+        OPENED.get_or_init(|| session.clone());
+        Ok(session)
+    }
+
+    /// The session of the command, to explain its failure. Opening another would prompt for the password again.
+    pub fn opened() -> Option<&'static Session> {
+        OPENED.get()
     }
 
     /// Logs a client in within `--dial-timeout`, if it has a password.

@@ -25,9 +25,11 @@ mod out;
 mod password;
 mod print;
 mod process;
+mod progress;
 mod route;
 mod secure;
 mod spec;
+mod surveyor;
 mod text;
 pub mod utl;
 mod v2;
@@ -64,7 +66,7 @@ pub fn main() -> ExitCode {
 }
 
 fn run_v3() -> Result<()> {
-    dispatch(&ETCDCTL, |path, matches| block_on(cmd::run(path, matches)))
+    dispatch(&ETCDCTL, |path, matches| block_on(cmd::run_and_explain(path, matches)))
 }
 
 /// Runs a line that both versions accept. The server decides which one.

@@ -1,5 +1,6 @@
-//! Log lines on stderr, one JSON object per line, as etcd's tools write them.
+//! Log lines on stderr, one JSON object per line, as etcd's tools write them. A terminal gets sentences.
 
+use std::io::IsTerminal;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use client::Trouble;
@@ -11,7 +12,11 @@ use crate::out;
 pub fn troubles(all: &[Trouble]) {
     for Trouble { endpoint, answered, reason } in all {
         let message = if *answered { "an endpoint returned an error" } else { "an endpoint did not answer" };
-        line("warn", message, &[("target", endpoint), ("error", reason)]);
+        match (std::io::stderr().is_terminal(), answered) {
+            (false, _) => line("warn", message, &[("target", endpoint), ("error", reason)]),
+            (true, true) => out::warning(&format!("{endpoint} returned an error: {reason}")),
+            (true, false) => out::warning(&format!("{endpoint} did not answer: {reason}")),
+        }
     }
 }
 
@@ -26,6 +31,9 @@ pub fn info<'a>(message: &str, fields: impl IntoIterator<Item = (&'a str, Value)
 }
 
 fn write<'a>(level: &str, message: &str, fields: impl Iterator<Item = (&'a str, Value)>) {
+    if std::io::stderr().is_terminal() {
+        return out::error_line(format_args!("{}", sentence(level, message, fields)));
+    }
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let seconds = since.map_or(0.0, |since| since.as_secs_f64());
     let fields: String = fields.map(|(name, value)| format!(",{}:{value}", string(name))).collect();
@@ -34,6 +42,20 @@ fn write<'a>(level: &str, message: &str, fields: impl Iterator<Item = (&'a str, 
         string(level),
         string(message),
     ));
+}
+
+fn sentence<'a>(level: &str, message: &str, fields: impl Iterator<Item = (&'a str, Value)>) -> String {
+    let plain = |(name, value): (&str, Value)| match value {
+        Value::String(text) => format!("{name} {text}"),
+        other => format!("{name} {other}"),
+    };
+    let details = fields.map(plain).collect::<Vec<_>>().join(", ");
+    let text = format!("{}{}{details}.", message.trim_end_matches('.'), if details.is_empty() { "" } else { ": " });
+    match level {
+        "info" => text.get(..1).map(|first| first.to_uppercase() + &text[1..]).unwrap_or(text),
+        "warn" => format!("Warning: {text}"),
+        _ => format!("Error: {text}"),
+    }
 }
 
 fn string(text: &str) -> String {

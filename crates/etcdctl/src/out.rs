@@ -9,12 +9,33 @@
 
 use std::fmt::Arguments;
 use std::io::{IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::fail::{Exit, Failure, Result};
 use crate::go::quote::escape_controls;
 
 /// The control characters that lay out text.
 const LAYOUT: [char; 2] = ['\n', '\t'];
+
+const ERASE_LINE: &str = "\r\x1b[K";
+
+/// Whether a progress line is on the terminal.
+static HAS_PROGRESS: Mutex<bool> = Mutex::new(false);
+
+/// The number of columns, if the stream is a terminal that knows it.
+pub fn width(stream: impl AsFd) -> Option<usize> {
+    Some(usize::from(rustix::termios::tcgetwinsize(stream).ok()?.ws_col)).filter(|columns| *columns > 0)
+}
+
+/// Erases the progress line. No other appears while the guard exists.
+pub fn erase_progress() -> MutexGuard<'static, bool> {
+    let mut has_progress = HAS_PROGRESS.lock().unwrap_or_else(PoisonError::into_inner);
+    if std::mem::take(&mut *has_progress) {
+        let _ = std::io::stderr().write_all(ERASE_LINE.as_bytes());
+    }
+    has_progress
+}
 
 /// Whether standard output is a terminal.
 pub fn is_terminal() -> bool {
@@ -28,6 +49,7 @@ pub fn write(bytes: &[u8]) -> Result<()> {
 
 /// Writes keys, values or binary output to standard output and flushes it. Nothing is escaped.
 pub fn data(bytes: &[u8]) -> Result<()> {
+    let _no_progress = erase_progress();
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Err(Failure::silent(Exit::BrokenPipe)),
@@ -41,15 +63,19 @@ pub fn line(text: &str) -> Result<()> {
     write(format!("{text}\n").as_bytes())
 }
 
-/// Overwrites the current line of standard error, which must be a terminal.
-pub fn replace_line(text: &str) {
-    const LINE_START: &str = "\r";
-    const ERASE_TO_END: &str = "\x1b[K";
-    let _ = write!(std::io::stderr(), "{LINE_START}{text}{ERASE_TO_END}");
+/// Replaces the progress line on standard error, which must be a terminal. Other output erases it.
+pub fn show_progress(text: &str) {
+    // A line that wraps cannot be overwritten.
+    let columns = width(std::io::stderr()).map_or(usize::MAX, |columns| columns - 1);
+    let text: String = escape_controls(text.as_bytes(), &[]).chars().take(columns).collect();
+    let mut has_progress = HAS_PROGRESS.lock().unwrap_or_else(PoisonError::into_inner);
+    *has_progress = true;
+    let _ = std::io::stderr().write_all(format!("{ERASE_LINE}{text}").as_bytes());
 }
 
 /// Writes a line to standard error, ignoring errors.
 pub fn error_line(text: Arguments<'_>) {
+    let _no_progress = erase_progress();
     let mut stderr = std::io::stderr();
     let text = format!("{text}\n");
     let text = if stderr.is_terminal() { escape_controls(text.as_bytes(), &LAYOUT) } else { text };

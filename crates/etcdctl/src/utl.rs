@@ -7,6 +7,7 @@ mod args;
 mod compare;
 mod completion;
 pub(crate) mod defrag;
+pub(crate) mod du;
 mod export;
 mod hash_kv;
 mod import;
@@ -24,6 +25,7 @@ use self::args::{TIMEOUT, WRITE_OUT};
 use crate::cli::{Group, HELP, Program};
 use crate::dispatch::{dispatch, is_called_as, report};
 use crate::fail::{Exit, Failure, Result};
+use crate::progress::Progress;
 use crate::spec::CommandSpec;
 
 /// `etcdutl`
@@ -40,6 +42,7 @@ pub(crate) static ETCDUTL: Program = Program {
             completion::COMMAND,
             migrate::COMMAND,
             compare::COMMAND,
+            du::COMMAND,
             import::COMMAND,
             export::COMMAND,
             HELP,
@@ -66,12 +69,14 @@ pub fn main() -> ExitCode {
 
 fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let names: Vec<&str> = path.iter().map(|spec| spec.name()).collect();
+    let _progress = Progress::new(format!("etcdutl {} is running", names.join(" ")));
     match names.as_slice() {
         ["defrag"] => defrag::run(&ETCDUTL, path, matches),
         ["snapshot", "status"] => snapshot::status(matches),
         ["snapshot", "restore"] => snapshot::restore(matches),
         ["hashkv"] => hash_kv::run(&ETCDUTL, path, matches),
         ["compare"] => compare::run(&ETCDUTL, path, matches),
+        ["du"] => du::run(&ETCDUTL, path, matches),
         ["import"] => import::run(&ETCDUTL, path, matches),
         ["export"] => export::run(&ETCDUTL, path, matches),
         ["version"] => version::run(),

@@ -36,7 +36,8 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
     let quorum = voters().count() / 2 + 1;
     let running = voters().filter(|member| member.state() != State::Unreachable).count();
     // Without its leader's id, which only the status has, a follower still shows that there is one.
-    let has_leader = running >= quorum && members.iter().any(|it| matches!(it.state(), State::Leader | State::Follower));
+    let has_leader =
+        running >= quorum && members.iter().any(|it| matches!(it.state(), State::Leader | State::Follower));
     let cut_off = if has_leader { voters().filter(|member| member.state() == State::NoLeader).count() } else { 0 };
     let leader = members.iter().find(|member| has_leader && member.state() == State::Leader);
     let mut diagnosis = Diagnosis {

@@ -24,11 +24,11 @@ pub fn observe(metrics: &str, status: Option<&StatusResponse>, time: f64) -> Obs
     Observation { counters: (!metrics.is_empty()).then_some(counters), ..observation }
 }
 
-/// Sets the offset of the member's clock. It was read between `sent` and `received` on the observer's clock, and
-/// rounded down to `resolution`. All are in seconds.
-pub fn measure_clock(observation: &mut Observation, [sent, received]: [f64; 2], resolution: f64) {
-    if let Some(counters) = &observation.counters {
-        observation.clock_offset = counters.time + resolution / 2.0 - sent.midpoint(received);
+/// Sets the offset of the member's clock, which showed `time` between `sent` and `received` on the observer's clock.
+/// `time` is rounded down to `resolution`. All are in seconds.
+pub fn measure_clock(observation: &mut Observation, time: Option<f64>, [sent, received]: [f64; 2], resolution: f64) {
+    if let Some(time) = time {
+        observation.clock_offset = time + resolution / 2.0 - sent.midpoint(received);
         observation.clock_error = ((received - sent).abs() + resolution).max(f64::EPSILON) / 2.0;
     }
 }
@@ -108,8 +108,12 @@ fn read_counter(counters: &mut Counters, sample: &Sample<'_>) {
             "Put" | "DeleteRange" | "Txn" => counters.writes += value,
             _ => {}
         },
-        (_, ("etcd_server_request_duration_seconds", part)) => add(counters.requests.get_or_insert_default(), part, sample),
-        (_, ("etcd_disk_wal_fsync_duration_seconds", part)) => add(counters.syncs.get_or_insert_default(), part, sample),
+        (_, ("etcd_server_request_duration_seconds", part)) => {
+            add(counters.requests.get_or_insert_default(), part, sample)
+        }
+        (_, ("etcd_disk_wal_fsync_duration_seconds", part)) => {
+            add(counters.syncs.get_or_insert_default(), part, sample)
+        }
         (_, ("etcd_network_peer_round_trip_time_seconds", part)) => {
             add(counters.round_trips.entry(sample.id("To")).or_default(), part, sample);
         }

@@ -40,6 +40,9 @@ mod tests {
     fn lists_and_numbers_read_as_english() {
         assert_eq!([list(&["a"]), list(&["a", "b"]), list(&["a", "b", "c"])], ["a", "a and b", "a, b and c"]);
         assert_eq!([count(1, "key"), count(1_002_030, "key")], ["1 key", "1,002,030 keys"]);
-        assert_eq!([0.00042, 0.25, 3.0, 900.0, 3e5].map(duration), ["0.4 ms", "250 ms", "3.0 s", "15 minutes", "3 days"]);
+        assert_eq!(
+            [0.00042, 0.25, 3.0, 900.0, 3e5].map(duration),
+            ["0.4 ms", "250 ms", "3.0 s", "15 minutes", "3 days"]
+        );
     }
 }

@@ -1,9 +1,9 @@
 //! Operations on backups and on data directories of stopped members. `etcdutl` is built on this crate.
 //!
 //! ```text
-//!   backup (bbolt image) ──▶ status, hash_kv
+//!   backup (bbolt image) ──▶ status, usage, hash_kv
 //!                        ──▶ restore ──▶ data directory of a new cluster's member
-//!   data directories     ──▶ status, hash_kv, defrag, freshest
+//!   data directories     ──▶ status, usage, hash_kv, defrag, freshest
 //!                        ──▶ export ──▶ data directory of etcd ──▶ dry_run of its import
 //! ```
 //!
@@ -26,6 +26,7 @@ mod ownership;
 mod restore;
 mod source;
 mod status;
+mod usage;
 
 pub use defrag::{Usage, defrag};
 pub use dry_run::{DryRun, Space, dry_run};
@@ -38,3 +39,4 @@ pub use member::migration::{Progress, Rules};
 pub use restore::{Restore, Restored, restore};
 pub use status::{Status, status};
 pub use store::HashKv;
+pub use usage::usage;

@@ -54,26 +54,53 @@ fn read(path: &Path, lock_timeout: LockTimeout) -> Result<Status, Error> {
             result?;
             view.image()?.size_bytes()
         }
-        Location::Image(file) => {
-            let backup = open_image(&file, lock_timeout)?;
-            backup.check_hash(&file).map_err(|error| match error {
-                Error::Refused(what) => Error::Damaged(what),
-                other => other,
-            })?;
-            let image = Image::open(backup).map_err(damaged)?;
-            for name in image.bucket_names().map_err(damaged)? {
-                tally.add(&name, None)?;
-                let bucket = image.bucket(&name).map_err(damaged)?;
-                for pair in bucket.iter().flat_map(|bucket| bucket.entries()) {
-                    let (key, value) = pair.map_err(damaged)?;
-                    tally.add(&name, Some((&key, &value)))?;
-                }
-            }
-            image.size_bytes()
-        }
+        Location::Image(file) => each_pair(&file, lock_timeout, |bucket, pair| tally.add(bucket, pair))?,
     };
     let Tally { hash, revision, live, pairs, version } = tally;
     Ok(Status { hash, revision, keys: live.len() as u64, pairs, size_bytes, version })
+}
+
+/// Verifies a backup, and visits the name of each bucket and then its pairs. Returns the size of the image.
+pub(crate) fn each_pair(
+    file: &Path,
+    lock_timeout: LockTimeout,
+    mut visit: impl FnMut(&[u8], Option<(&[u8], &[u8])>) -> Result<(), Error>,
+) -> Result<u64, Error> {
+    let backup = open_image(file, lock_timeout)?;
+    backup.check_hash(file).map_err(|error| match error {
+        Error::Refused(what) => Error::Damaged(what),
+        other => other,
+    })?;
+    let image = Image::open(backup).map_err(damaged)?;
+    for name in image.bucket_names().map_err(damaged)? {
+        visit(&name, None)?;
+        let bucket = image.bucket(&name).map_err(damaged)?;
+        for pair in bucket.iter().flat_map(|bucket| bucket.entries()) {
+            let (key, value) = pair.map_err(damaged)?;
+            visit(&name, Some((&key, &value)))?;
+        }
+    }
+    Ok(image.size_bytes())
+}
+
+/// A pair of the bucket `key`.
+pub(crate) struct Row {
+    /// The main revision.
+    pub revision: i64,
+    pub is_tombstone: bool,
+    pub kv: KeyValue,
+}
+
+impl Row {
+    pub fn decode(key: &[u8], value: &[u8]) -> Result<Row, Error> {
+        let bad = |what: &str| Error::Damaged(format!("row {key:02x?} of the bucket \"key\" {what}"));
+        let (revision, mark) = key.split_at_checked(REVISION_BYTES).ok_or_else(|| bad("is not a revision"))?;
+        Ok(Row {
+            revision: revision.first_chunk().map_or(0, |main| i64::from_be_bytes(*main)),
+            is_tombstone: !mark.is_empty(),
+            kv: KeyValue::decode(value).map_err(|_| bad("does not hold a KeyValue"))?,
+        })
+    }
 }
 
 fn damaged(error: bolt::Error) -> Error {
@@ -110,14 +137,12 @@ impl Tally {
     }
 
     fn row(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
-        let bad = |what: &str| Error::Damaged(format!("row {key:02x?} of the bucket \"key\" {what}"));
-        let (revision, mark) = key.split_at_checked(REVISION_BYTES).ok_or_else(|| bad("is not a revision"))?;
-        self.revision = revision.first_chunk().map_or(0, |main| i64::from_be_bytes(*main));
-        let name = KeyValue::decode(value).map_err(|_| bad("does not hold a KeyValue"))?.key;
-        if mark.is_empty() {
-            self.live.insert(name.into());
+        let Row { revision, is_tombstone, kv } = Row::decode(key, value)?;
+        self.revision = revision;
+        if is_tombstone {
+            self.live.remove(&kv.key[..]);
         } else {
-            self.live.remove(&name[..]);
+            self.live.insert(kv.key.into());
         }
         Ok(())
     }

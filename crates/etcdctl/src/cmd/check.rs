@@ -3,7 +3,6 @@
 pub mod datascale;
 mod load;
 pub mod perf;
-mod progress;
 mod steps;
 
 use crate::spec::CommandSpec;

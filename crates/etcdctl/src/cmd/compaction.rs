@@ -8,6 +8,7 @@ use crate::flag::Flag;
 use crate::global::Session;
 use crate::go::number::parse_int;
 use crate::out;
+use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 
 const PHYSICAL: Flag = Flag::switch("physical", "'true' to wait for compaction to physically remove all old revisions");
@@ -26,6 +27,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let revision = parse_int(revision, 10).map_err(bad)?;
     let session = Session::open(matches).await?;
     let request = CompactionRequest { revision, physical: PHYSICAL.is_on(matches) };
+    let _progress = Progress::new("compacting");
     session.timed().compact(request).await?;
     out::line(&format!("compacted revision {revision}"))
 }

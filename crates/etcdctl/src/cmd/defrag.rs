@@ -8,6 +8,7 @@ use super::deprecated::{LOCK_TIMEOUT, print_deprecation};
 use super::endpoint::{CLUSTER, USE_ENDPOINTS, endpoints, open};
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::flag::Flag;
+use crate::progress::Progress;
 use crate::spec::CommandSpec;
 use crate::{go, log, out, utl};
 
@@ -32,6 +33,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut has_failed = false;
     for endpoint in endpoints(&session, matches).await? {
         let started = Instant::now();
+        let _progress = Progress::new(format!("defragmenting {endpoint}"));
         let done = async { session.timed().at(&endpoint)?.defragment().await }.await;
         let took = go::Duration::from(started.elapsed());
         match done {

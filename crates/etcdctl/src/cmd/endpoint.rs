@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use clap::ArgMatches;
-use client::Client;
+use client::{Client, Trouble};
 use proto::etcdserverpb::{AlarmType, MemberListRequest, RangeRequest};
 
+use super::no_leader::{explain, is_unavailable};
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::print::{Answer, Health};
+use crate::progress::Progress;
 use crate::spec::CommandSpec;
 use crate::{go, log, out};
 
@@ -60,12 +62,17 @@ pub async fn health(matches: &ArgMatches) -> Result<()> {
         let session = session.clone();
         checks.push(tokio::spawn(async move { check(&session, endpoint).await }));
     }
-    let mut all = Vec::new();
+    let (mut all, mut failing) = (Vec::new(), Vec::new());
     for check in checks {
-        let lost = |error| Failure::new(Exit::Error, error);
-        all.push(check.await.map_err(lost)?);
+        let (health, troubles) = check.await.map_err(|error| Failure::new(Exit::Error, error))?;
+        all.push(health);
+        failing.extend(troubles);
     }
     let unhealthy = all.iter().any(|health| !health.error.is_empty());
+    if all.iter().all(|health| is_unavailable(&health.error)) {
+        explain(&session, &mut failing).await;
+    }
+    log::troubles(&failing);
     session.style.show(&Answer::Health(all))?;
     if unhealthy {
         return Err(Failure::new(Exit::Error, "unhealthy cluster"));
@@ -74,7 +81,7 @@ pub async fn health(matches: &ArgMatches) -> Result<()> {
 }
 
 /// An endpoint is healthy if a linearizable read succeeds or is denied permission, and no alarm is active.
-async fn check(session: &Session, endpoint: String) -> Health {
+async fn check(session: &Session, endpoint: String) -> (Health, Vec<Trouble>) {
     let connect = async {
         let client = session.timed().at(&endpoint)?;
         session.log_in(&client).await.map(|()| client)
@@ -82,25 +89,26 @@ async fn check(session: &Session, endpoint: String) -> Health {
     let client = match connect.await {
         Ok(client) => client,
         Err(failure) => {
-            log::troubles(&failure.troubles);
-            return Health { endpoint, error: failure.text.unwrap_or_default(), took: String::new() };
+            return (
+                Health { endpoint, error: failure.text.unwrap_or_default(), took: String::new() },
+                failure.troubles,
+            );
         }
     };
     let started = Instant::now();
     let read = client.range(RangeRequest { key: "health".into(), ..RangeRequest::default() });
-    let error = match read.await {
+    let (error, failing) = match read.await {
         Err(error) if !error.has_message("etcdserver: permission denied") => {
-            log::troubles(troubles(&error));
-            error.to_string()
+            (error.to_string(), troubles(&error).to_vec())
         }
-        _ => String::new(),
+        _ => Default::default(),
     };
     let took = go::Duration::from(started.elapsed()).to_string();
     let error = match error.as_str() {
         "" => alarms(&client).await,
         _ => error,
     };
-    Health { endpoint, error, took }
+    (Health { endpoint, error, took }, failing)
 }
 
 /// Describes the active alarms. Empty if there are none.
@@ -155,6 +163,7 @@ pub async fn hash_kv(matches: &ArgMatches) -> Result<()> {
     let mut all = Vec::new();
     let mut failed = None;
     for endpoint in endpoints(&session, matches).await? {
+        let _progress = Progress::new(format!("hashing the history at {endpoint}"));
         let call = async { session.timed().at(&endpoint)?.hash_kv(revision).await };
         match call.await {
             Ok(response) => all.push((endpoint, response)),

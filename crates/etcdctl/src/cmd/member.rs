@@ -1,6 +1,7 @@
 //! `member`: cluster membership.
 
 pub mod add;
+pub mod lookup;
 mod peer_urls;
 pub mod replace;
 
@@ -12,7 +13,6 @@ use crate::cmd::get::serializable;
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::number::parse_uint;
 use crate::print::Answer;
 use crate::spec::{CommandSpec, arguments};
 
@@ -49,32 +49,38 @@ pub async fn list(matches: &ArgMatches) -> Result<()> {
 
 /// `member remove`
 pub async fn remove(matches: &ArgMatches) -> Result<()> {
-    let id = id(matches)?;
+    let typed = argument(matches)?;
     let session = Session::open(matches).await?;
+    let id = id(&session, &typed).await?;
     let response = session.timed().member_remove(id).await?;
     session.style.show(&Answer::MemberRemove(id, response))
 }
 
 /// `member update`
 pub async fn update(matches: &ArgMatches) -> Result<()> {
-    let id = id(matches)?;
+    let typed = argument(matches)?;
     let urls = split(&PEER_URLS.value(matches))?;
     let session = Session::open(matches).await?;
+    let id = id(&session, &typed).await?;
     let response = session.timed().member_update(id, urls).await?;
     session.style.show(&Answer::MemberUpdate(id, response))
 }
 
 /// `member promote`
 pub async fn promote(matches: &ArgMatches) -> Result<()> {
-    let id = id(matches)?;
+    let typed = argument(matches)?;
     let session = Session::open(matches).await?;
+    let id = id(&session, &typed).await?;
     let response = session.timed().member_promote(id).await?;
     session.style.show(&Answer::MemberPromote(id, response))
 }
 
-fn id(matches: &ArgMatches) -> Result<u64> {
-    let arguments = arguments(matches);
-    let [id] = arguments.as_slice() else { return Err(Failure::arguments("member ID is not provided")) };
-    let bad = |why| Failure::arguments(format!("bad member ID arg ({why}), expecting ID in Hex"));
-    parse_uint(id, 16).map_err(bad)
+fn argument(matches: &ArgMatches) -> Result<Vec<u8>> {
+    let [typed] = arguments(matches).try_into().map_err(|_| Failure::arguments("member ID is not provided"))?;
+    Ok(typed)
+}
+
+async fn id(session: &Session, typed: &[u8]) -> Result<u64> {
+    lookup::id_of(session, typed, |why| Failure::arguments(format!("bad member ID arg ({why}), expecting ID in Hex")))
+        .await
 }

@@ -14,6 +14,7 @@ use crate::fail::{Exit, Failure, Result};
 use crate::global::Session;
 use crate::out;
 use crate::print::{Format, unsupported};
+use crate::progress::Progress;
 use crate::spec::CommandSpec;
 
 /// The commands.
@@ -43,6 +44,7 @@ unreachable, or a downgrade is in progress. With authentication, it needs the ro
 pub async fn status(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     check_format(&session)?;
+    let _progress = Progress::new("asking the members for their hashes");
     let survey = survey::survey(&session.timed(), session.given_timeout(matches)).await?;
     let verdict = verdict::judge(&survey);
     out::write(report::text(&survey, &verdict, session.style.format).as_bytes())?;

@@ -13,21 +13,29 @@ pub mod copy_v2;
 pub mod defrag;
 pub mod del;
 mod deprecated;
+mod diff;
+mod doctor;
 pub mod downgrade;
+mod du;
 pub mod elect;
 pub mod endpoint;
 pub mod get;
+mod history;
 pub mod lease;
 pub mod lock;
 pub mod make_mirror;
 pub mod member;
 pub mod migration;
 pub mod move_leader;
+mod no_leader;
 pub mod options;
+mod pages;
 pub mod put;
 pub mod queue;
+mod revert;
 pub mod role;
 pub mod snapshot;
+mod top;
 pub mod txn;
 pub mod user;
 pub mod version;
@@ -37,7 +45,7 @@ use clap::ArgMatches;
 
 use crate::cli::{Group, HELP, Program};
 use crate::fail::Result;
-use crate::global::GLOBAL;
+use crate::global::{GLOBAL, Session};
 use crate::spec::CommandSpec;
 
 /// `etcdctl`
@@ -77,6 +85,10 @@ const GROUPS: &[Group] = &[
             migration::COMMAND,
         ],
     },
+    Group {
+        title: "Inspection commands",
+        commands: &[doctor::COMMAND, top::COMMAND, du::COMMAND, history::COMMAND, diff::COMMAND, revert::COMMAND],
+    },
     Group { title: "Concurrency commands", commands: &[lock::COMMAND, elect::COMMAND] },
     Group { title: "Authentication commands", commands: &[auth::COMMAND, user::COMMAND, role::COMMAND] },
     Group {
@@ -93,8 +105,18 @@ const GROUPS: &[Group] = &[
     },
 ];
 
-/// Runs the command at the end of this path.
-pub async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
+/// Runs the command at the end of this path. If it fails for lack of a leader, a warning says so.
+pub async fn run_and_explain(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
+    let mut result = run(path, matches).await;
+    if let (Err(failure), Some(session)) = (&mut result, Session::opened())
+        && failure.text.as_deref().is_some_and(no_leader::is_unavailable)
+    {
+        no_leader::explain(session, &mut failure.troubles).await;
+    }
+    result
+}
+
+async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let names: Vec<&str> = path.iter().map(|spec| spec.name()).collect();
     match names.as_slice() {
         ["get"] => get::run(matches).await,
@@ -145,6 +167,12 @@ pub async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<
         ["snapshot", "save"] => snapshot::save::run(matches).await,
         ["snapshot", "status"] => snapshot::legacy::status(matches),
         ["snapshot", "restore"] => snapshot::legacy::restore(matches),
+        ["doctor"] => doctor::run(matches).await,
+        ["top"] => top::run(matches).await,
+        ["du"] => du::run(matches).await,
+        ["history"] => history::run(matches).await,
+        ["diff"] => diff::run(matches).await,
+        ["revert"] => revert::run(matches).await,
         ["lock"] => lock::run(matches).await,
         ["elect"] => elect::run(matches).await,
         ["check", "datascale"] => check::datascale::run(matches).await,

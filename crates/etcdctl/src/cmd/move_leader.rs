@@ -2,9 +2,9 @@
 
 use clap::ArgMatches;
 
+use super::member::lookup::id_of;
 use crate::fail::{Failure, Result};
 use crate::global::Session;
-use crate::go::number::parse_uint;
 use crate::print::Answer;
 use crate::spec::{CommandSpec, arguments};
 
@@ -18,8 +18,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let [target] = arguments.as_slice() else {
         return Err(Failure::arguments("move-leader command needs 1 argument"));
     };
-    let target = parse_uint(target, 16).map_err(Failure::arguments)?;
     let session = Session::open(matches).await?;
+    let target = id_of(&session, target, Failure::arguments).await?;
     let endpoints = session.client.endpoints();
     let mut unanswered = None;
     for endpoint in endpoints {

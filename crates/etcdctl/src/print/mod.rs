@@ -9,19 +9,22 @@ mod auth;
 mod fields;
 pub mod joining;
 mod json;
+pub mod keys;
 mod names;
 pub mod object;
 mod protobuf;
 mod rows;
 mod simple;
 mod style;
+pub mod survey;
 mod table;
+pub mod usage;
 
 pub use answer::{Answer, Health};
 pub use auth::AuthChange;
 pub use rows::Table;
 pub use style::{Format, Style, unsupported};
-pub use table::draw;
+pub use table::{cut, draw};
 
 use crate::fail::Result;
 use crate::out;

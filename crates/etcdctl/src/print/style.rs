@@ -40,6 +40,15 @@ impl Format {
             _ => Err(Failure::new(Exit::BadFeature, "unsupported output format")),
         }
     }
+
+    /// Refuses the formats that only etcd's own commands have.
+    pub fn require_text_or_json(self) -> Result<()> {
+        match self {
+            Format::Fields => Err(unsupported("fields")),
+            Format::Protobuf => Err(unsupported("protobuf")),
+            Format::Simple | Format::Json | Format::Table => Ok(()),
+        }
+    }
 }
 
 /// The error for a result that the format does not support.

@@ -5,12 +5,12 @@ use offline::{HashKv, Status};
 use serde_json::Value;
 use tabled::builder::Builder;
 use tabled::settings::object::Rows;
-use tabled::settings::{Alignment, Modify, Style, Theme};
+use tabled::settings::{Alignment, Modify, Style};
 
 use crate::fail::{Exit, Failure, Result};
 use crate::go::size::si;
 use crate::out;
-use crate::print::Format;
+use crate::print::{Format, Table, draw};
 use crate::utl::args::WRITE_OUT;
 
 /// The result of a command.
@@ -52,7 +52,7 @@ fn text(format: Format, found: &Report) -> Result<String> {
         Format::Table => {
             let titles: Vec<&str> = columns.iter().map(|column| column.title).collect();
             match found {
-                Report::LegacyStatus(_) => draw(&titles, &[texts], Theme::from_style(Style::ascii())),
+                Report::LegacyStatus(_) => legacy_table(&titles, &[texts]),
                 _ => table(&titles, &[texts]),
             }
         }
@@ -97,16 +97,17 @@ fn columns(found: &Report) -> Vec<Column> {
     }
 }
 
-/// Draws a table with centred upper-case titles and right-aligned cells.
-pub fn table(titles: &[&str], rows: &[Vec<String>]) -> String {
-    draw(titles, rows, Theme::from_style(Style::sharp()))
+/// Draws a table as etcdctl does, without the last newline.
+pub fn table(titles: &[&'static str], rows: &[Vec<String>]) -> String {
+    draw(Table { titles: titles.to_vec(), rows: rows.to_vec() }).trim_end().to_owned()
 }
 
-fn draw(titles: &[&str], rows: &[Vec<String>], lines: Theme) -> String {
+/// Draws a table as etcdctl 3.5 does.
+fn legacy_table(titles: &[&str], rows: &[Vec<String>]) -> String {
     let mut builder = Builder::default();
     builder.push_record(titles.iter().map(|title| title.to_uppercase()));
     rows.iter().for_each(|row| builder.push_record(row));
     let mut table = builder.build();
-    table.with(lines).with(Alignment::right()).with(Modify::new(Rows::first()).with(Alignment::center()));
+    table.with(Style::ascii()).with(Alignment::right()).with(Modify::new(Rows::first()).with(Alignment::center()));
     table.to_string()
 }

@@ -51,11 +51,7 @@ pub async fn remove(line: &Line) -> Result<()> {
     let members = cluster.members().await;
     let members =
         members.map_err(|error| refusal(format!("Error while verifying ID against known members: {error}")))?;
-    for Member { id, name, .. } in members.iter().filter(|member| member.name == id) {
-        out::error_line(format_args!(
-            "Found a member named {name}; if this is correct, please use its ID, eg:\n\tetcdctl member remove {id}\n"
-        ));
-    }
+    let id = id_of(&members, id)?;
     if members.iter().all(|member| member.id != id) {
         return Err(refusal(format!("Couldn't find a member in the cluster with an ID of {id}.")));
     }
@@ -72,9 +68,24 @@ pub async fn update(line: &Line) -> Result<()> {
     let usage = "Provide an ID and a list of comma separated peerURL (0xabcd http://example.com,http://example1.com)";
     let [id, urls] = arguments(line, usage)?;
     let mut cluster = connect(line).await?;
-    let request = Request { body: body(urls.split(','))?, ..request(Method::PUT, &id) };
+    let body = body(urls.split(','))?;
+    // The update reports a member that does not answer.
+    let id = id_of(&cluster.members().await.unwrap_or_default(), id)?;
+    let request = Request { body, ..request(Method::PUT, &id) };
     call(&mut cluster, &request, 204).await.map_err(refusal)?;
     out::line(&format!("Updated member with ID {id} in cluster"))
+}
+
+/// The id of the member with this name, or else the argument itself.
+fn id_of(members: &[Member], typed: String) -> Result<String> {
+    let named: Vec<&str> = members.iter().filter(|member| member.name == typed).map(|member| &*member.id).collect();
+    match named.as_slice() {
+        _ if typed.is_empty() || named.is_empty() || members.iter().any(|member| member.id == typed) => Ok(typed),
+        [id] => Ok((*id).to_owned()),
+        ids => {
+            Err(refusal(format!("several members are called {typed}; give the id of one of them: {}", ids.join(", "))))
+        }
+    }
 }
 
 fn arguments<const N: usize>(line: &Line, otherwise: &str) -> Result<[String; N]> {

@@ -17,7 +17,8 @@ const READ_LOG: &str = "journalctl -u etcd -n 50";
 
 pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
     let Diagnosis { available, voters, quorum, .. } = cluster.diagnosis;
-    let evidence = format!("{available} of {} can be reached, and {quorum} must agree", count((*voters).into(), "voter"));
+    let evidence =
+        format!("{available} of {} can be reached, and {quorum} must agree", count((*voters).into(), "voter"));
     if cluster.has_leader {
         Vec::new()
     } else if available < quorum {
@@ -54,7 +55,8 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
                     argument(cluster, member)
                 );
                 // A replacement needs a quorum.
-                let without_quorum = "Read its log on its machine. After a restart, it serves clients only with a quorum";
+                let without_quorum =
+                    "Read its log on its machine. After a restart, it serves clients only with a quorum";
                 let advice = if cluster.has_leader { &replace } else { without_quorum };
                 finding("unreachable", severity, format!("{name} is unreachable"), evidence, (advice, READ_LOG))
             }
@@ -83,7 +85,8 @@ pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
     for (at, (a, of_a)) in members.iter().enumerate() {
         for (b, of_b) in &members[at + 1..] {
             let sides = [(a, of_a.links.get(&b.id)), (b, of_b.links.get(&a.id))];
-            let down: Vec<&str> = sides.iter().filter(|(_, link)| *link == Some(&false)).map(|(it, _)| &*it.name).collect();
+            let down: Vec<&str> =
+                sides.iter().filter(|(_, link)| *link == Some(&false)).map(|(it, _)| &*it.name).collect();
             if !down.is_empty() {
                 let summary = format!("the link between {} and {} is down", a.name, b.name);
                 let evidence = format!("both answer, but the link is inactive at {}", list(&down));
@@ -108,7 +111,8 @@ pub(super) fn even_size(cluster: &Cluster<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
-    let committed = cluster.previous.iter().filter_map(|it| Some(it.observation.as_ref()?.committed)).max().unwrap_or(0);
+    let committed =
+        cluster.previous.iter().filter_map(|it| Some(it.observation.as_ref()?.committed)).max().unwrap_or(0);
     let elapsed = |member| readings(member, cluster.previous).map(|[now, before]| now.time - before.time);
     let seconds = cluster.members.iter().filter_map(elapsed).reduce(f64::min).filter(|it| *it >= LAG_SECONDS_MIN);
     let Some(seconds) = seconds else { return Vec::new() };
@@ -129,7 +133,11 @@ pub(super) fn leader_changes(cluster: &Cluster<'_>) -> Vec<Finding> {
     let frequent = cluster.periods().filter_map(|(member, period)| {
         // A member counts its first leader too.
         let changes = period.now.leader_changes - period.earlier.map_or(0.0, |it| it.leader_changes).max(1.0);
-        (changes >= LEADER_CHANGES_MIN * (period.seconds() / 3600.0).max(1.0)).then_some((changes as u64, member, period))
+        (changes >= LEADER_CHANGES_MIN * (period.seconds() / 3600.0).max(1.0)).then_some((
+            changes as u64,
+            member,
+            period,
+        ))
     });
     let Some((changes, member, period)) = frequent.max_by_key(|(changes, ..)| *changes) else { return Vec::new() };
     let evidence = format!("{} has seen {} {}", member.name, count(changes, "change"), period.text());

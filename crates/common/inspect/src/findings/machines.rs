@@ -25,7 +25,8 @@ const CERTIFICATE_CRITICAL_SECONDS: f64 = 7.0 * 86_400.0;
 pub(super) fn disks(cluster: &Cluster<'_>) -> Vec<Finding> {
     let evidence = |period: Period<'_>| {
         let syncs = since(period.now.syncs.as_ref(), period.earlier.and_then(|earlier| earlier.syncs.as_ref()));
-        let is_met = |&(least, share, bound): &(f64, f64, f64)| syncs.count >= least && quantile(&syncs, 1.0 - share) > bound;
+        let is_met =
+            |&(least, share, bound): &(f64, f64, f64)| syncs.count >= least && quantile(&syncs, 1.0 - share) > bound;
         let (_, share, _) = SLOW_SYNCS.into_iter().find(is_met)?;
         let (all, took) = (count(syncs.count as u64, "sync"), duration(quantile(&syncs, 1.0 - share)));
         Some(format!("{:.0} % of {all} of its log {} took {took} or longer", 100.0 * share, period.text()))
@@ -120,12 +121,14 @@ pub(super) fn versions(cluster: &Cluster<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn not_examined(cluster: &Cluster<'_>) -> Vec<Finding> {
-    let is_unasked = |it: &&MemberSurvey| it.observation.is_none() && it.error.is_empty() && it.state() != State::Unreachable;
+    let is_unasked =
+        |it: &&MemberSurvey| it.observation.is_none() && it.error.is_empty() && it.state() != State::Unreachable;
     let unasked: Vec<&str> = cluster.members.iter().filter(is_unasked).map(|member| &*member.name).collect();
     let mut found = Vec::new();
     if !unasked.is_empty() {
         let evidence = "the links show that they run; asking them needs their client URLs".to_owned();
-        let next = ("Name all members, and give --user if authentication is on", "etcdctl doctor --endpoints URL,URL,URL");
+        let next =
+            ("Name all members, and give --user if authentication is on", "etcdctl doctor --endpoints URL,URL,URL");
         found.push(finding("not-examined", Note, format!("not examined: {}", list(&unasked)), evidence, next));
     }
     for (member, it) in cluster.observed().filter(|(_, observation)| !observation.metrics_error.is_empty()) {

@@ -5,13 +5,13 @@ use client::Client;
 use tokio::sync::mpsc;
 
 use super::load::{self, random_put};
-use super::progress::Progress;
 use super::steps::{AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, compact, defragment, delete, load_of, must_be_empty};
 use crate::cmd::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
+use crate::progress::Progress;
 use crate::spec::CommandSpec;
 
 const LOAD: Flag = Flag::text(
@@ -82,9 +82,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 /// Queues one put per key.
 async fn produce(puts: mpsc::Sender<proto::etcdserverpb::PutRequest>, prefix: &str, keys: usize) {
-    let mut progress = Progress::new();
+    let progress = Progress::new("writing");
     for done in 0..keys {
-        progress.show(done * 100 / keys, "% of the keys are written");
+        progress.set(format!("{}% of the keys are written", done * 100 / keys));
         if puts.send(random_put(prefix, KEY_BYTES, VALUE_BYTES)).await.is_err() {
             return;
         }

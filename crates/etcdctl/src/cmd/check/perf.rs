@@ -6,16 +6,16 @@ use clap::ArgMatches;
 use client::Client;
 use proto::etcdserverpb::PutRequest;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, interval};
+use tokio::time::interval;
 
 use super::load::{self, Outcome, random_put};
-use super::progress::Progress;
 use super::steps::{AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, compact, defragment, delete, load_of, must_be_empty};
 use crate::cmd::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
+use crate::progress::Progress;
 use crate::spec::CommandSpec;
 
 const LOAD: Flag = Flag::text(
@@ -75,11 +75,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 /// Queues `rate` puts per second indefinitely.
 async fn produce(puts: mpsc::Sender<PutRequest>, prefix: &str, rate: u32) {
-    let started = Instant::now();
-    let mut progress = Progress::new();
+    let _progress = Progress::new(format!("writing for {} s", DURATION.as_secs()));
     let mut ticks = interval(Duration::from_secs(1) / rate);
     loop {
-        progress.show(started.elapsed().as_secs() as usize, &format!(" of {} seconds", DURATION.as_secs()));
         ticks.tick().await;
         if puts.send(random_put(prefix, KEY_BYTES, VALUE_BYTES)).await.is_err() {
             return;

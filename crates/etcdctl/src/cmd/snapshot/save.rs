@@ -14,12 +14,12 @@ use clap::ArgMatches;
 use proto::status::CODE_NAMES;
 
 use self::part::Part;
-use self::progress::Progress;
 use super::checksum::{Checksum, Mismatch};
 use crate::cmd::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::global::Session;
 use crate::go::{self, size::si};
+use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 use crate::{log, out};
 
@@ -97,18 +97,18 @@ async fn download(
 
     let mut version = String::new();
     let mut checksum = Checksum::default();
-    let mut progress = Progress::new();
+    let line = Progress::new("waiting for the snapshot");
     let copied = async {
         while let Some(chunk) = snapshot.next().await.map_err(not_written)? {
             part.write(&chunk.blob).await.map_err(not_written)?;
             checksum.update(&chunk.blob);
-            progress.show(checksum.size(), chunk.remaining_bytes);
+            line.set(progress::text(checksum.size(), chunk.remaining_bytes, started.elapsed()));
             version = chunk.version;
         }
         Ok::<(), Failure>(())
     };
     let copied = cancellation.or(copied).await;
-    progress.end();
+    drop(line);
     copied.map_err(|cancelled| cancelled.failure("could not write snapshot: "))??;
     log::line("info", "completed snapshot read; closing", &[]);
 

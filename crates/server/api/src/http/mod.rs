@@ -63,9 +63,11 @@ impl Site {
     pub fn new(listener: Listener, handle: Handle, client: &Client, is_tls: bool) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
         // As in etcd, only a token identifies a client of `/v3/`.
-        let anonymous = || Client { common_name: None, may_list_members: client.common_name.is_some(), ..client.clone() };
+        let anonymous =
+            || Client { common_name: None, may_list_members: client.common_name.is_some(), ..client.clone() };
         let gateway = has_gateway.then(|| services::gateway(&handle, anonymous(), serve_non_grpc));
-        let console = handle.settings().enable_console.then(|| services::gateway(&handle, client.clone(), serve_non_grpc));
+        let console =
+            handle.settings().enable_console.then(|| services::gateway(&handle, client.clone(), serve_non_grpc));
         Site { listener, handle, is_tls, client: client.clone(), gateway, console }
     }
 

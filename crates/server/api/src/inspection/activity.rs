@@ -14,7 +14,8 @@ use store::auth::Operation;
 
 const LOADS_MAX: usize = 50;
 const DEPTH_DEFAULT: usize = 2;
-const WRITES: [&str; 6] = [path::PUT, path::DELETE_RANGE, path::TXN, path::COMPACT, path::LEASE_GRANT, path::LEASE_REVOKE];
+const WRITES: [&str; 6] =
+    [path::PUT, path::DELETE_RANGE, path::TXN, path::COMPACT, path::LEASE_GRANT, path::LEASE_REVOKE];
 
 /// The activity of this member.
 pub(super) fn of_member(handle: &Handle, request: ActivityRequest, user: &str) -> ActivityResponse {
@@ -36,7 +37,8 @@ pub(super) fn of_member(handle: &Handle, request: ActivityRequest, user: &str) -
         let (reads, writes) = if WRITES.contains(&sample.method.path) { (0.0, rate) } else { (rate, 0.0) };
         // The size of a txn includes other keys.
         let bytes = if is_filtered && sample.method.path == path::TXN { 0.0 } else { rate * sample.bytes as f64 };
-        let load = |name| Load { name: Bytes::copy_from_slice(name), reads, writes, bytes, mean: sample.took.as_secs_f64() };
+        let load =
+            |name| Load { name: Bytes::copy_from_slice(name), reads, writes, bytes, mean: sample.took.as_secs_f64() };
         prefixes.extend((!sample.key.is_empty()).then(|| load(inspect::prefix_of(&sample.key, depth))));
         clients.extend((!is_filtered).then(|| load(sample.client.as_bytes())));
     }

@@ -57,7 +57,8 @@ pub(crate) async fn survey(handle: &Handle, is_local: bool) -> Vec<MemberSurvey>
             }
         }
         if let Some(observation) = &mut member.observation {
-            inspect::measure_clock(observation, [sent, inspect::seconds(SystemTime::now())], 0.0);
+            let time = observation.counters.as_ref().map(|counters| counters.time);
+            inspect::measure_clock(observation, time, [sent, inspect::seconds(SystemTime::now())], 0.0);
         }
         member
     };

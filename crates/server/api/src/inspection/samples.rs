@@ -111,8 +111,16 @@ mod tests {
         let at = |number| start + Duration::from_micros(100) * number;
         for number in 0..10_000 {
             let (method, took, client) = (&proto::methods::METHODS[0], Duration::ZERO, String::new());
-            let sample =
-                Sample { ended: at(number), took, method, key: [].into(), range_end: None, bytes: 0, client, outcome: "" };
+            let sample = Sample {
+                ended: at(number),
+                took,
+                method,
+                key: [].into(),
+                range_end: None,
+                bytes: 0,
+                client,
+                outcome: "",
+            };
             record(sample, Some(1), true);
         }
         let (samples, window) = recent(at(10_000));

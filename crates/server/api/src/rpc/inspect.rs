@@ -10,8 +10,8 @@ use node::Handle;
 use prost::Message;
 use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{
-    ActivityRequest, ActivityResponse, Counters, MemberSurvey, Observation, SurveyRequest, SurveyResponse, UsageRequest,
-    UsageResponse,
+    ActivityRequest, ActivityResponse, Counters, MemberSurvey, Observation, SurveyRequest, SurveyResponse,
+    UsageRequest, UsageResponse,
 };
 use store::auth::Operation;
 use store::keys::KeyRange;
@@ -22,7 +22,8 @@ const CURSOR_BYTES_MAX: usize = 16 << 10;
 /// The range of the keys with a prefix, as on the wire.
 pub(super) fn range_of(prefix: &Bytes) -> (Bytes, Bytes) {
     let all = Bytes::from_static(&[0]);
-    let end = prefix.iter().rposition(|byte| *byte < u8::MAX).map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
+    let end =
+        prefix.iter().rposition(|byte| *byte < u8::MAX).map(|last| [&prefix[..last], &[prefix[last] + 1]].concat());
     (if prefix.is_empty() { all.clone() } else { prefix.clone() }, end.map_or(all, Bytes::from))
 }
 

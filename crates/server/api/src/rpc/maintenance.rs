@@ -7,9 +7,9 @@ use bytes::Bytes;
 use grpc::{Code, Status};
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::etcdserverpb::{
-    AlarmRequest, DefragmentRequest, DefragmentResponse, DowngradeRequest, DowngradeResponse,
-    HashKvRequest, HashKvResponse, HashRequest, HashResponse, InternalRaftRequest, MoveLeaderRequest,
-    MoveLeaderResponse, StatusRequest,
+    AlarmRequest, DefragmentRequest, DefragmentResponse, DowngradeRequest, DowngradeResponse, HashKvRequest,
+    HashKvResponse, HashRequest, HashResponse, InternalRaftRequest, MoveLeaderRequest, MoveLeaderResponse,
+    StatusRequest,
 };
 use std::time::Instant;
 use syntax::version::{self, Version};

@@ -6,8 +6,8 @@ use super::answer::{decode, decode_txn};
 use super::gate::{Gate, Pending};
 use super::streams::Messages;
 use super::{
-    auth, cluster, election, health, inspect, kv, lease, lock, login, maintenance, range_stream, reflection, rules, snapshot,
-    watch,
+    auth, cluster, election, health, inspect, kv, lease, lock, login, maintenance, range_stream, reflection, rules,
+    snapshot, watch,
 };
 use bytes::Bytes;
 use grpc::Answer;

@@ -1,46 +1,11 @@
 //! The progress line of a download.
 
-use std::io::{IsTerminal, stderr};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::go::{self, size::si};
-use crate::out;
 
-/// The interval between updates.
-const PAUSE: Duration = Duration::from_millis(500);
-
-/// Prints nothing unless standard error is a terminal.
-pub struct Progress {
-    started: Instant,
-    /// The time of the next update.
-    next: Option<Instant>,
-}
-
-impl Progress {
-    /// Starts the clock.
-    pub fn new() -> Progress {
-        let started = Instant::now();
-        Progress { started, next: stderr().is_terminal().then_some(started + PAUSE) }
-    }
-
-    /// Updates the line with the bytes received and remaining.
-    pub fn show(&mut self, done: u64, remaining: u64) {
-        let now = Instant::now();
-        if self.next.is_some_and(|next| now >= next) {
-            self.next = Some(now + PAUSE);
-            out::replace_line(&text(done, remaining, now - self.started));
-        }
-    }
-
-    /// Erases the line.
-    pub fn end(&mut self) {
-        if self.next.take().is_some() {
-            out::replace_line("");
-        }
-    }
-}
-
-fn text(done: u64, remaining: u64, elapsed: Duration) -> String {
+/// The line for the bytes received and remaining.
+pub fn text(done: u64, remaining: u64, elapsed: Duration) -> String {
     let rate = done as f64 / elapsed.as_secs_f64().max(f64::EPSILON);
     let left = Duration::from_secs((remaining as f64 / rate.max(1.0)).ceil() as u64);
     format!("{} saved, {}/s, {} left, about {}", si(done), si(rate as u64), si(remaining), go::Duration::from(left))

@@ -1,0 +1,67 @@
+//! `doctor`: finds what is wrong with a cluster. The rules are in the crate `inspect`.
+
+use std::time::Duration;
+
+use clap::ArgMatches;
+use proto::quoratepb::finding::Severity;
+
+use super::endpoint::USE_ENDPOINTS;
+use crate::fail::{Exit, Failure, Result};
+use crate::global::Session;
+use crate::out;
+use crate::print::keys::listing;
+use crate::print::{Format, survey};
+use crate::progress::Progress;
+use crate::spec::CommandSpec;
+use crate::surveyor::Surveyor;
+
+/// Each of the four steps may take this share of `--command-timeout`.
+pub const TIMEOUT_SHARE: u32 = 5;
+/// The time between the two surveys, which shows lag and rates.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The command.
+pub const COMMAND: CommandSpec = CommandSpec {
+    long: "\
+Asks every member at its client URLs, and checks the quorum, lag, disks, links, leader changes, quota, compaction,
+alarms, clocks, certificates and versions. Each finding has its evidence and the next command. The members may run etcd
+or Quorate, and need no quorum. A member counts as unreachable after a fifth of --command-timeout.
+
+The exit code is 1 if a finding is critical, or no member answers.
+",
+    ..CommandSpec::new("doctor", "Finds what is wrong with the cluster").reading(0, USE_ENDPOINTS)
+};
+
+/// Runs the command.
+pub async fn run(matches: &ArgMatches) -> Result<()> {
+    let session = Session::without_login(matches, &[])?;
+    let format = session.style.format;
+    format.require_text_or_json()?;
+    let progress = Progress::new("asking the members");
+    let mut surveyor = begin(&session).await?;
+    tokio::join!(surveyor.survey(), tokio::time::sleep(INTERVAL));
+    let diagnosis = surveyor.survey().await;
+    drop(progress);
+
+    if format == Format::Json {
+        out::line(&survey::json(&surveyor.members, &diagnosis).to_string())?;
+    } else {
+        let members = listing(format, survey::overview(&surveyor.members), true);
+        let findings: Vec<String> = diagnosis.findings.iter().map(survey::finding).collect();
+        let findings = if findings.is_empty() { "No findings.\n".to_owned() } else { findings.join("\n") };
+        out::write(format!("{}\n\n{members}\n{findings}", survey::headline(&diagnosis)).as_bytes())?;
+    }
+    let is_serious = diagnosis.findings.iter().any(|finding| finding.severity() == Severity::Critical);
+    if is_serious { Err(Failure::silent(Exit::Error)) } else { Ok(()) }
+}
+
+/// Logs in if that is possible, and finds the members.
+pub async fn begin(session: &Session) -> Result<Surveyor> {
+    let mut surveyor = Surveyor::new(session, session.command_timeout / TIMEOUT_SHARE)?;
+    surveyor.log_in().await?;
+    surveyor.discover().await?;
+    for (endpoint, _) in surveyor.endpoints.iter().filter(|(_, id)| surveyor.members.iter().all(|it| it.id != *id)) {
+        out::warning(&format!("{endpoint} is not examined, because it is no member of the first endpoint's cluster"));
+    }
+    Ok(surveyor)
+}

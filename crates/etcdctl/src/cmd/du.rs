@@ -1,0 +1,61 @@
+//! `du`: sizes by prefix. Quorate adds them up itself. From etcd, all values are read.
+
+use clap::ArgMatches;
+use client::{Client, Code};
+use inspect::Usage;
+use inspect::words::grouped;
+use prost::Message;
+use proto::etcdserverpb::ResponseHeader;
+use proto::quoratepb::{UsageRequest, UsageResponse};
+
+use super::pages::{Pages, range_of};
+use crate::fail::Result;
+use crate::global::Session;
+use crate::out;
+use crate::print::usage;
+use crate::progress::Progress;
+use crate::spec::{CommandSpec, arguments};
+use crate::utl::du::{DEPTH, LIMIT, LONG, request};
+
+/// The progress line is updated after this many keys.
+const PROGRESS_KEYS: u64 = 1024;
+
+/// The command.
+pub const COMMAND: CommandSpec = CommandSpec {
+    long: LONG,
+    ..CommandSpec::new("du [options] [prefix]", "Shows which prefixes fill the database")
+        .flags(&[DEPTH, LIMIT])
+        .reading(1, "Use one `du` for each prefix")
+};
+
+/// Runs the command.
+pub async fn run(matches: &ArgMatches) -> Result<()> {
+    let request = request(matches, arguments(matches).first())?;
+    let session = Session::open(matches).await?;
+    session.style.format.require_text_or_json()?;
+    let progress = Progress::new("adding up the keys");
+    let response = match session.timed().usage(request.clone()).await {
+        Err(error) if error.code() == Some(Code::Unimplemented) => {
+            by_reading(&session.timed(), request, &progress).await?
+        }
+        response => response?,
+    };
+    drop(progress);
+    out::write(usage::text(&response, session.style.format).as_bytes())
+}
+
+async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress) -> Result<UsageResponse> {
+    let mut pages = Pages::open(client, range_of(&request.prefix, true), 0).await?;
+    let (mut usage, mut done) = (Usage::new(request), 0);
+    while let Some(kv) = pages.next().await? {
+        usage.add(&kv.key, kv.encoded_len() as u64, kv.version);
+        done += 1;
+        if done % PROGRESS_KEYS == 1 {
+            progress.set(format!("{} of {} keys are read", grouped(done), grouped(pages.count)));
+        }
+    }
+    Ok(UsageResponse {
+        header: Some(ResponseHeader { revision: pages.revision, ..Default::default() }),
+        ..usage.finish()
+    })
+}

@@ -1,0 +1,161 @@
+//! `history`: the versions of a key. A watch reads them, because only a watch reports deletions.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use clap::ArgMatches;
+use client::{Client, Watcher};
+use inspect::words::count;
+use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use proto::mvccpb::KeyValue;
+use serde_json::{Value, json};
+use syntax::Version;
+use tokio::time::timeout;
+
+use crate::fail::{Exit, Failure, Result};
+use crate::flag::{Flag, Kind};
+use crate::global::Session;
+use crate::go::size::si;
+use crate::out;
+use crate::print::{Format, Table, cut, keys};
+use crate::progress::Progress;
+use crate::spec::{CommandSpec, arguments};
+
+const LIMIT: Flag = Flag::new("limit", Kind::Int, "20", "Maximum number of versions; 0 means all");
+
+/// A watch that is silent for this long is asked for its progress. Servers ignore that while it is catching up.
+const SILENCE: Duration = Duration::from_millis(100);
+/// Older releases of etcd report progress too early. They get a longer silence.
+const EXACT_PROGRESS: Version = Version { major: 3, minor: 5, patch: 13 };
+const SILENCE_OF_OLD_ETCD: Duration = Duration::from_secs(2);
+/// How long a watch may be silent, unless `--command-timeout` is longer. etcd reads the history of all keys.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// How much of a value is shown.
+const VALUE_CHARACTERS_MAX: usize = 200;
+
+/// The command.
+pub const COMMAND: CommandSpec = CommandSpec {
+    long: "\
+Lists the versions and deletions of a key since the last compaction, newest first. Long values are cut;
+`get KEY --rev REVISION` prints one whole, and so does -w json.
+",
+    ..CommandSpec::new("history [options] <key>", "Lists the versions of a key").flags(&[LIMIT])
+};
+
+/// What is left of the history of a key.
+pub struct History {
+    /// Newest first. A deletion has the version 0.
+    pub versions: VecDeque<KeyValue>,
+    /// The number of older versions beyond the limit.
+    omitted: u64,
+    /// The revision at which it was read.
+    revision: i64,
+    /// The revision of the last compaction, or 0.
+    pub compacted: i64,
+}
+
+/// Runs the command.
+pub async fn run(matches: &ArgMatches) -> Result<()> {
+    let Ok([key]) = <[Vec<u8>; 1]>::try_from(arguments(matches)) else {
+        return Err(Failure::arguments("history command needs 1 argument, the key"));
+    };
+    let limit =
+        usize::try_from(LIMIT.number(matches)).map_err(|_| Failure::arguments("--limit must not be negative"))?;
+    let session = Session::open(matches).await?;
+    let format = session.style.format;
+    format.require_text_or_json()?;
+    let history = read(&session, key.into(), if limit == 0 { usize::MAX } else { limit }).await?;
+    if format == Format::Json {
+        let version =
+            |kv: &KeyValue| json!({ "type": if kv.version == 0 { "DELETE" } else { "PUT" }, "kv": keys::json(kv) });
+        let versions: Value = history.versions.iter().map(version).collect();
+        let History { omitted, revision, compacted, .. } = history;
+        let all = json!({ "revision": revision, "compacted": compacted, "versions": versions, "omitted": omitted });
+        return out::line(&all.to_string());
+    }
+    out::write(text(&history, format).as_bytes())
+}
+
+fn text(history: &History, format: Format) -> String {
+    let row = |kv: &KeyValue| {
+        let line = |text: &str| cut(&keys::name(cut(text, VALUE_CHARACTERS_MAX).as_bytes()), VALUE_CHARACTERS_MAX);
+        let value = keys::text(&kv.value).map_or_else(|| keys::binary(&kv.value), line);
+        let cells = match kv.version {
+            0 => ["deleted", "-", ""].map(str::to_owned),
+            version => [version.to_string(), si(kv.value.len() as u64), value],
+        };
+        [kv.mod_revision.to_string()].into_iter().chain(cells).collect()
+    };
+    let table = Table {
+        titles: vec!["revision", "version", "size", "value"],
+        rows: history.versions.iter().map(row).collect(),
+    };
+    let mut text = if table.rows.is_empty() {
+        "The key has no history.\n".to_owned()
+    } else {
+        keys::listing(format, table, false)
+    };
+    if history.omitted > 0 {
+        text += &format!("Not shown: {}. --limit sets the number.\n", count(history.omitted, "older version"));
+    } else if history.compacted > 0 {
+        text += &format!("The history before revision {} has been compacted.\n", history.compacted);
+    }
+    text
+}
+
+/// Reads the newest `limit` versions.
+pub async fn read(session: &Session, key: Bytes, limit: usize) -> Result<History> {
+    let _progress = Progress::new("reading the history");
+    let client = session.timed();
+    let current = client.range(RangeRequest { key: key.clone(), keys_only: true, ..Default::default() }).await?;
+    let revision = current.header.unwrap_or_default().revision;
+    // The last change of a key that exists is known. That of a deleted key is not.
+    let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision);
+    let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
+    let mut history = History { versions: VecDeque::new(), omitted: 0, revision, compacted: 0 };
+    let watch =
+        |start_revision| client.watch(WatchCreateRequest { key: key.clone(), start_revision, ..Default::default() });
+    let mut watcher = watch(1);
+    let mut silent = Duration::ZERO;
+    while history.versions.front().map_or(0, |kv| kv.mod_revision).max(history.compacted) < last {
+        let Ok(response) = timeout(silence, watcher.next()).await else {
+            silent += silence;
+            if silent > SILENCE_MAX.max(session.command_timeout) {
+                return Err(client::Error::Deadline { troubles: client.troubles() }.into());
+            }
+            if current.kvs.is_empty() {
+                watcher.request_progress().await;
+            }
+            continue;
+        };
+        let response = response?.ok_or_else(|| Failure::new(Exit::Interrupted, "the watch has ended early"))?;
+        silent = Duration::ZERO;
+        if response.compact_revision > history.compacted {
+            // The version that was current at the compaction remains.
+            let revision = response.compact_revision;
+            let oldest = client.range(RangeRequest { key: key.clone(), revision, ..Default::default() }).await?;
+            history = History { versions: oldest.kvs.into(), omitted: 0, compacted: revision, ..history };
+            watcher = watch(revision + 1);
+        } else if let Some(error) = Watcher::cancellation(&response) {
+            return Err(error.into());
+        } else if response.events.is_empty()
+            && current.kvs.is_empty()
+            && response.header.unwrap_or_default().revision >= last
+        {
+            break;
+        }
+        for kv in response.events.into_iter().filter_map(|event| event.kv) {
+            history.versions.push_front(kv);
+            history.omitted += u64::from(history.versions.len() > limit);
+            history.versions.truncate(limit);
+        }
+    }
+    Ok(history)
+}
+
+/// The silence after which a report of progress can be trusted.
+async fn silence(client: &Client) -> Duration {
+    let version = client.status().await.ok().and_then(|status| Version::parse(&status.version));
+    if version.is_some_and(|version| version >= EXACT_PROGRESS) { SILENCE } else { SILENCE_OF_OLD_ETCD }
+}

@@ -1,0 +1,44 @@
+//! Finds a member by its id or its name.
+
+use inspect::words::list;
+use proto::etcdserverpb::MemberListRequest;
+
+use crate::fail::{Failure, Result};
+use crate::global::Session;
+use crate::go::number::parse_uint;
+use crate::out;
+use crate::print::keys::name;
+
+/// An argument with this many hexadecimal digits is an id. A shorter one, such as `db1`, may be a name.
+const ID_DIGITS_MIN: usize = 14;
+
+/// The id for an argument. `invalid` makes etcd's error for one that is no id, and here no name either.
+pub async fn id_of(session: &Session, typed: &[u8], invalid: impl FnOnce(String) -> Failure) -> Result<u64> {
+    let id = parse_uint(typed, 16);
+    if typed.is_empty() || (id.is_ok() && typed.len() >= ID_DIGITS_MIN) {
+        return id.map_err(invalid);
+    }
+    let members = match (session.timed().member_list(MemberListRequest { linearizable: true }).await, &id) {
+        (Ok(response), _) => response.members,
+        // The request for the id reports the refusal in its own words.
+        (Err(client::Error::Status(_)), Ok(id)) => return Ok(*id),
+        (Err(error), _) => return Err(error.into()),
+    };
+    let named: Vec<u64> =
+        members.iter().filter(|member| member.name.as_bytes() == typed).map(|member| member.id).collect();
+    match (named.as_slice(), id) {
+        (_, Ok(id)) if named.is_empty() || members.iter().any(|member| member.id == id) => Ok(id),
+        ([id], _) => Ok(*id),
+        ([], id) => {
+            let names: Vec<&str> = members.iter().map(|member| &*member.name).filter(|name| !name.is_empty()).collect();
+            out::warning(&format!("no member is called {}; the names are {}", name(typed), list(&names)));
+            id.map_err(invalid)
+        }
+        (several, _) => {
+            let ids: Vec<String> = several.iter().map(|id| syntax::hex(*id)).collect();
+            let text =
+                format!("several members are called {}; give the id of one of them: {}", name(typed), ids.join(", "));
+            Err(Failure::arguments(text))
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Explains a failed command if the cluster has no leader. The error and the exit code stay those of etcd's etcdctl.
+
+use client::Trouble;
+
+use crate::global::Session;
+use crate::log;
+use crate::surveyor::Surveyor;
+
+/// Each of the two steps may take this share of `--command-timeout`.
+const TIMEOUT_SHARE: u32 = 10;
+
+/// Whether a missing leader can cause this error.
+pub fn is_unavailable(error: &str) -> bool {
+    ["context deadline exceeded", "etcdserver: no leader", "etcdserver: request timed out"]
+        .iter()
+        .any(|it| error.contains(it))
+}
+
+/// Logs the state of the cluster if it has no leader. The endpoints that answer are then removed from `troubles`,
+/// because they are not the cause.
+pub async fn explain(session: &Session, troubles: &mut Vec<Trouble>) {
+    let Ok(mut surveyor) = Surveyor::new(session, session.command_timeout / TIMEOUT_SHARE) else { return };
+    if surveyor.discover().await.is_err() {
+        return;
+    }
+    let diagnosis = surveyor.survey().await;
+    let find = |codes: &[&str]| diagnosis.findings.iter().find(|finding| codes.contains(&finding.code.as_str()));
+    let summary = match (find(&["no-quorum", "no-leader"]), find(&["cut-off"])) {
+        (Some(_), _) => &diagnosis.summary,
+        (None, Some(cut_off)) => &cut_off.summary,
+        (None, None) => return,
+    };
+    troubles.retain(|trouble| surveyor.endpoints.iter().all(|(endpoint, _)| *endpoint != trouble.endpoint));
+    log::line("warn", &format!("{summary}. `etcdctl doctor` has the details"), &[]);
+}

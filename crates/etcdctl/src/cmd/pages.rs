@@ -1,0 +1,85 @@
+//! Reads a range of any size at one revision, in pages of bounded size.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use client::Client;
+use prost::Message;
+use proto::etcdserverpb::RangeRequest;
+use proto::mvccpb::KeyValue;
+
+use crate::fail::{Exit, Failure, Result};
+
+/// The number of keys in a page grows from the first to the largest, as long as a page has about this many bytes. etcd
+/// counts the rest of the range for each page, so small pages take quadratic time.
+const KEYS_FIRST: i64 = 32;
+const KEYS_MAX: i64 = 50_000;
+const PAGE_BYTES: i64 = 16 << 20;
+
+/// The keys of a range, in order.
+pub struct Pages {
+    client: Client,
+    /// The request for the next page, if there is one.
+    next: Option<RangeRequest>,
+    page: VecDeque<KeyValue>,
+    /// The revision that is read. It is known after the first page.
+    pub revision: i64,
+    /// The number of keys in the range.
+    pub count: u64,
+}
+
+impl Pages {
+    /// Reads the first page. `revision` is 0 for the current one.
+    pub async fn open(client: &Client, (key, range_end): (Bytes, Bytes), revision: i64) -> Result<Pages> {
+        let next = Some(RangeRequest { key, range_end, revision, limit: KEYS_FIRST, ..RangeRequest::default() });
+        let mut pages = Pages { client: client.clone(), next, page: VecDeque::new(), revision, count: 0 };
+        pages.peek().await?;
+        Ok(pages)
+    }
+
+    /// The next key, which stays the next.
+    pub async fn peek(&mut self) -> Result<Option<&KeyValue>> {
+        if self.page.is_empty()
+            && let Some(request) = self.next.take()
+        {
+            let response = self.client.range(request.clone()).await.map_err(|error| explained(error, self.revision))?;
+            if self.revision == 0 {
+                self.revision = response.header.unwrap_or_default().revision;
+            }
+            self.count = self.count.max(response.count.unsigned_abs());
+            let fitting = request.limit.saturating_mul(PAGE_BYTES) / (response.encoded_len() as i64).max(1);
+            self.next = response.kvs.last().filter(|_| response.more).map(|last| RangeRequest {
+                key: [&last.key[..], &[0]].concat().into(),
+                revision: self.revision,
+                limit: fitting.clamp(1, KEYS_MAX.min(4 * request.limit)),
+                ..request
+            });
+            self.page = response.kvs.into();
+        }
+        Ok(self.page.front())
+    }
+
+    /// The next key.
+    pub async fn next(&mut self) -> Result<Option<KeyValue>> {
+        self.peek().await?;
+        Ok(self.page.pop_front())
+    }
+}
+
+/// The range of one key, or of all keys with that prefix.
+pub fn range_of(key: &[u8], is_prefix: bool) -> (Bytes, Bytes) {
+    let (mut key, mut range_end) = (Bytes::copy_from_slice(key), Bytes::new());
+    client::range::widen(&mut key, &mut range_end, is_prefix, false);
+    (key, range_end)
+}
+
+fn explained(error: client::Error, revision: i64) -> Failure {
+    let advice = if error.has_message("etcdserver: mvcc: required revision has been compacted") {
+        "has been compacted. `etcdctl history KEY` lists the revisions that remain; older ones are only in backups"
+    } else if error.has_message("etcdserver: mvcc: required revision is a future revision") {
+        "does not exist yet. `etcdctl history KEY` lists the revisions of a key"
+    } else {
+        return error.into();
+    };
+    Failure::new(Exit::Error, format!("revision {revision} {advice}"))
+}

@@ -1,0 +1,117 @@
+//! Keys, values and their changes as text, for `du`, `top`, `history`, `diff` and `revert`.
+//!
+//! Control characters are always escaped, also in a pipe. JSON has the exact bytes.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use inspect::words::count;
+use proto::mvccpb::KeyValue;
+use serde_json::{Value, json};
+
+use super::rows::Table;
+use super::style::Format;
+use super::table::{columns, draw};
+use crate::go::quote::escape_controls;
+
+/// A key on one line.
+pub fn name(key: &[u8]) -> String {
+    escape_controls(key, &[])
+}
+
+/// Bytes in JSON.
+pub fn base64(bytes: &[u8]) -> String {
+    BASE64_STANDARD.encode(bytes)
+}
+
+/// A key with its value in JSON, with the fields of `get`.
+pub fn json(kv: &KeyValue) -> Value {
+    let KeyValue { key, create_revision, mod_revision, version, value, lease } = kv;
+    json!({
+        "key": base64(key), "create_revision": create_revision, "mod_revision": mod_revision, "version": version,
+        "value": base64(value), "lease": lease,
+    })
+}
+
+/// The value, unless it is binary.
+pub fn text(value: &[u8]) -> Option<&str> {
+    str::from_utf8(value).ok().filter(|text| !text.contains('\0'))
+}
+
+/// A description in place of a binary value.
+pub fn binary(value: &[u8]) -> String {
+    format!("(binary, {})", count(value.len() as u64, "byte"))
+}
+
+/// A table with borders if the format asks for them. See [`columns`] for `has_names`.
+pub fn listing(format: Format, table: Table, has_names: bool) -> String {
+    if format == Format::Table { draw(table) } else { columns(table, has_names) }
+}
+
+/// A key at two revisions. It exists in at least one of them.
+#[derive(Clone)]
+pub struct Change {
+    pub before: Option<KeyValue>,
+    pub after: Option<KeyValue>,
+}
+
+impl Change {
+    pub fn key(&self) -> &bytes::Bytes {
+        &self.after.as_ref().or(self.before.as_ref()).expect("the key exists on one side").key
+    }
+
+    fn kind(&self) -> &'static str {
+        match (&self.before, &self.after) {
+            (None, _) => "created",
+            (_, None) => "deleted",
+            _ => "changed",
+        }
+    }
+
+    pub fn json(&self) -> Value {
+        let [before, after] = [&self.before, &self.after].map(|kv| kv.as_ref().map(json));
+        json!({ "key": base64(self.key()), "change": self.kind(), "before": before, "after": after })
+    }
+
+    /// The key, and unless `is_short` the lines from the first to the last that differs.
+    pub fn text(&self, is_short: bool) -> String {
+        let mut text = format!("{} {}\n", self.kind(), name(self.key()));
+        if is_short {
+            return text;
+        }
+        let [before, after] = [&self.before, &self.after].map(|kv| kv.as_ref().map(lines).unwrap_or_default());
+        // Two binary values of one size have the same description.
+        let is_text = self.before.iter().chain(&self.after).all(|kv| self::text(&kv.value).is_some());
+        let is_same = |(a, b): &(&String, &String)| is_text && a == b;
+        let head = before.iter().zip(&after).take_while(is_same).count();
+        let tail = before[head..].iter().rev().zip(after[head..].iter().rev()).take_while(is_same).count();
+        for (sign, lines) in [('-', before), ('+', after)] {
+            text.extend(lines[head..lines.len() - tail].iter().map(|line| format!("  {sign} {line}\n")));
+        }
+        text
+    }
+}
+
+fn lines(kv: &KeyValue) -> Vec<String> {
+    let mut lines = match text(&kv.value) {
+        Some(text) => text.split('\n').map(|line| escape_controls(line.as_bytes(), &['\t'])).collect(),
+        None => vec![binary(&kv.value)],
+    };
+    lines.extend((kv.lease != 0).then(|| format!("(lease {:016x})", kv.lease)));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_shows_only_the_lines_that_differ_and_no_control_characters() {
+        let kv =
+            |value: &'static [u8]| Some(KeyValue { key: "k\n".into(), value: value.into(), ..KeyValue::default() });
+        let text = |before, after| Change { before, after }.text(false);
+        assert_eq!(text(kv(b"a\nb\nc"), kv(b"a\n\x1b[2J\nc")), "changed k\\n\n  - b\n  + \\x1b[2J\n");
+        assert_eq!(text(kv(b"a"), kv(b"a\na")), "changed k\\n\n  + a\n");
+        assert_eq!(text(kv(b"\xff"), kv(b"\xfe")), "changed k\\n\n  - (binary, 1 byte)\n  + (binary, 1 byte)\n");
+        assert_eq!(text(kv(b"a"), None), "deleted k\\n\n  - a\n");
+    }
+}

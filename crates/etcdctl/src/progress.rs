@@ -1,0 +1,50 @@
+//! A line on a terminal that shows what a long command is doing, and for how long. Scripts see none.
+
+use std::io::IsTerminal;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use crate::out;
+
+/// The delay of the first line, and the interval between updates.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// The line is erased when this is dropped.
+pub struct Progress {
+    text: Arc<Mutex<String>>,
+    /// The thread stops when the sender is dropped. The command may block its own thread.
+    thread: Option<(Sender<()>, JoinHandle<()>)>,
+}
+
+impl Progress {
+    /// Starts the clock.
+    pub fn new(text: impl Into<String>) -> Progress {
+        let text = Arc::new(Mutex::new(text.into()));
+        let (shown, started, (stop, stopped)) = (text.clone(), Instant::now(), channel());
+        let update = move || {
+            while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                let text = shown.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                out::show_progress(&format!("{text} ({} s)", started.elapsed().as_secs()));
+            }
+            drop(out::erase_progress());
+        };
+        let thread = std::io::stderr().is_terminal().then(|| std::thread::Builder::new().spawn(update).ok());
+        Progress { text, thread: thread.flatten().map(|thread| (stop, thread)) }
+    }
+
+    /// Replaces the text.
+    pub fn set(&self, text: String) {
+        *self.text.lock().unwrap_or_else(PoisonError::into_inner) = text;
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.thread.take() {
+            drop(stop);
+            let _ = thread.join();
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Asks every member of a cluster for its state, at its client URLs. Nothing here needs a quorum.
+//!
+//! Quorate answers with the RPC `Survey`. For etcd, the same observation is built from its status and its metrics. A
+//! login needs a quorum, so without one Quorate gets the password, and of etcd only the metrics are known.
+
+mod probe;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use client::{Client, Credentials, Trouble};
+use futures_util::future::{join_all, select_ok};
+use proto::etcdserverpb::Member;
+use proto::quoratepb::{Diagnosis, MemberSurvey, SurveyRequest};
+
+use self::probe::{Answer, probe};
+use crate::fail::{Exit, Failure, Result};
+use crate::global::Session;
+
+/// Surveys a cluster, once or repeatedly.
+pub struct Surveyor {
+    /// The client of the given endpoints. It has the password only after a login has succeeded.
+    client: Client,
+    /// The client with the password, until then.
+    with_password: Option<Client>,
+    /// It has the password until then.
+    request: SurveyRequest,
+    /// The limit of each step.
+    timeout: Duration,
+    /// The client at which each member has last answered.
+    clients: BTreeMap<u64, Client>,
+    /// The result of the latest survey.
+    pub members: Vec<MemberSurvey>,
+    /// The given endpoints that have answered, with the ids of their members.
+    pub endpoints: Vec<(String, u64)>,
+}
+
+impl Surveyor {
+    /// Makes no request. Each step takes at most `timeout`.
+    pub fn new(session: &Session, timeout: Duration) -> Result<Surveyor> {
+        let mut request = SurveyRequest { local: true, ..SurveyRequest::default() };
+        let mut client = session.client.clone().with_timeout(Some(timeout)).to(session.client.endpoints())?;
+        let mut with_password = None;
+        if let Some(Credentials::User { name, password }) = session.credentials.clone() {
+            (request.name, request.password) = (name, password);
+            with_password = Some(client.clone());
+            client = client.without_credentials()?;
+        }
+        let (clients, members, endpoints) = Default::default();
+        Ok(Surveyor { client, with_password, request, timeout, clients, members, endpoints })
+    }
+
+    /// One step: logs in if there is a password and no token yet. Fails only if a member refuses the password.
+    pub async fn log_in(&mut self) -> Result<()> {
+        let Some(client) = &self.with_password else { return Ok(()) };
+        match client.log_in().await {
+            Ok(()) => {
+                self.client = self.with_password.take().expect("it was there");
+                self.request = SurveyRequest { local: true, ..SurveyRequest::default() };
+                for client in self.clients.values_mut() {
+                    *client = self.client.to_members(client.endpoints())?;
+                }
+                Ok(())
+            }
+            Err(error) if probe::is_wrong_password(&error) => Err(Failure::from(error).exiting(Exit::BadConnection)),
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// One step: learns the members from the given endpoints.
+    pub async fn discover(&mut self) -> Result<()> {
+        let endpoints = self.client.endpoints().to_vec();
+        let (mut answers, mut troubles) = (Vec::new(), Vec::new());
+        for (endpoint, answer) in endpoints.iter().zip(join_all(endpoints.iter().map(|url| self.ask_at(url))).await) {
+            match answer {
+                Ok((client, answer)) => {
+                    self.endpoints.push((endpoint.clone(), answer.observation.id));
+                    self.clients.insert(answer.observation.id, client);
+                    answers.push(answer);
+                }
+                Err(error) if probe::is_wrong_password(&error) => {
+                    return Err(Failure::from(error).exiting(Exit::BadConnection));
+                }
+                Err(error) => {
+                    troubles.push(Trouble {
+                        endpoint: endpoint.clone(),
+                        answered: false,
+                        reason: probe::reason(&error),
+                    });
+                }
+            }
+        }
+        let Some(first) = answers.first() else {
+            let text = "no member answers at the endpoints. Name running members with --endpoints. A member that was \
+                        restarted serves clients only once it has a quorum";
+            return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });
+        };
+        // Endpoints of other clusters are left out.
+        let same = answers.iter().filter(|answer| answer.cluster_id == first.cluster_id);
+        self.members = newest_list(same).unwrap_or_else(|| {
+            let ids = first.observation.links.keys().chain([&first.observation.id]);
+            let member = |&id| {
+                let urls = self.clients.get(&id).map(|client| client.endpoints().to_vec()).unwrap_or_default();
+                Member { id, name: urls.concat(), client_urls: urls, ..Member::default() }
+            };
+            inspect::members_of(ids.map(member).collect())
+        });
+        Ok(())
+    }
+
+    /// One step: asks all members, and compares their answers with the previous ones.
+    pub async fn survey(&mut self) -> Diagnosis {
+        let results = join_all(self.members.iter().map(|member| self.ask(member))).await;
+        let mut results: BTreeMap<u64, _> = self.members.iter().map(|member| member.id).zip(results).collect();
+        let mut members =
+            newest_list(results.values().flatten().map(|(_, answer)| answer)).unwrap_or(self.members.clone());
+        self.clients.clear();
+        for member in &mut members {
+            (member.observation, member.error) = match results.remove(&member.id) {
+                Some(Ok((client, answer))) => {
+                    self.clients.insert(member.id, client);
+                    (Some(answer.observation), String::new())
+                }
+                failed => (None, failed.and_then(|result| result.err()).unwrap_or_default()),
+            };
+        }
+        let diagnosis = inspect::diagnose(&mut members, &self.members);
+        self.members = members;
+        diagnosis
+    }
+
+    /// The client of a member that runs Quorate and has just answered.
+    pub fn quorate(&self) -> Option<&Client> {
+        let is_quorate =
+            |member: &&MemberSurvey| member.observation.as_ref().is_some_and(|it| it.program == inspect::QUORATE);
+        self.clients.get(&self.members.iter().find(is_quorate)?.id)
+    }
+
+    /// Asks a member where it has last answered, or else at all its URLs. The error is empty if it has none.
+    async fn ask(&self, member: &MemberSurvey) -> std::result::Result<(Client, Answer), String> {
+        let given = self.endpoints.iter().filter(|(_, id)| *id == member.id).map(|(endpoint, _)| endpoint);
+        let known = self.clients.get(&member.id);
+        let urls: Vec<&String> = match known {
+            Some(client) => client.endpoints().iter().collect(),
+            None => given.chain(&member.client_urls).collect(),
+        };
+        let ask_at = async |url: &String| {
+            let answer = match known {
+                Some(client) => probe(client, &self.request, self.timeout).await.map(|answer| (client.clone(), answer)),
+                None => self.ask_at(url).await,
+            };
+            match answer {
+                Ok((_, answer)) if answer.observation.id != member.id => Err(format!("{url}: another member is there")),
+                answer => answer.map_err(|error| format!("{url}: {}", probe::reason(&error))),
+            }
+        };
+        if urls.is_empty() {
+            return Err(String::new());
+        }
+        Ok(select_ok(urls.into_iter().map(|url| Box::pin(ask_at(url)))).await?.0)
+    }
+
+    async fn ask_at(&self, url: &str) -> client::Result<(Client, Answer)> {
+        let client = self.client.to_members([url])?;
+        let answer = probe(&client, &self.request, self.timeout).await?;
+        Ok((client, answer))
+    }
+}
+
+/// The member list of the member that has applied the most entries.
+fn newest_list<'a>(answers: impl Iterator<Item = &'a Answer>) -> Option<Vec<MemberSurvey>> {
+    let listing = answers.filter(|answer| !answer.members.is_empty());
+    Some(listing.max_by_key(|answer| answer.observation.applied)?.members.clone())
+}

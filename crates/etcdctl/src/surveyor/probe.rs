@@ -1,0 +1,93 @@
+//! Asks one member for its state.
+
+use std::time::{Duration, SystemTime};
+
+use client::{Client, Code, Error};
+use inspect::{measure_clock, members_of, observe, seconds};
+use proto::etcdserverpb::MemberListRequest;
+use proto::quoratepb::{Certificate, MemberSurvey, Observation, SurveyRequest};
+use tokio::time::Instant;
+
+use crate::fail::troubles;
+
+/// The client redials until its deadline, and has no event for a failed connection. It is polled at this interval.
+const REFUSAL_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// What a member has told.
+pub struct Answer {
+    /// 0 if unknown.
+    pub cluster_id: u64,
+    /// Its member list, without observations. Empty if it refuses that.
+    pub members: Vec<MemberSurvey>,
+    pub observation: Observation,
+}
+
+/// Asks the only endpoint of `client`. Fails at once if there is no connection.
+pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) -> client::Result<Answer> {
+    let refused = async {
+        while client.troubles().iter().all(|trouble| trouble.answered) {
+            tokio::time::sleep(REFUSAL_POLL_INTERVAL).await;
+        }
+        Error::Deadline { troubles: client.troubles() }
+    };
+    let deadline = Instant::now() + timeout;
+    let sent = now();
+    let response = tokio::select! {
+        response = client.survey(request.clone()) => response,
+        error = refused => return Err(error),
+    };
+    match response {
+        Ok(response) => {
+            let mut members = response.members;
+            let mut observation = members.iter_mut().find_map(|member| member.observation.take()).unwrap_or_default();
+            let time = observation.counters.as_ref().map(|counters| counters.time);
+            measure_clock(&mut observation, time, [sent, now()], 0.0);
+            Ok(Answer { cluster_id: response.header.unwrap_or_default().cluster_id, members, observation })
+        }
+        Err(error) if error.code() == Some(Code::DeadlineExceeded) || is_wrong_password(&error) => Err(error),
+        Err(_) => with_etcds_api(&client.clone().with_timeout(Some(deadline - Instant::now()))).await,
+    }
+}
+
+async fn with_etcds_api(client: &Client) -> client::Result<Answer> {
+    let sent = now();
+    let page = async { (client.metrics_page().await, now()) };
+    // A learner refuses the list, and the client would retry.
+    let status_and_list = async {
+        let status = client.status().await?;
+        let list = if status.is_learner { None } else { client.member_list(MemberListRequest::default()).await.ok() };
+        Ok((status, list))
+    };
+    let ((page, received), status) = tokio::join!(page, status_and_list);
+    let (status, list) = match (status, &page) {
+        (Ok((status, list)), _) => (Some(status), list),
+        (Err(_), Ok(page)) if page.text.contains("etcd_server_id") => (None, None),
+        (Err(error), _) => return Err(error),
+    };
+    let mut observation = observe(page.as_ref().map_or("", |page| &page.text), status.as_ref(), received);
+    match page {
+        Ok(page) => {
+            // The counters keep the local time, because rates need more than whole seconds.
+            measure_clock(&mut observation, page.date.map(seconds), [sent, received], 1.0);
+            let source = client.endpoints().concat();
+            let presented = page.certificate.map(|(subject, not_after)| Certificate { source, subject, not_after });
+            observation.certificates.extend(presented.filter(|_| observation.program == inspect::ETCD));
+        }
+        Err(error) => observation.metrics_error = reason(&error),
+    }
+    let cluster_id = status.and_then(|status| status.header).unwrap_or_default().cluster_id;
+    Ok(Answer { cluster_id, members: members_of(list.unwrap_or_default().members), observation })
+}
+
+fn now() -> f64 {
+    seconds(SystemTime::now())
+}
+
+pub fn is_wrong_password(error: &Error) -> bool {
+    error.to_string().contains("authentication failed")
+}
+
+/// The cause of an error at one endpoint.
+pub fn reason(error: &Error) -> String {
+    troubles(error).first().map_or_else(|| error.to_string(), |trouble| trouble.reason.clone())
+}
