@@ -9,6 +9,9 @@ use proto::quoratepb::{Diagnosis, MemberSurvey, Observation};
 use crate::words::{count, list};
 use crate::{findings, rates};
 
+/// Five heartbeats at the default interval.
+const SILENCE_SECONDS_MIN: f64 = 0.5;
+
 /// The members of a list, by name, without observations.
 pub fn members_of(list: Vec<Member>) -> Vec<MemberSurvey> {
     let survey = |Member { id, name, peer_urls, client_urls, is_learner }| {
@@ -24,8 +27,8 @@ pub fn members_of(list: Vec<Member>) -> Vec<MemberSurvey> {
 pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diagnosis {
     let observations = || members.iter().filter_map(|member| member.observation.as_ref());
     let committed = observations().map(|observation| observation.committed).max().unwrap_or(0);
-    let leader = leader(members);
-    let states: Vec<State> = members.iter().map(|member| state(member, members, leader)).collect();
+    let leader = leader(members, previous);
+    let states: Vec<State> = members.iter().map(|member| state(member, members, previous, leader)).collect();
     for (member, state) in members.iter_mut().zip(states) {
         member.set_state(state);
         member.lag = member.observation.as_ref().map_or(0, |observation| committed.saturating_sub(observation.applied));
@@ -55,26 +58,37 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
 }
 
 /// The id of the leader in the highest term that has one, or 0.
-fn leader(members: &[MemberSurvey]) -> u64 {
+fn leader(members: &[MemberSurvey], previous: &[MemberSurvey]) -> u64 {
     let named = |it: &Observation| if it.is_leader { it.id } else { it.leader };
     let observations = members.iter().filter_map(|member| member.observation.as_ref());
     let leader = observations.filter(|it| named(it) != 0).max_by_key(|it| (it.term, it.is_leader)).map_or(0, named);
     // Followers name their leader until the election timeout, although it has stopped or stepped down.
     let is_gone = |member: &MemberSurvey| match &member.observation {
         Some(observation) => !observation.is_leader,
-        None => !is_connected(member, members),
+        None => !is_connected(member, members, previous),
     };
     if members.iter().any(|member| member.id == leader && !is_gone(member)) { leader } else { 0 }
 }
 
-fn is_connected(member: &MemberSurvey, members: &[MemberSurvey]) -> bool {
-    members.iter().filter_map(|other| other.observation.as_ref()).any(|it| it.links.get(&member.id) == Some(&true))
+/// Whether a member that has not answered still runs, according to the others.
+fn is_connected(member: &MemberSurvey, members: &[MemberSurvey], previous: &[MemberSurvey]) -> bool {
+    let others = || members.iter().filter_map(|other| Some((other, other.observation.as_ref()?)));
+    // The link to a member that hangs stays active for seconds, but the heartbeats between it and the leader stop.
+    let misses_heartbeats = |(other, it): (&MemberSurvey, &Observation)| {
+        (it.is_leader || it.leader == member.id)
+            && rates::readings(other, previous).is_some_and(|[now, before]| {
+                now.time - before.time >= SILENCE_SECONDS_MIN
+                    && now.received.get(&member.id) == before.received.get(&member.id)
+            })
+    };
+    others().any(|(_, it)| it.links.get(&member.id) == Some(&true))
+        && (member.error.is_empty() || !others().any(misses_heartbeats))
 }
 
-fn state(member: &MemberSurvey, members: &[MemberSurvey], leader: u64) -> State {
+fn state(member: &MemberSurvey, members: &[MemberSurvey], previous: &[MemberSurvey], leader: u64) -> State {
     match &member.observation {
         _ if member.id == leader => State::Leader,
-        None if is_connected(member, members) => State::Connected,
+        None if is_connected(member, members, previous) => State::Connected,
         None => State::Unreachable,
         Some(it) if !it.has_leader || it.is_leader || (it.leader != 0 && leader == 0) => State::NoLeader,
         Some(_) if member.is_learner => State::Learner,

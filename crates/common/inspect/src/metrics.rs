@@ -103,6 +103,7 @@ fn read_counter(counters: &mut Counters, sample: &Sample<'_>) {
         ("process_start_time_seconds", _) => counters.started = value,
         ("etcd_debugging_mvcc_events_total", _) => counters.events = value,
         ("etcd_server_leader_changes_seen_total", _) => counters.leader_changes = value,
+        ("etcd_network_peer_received_bytes_total", _) => _ = counters.received.insert(sample.id("From"), value),
         ("grpc_server_started_total", _) => match sample.label("grpc_method").as_str() {
             "Range" | "RangeStream" => counters.reads += value,
             "Put" | "DeleteRange" | "Txn" => counters.writes += value,

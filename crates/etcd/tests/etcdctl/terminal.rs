@@ -2,36 +2,19 @@
 //! terminal.
 
 use crate::{ETCDCTL, closed};
-use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
-use std::fs::File;
-use std::io::{Read, Write};
-use testkit::{Process, command, poll};
+use testkit::terminal::Terminal;
+use testkit::{command, poll};
 
 /// Runs a script on a pseudo-terminal, and types `answer` at the prompt, if given. Returns the terminal's output. `$0`
 /// is etcdctl, and `$1` a closed endpoint.
 fn on_terminal(script: &str, answer: Option<&[u8]>) -> String {
-    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-    let master = File::from(openpt(flags).expect("a pseudo-terminal"));
-    unlockpt(&master).expect("the terminal can be unlocked");
-    rustix::io::ioctl_fionbio(&master, true).expect("reads can be non-blocking");
-    let terminal = || ioctl_tiocgptpeer(&master, flags).expect("the terminal can be opened");
-
     let script = format!("{script}; printf end");
-    let mut shell = command::new("sh");
-    shell.args(["-c", &script, ETCDCTL, &closed()]).stdin(terminal()).stdout(terminal());
-    let _shell = Process::spawn(&mut shell).expect("sh starts");
-
-    let mut shown = Vec::new();
-    let mut read = || {
-        let error = (&master).read_to_end(&mut shown).expect_err("the terminal stays open");
-        assert_eq!(error.kind(), std::io::ErrorKind::WouldBlock);
-        String::from_utf8_lossy(&shown).into_owned()
-    };
+    let mut terminal = Terminal::run(command::new("sh").args(["-c", &script, ETCDCTL, &closed()]), 200);
     if let Some(answer) = answer {
-        poll(&mut read, |shown| shown.ends_with("Password: "));
-        (&master).write_all(answer).expect("the write succeeds");
+        poll(|| terminal.output(), |shown| shown.ends_with("Password: "));
+        terminal.type_keys(answer);
     }
-    poll(read, |shown| shown.ends_with("\nend"))
+    poll(|| terminal.output(), |shown| shown.ends_with("\nend"))
 }
 
 /// Types `answer` at the prompt. Returns the terminal's output, followed by the exit code and the terminal's settings.
@@ -68,4 +51,23 @@ fn control_characters_are_escaped_only_on_a_terminal() {
     assert_eq!(shown, "Error: bad sort order \\x1b[2J\r\nPassword of \\x1b[2J: \r\nend");
     let piped = on_terminal(&format!("({error}; {prompt}) | cat"), None);
     assert_eq!(piped, "Error: bad sort order \x1b[2J\r\nPassword of \x1b[2J: \r\nend");
+}
+
+#[test]
+fn warnings_are_sentences_only_on_a_terminal() {
+    let line = r#"ETCDCTL_ZZZ=1 "$0" get a --endpoints "$1" --command-timeout 300ms"#;
+    let shown = on_terminal(line, None);
+    assert!(shown.starts_with("Warning: unrecognized environment variable: environment-variable ETCDCTL_ZZZ=1.\r\n"));
+    assert!(shown.contains(&format!("Warning: {} did not answer: ", closed())) && !shown.contains('{'), "{shown}");
+    let piped = on_terminal(&format!("{line} 2>&1 | cat"), None);
+    assert!(piped.starts_with("{\"level\":\"warn\"") && !piped.contains("Warning"), "{piped}");
+}
+
+#[test]
+fn long_work_shows_a_progress_line_only_on_a_terminal() {
+    let line = r#""$0" compaction 1 --endpoints "$1" --command-timeout 60s"#;
+    let mut terminal = Terminal::run(command::new("sh").args(["-c", &format!("exec {line}"), ETCDCTL, &closed()]), 80);
+    terminal.wait_for(&["compacting (1 s)"]);
+    let piped = on_terminal(&format!("{} 2>&1 | cat", line.replace("60s", "700ms")), None);
+    assert!(!piped.contains("compacting") && !piped.contains('\x1b'), "{piped}");
 }

@@ -44,6 +44,8 @@ pub struct Certificates {
     pub good: Pair,
     /// No longer valid.
     pub expired: Pair,
+    /// Valid for three more days.
+    pub expiring: Pair,
     /// Not yet valid.
     pub early: Pair,
     /// Signed by the unknown authority.
@@ -92,6 +94,7 @@ impl Certificates {
             member: sign("member", ours, &|_| {}),
             good: sign("good", ours, &|_| {}),
             expired: sign("expired", ours, &|params| params.not_after = (now - DAY).into()),
+            expiring: sign("expiring", ours, &|params| params.not_after = (now + 3 * DAY).into()),
             early: sign("early", ours, &|params| params.not_before = (now + DAY).into()),
             foreign: sign("foreign", Some(&unknown_authority), &|_| {}),
             for_servers: sign("for-servers", ours, &|params| {

@@ -21,6 +21,7 @@ mod ports;
 mod process;
 mod programs;
 pub mod small_disk;
+pub mod terminal;
 pub mod tier;
 pub mod v2;
 mod wait;

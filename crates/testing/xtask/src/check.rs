@@ -1,6 +1,6 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
-use crate::{build, chaos, clients, compat, dist, e2e, migrate, real_etcd, shell, tidy};
+use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, real_etcd, shell, tidy};
 use anyhow::{Context, Result, bail};
 use std::process::Command;
 use std::time::Instant;
@@ -66,9 +66,10 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 14] = [
+const FURTHER: [Step; 16] = [
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
+    ("console-lints", console::lint),
     ("dependencies", dist::check_dependencies),
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),
@@ -78,6 +79,7 @@ const FURTHER: [Step; 14] = [
     ("scale", e2e::scale),
     ("compat", || compat::differential(compat::Options::default())),
     ("clients", || clients::run(None)),
+    ("console", console::test),
     ("migrate", migrate::check),
     ("install", e2e::install),
     ("chaos", inject_faults),

@@ -9,6 +9,7 @@ mod chaos;
 mod check;
 mod clients;
 mod compat;
+mod console;
 mod dist;
 mod e2e;
 mod fuzz;

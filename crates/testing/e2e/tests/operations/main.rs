@@ -1,7 +1,8 @@
-//! What operators do: repairs, backups, and the migration from etcd. Also lease checkpoints and etcd's peer protocol.
+//! What operators do: inspection, repairs, backups, and the migration from etcd. Also lease checkpoints and etcd's peer protocol.
 
 mod guide;
 mod import;
+mod inspect;
 
 mod timed {
     mod checkpoints;

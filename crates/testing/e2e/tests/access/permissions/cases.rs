@@ -8,6 +8,7 @@ use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::{METHODS, path};
+use proto::quoratepb::UsageRequest;
 use proto::reflection::ServerReflectionRequest;
 use proto::reflection::server_reflection_request::MessageRequest;
 use proto::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
@@ -83,6 +84,7 @@ pub fn by_rpc(member: u64, peer_url: &str) -> Vec<Vec<Case>> {
                     "Maintenance" => maintenance(rpc, member),
                     "Auth" => auth(rpc),
                     "Lock" | "Election" => locks(rpc),
+                    "Inspect" => inspection(rpc),
                     _ => open(rpc),
                 };
                 assert!(!cases.is_empty(), "{rpc} has no case in the permission matrix");
@@ -338,6 +340,21 @@ fn locks(rpc: &'static str) -> Vec<Case> {
 }
 
 /// These RPCs ignore the token.
+fn inspection(rpc: &'static str) -> Vec<Case> {
+    if rpc != path::USAGE {
+        return vec![Case::new(Call::new(rpc, ()), [Need::Login])];
+    }
+    let forms = |(prefix, key, end)| {
+        let request = |serializable| UsageRequest { prefix: bytes(prefix), serializable, ..Default::default() };
+        [false, true].map(|local| Case::new(Call::new(rpc, request(local)), reading(&Span::new(key, end))))
+    };
+    [("", "\0", "\0"), ("c", "c", "d"), ("d", "d", "e"), ("d/", "d/", "d0"), ("f", "f", "g")]
+        .map(forms)
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
 fn open(rpc: &'static str) -> Vec<Case> {
     match rpc {
         path::HEALTH_CHECK | path::HEALTH_LIST | path::HEALTH_WATCH => vec![Case::new(Call::new(rpc, ()), [])],

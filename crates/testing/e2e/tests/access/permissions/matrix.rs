@@ -164,7 +164,7 @@ fn error_of(call: &Call, outcome: Outcome) -> Option<(Code, String)> {
 mod with_etcd {
     use super::*;
 
-    /// The sample has every pair of RPC and identity, except for reflection, which etcd does not serve.
+    /// The sample has every pair of RPC and identity, except for the services that etcd lacks.
     #[tokio::test]
     async fn etcd_agrees_with_the_model() {
         let program = testkit::etcd_3_7("etcd");
@@ -172,7 +172,9 @@ mod with_etcd {
         let step = if std::env::var_os("QUORATE_ALL_CELLS").is_some() { 1 } else { 13 };
         let (mut matrix, cases) = Matrix::start(program).await;
         let sample = cases.iter().flat_map(|of_rpc| of_rpc.iter().step_by(step));
-        let sample: Vec<&Case> = sample.filter(|case| !case.call.path.starts_with("/grpc.reflection")).collect();
+        let sample: Vec<&Case> = sample
+            .filter(|case| !["/grpc.reflection", "/quoratepb"].iter().any(|it| case.call.path.starts_with(it)))
+            .collect();
 
         matrix.run(&sample).await;
 

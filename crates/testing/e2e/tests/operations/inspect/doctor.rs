@@ -1,0 +1,214 @@
+//! Findings whose causes need no further program. Those that take a `program` are caused in etcd too.
+
+use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, put, start};
+use client::Tls;
+use futures_util::future::join_all;
+use std::path::PathBuf;
+use testkit::certificates::{self, Certificates};
+use testkit::load::Load;
+use testkit::{Cluster, Member, Ports, new_directory, our_program};
+
+async fn losing_members(program: PathBuf) {
+    let mut cluster = start("doctor-losses", vec![program; 3], &[]).await;
+    cluster.make_leader(0).await;
+    let load = Load::start(&cluster, "load", 2, &[0]);
+    let report = diagnosed(&cluster.members[1], "", &[]).await;
+    assert_eq!(report["summary"], "m1 is the leader; the cluster survives 1 more failure");
+    assert!(report["members"][0]["rates"]["writes"].as_f64() > Some(0.0), "{report}");
+    load.stop().await;
+
+    cluster.members[2].kill();
+    let report = diagnosed(&cluster.members[0], "", &["unreachable: m3 is unreachable"]).await;
+    assert_eq!(report["summary"], "m1 is the leader; m3 is unreachable; the next failure stops the cluster");
+
+    cluster.members[1].kill();
+    let survivor = &cluster.members[0];
+    diagnosed(survivor, "", &["no-quorum", "unreachable: m2", "unreachable: m3"]).await;
+    let summary = "no leader; m2 and m3 are unreachable";
+    etcdctl(survivor, &format!("doctor {PATIENT}"))
+        .await
+        .expect(1, &[summary, "CRITICAL: there is no quorum", "Evidence: 1 of 3"]);
+    // The explanation is omitted if the survivor is too busy to answer in time.
+    let explained = async |line: &str| {
+        let attempt = async || Some(etcdctl(survivor, line).await).filter(|ran| ran.stderr.contains(summary));
+        let ran = testkit::until("the failure is explained", attempt).await;
+        assert!(ran.code == 1 && ran.stdout.is_empty() && !ran.stderr.contains("did not answer"), "{ran:?}");
+        ran.stderr.lines().last().expect("an error").to_owned()
+    };
+    let errors =
+        tokio::join!(explained("get a --command-timeout=2s"), explained("endpoint health --command-timeout=2s"));
+    assert_eq!(errors, ("Error: context deadline exceeded".to_owned(), "Error: unhealthy cluster".to_owned()));
+
+    cluster.members[0].kill();
+    etcdctl(&cluster.members[0], "doctor").await.expect(1, &["Error: no member answers at the endpoints"]);
+}
+
+#[tokio::test]
+async fn a_healthy_cluster_has_no_finding_and_lost_members_are_named() {
+    losing_members(our_program()).await;
+}
+
+/// Returns the summary without a quorum.
+async fn with_users(program: PathBuf) -> serde_json::Value {
+    let mut cluster = start("doctor-users", vec![program; 3], &[]).await;
+    enable_auth(&cluster.members[0]).await;
+    diagnosed(&cluster.members[0], &format!("--user=friend:f {PATIENT}"), &[]).await;
+    // Without a user, only the metrics are known.
+    let report = diagnosed(&cluster.members[0], "", &["not-examined"]).await;
+    assert!(!report.to_string().contains("m2"), "{report}");
+    etcdctl(&cluster.members[0], "doctor --user=root:wrong").await.expect(2, &["authentication failed"]);
+
+    cluster.members[1].kill();
+    cluster.members[2].kill();
+    let report = diagnosed(&cluster.members[0], ROOT, &["no-quorum", "unreachable", "unreachable"]).await;
+    assert_eq!(report["available"], 1);
+    if cluster.members[0].program == our_program() {
+        let refused =
+            async || Some(etcdctl(&cluster.members[0], "doctor --user=root:x").await).filter(|ran| ran.code == 2);
+        testkit::until("a wrong password is refused", refused).await.expect(2, &["authentication failed"]);
+    }
+    report["summary"].clone()
+}
+
+#[tokio::test]
+async fn a_password_works_without_a_quorum() {
+    assert_eq!(with_users(our_program()).await, "no leader; m2 and m3 are unreachable");
+}
+
+#[tokio::test]
+async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
+    let mut cluster = Cluster::plan("doctor-membership", 2, &["--strict-reconfig-check=false"]);
+    let unused = |number| format!("http://127.0.0.1:{}", cluster.ports.port(number));
+    let (wrong, new) = (unused(6), unused(7));
+    // A name that is hexadecimal too.
+    let pairs = format!("{},db2={}", cluster.members[0].pair(), cluster.members[1].peer_url());
+    cluster.members[1].flags(&["--advertise-client-urls", &wrong, "--name", "db2"]);
+    cluster.members.iter_mut().for_each(|member| member.flags(&["--initial-cluster", &pairs]));
+    cluster.start_all();
+    cluster.make_leader(1).await;
+    let [first, second] = &cluster.members[..] else { unreachable!() };
+    let patiently = async |member, line: &str| etcdctl(member, &format!("{line} {PATIENT}")).await;
+    patiently(first, &format!("member add m3 --learner --peer-urls {new}")).await.expect(0, &[]);
+    let has = |report: &serde_json::Value, code: &str| {
+        report["findings"].as_array()?.iter().find(|it| it["code"] == code).cloned()
+    };
+    let all = async || {
+        let report = patiently(first, "doctor -w json").await.json();
+        has(&report, "no-answer").filter(|it| it["evidence"].as_str().is_some_and(|text| text.starts_with(&wrong)))?;
+        has(&report, "even-size").and(has(&report, "not-started"))
+    };
+    let not_started = testkit::until("doctor finds three mistakes", all).await;
+    let command = not_started["command"].as_str().and_then(|line| line.strip_prefix("etcdctl ")).expect("a command");
+    patiently(first, command).await.expect(0, &["removed"]);
+
+    patiently(first, "member remove m9").await.expect(128, &["no member is called m9; the names are", "bad member ID"]);
+    patiently(first, "member promote db2").await.expect(1, &["can only promote a learner"]);
+    patiently(first, &format!("member update db2 --peer-urls {}", second.peer_url())).await.expect(0, &["updated"]);
+    patiently(second, "move-leader m1").await.expect(0, &[&format!("to {:x}", cluster.id(0).await)]);
+    patiently(first, "member remove db2").await.expect(0, &["removed"]);
+    diagnosed(first, "", &[]).await;
+}
+
+async fn changing_leaders(program: PathBuf) {
+    let cluster = start("doctor-changes", vec![program; 3], &[]).await;
+    for _ in 0..4 {
+        cluster.make_leader((cluster.leader().await + 1) % 3).await;
+    }
+    diagnosed(&cluster.members[0], "", &["leader-changes: the leader changes often"]).await;
+}
+
+#[tokio::test]
+async fn frequent_leader_changes_are_found() {
+    changing_leaders(our_program()).await;
+}
+
+async fn filling(program: PathBuf) {
+    let cluster = start("doctor-quota", vec![program], &["--quota-backend-bytes=2000000"]).await;
+    let (member, client) = (&cluster.members[0], cluster.client());
+    for number in 0..17 {
+        put(&client, format!("k{number}"), vec![7; 100_000]).await;
+    }
+    let report = diagnosed(member, "", &["quota: the database uses"]).await;
+    assert!(report["findings"][0]["evidence"].as_str().is_some_and(|text| text.contains("of 2.0 MB")), "{report}");
+    let more =
+        proto::etcdserverpb::PutRequest { key: "more".into(), value: vec![7; 100_000].into(), ..Default::default() };
+    testkit::until("the quota is exceeded", async || client.put(more.clone()).await.err()).await;
+    diagnosed(member, "", &["alarm: the alarm NOSPACE is active", "quota"]).await;
+}
+
+#[tokio::test]
+async fn a_nearly_used_quota_and_its_alarm_are_found() {
+    filling(our_program()).await;
+}
+
+async fn never_compacting(program: PathBuf) {
+    let cluster = start("doctor-history", vec![program], &[]).await;
+    let (member, client) = (&cluster.members[0], cluster.client());
+    for _ in 0..100 {
+        join_all((0..100).map(|_| put(&client, "key", ""))).await;
+    }
+    let report = diagnosed(member, "", &["no-compaction: the history is not compacted"]).await;
+    assert_eq!(report["findings"][0]["command"], "etcdctl compaction 9001");
+    etcdctl(member, "compaction 9001").await.expect(0, &[]);
+    diagnosed(member, "", &[]).await;
+}
+
+#[tokio::test]
+async fn a_missing_compaction_is_found() {
+    never_compacting(our_program()).await;
+}
+
+async fn expiring(program: PathBuf) {
+    let (directory, ports) = (new_directory("doctor-expiry"), Ports::reserve());
+    let files = Certificates::make(&directory);
+    let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
+    let members = Member::initial_members(vec![program], &directory, &ports, Some(&tls));
+    let mut cluster = Cluster { directory, members, ports };
+    cluster.members[0].disable_syncs();
+    cluster.members[0].add_mutual_tls_flags(&files.authority, &files.member);
+    cluster.members[0].arguments.extend(certificates::flags("", &files.expiring));
+    cluster.start_all();
+    cluster.leader().await;
+    let report = diagnosed(&cluster.members[0], "", &["certificate: a certificate of m1 expires soon"]).await;
+    assert!(report["findings"][0]["evidence"].as_str().is_some_and(|text| text.ends_with("in 3 days")), "{report}");
+}
+
+#[tokio::test]
+async fn an_expiring_certificate_is_found() {
+    expiring(our_program()).await;
+}
+
+mod with_etcd {
+    use super::*;
+    use testkit::{etcd_3_5, etcd_3_7};
+
+    #[tokio::test]
+    async fn etcd_3_7_has_the_same_findings() {
+        let etcd = etcd_3_7("etcd");
+        losing_members(etcd.clone()).await;
+        let summary = with_users(etcd.clone()).await;
+        assert!(summary.as_str().is_some_and(|text| text.starts_with("no leader; ")), "{summary}");
+        changing_leaders(etcd.clone()).await;
+        filling(etcd.clone()).await;
+        never_compacting(etcd.clone()).await;
+        expiring(etcd).await;
+    }
+
+    #[tokio::test]
+    async fn etcd_3_5_has_the_same_findings() {
+        losing_members(etcd_3_5("etcd")).await;
+        never_compacting(etcd_3_5("etcd")).await;
+    }
+
+    #[tokio::test]
+    async fn mixed_versions_are_found_by_etcdctl_and_do_not_alarm_the_console() {
+        let cluster = start("doctor-mixed", vec![our_program(), our_program(), etcd_3_7("etcd")], &[]).await;
+        cluster.make_leader(2).await;
+        let report = diagnosed(&cluster.members[0], "", &["mixed-versions"]).await;
+        assert_eq!(report["findings"][0]["command"], "etcdctl migration status");
+        let survey = cluster.members[0].client().survey(Default::default()).await.expect("a survey");
+        let diagnosis = survey.diagnosis.expect("a diagnosis");
+        assert_eq!(diagnosis.summary, "m3 is the leader; the cluster survives 1 more failure");
+        assert_eq!(diagnosis.findings.iter().map(|it| &*it.summary).collect::<Vec<_>>(), ["not examined: m3"]);
+    }
+}

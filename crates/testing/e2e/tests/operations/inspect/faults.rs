@@ -1,0 +1,201 @@
+//! Findings that need a faulty network, disk or clock.
+
+use super::support::{diagnosed, enable_auth, etcdctl, put, start};
+use std::process::Command;
+use std::time::{Duration, Instant};
+use testkit::{Cluster, Process};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
+/// What happens to a connection between members.
+#[derive(Clone, Copy, PartialEq)]
+enum Fault {
+    None,
+    Delay,
+    /// Responses are held back.
+    Stall,
+    Reset,
+}
+
+/// Chooses the fault from the member that is dialled, and the first bytes of the connection.
+type Rule = Box<dyn Fn(usize, &str) -> Fault + Send + Sync>;
+
+/// Three members with the leader m1, whose peer ports are behind relays.
+async fn behind_relays(title: &str) -> (Cluster, watch::Sender<Rule>) {
+    let mut cluster = Cluster::plan(title, 3, &[]);
+    let rule = watch::Sender::<Rule>::new(Box::new(|_, _| Fault::None));
+    for (number, member) in cluster.members.iter_mut().enumerate() {
+        let (port, rule) = (cluster.ports.port(6 + number as u16), rule.subscribe());
+        member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
+        let listener = TcpListener::bind(("127.0.0.1", member.peer_port)).await.expect("a reserved port");
+        tokio::spawn(async move {
+            while let Ok((from, _)) = listener.accept().await {
+                tokio::spawn(relay(from, number, port, rule.clone()));
+            }
+        });
+    }
+    cluster.start_all();
+    cluster.make_leader(0).await;
+    (cluster, rule)
+}
+
+async fn relay(mut from: TcpStream, number: usize, port: u16, mut rule: watch::Receiver<Rule>) -> std::io::Result<()> {
+    let mut buffer = vec![0; 1 << 16];
+    let length = from.peek(&mut buffer).await?;
+    let head = String::from_utf8_lossy(&buffer[..length]).to_lowercase();
+    if rule.borrow()(number, &head) == Fault::Reset {
+        return Ok(());
+    }
+    let mut to = TcpStream::connect(("127.0.0.1", port)).await?;
+    let ((mut requests, mut back), (mut responses, mut forth)) = (from.split(), to.split());
+    let respond = async {
+        loop {
+            let fault = rule.borrow_and_update()(number, &head);
+            let length = tokio::select! {
+                () = std::future::ready(()), if fault == Fault::Reset => 0,
+                length = responses.read(&mut buffer), if fault != Fault::Stall && fault != Fault::Reset => length?,
+                changed = rule.changed() => if changed.is_ok() { continue } else { 0 },
+            };
+            if length == 0 {
+                return Ok(());
+            }
+            if fault == Fault::Delay {
+                tokio::time::sleep(Duration::from_millis(250)).await;
+            }
+            back.write_all(&buffer[..length]).await?;
+        }
+    };
+    tokio::select! {
+        copied = tokio::io::copy(&mut requests, &mut forth) => copied.map(drop),
+        ended = respond => ended,
+    }
+}
+
+/// The header with which a member opens its streams.
+async fn sender(cluster: &Cluster, number: usize) -> String {
+    format!("x-server-from: {:x}\r", cluster.id(number).await)
+}
+
+/// These wait for timeouts and probes of the members.
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn lag_a_broken_link_and_a_partition_are_told_apart() {
+        let (cluster, rule) = behind_relays("doctor-network").await;
+        let (leader, [m1, m2, m3]) =
+            (&cluster.members[0], [sender(&cluster, 0).await, sender(&cluster, 1).await, sender(&cluster, 2).await]);
+        let set = |new: Rule| drop(rule.send_replace(new));
+        diagnosed(leader, "", &[]).await;
+
+        let from = m3.clone();
+        set(Box::new(
+            move |_, head| if head.contains("/msgapp") && head.contains(&from) { Fault::Stall } else { Fault::None },
+        ));
+        put(&leader.client(), "key", "value").await;
+        let report = diagnosed(leader, "", &["lag: m3 lags behind"]).await;
+        assert_eq!(report["members"][2]["lag"], 1);
+
+        let from = [m2.clone(), m3.clone()];
+        set(Box::new(
+            move |to, head| if to > 0 && from.iter().any(|it| head.contains(it)) { Fault::Reset } else { Fault::None },
+        ));
+        diagnosed(leader, "", &["link-down: the link between m2 and m3 is down"]).await;
+
+        let from = m3.clone();
+        set(Box::new(move |to, head| if to == 2 || head.contains(&from) { Fault::Reset } else { Fault::None }));
+        diagnosed(leader, "", &["cut-off: m3 is cut off from the leader"]).await;
+
+        let all = [m1, m2, m3];
+        set(Box::new(move |_, head| if all.iter().any(|it| head.contains(it)) { Fault::Reset } else { Fault::None }));
+        diagnosed(leader, "", &["no-leader", "link-down", "link-down", "link-down"]).await;
+    }
+
+    #[tokio::test]
+    async fn slow_links_are_found() {
+        let (cluster, rule) = behind_relays("doctor-delay").await;
+        drop(rule.send_replace(Box::new(|to, _| if to == 2 { Fault::Delay } else { Fault::None })));
+        let expected = ["slow-link: the link between m", "slow-link: the link between m"];
+        let report = diagnosed(&cluster.members[0], "", &expected).await;
+        assert!(
+            (0..2)
+                .all(|at| report["findings"][at]["summary"].as_str().is_some_and(|it| it.ends_with("and m3 is slow")))
+        );
+    }
+
+    #[tokio::test]
+    async fn doctor_ends_within_five_seconds_if_a_majority_hangs() {
+        let cluster = start("doctor-hanging", vec![testkit::our_program(); 3], &[]).await;
+        enable_auth(&cluster.members[0]).await;
+        cluster.members[1..].iter().for_each(testkit::Member::pause);
+        let others = format!("--endpoints={},{}", cluster.members[1].endpoint(), cluster.members[2].endpoint());
+        let started = Instant::now();
+        let ran = etcdctl(&cluster.members[0], &format!("doctor --user=root:r {others}")).await;
+        testkit::assert_in_time("doctor", started.elapsed(), Duration::from_secs(5));
+        ran.expect(1, &["no leader; m2 and m3 are unreachable"]);
+    }
+}
+
+mod with_tools {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slow_disk_is_found() {
+        let cluster = Cluster::start("doctor-disk", 1, &["--unsafe-no-fsync=false"]).await;
+        let member = &cluster.members[0];
+        let mut strace = Command::new("strace");
+        strace.args([
+            "-f",
+            "-e",
+            "trace=fdatasync",
+            "-e",
+            "inject=fdatasync:delay_exit=300000",
+            "-p",
+            &member.pid().to_string(),
+        ]);
+        let log = cluster.directory.join("strace.log");
+        let _delay = Process::spawn_logged(&mut strace, &log).expect("strace is needed: apt-get install strace");
+        let load = testkit::load::Load::start(&cluster, "load", 1, &[0]);
+        diagnosed(member, "", &["slow-disk: the disk of m1 is slow"]).await;
+        load.stop().await;
+    }
+
+    #[tokio::test]
+    async fn a_wrong_clock_is_found() {
+        let mut cluster = Cluster::plan("doctor-clock", 3, &[]);
+        let file = cluster.directory.join("offset");
+        testkit::clock::attach(&mut cluster.members[1], &file);
+        cluster.start_all();
+        cluster.leader().await;
+        testkit::clock::set(&file, -30).expect("the directory can be written");
+        let report = diagnosed(&cluster.members[0], "", &["clock: the clock of m2 differs"]).await;
+        assert!(
+            report["findings"][0]["evidence"].as_str().is_some_and(|it| it.starts_with("it is 30 s behind")),
+            "{report}"
+        );
+    }
+}
+
+mod privileged {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_full_disk_is_found() {
+        let mut cluster = Cluster::plan("doctor-full", 1, &[]);
+        let disk = testkit::small_disk::SmallDisk::mount(&cluster.members[0].data, "size=4m");
+        disk.attach_to(&mut cluster.members[0]);
+        cluster.start_all();
+        cluster.leader().await;
+        disk.fill();
+        let client = cluster.client().with_timeout(Some(Duration::from_secs(2)));
+        let large =
+            proto::etcdserverpb::PutRequest { key: "k".into(), value: vec![7; 100_000].into(), ..Default::default() };
+        testkit::until("a put fails", async || client.put(large.clone()).await.err()).await;
+        let found = async || {
+            Some(etcdctl(&cluster.members[0], "doctor").await)
+                .filter(|ran| ran.stdout.contains("the disk of m1 is full"))
+        };
+        testkit::until("doctor finds the full disk", found).await.expect(1, &["df -h"]);
+    }
+}

@@ -1,0 +1,33 @@
+//! Checks the web console with the tools that `console/package.json` names.
+
+use crate::{build, shell};
+use anyhow::Result;
+use std::process::Command;
+
+/// Checks types, lints and format. It changes no file of the project.
+pub fn lint() -> Result<()> {
+    install()?;
+    shell::run(npm(&["run", "--silent", "lint"]))
+}
+
+/// Drives Chromium through the pages.
+pub fn test() -> Result<()> {
+    shell::require("chromium", "chromium")?;
+    install()?;
+    let mut test = npm(&["test", "--silent"]);
+    test.env("QUORATE_BIN", build::programs(&["etcd", "etcdctl"])?);
+    shell::run(test)
+}
+
+fn install() -> Result<()> {
+    shell::require("node", "nodejs")?;
+    shell::require("npm", "npm")?;
+    // No package in the lock file needs its install script.
+    shell::run(npm(&["ci", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund", "--silent"]))
+}
+
+fn npm(arguments: &[&str]) -> Command {
+    let mut npm = Command::new("npm");
+    npm.args(arguments).current_dir(shell::root().join("console"));
+    npm
+}
