@@ -182,14 +182,14 @@ etcd_server_quota_backend_bytes 2.147483648e+09
 etcd_server_request_duration_seconds_bucket{type="Put",le="0.001"} 2
 etcd_server_request_duration_seconds_bucket{type="Put",le="+Inf"} 9
 etcd_server_request_duration_seconds_bucket{type="Txn",le="0.001"} 3
-quorate_tls_certificate_not_after_seconds{file="a "b",subject=",subject="CN=c,O=d"} 7
+quorate_tls_certificate_not_after_seconds{file="a \"b\",subject=",subject="CN=c,O=d"} 7
 etcd_debugging_mvcc_keys_total NaN
 "#;
         let found = observe(text, None, 1.0);
         assert_eq!((found.id, found.quota_bytes, found.keys), (10, 1 << 31, 0));
         assert_eq!(found.links, [(11, true), (12, false)].into());
         let Certificate { source, subject, not_after } = &found.certificates[0];
-        assert_eq!((source.as_str(), subject.as_str(), *not_after), ("a "b",subject=", "CN=c,O=d", 7));
+        assert_eq!((source.as_str(), subject.as_str(), *not_after), ("a \"b\",subject=", "CN=c,O=d", 7));
         assert_eq!(found.counters.unwrap().requests.unwrap().counts, [5.0]);
     }
 
