@@ -1,0 +1,117 @@
+// The JSON form of the messages that the console reads. Default values are omitted, so most fields are optional.
+
+/** A 64-bit number in decimal. */
+type Int64 = string;
+type Base64 = string;
+/** A string with one character, from 0 to 255, for each byte. It sorts as keys do. */
+type Bytes = string;
+
+type Header = { member_id?: Int64; revision?: Int64 };
+type KeyValue = {
+  key: Base64;
+  value?: Base64;
+  create_revision?: Int64;
+  mod_revision: Int64;
+  version?: Int64;
+  lease?: Int64;
+};
+type Change = { type?: "DELETE"; kv: KeyValue };
+type RangeResponse = { header: Header; kvs?: KeyValue[]; count?: Int64; more?: boolean };
+type WatchResponse = {
+  header: Header;
+  watch_id?: Int64;
+  created?: boolean;
+  canceled?: boolean;
+  cancel_reason?: string;
+  compact_revision?: Int64;
+  events?: Change[];
+};
+type Permission = { permType?: "WRITE" | "READWRITE"; key?: Base64; range_end?: Base64 };
+type Lease = { ID: Int64; TTL?: Int64; grantedTTL?: Int64; keys?: Base64[] };
+type UsageRow = { name?: Base64; is_prefix?: boolean; keys?: Int64; bytes?: Int64; versions?: Int64 };
+type Usage = { rows?: UsageRow[]; total?: UsageRow; omitted?: Int64; next?: Base64 };
+
+type Observation = {
+  program?: string;
+  version?: string;
+  term?: Int64;
+  applied?: Int64;
+  revision?: Int64;
+  keys?: Int64;
+  watchers?: Int64;
+  size_bytes?: Int64;
+  size_in_use_bytes?: Int64;
+  quota_bytes?: Int64;
+  links?: Record<Int64, boolean>;
+};
+type Rates = {
+  reads?: number;
+  writes?: number;
+  events?: number;
+  request_mean?: number;
+  request_p99?: number;
+  sync_mean?: number;
+  sync_p99?: number;
+};
+type Member = {
+  id: Int64;
+  name: string;
+  client_urls?: string[];
+  observation?: Observation;
+  error?: string;
+  /** Absent if the member is unreachable. */
+  state?: "LEADER" | "FOLLOWER" | "LEARNER" | "NO_LEADER" | "CONNECTED";
+  lag?: Int64;
+  rates?: Rates;
+};
+type Finding = {
+  code: string;
+  severity?: "WARNING" | "CRITICAL";
+  summary: string;
+  evidence?: string;
+  advice?: string;
+  command?: string;
+};
+type Diagnosis = {
+  summary?: string;
+  leader?: string;
+  voters?: number;
+  quorum?: number;
+  available?: number;
+  spare?: number;
+  findings?: Finding[];
+};
+type Survey = { header?: Header; members: Member[]; diagnosis: Diagnosis; cursor?: Base64; user?: string };
+type Load = { name?: Base64; reads?: number; writes?: number; bytes?: number; mean?: number };
+type SlowRequest = {
+  time: number;
+  took: number;
+  member?: string;
+  method?: string;
+  key?: Base64;
+  client?: string;
+  outcome?: string;
+};
+type Activity = {
+  prefixes?: Load[];
+  clients?: Load[];
+  slow?: SlowRequest[];
+  is_filtered?: boolean;
+  missing?: string[];
+};
+
+/** The response of each call. */
+type Responses = {
+  "auth/authenticate": { token: string };
+  "auth/role/get": { perm?: Permission[] };
+  "auth/role/list": { roles?: string[] };
+  "auth/user/get": { roles?: string[] };
+  "auth/user/list": { users?: string[] };
+  "inspect/activity": Activity;
+  "inspect/survey": Survey;
+  "inspect/usage": Usage;
+  "kv/range": RangeResponse;
+  "kv/txn": { succeeded?: boolean; responses?: { response_range?: RangeResponse }[] };
+  "lease/leases": { leases?: { ID: Int64 }[] };
+  "lease/timetolive": Lease;
+};

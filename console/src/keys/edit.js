@@ -1,0 +1,159 @@
+// The dialogs that change keys. Each change is one transaction, which fails if its keys are not as the user saw them.
+
+import { call } from "../lib/api.js";
+import { decode, escapeKey, escapeValue, isPlain, parseEscaped, prefixRange, readable, toUtf8 } from "../lib/bytes.js";
+import { field, openDialog } from "../lib/dialog.js";
+import { h, show } from "../lib/dom.js";
+import { count, number, plural } from "../lib/format.js";
+import { go, keyLink, prefixLink } from "../lib/route.js";
+import { explain, keyName, notice } from "../lib/widgets.js";
+import { diffView } from "./diff.js";
+import { parentOf } from "./path.js";
+
+const PREVIEW_KEYS_MAX = 10;
+
+/**
+ * Puts a value, or deletes the key if there is none. A put keeps the lease.
+ *
+ * @param {Bytes} name
+ * @param {KeyValue | undefined} expected The key as the user saw it. Absent if it did not exist.
+ * @param {Bytes} [value]
+ */
+async function change(name, expected, value) {
+  const key = btoa(name);
+  const operation =
+    value === undefined
+      ? { request_delete_range: { key } }
+      : { request_put: { key, value: btoa(value), ignore_lease: Boolean(expected) } };
+  const { succeeded, responses } = await call("kv/txn", {
+    compare: [{ key, target: "MOD", result: "EQUAL", mod_revision: expected?.mod_revision ?? "0" }],
+    success: [operation],
+    failure: [{ request_range: { key } }],
+  });
+  return { succeeded, current: responses?.[0].response_range?.kvs?.[0] };
+}
+
+/**
+ * A submit function for a change. After a conflict it shows what happened, and may be called again.
+ *
+ * @param {Bytes} key
+ * @param {KeyValue | undefined} expected
+ * @param {() => Bytes | undefined} value
+ * @param {string} destination The link to open afterwards.
+ */
+const guarded = (key, expected, value, destination) => async () => {
+  const { succeeded, current } = await change(key, expected, value());
+  if (succeeded) return go(destination);
+  const difference = current && diffView(decode(expected?.value), decode(current.value));
+  const event = current ? `changed at revision ${count(current.mod_revision)}` : "deleted";
+  expected = current;
+  return [
+    notice("bad", h("strong", `Conflict: the key was ${event}. `), "Nothing was written. Confirm again to override."),
+    difference,
+  ];
+};
+
+/** A text field for any bytes. Those that it would alter are escaped. @param {Bytes} value */
+function valueEditor(value, hasFocus = true) {
+  const area = h("textarea", { rows: 12, spellcheck: "false", autofocus: hasFocus });
+  const escapes = h("input", { type: "checkbox", checked: !isPlain(value) });
+  /** @param {boolean} isEscaped */
+  const read = (isEscaped) => (isEscaped ? parseEscaped(area.value) : toUtf8(area.value));
+  /** @param {Bytes} bytes */
+  function write(bytes) {
+    escapes.checked ||= !isPlain(bytes);
+    area.value = escapes.checked ? escapeValue(bytes) : readable(bytes);
+    area.setSelectionRange(0, 0);
+  }
+  escapes.onchange = () => {
+    try {
+      write(read(!escapes.checked));
+    } catch {
+      // The text has an unknown escape, so it was meant as plain text.
+    }
+  };
+  write(value);
+  const option = h("label.row.muted", escapes, "Use escapes: \\xHH for a byte, \\r, and \\\\ for a backslash");
+  return { content: [field("Value", area), option], read: () => read(escapes.checked) };
+}
+
+/** @param {Bytes} key */
+const subject = (key) => h("p", keyName(key));
+
+/** @param {Bytes} prefix @param {AbortSignal} signal */
+export function createKey(prefix, signal) {
+  const name = h("input.name", { value: escapeKey(prefix), required: true, spellcheck: "false", autofocus: true });
+  const editor = valueEditor("", false);
+  async function submit() {
+    const key = parseEscaped(name.value);
+    const { succeeded } = await change(key, undefined, editor.read());
+    return succeeded ? go(keyLink(key)) : notice("bad", "This key already exists. Nothing was written.");
+  }
+  openDialog({
+    title: "Create key",
+    content: [field("Key", name), ...editor.content],
+    action: "Create",
+    signal,
+    submit,
+  });
+  name.setSelectionRange(name.value.length, name.value.length);
+}
+
+/** @param {KeyValue} kv @param {AbortSignal} signal */
+export function editKey(kv, signal) {
+  const key = decode(kv.key);
+  const editor = valueEditor(decode(kv.value));
+  const submit = guarded(key, kv, editor.read, keyLink(key));
+  openDialog({ title: "Edit key", content: [subject(key), ...editor.content], action: "Save", signal, submit });
+}
+
+/** @param {KeyValue} kv @param {AbortSignal} signal */
+export function deleteKey(kv, signal) {
+  const key = decode(kv.key);
+  const hint = h("p.muted", "Its history can restore it until the next compaction.");
+  const content = [subject(key), diffView(decode(kv.value), ""), hint];
+  const submit = guarded(key, kv, () => undefined, prefixLink(parentOf(key)));
+  openDialog({ title: "Delete key", content, action: "Delete", isDestructive: true, signal, submit });
+}
+
+/** @param {KeyValue} old @param {KeyValue | undefined} current @param {AbortSignal} signal */
+export function revertKey(old, current, signal) {
+  const [key, value] = [decode(old.key), decode(old.value)];
+  const lease = current ? current.lease && "The key keeps its lease." : old.lease && "The key gets no lease.";
+  const hint = h("p.muted", "This writes the old value as a new version. ", lease);
+  const content = [subject(key), diffView(decode(current?.value), value), hint];
+  const submit = guarded(key, current, () => value, keyLink(key, "history"));
+  openDialog({ title: `Revert to revision ${count(old.mod_revision)}`, content, action: "Revert", signal, submit });
+}
+
+/** @param {Bytes} prefix @param {AbortSignal} signal */
+export function deletePrefix(prefix, signal) {
+  const range = prefixRange(prefix);
+  const preview = h("div.page", "Loading…");
+  /** The revision of the preview. @type {Int64 | undefined} */
+  let revision;
+
+  async function loadPreview() {
+    const response = await call("kv/range", { ...range, keys_only: true, limit: PREVIEW_KEYS_MAX }, signal);
+    const items = (response.kvs ?? []).map(({ key }) => h("li", keyName(decode(key))));
+    const rest = number(response.count) - items.length;
+    show(
+      preview,
+      h("p", "This deletes ", h("strong", plural(response.count, "key")), " with the prefix ", keyName(prefix), "."),
+      h("ul.preview", items, rest > 0 && h("li.muted", `and ${count(rest)} more`)),
+    );
+    revision = response.header.revision;
+  }
+  async function submit() {
+    if (!revision) return notice("bad", "There is no preview yet. Nothing was deleted.");
+    const { succeeded } = await call("kv/txn", {
+      compare: [{ ...range, target: "MOD", result: "LESS", mod_revision: `${BigInt(revision) + 1n}` }],
+      success: [{ request_delete_range: range }],
+    });
+    if (succeeded) return go(prefixLink(parentOf(prefix)));
+    await loadPreview();
+    return notice("bad", h("strong", "Conflict: a key was changed. "), "Nothing was deleted. Check the new preview.");
+  }
+  openDialog({ title: "Delete prefix", content: preview, action: "Delete", isDestructive: true, signal, submit });
+  loadPreview().catch((error) => show(preview, notice("bad", explain(error))));
+}

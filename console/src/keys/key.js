@@ -1,0 +1,73 @@
+// The page of one key: its metadata, and its value or its history.
+
+import { leaseAnchor } from "../leases.js";
+import { call } from "../lib/api.js";
+import { decode, escapeKey, parseEscaped } from "../lib/bytes.js";
+import { h, show } from "../lib/dom.js";
+import { count, size } from "../lib/format.js";
+import { keyLink, link } from "../lib/route.js";
+import { button, card, choices, copyable, empty, facts, heading, keyName, loading } from "../lib/widgets.js";
+import { deleteKey, editKey } from "./edit.js";
+import { historyView } from "./history.js";
+import { describeObject } from "./kubernetes.js";
+import { breadcrumbs } from "./path.js";
+import { formatsOf, valueView } from "./value.js";
+
+/** @param {KeyValue} kv @param {Bytes} value */
+function metadata(kv, value) {
+  const object = describeObject(value);
+  return h(
+    "div.card.padded",
+    facts({
+      Size: size(value.length),
+      Version: count(kv.version),
+      "Created at revision": count(kv.create_revision),
+      "Modified at revision": count(kv.mod_revision),
+      Lease: kv.lease ? leaseAnchor(kv.lease) : "none",
+    }),
+    object && h("section.object", { "aria-label": "Kubernetes object" }, facts(object)),
+  );
+}
+
+/** @param {Bytes} key @param {Bytes} value @param {string | undefined} wanted */
+function valueCard(key, value, wanted) {
+  const { formats, best } = formatsOf(value);
+  const format = formats.find((format) => format.toLowerCase() === wanted) ?? best;
+  const links = formats.map((format) => [format, link("key", { name: escapeKey(key), as: format.toLowerCase() })]);
+  return card("Value", choices("switch", format, Object.fromEntries(links)), valueView(value, format));
+}
+
+/** @param {import("../lib/route.js").View} view */
+export async function keyPage({ root, params, signal }) {
+  const key = parseEscaped(params.name ?? "");
+  show(root, heading(keyName(key), breadcrumbs(key)), loading());
+  // Reading works without a quorum. Every change is guarded, so an old value does no harm.
+  const { kvs: [kv] = [] } = await call("kv/range", { key: btoa(key), serializable: true }, signal);
+  const value = decode(kv?.value);
+  const isHistory = params.tab === "history";
+  const tabs = { Value: keyLink(key), History: keyLink(key, "history") };
+  const absent = empty(
+    "key",
+    "This key does not exist",
+    "Its ",
+    h("a", { href: tabs.History }, "history"),
+    " may have a version to restore.",
+  );
+  const actions = kv && [
+    button("Delete", () => deleteKey(kv, signal), "caution"),
+    button("Edit", () => editKey(kv, signal), "primary"),
+  ];
+  const isCut = keyName(key).textContent !== escapeKey(key);
+  show(
+    root,
+    heading(keyName(key), breadcrumbs(key), actions),
+    isCut && copyable(escapeKey(key)),
+    kv && metadata(kv, value),
+    choices("tabs", isHistory ? "History" : "Value", tabs),
+    isHistory
+      ? historyView(key, kv, params.revision, signal)
+      : kv
+        ? valueCard(key, value, params.as)
+        : h("div.card", absent),
+  );
+}

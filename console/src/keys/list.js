@@ -1,0 +1,140 @@
+// The Keys page: one level below a prefix, or the results of a search. The server adds up and pages; no value is read.
+
+import { ownReadPermissions, scope } from "../access.js";
+import { call, isDenied } from "../lib/api.js";
+import { decode, escapeKey, parseEscaped } from "../lib/bytes.js";
+import { h, show } from "../lib/dom.js";
+import { count, number, plural, size } from "../lib/format.js";
+import { icon } from "../lib/icons.js";
+import { go, keyLink, link, prefixLink, rangeLink } from "../lib/route.js";
+import * as ui from "../lib/widgets.js";
+import { createKey, deletePrefix } from "./edit.js";
+import { liveChanges } from "./live.js";
+import { breadcrumbs } from "./path.js";
+
+/** @import { View } from "../lib/route.js" */
+
+const ROWS_PER_PAGE = 100;
+const PAGES_REMEMBERED_MAX = 1000;
+
+/** The server pages only forward. This maps each page's link to the one before. @type {Map<string, string>} */
+const previousPages = new Map();
+
+/** @param {import("../lib/dom.js").Child} summary @param {View["params"]} params @param {Base64 | undefined} next */
+function keyPager(summary, params, next) {
+  const here = link("keys", params);
+  const after = next && link("keys", { ...params, start: escapeKey(decode(next)) });
+  if (previousPages.size >= PAGES_REMEMBERED_MAX) previousPages.clear();
+  if (after) previousPages.set(after, here);
+  const first = params.start && link("keys", { ...params, start: "" });
+  return ui.pager(summary, { First: first, Previous: previousPages.get(here), Next: after });
+}
+
+/** @param {Bytes} name @param {Bytes} prefix The part that is not shown. */
+const entry = (name, prefix, isPrefix = false) =>
+  h(
+    `a.entry.${isPrefix ? "prefix" : ""}`,
+    { href: isPrefix ? prefixLink(name) : keyLink(name) },
+    icon(isPrefix ? "folder" : "key"),
+    ui.keyName(name.slice(prefix.length) || name),
+  );
+
+/** @param {View} view @param {Bytes} prefix */
+async function usageTable({ params, signal }, prefix) {
+  const contains = parseEscaped(params.search ?? "");
+  const request = {
+    prefix: btoa(prefix),
+    contains: btoa(contains),
+    start: btoa(parseEscaped(params.start ?? "")),
+    depth: contains ? 0 : 1,
+    limit: ROWS_PER_PAGE,
+    largest_first: params.sort === "size",
+    serializable: true,
+  };
+  const { rows, total, omitted, next } = await call("inspect/usage", request, signal);
+  const whole = contains.startsWith(prefix) ? contains : prefix + contains;
+  const history = h("a", { href: keyLink(whole, "history") }, "history of ", ui.keyName(whole));
+  if (!rows && contains) return ui.empty("search", "No key matches", "If the key was deleted, see the ", history, ".");
+  if (!rows) return ui.empty("key", "No keys", prefix ? "No key has this prefix." : "Create the first one.");
+  const cells = rows.map((row) => [
+    entry(decode(row.name), prefix, row.is_prefix),
+    row.is_prefix && count(row.keys),
+    count(row.versions),
+    size(row.bytes),
+    ui.bar(number(row.bytes) / number(total?.bytes)),
+  ]);
+  const sums = `${plural(total?.keys, "key")}, ${size(total?.bytes)}`;
+  const summary = request.largest_first && omitted ? `${sums}; ${plural(omitted, "smaller row")} omitted` : sums;
+  return [
+    ui.table(["Name", ">Keys", ">Versions", ">Size", "Share"], cells),
+    keyPager(
+      [summary, contains && h("span", ". For a deleted key, see the ", history, ".")],
+      params,
+      request.largest_first ? undefined : next,
+    ),
+  ];
+}
+
+/** What a user sees in place of a prefix that it may not read. @param {AbortSignal} signal */
+async function readableKeys(signal) {
+  const rows = (await ownReadPermissions(signal)).map((permission) => [h("div.row", scope(permission))]);
+  if (!rows.length) return ui.empty("user", "You may not read any key", "None of your roles grants that.");
+  return [ui.notice("info", "You may not read all keys with this prefix."), ui.table(["Your roles may read"], rows)];
+}
+
+/** The keys of a permission that is no prefix. @param {View} view */
+async function rangePage({ root, params, signal }) {
+  const [from, to] = [parseEscaped(params.from ?? ""), parseEscaped(params.to ?? "")];
+  const title = [ui.keyName(from), ...(to === "\0" ? [" and after"] : [" up to ", ui.keyName(to)])];
+  const request = { key: btoa(from || "\0"), range_end: btoa(to), limit: ROWS_PER_PAGE + 1, keys_only: true };
+  const { kvs = [], count: total } = await call("kv/range", { ...request, serializable: true }, signal);
+  const rows = kvs.slice(0, ROWS_PER_PAGE).map(({ key, version }) => [entry(decode(key), ""), count(version)]);
+  const next = kvs[ROWS_PER_PAGE] && rangeLink(decode(kvs[ROWS_PER_PAGE].key), to);
+  const content = [ui.table(["Name", ">Versions"], rows), ui.pager(plural(total, "key"), { Next: next })];
+  show(root, ui.heading(title, breadcrumbs("")), h("div.card", rows.length ? content : ui.empty("key", "No keys")));
+}
+
+/** @param {View["params"]} params */
+function toolbar({ prefix, search, sort }) {
+  const label = prefix ? "Search below this prefix" : "Search all keys";
+  const input = h("input", { id: "search", type: "search", value: search, placeholder: label, "aria-label": label });
+  /** @param {Event} event */
+  function onsubmit(event) {
+    event.preventDefault();
+    go(link("keys", { prefix, search: input.value, sort }));
+  }
+  const orders = { Name: link("keys", { prefix, search }), Size: link("keys", { prefix, search, sort: "size" }) };
+  return h(
+    "header",
+    h("form.search", { role: "search", onsubmit }, icon("search"), input, h("kbd", "/")),
+    h("div.row.muted", "Sort by", ui.choices("switch", sort === "size" ? "Size" : "Name", orders)),
+  );
+}
+
+/** @param {View} view */
+export async function keysPage(view) {
+  const { root, params, signal } = view;
+  if (params.to) return rangePage(view);
+  const prefix = parseEscaped(params.prefix ?? "");
+  const isLive = params.tab === "live";
+  const tabs = { Browse: prefixLink(prefix), "Live changes": link("keys", { prefix: params.prefix, tab: "live" }) };
+  const content = h("div.listing", ui.loading());
+  show(
+    root,
+    ui.heading(
+      prefix ? ui.keyName(prefix) : "Keys",
+      prefix ? breadcrumbs(prefix) : "Each / in a key ends a level.",
+      prefix && ui.button("Delete prefix", () => deletePrefix(prefix, signal), "caution"),
+      ui.button("Create key", () => createKey(prefix, signal), "primary"),
+    ),
+    ui.choices("tabs", isLive ? "Live changes" : "Browse", tabs),
+    isLive ? liveChanges(prefix, signal) : h("div.card", toolbar(params), content),
+  );
+  if (isLive) return;
+  if (params.focus) document.getElementById("search")?.focus();
+  const listing = usageTable(view, prefix).catch((error) => {
+    if (!isDenied(error)) throw error;
+    return readableKeys(signal);
+  });
+  show(content, await listing.catch(ui.failure));
+}

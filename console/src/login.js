@@ -1,0 +1,80 @@
+// Logs in. Without a quorum that is impossible, and the password stays in memory for the survey alone.
+
+import { call, isUnavailable, messageOf, token } from "./lib/api.js";
+import { field } from "./lib/dialog.js";
+import { h, show } from "./lib/dom.js";
+import { button, explain, notice } from "./lib/widgets.js";
+
+const LOGIN_SECONDS = 2;
+
+/** The credentials of a login that waits for a quorum. @type {{ name: string, password: string } | undefined} */
+export let pending;
+
+/** @param {{ name: string, password: string }} credentials */
+async function logIn(credentials) {
+  try {
+    token.set((await call("auth/authenticate", credentials, undefined, LOGIN_SECONDS)).token);
+    pending = undefined;
+  } catch (error) {
+    if (!isUnavailable(error)) throw error;
+    token.clear();
+    await call("inspect/survey", { local: true, ...credentials });
+    pending = credentials;
+  }
+}
+
+/** Exchanges the pending credentials for a token. The next survey reports a failure. */
+export async function completeLogin() {
+  if (pending) await logIn(pending).catch(() => {});
+}
+
+/** Reloads the page, so that nothing of the user's remains in memory. */
+export function logOut() {
+  token.clear();
+  location.reload();
+}
+
+/**
+ * Covers the page with the login form until a login succeeds. An open editor below it keeps its text.
+ *
+ * @param {string} reason
+ * @returns {Promise<void>}
+ */
+export function askForLogin(reason, isOptional = false) {
+  pending = undefined;
+  const name = h("input", { required: true, autocomplete: "username", autocapitalize: "off", autofocus: true });
+  const password = h("input", { type: "password", autocomplete: "current-password" });
+  const problem = h("div.problem");
+  const submit = h("button.button.primary", "Log in");
+  const form = h(
+    "form",
+    h("img", { src: "logo.svg", alt: "", width: 40, height: 40 }),
+    h("div", h("h2", "Log in to Quorate"), h("p.muted", reason)),
+    field("User", name),
+    field("Password", password),
+    problem,
+    submit,
+    isOptional && button("Cancel", () => dialog.close()),
+  );
+  /** @type {HTMLDialogElement} */
+  const dialog = h("dialog.login", { "aria-label": "Log in", closedby: isOptional ? undefined : "none" }, form);
+  form.onsubmit = async (event) => {
+    event.preventDefault();
+    if (submit.ariaDisabled) return;
+    submit.ariaDisabled = "true";
+    try {
+      await logIn({ name: name.value, password: password.value });
+      dialog.close();
+    } catch (error) {
+      const isWrong = /authentication failed/.test(messageOf(error));
+      show(problem, notice("bad", isWrong ? "The user or the password is wrong." : explain(error)));
+      password.select();
+    }
+    submit.ariaDisabled = null;
+  };
+  document.body.append(dialog);
+  dialog.showModal();
+  return new Promise((resolve) => {
+    dialog.onclose = () => resolve(dialog.remove());
+  });
+}

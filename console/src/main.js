@@ -1,0 +1,101 @@
+// Starts the console: surveys the cluster each second, asks for a login when needed, and opens the page of the link.
+
+import { accessPage } from "./access.js";
+import { activityPage } from "./activity.js";
+import { monitor, record, recordFailure } from "./cluster/monitor.js";
+import { clusterPage } from "./cluster/page.js";
+import { drawFrame } from "./frame.js";
+import { keyPage } from "./keys/key.js";
+import { keysPage } from "./keys/list.js";
+import { leasesPage } from "./leases.js";
+import { call, isDenied, messageOf, needsLogin, poll } from "./lib/api.js";
+import { h, show } from "./lib/dom.js";
+import { currentRoute } from "./lib/route.js";
+import { empty, failure, loading } from "./lib/widgets.js";
+import { askForLogin, completeLogin, pending } from "./login.js";
+
+const SURVEY_MILLISECONDS = 1000;
+const SURVEY_TIMEOUT_SECONDS = 5;
+const PAGES = new Map([
+  ["cluster", clusterPage],
+  ["keys", keysPage],
+  ["key", keyPage],
+  ["leases", leasesPage],
+  ["access", accessPage],
+  ["activity", activityPage],
+]);
+
+const main = /** @type {HTMLElement} */ (document.getElementById("view"));
+let leave = new AbortController();
+
+async function openPage() {
+  leave.abort();
+  leave = new AbortController();
+  const { signal } = leave;
+  const { page, params } = currentRoute();
+  const focused = main.contains(document.activeElement) && document.activeElement?.id;
+  // Each view has its own root, so a late response cannot draw over the next view.
+  const root = h("div.page", loading());
+  show(main, root);
+  drawFrame();
+  if (!monitor.survey) return;
+  try {
+    const open = PAGES.get(page);
+    if (open) await open({ root, params, signal });
+    else show(root, empty("search", "There is no such page", "Choose one from the menu."));
+  } catch (error) {
+    root.querySelector(".loading")?.remove();
+    root.append(h("div.card", failure(error)));
+  }
+  if (signal.aborted) return;
+  const title = root.querySelector("h1");
+  document.title = `${title?.textContent ?? "Console"} · Quorate`;
+  // A tab or a page button keeps the focus. Otherwise it moves to the new content, unless the user has moved it.
+  if (document.activeElement === document.body || document.activeElement?.closest("#pages")) {
+    ((focused && document.getElementById(focused)) || title)?.focus({ preventScroll: true });
+  }
+}
+
+/** Whether the page was drawn before the latest login. */
+let isStale = true;
+
+async function survey() {
+  const before = monitor.survey;
+  try {
+    const request = { cursor: before?.cursor, ...pending };
+    const next = await call("inspect/survey", request, undefined, SURVEY_TIMEOUT_SECONDS);
+    const isOtherUser = next.user !== before?.user;
+    const hasRecovered = Boolean(monitor.error);
+    record(next);
+    if (pending && next.diagnosis.leader) {
+      await completeLogin();
+      isStale = true;
+    }
+    const shouldReload = isStale || (hasRecovered && main.querySelector(".state.bad"));
+    if (isOtherUser || (shouldReload && !document.querySelector("dialog"))) openPage();
+    isStale = false;
+  } catch (error) {
+    if (needsLogin(error) || isDenied(error) || /authentication failed/.test(messageOf(error))) {
+      // A refused token is gone by now, and a client certificate may be enough.
+      if (/token|store is old/.test(messageOf(error))) return;
+      await askForLogin(before?.user ? "Your session has ended." : "This cluster requires authentication.");
+      isStale = true;
+    } else recordFailure(error);
+  }
+  drawFrame();
+}
+
+addEventListener("hashchange", () => {
+  scrollTo(0, 0);
+  openPage();
+});
+addEventListener("keydown", (event) => {
+  const isTyping = event.target instanceof Element && event.target.closest("input, textarea, dialog");
+  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
+  const search = document.getElementById("search");
+  if (search) search.focus();
+  else location.hash = "#/keys?focus=search";
+});
+openPage();
+poll(SURVEY_MILLISECONDS, new AbortController().signal, survey);
