@@ -1,0 +1,43 @@
+// A client certificate identifies the user without a login.
+
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { basename, join } from "node:path";
+import { test } from "node:test";
+import { follow, logIn, press, sees, setUp } from "./browser.js";
+
+const { cluster, open } = await setUp({ tls: true });
+
+/** @param {string} name */
+function file(name) {
+  const paths = readdirSync(cluster.directory, { recursive: true, encoding: "utf8" });
+  return join(cluster.directory, paths.find((path) => basename(path) === name) ?? name);
+}
+
+test("the common name is the user, and a login overrides it", async (t) => {
+  const flags = ["--cacert", file("ca.pem"), "--cert", file("client.pem"), "--key", file("client-key.pem")];
+  for (const line of [
+    "put /mine/key visible",
+    "put /theirs/key hidden",
+    "user add root:root-password",
+    "user grant-role root root",
+    "user add client --no-password",
+    "role add mine",
+    "role grant-permission mine read /mine/ --prefix",
+    "user grant-role client mine",
+    "auth enable",
+  ]) {
+    await cluster.etcdctl(line, flags);
+  }
+  const certificate = { origin: cluster.origin("m1"), certPath: file("client.pem"), keyPath: file("client-key.pem") };
+  const page = await open(t, "keys", { clientCertificates: [certificate], ignoreHTTPSErrors: true });
+  await follow(page, "/mine/");
+  await follow(page, "key");
+  await sees(page, "visible");
+  assert.equal(await page.locator("#session .user").textContent(), "client");
+
+  await follow(page, "Keys");
+  await press(page, "Log in");
+  await logIn(page, "root", "root-password");
+  await sees(page, "/theirs/");
+});

@@ -1,0 +1,122 @@
+// The Cluster and Activity pages, with healthy and killed members.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { follow, press, region, sees, setUp } from "./browser.js";
+import { NAMES } from "./cluster.js";
+
+const { cluster, open } = await setUp();
+const PUTS_MAX = 20_000;
+
+test("a healthy cluster shows its members, its leader and no findings", async (t) => {
+  const page = await open(t, "");
+  await sees(page, "3 of 3 voters available; the quorum is 2. It survives 1 more failure.");
+  await sees(page, "No findings");
+  await page.getByRole("img", { name: `${await cluster.leader()}: Leader` }).waitFor();
+  assert.equal(await page.locator(".topology .link.replicating").count(), 2);
+
+  const { header } = await cluster.call("maintenance/status", {});
+  await sees(region(page, "Members"), BigInt(header.member_id).toString(16));
+  await region(page, "Database size").locator("polyline").first().waitFor({ state: "attached" });
+});
+
+test("a survey keeps the selection", async (t) => {
+  const page = await open(t, "cluster");
+  const id = region(page, "Members").locator("code").first();
+  await id.selectText();
+  const revision = await cluster.put("/selection", "1");
+  await region(page, "Health")
+    .locator("dl div", { hasText: `Revision${revision}` })
+    .waitFor();
+  assert.equal(await page.evaluate(() => getSelection()?.toString()), await id.textContent());
+});
+
+test("Activity shows the busiest prefixes at the chosen depth, and the clients", async (t) => {
+  const page = await open(t, "activity");
+  let isDone = false;
+  const load = (async () => {
+    for (let put = 0; put < PUTS_MAX && !isDone; put++) await cluster.put(`/busy/orders/${put % 10}`, "x");
+  })();
+  try {
+    const prefixes = region(page, "Busiest prefixes");
+    await sees(prefixes, "/busy/orders/");
+    await sees(region(page, "Busiest clients"), "127.0.0.1");
+    await sees(region(page, "Members"), "Leader");
+    await follow(prefixes, "1");
+    await follow(prefixes, "/busy/");
+    await sees(page, "orders/");
+  } finally {
+    isDone = true;
+    await load;
+  }
+});
+
+test("the theme follows the system until it is switched", async (t) => {
+  const page = await open(t, "cluster", { colorScheme: "dark" });
+  const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const dark = await background();
+  await press(page, "Light theme");
+  await page.reload();
+  await sees(page, "Dark theme");
+  assert.notEqual(await background(), dark);
+});
+
+test("no page is wider than a window of 400 pixels", async (t) => {
+  const page = await open(t, "cluster", { viewport: { width: 400, height: 800 } });
+  for (const title of ["Keys", "Leases", "Users and roles", "Activity", "Cluster"]) {
+    await follow(page.getByRole("navigation", { name: "Pages" }), title);
+    await page.waitForFunction((title) => document.title.startsWith(title), title);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 400, title);
+  }
+});
+
+test("killing the leader shows the election, and its restart shows the catch-up", async (t) => {
+  const leader = await cluster.leader();
+  const member = NAMES.find((name) => name !== leader);
+  const page = await open(t, "cluster", { member });
+  const events = region(page, "Events");
+  await sees(page, "It survives 1 more failure.");
+
+  await cluster.kill(leader);
+  await sees(events, `${leader} is unreachable`);
+  await sees(events, /m\d is elected leader in term \d+/);
+  await sees(page, "It survives no further failure.");
+  await sees(region(page, "Findings"), leader);
+  await page.getByRole("img", { name: `${leader}: Unreachable` }).waitFor();
+  assert.equal(await page.locator(".topology .link.down").count(), 2);
+
+  await cluster.put("/missed", "1", "0", member);
+  await cluster.restart();
+  await sees(events, `${leader} has caught up`);
+  await sees(page, "It survives 1 more failure.");
+});
+
+test("without a quorum, the Cluster page names the unreachable members and keys can be read", async (t) => {
+  await cluster.put("/survivor", "still here");
+  await cluster.kill("m2");
+  await cluster.kill("m3");
+  const page = await open(t, "cluster");
+  await sees(region(page, "Health"), "m2 and m3 are unreachable");
+  await sees(page, "No quorum");
+  await sees(region(page, "Findings"), "critical");
+
+  await follow(page, "Keys");
+  await follow(page, "/survivor");
+  await sees(page, "still here");
+
+  await cluster.restart();
+  await follow(page, "Cluster");
+  await sees(page, "3 of 3 voters available");
+});
+
+test("when its own member dies, the console links to the others and reconnects", async (t) => {
+  const page = await open(t, "cluster");
+  await sees(page, "3 of 3 voters available");
+  await cluster.kill("m1");
+  await sees(page, "No connection to m1.");
+  const other = page.getByRole("alert").getByRole("link", { name: "m2" });
+  assert.equal(await other.getAttribute("href"), `${cluster.origin("m2")}/console/#/cluster`);
+
+  await cluster.restart();
+  await page.getByRole("alert").waitFor({ state: "detached" });
+});

@@ -1,0 +1,178 @@
+// Browsing keys, values and leases.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { follow, press, region, sees, setUp } from "./browser.js";
+
+const { cluster, open } = await setUp();
+
+/** @param {string} prefix @param {number} length */
+const numbered = (prefix, length) => Array.from({ length }, (_, index) => prefix + `${index}`.padStart(3, "0"));
+
+/** A short length-delimited protobuf field. @param {number} number @param {string} content */
+const field = (number, content) => String.fromCharCode((number << 3) | 2, content.length) + content;
+
+test("an empty cluster, a wrong link and a wrong escape each have a clear state", async (t) => {
+  const page = await open(t, "keys");
+  await sees(page, "No keys");
+  for (const [view, text] of [
+    ["leases", "No leases"],
+    ["access", "Authentication is off"],
+    ["key?name=absent", "This key does not exist"],
+    ["leases?id=abc", "No such lease"],
+    ["nothing", "There is no such page"],
+    ["keys?prefix=%5Cq", "\\q is not an escape"],
+  ]) {
+    await page.goto(`${cluster.origin("m1")}/console/#/${view}`);
+    await sees(page, text);
+  }
+});
+
+test("a prefix is paged, sorted by size and searched", async (t) => {
+  await cluster.putAll(numbered("/paged/item-", 250));
+  await cluster.put("/paged/z/large", "x".repeat(50_000));
+  const page = await open(t, "keys");
+  await follow(page, "/paged/");
+  await sees(page, "251 keys");
+  assert.equal(await page.locator("tbody tr").count(), 100);
+
+  await follow(page, "Next");
+  await sees(page, "item-100");
+  await follow(page, "Next");
+  await sees(page, "item-249");
+  await follow(page, "Previous");
+  await sees(page, "item-199");
+  await page.reload();
+  await sees(page, "item-100");
+
+  await follow(page, "Size");
+  await sees(page.locator("tbody tr").first(), "z/");
+
+  await page.getByRole("searchbox").fill("larg");
+  await page.keyboard.press("Enter");
+  await sees(page, "z/large");
+  assert.equal(await page.locator("tbody tr").count(), 1);
+});
+
+test("keys and values that look like HTML stay text", async (t) => {
+  const markup = `<img src=x onerror="alert(1)"><b>&amp;#?%20+`;
+  await cluster.put(`/html/${markup}`, `<script>alert(1)</script>${markup}`);
+  const page = await open(t, "keys?prefix=/html/");
+  await follow(page, markup);
+  await sees(region(page, "Value"), `<script>alert(1)</script>${markup}`);
+  await follow(page, "History");
+  await sees(page.locator("ins"), markup);
+  assert.equal(await page.locator("main img, main script, main b").count(), 0);
+});
+
+test("binary keys are escaped, and their links work", async (t) => {
+  const key = Buffer.concat([Buffer.from("/binary/é\u202e\\\n\x1b"), Buffer.from([0, 0xff])]);
+  await cluster.put(key, Buffer.from([0, 1, 0xfe, 0x41]));
+  const page = await open(t, "keys?prefix=/binary/");
+  await follow(page, String.raw`é\xe2\x80\xae\\\n\x1b\x00\xff`);
+  await page.reload();
+  await sees(page, "00 01 fe 41");
+  await follow(page, "Text");
+  await sees(page, String.raw`\x00\x01\xfeA`);
+});
+
+test("a very long key fits the page, and a large value is shown in parts", async (t) => {
+  const key = `/long/${"k".repeat(20_000)}`;
+  await cluster.put(key, "0123456789".repeat(100_000));
+  const page = await open(t, "keys?prefix=/long/");
+  await follow(page, /^k+…$/);
+  await sees(page, "3 % of the value is shown.");
+  await press(page, "Show more");
+  await sees(page, "6 % of the value is shown.");
+  assert.equal(await page.locator(".copyable code").textContent(), key);
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
+});
+
+test("JSON is indented, and large numbers keep their digits", async (t) => {
+  await cluster.put("/json", '{"id":18446744073709551615,"tags":[],"text":"a,\\"b\\":{"}');
+  const page = await open(t, "key?name=/json");
+  const expected = '{\n  "id": 18446744073709551615,\n  "tags": [],\n  "text": "a,\\"b\\":{"\n}';
+  assert.equal(await page.locator("pre").textContent(), expected);
+});
+
+test("Kubernetes objects show their kind, namespace and name", async (t) => {
+  const type = field(1, field(1, "v1") + field(2, "Pod"));
+  await cluster.put("/registry/pod", `k8s\0${type}${field(2, field(1, field(1, "web-0") + field(3, "shop")))}`);
+  const metadata = { name: "tls", namespace: "edge" };
+  await cluster.put("/registry/crd", JSON.stringify({ apiVersion: "x.io/v1", kind: "Certificate", metadata }));
+  await cluster.put("/registry/secret", "k8s:enc:aescbc:v1:key1:\x01\x02");
+  const page = await open(t, "keys?prefix=/registry/");
+  for (const [name, ...expected] of [
+    ["pod", "Pod", "shop", "web-0", "v1"],
+    ["crd", "Certificate", "edge", "tls", "x.io/v1"],
+    ["secret", "encrypted", "aescbc", "key1"],
+  ]) {
+    await follow(page, name);
+    await region(page, "Kubernetes object").waitFor();
+    assert.deepEqual(await region(page, "Kubernetes object").locator("dd").allTextContents(), expected);
+    await page.goBack();
+  }
+});
+
+test("live changes are bounded, and the watch ends with the view", async (t) => {
+  const page = await open(t, "keys?prefix=/live/&tab=live");
+  await sees(page, "Watching, 0 changes");
+  await cluster.put("/elsewhere", "1");
+  await cluster.putAll(numbered("/live/", 5000));
+  await cluster.etcdctl("del /live/007");
+  await sees(page, "Watching, 5,001 changes");
+  await sees(page.locator("tbody tr").first(), "deleted");
+  assert.equal(await page.locator("tbody tr").count(), 100);
+
+  await press(page, "Pause");
+  await press(page, "Resume");
+  await sees(page, "Watching");
+  const ended = page.waitForEvent("requestfailed", (request) => request.url().endsWith("/watch"));
+  await follow(page, "Browse");
+  await ended;
+});
+
+test("leases are paged, and link to their keys", async (t) => {
+  for (let ID = 1; ID <= 30; ID++) await cluster.call("lease/grant", { ID, TTL: 600 });
+  const ID = "9223372036854775807";
+  await cluster.call("lease/grant", { ID, TTL: 7200 });
+  await cluster.put("/leased", "held", ID);
+  const page = await open(t, "leases");
+  await sees(page, "31 leases, page 1 of 2");
+  await follow(page, "Next");
+  await follow(page, "7fffffffffffffff");
+  await sees(page.locator(".facts"), /^2 h$/);
+  await follow(page, "/leased");
+  await sees(page, "held");
+  await sees(page, "7fffffffffffffff");
+});
+
+test("a key is found and edited with the keyboard alone", async (t) => {
+  await cluster.put("/keyboard/needle", "old");
+  const page = await open(t, "cluster");
+  /** @param {string} text */
+  async function tabTo(text) {
+    for (let step = 0; step < 20; step++) {
+      await page.keyboard.press("Tab");
+      if ((await page.evaluate(() => document.activeElement?.textContent)) === text) return;
+    }
+    assert.fail(`Tab does not reach ${text}`);
+  }
+  await sees(page, "Topology");
+  await page.keyboard.press("/");
+  await page.locator("#search:focus").waitFor();
+  await page.keyboard.type("/needle\n");
+  await sees(page, "/keyboard/needle");
+  await tabTo("/keyboard/needle");
+  await page.keyboard.press("Enter");
+  await page.locator("h1:focus", { hasText: "/keyboard/needle" }).waitFor();
+
+  await tabTo("Edit");
+  await page.keyboard.press("Enter");
+  await page.keyboard.press("Escape");
+  await page.locator("button:focus", { hasText: "Edit" }).waitFor();
+  await page.keyboard.press("Enter");
+  await page.keyboard.type("not/");
+  await page.keyboard.press("Control+Enter");
+  await sees(region(page, "Value"), "not/old");
+});
