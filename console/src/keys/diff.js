@@ -5,51 +5,53 @@ import { h } from "../lib/dom.js";
 import { cut, plural } from "../lib/format.js";
 import { indent, isJson } from "./value.js";
 
-/** Above this product of the line counts, all lines between the first and the last change count as changed. */
-const CELLS_MAX = 4_000_000;
+/** With more removed and added lines than this, all lines count as changed. */
+const EDITS_MAX = 1000;
 const CONTEXT_LINES = 3;
 const LINES_SHOWN_MAX = 1000;
 const LINE_LENGTH_MAX = 2000;
 
 /** @typedef {{ kind: "same" | "removed" | "added", text: string }} Line */
+/** One edit, then the equal lines from `start` to `end` of the old value. */
+/** @typedef {{ previous?: Path, edit: Line[], start: number, end: number }} Path */
 
 /** @param {Line["kind"]} kind @param {string[]} texts @returns {Line[]} */
 const lines = (kind, texts) => texts.map((text) => ({ kind, text }));
 
-/** Aligns on a longest common subsequence. @param {string[]} a @param {string[]} b */
-function align(a, b) {
-  /** @type {Line[]} */
-  const result = [];
-  let [i, j] = [0, 0];
-  if (a.length * b.length <= CELLS_MAX) {
-    const width = b.length + 1;
-    const common = new Uint16Array((a.length + 1) * width);
-    for (let x = a.length - 1; x >= 0; x--) {
-      for (let y = b.length - 1; y >= 0; y--) {
-        const at = x * width + y;
-        common[at] = a[x] === b[y] ? common[at + width + 1] + 1 : Math.max(common[at + width], common[at + 1]);
-      }
-    }
-    while (i < a.length && j < b.length) {
-      const at = i * width + j;
-      if (a[i] === b[j]) {
-        result.push({ kind: "same", text: a[i++] });
-        j++;
-      } else if (common[at + width] >= common[at + 1]) result.push({ kind: "removed", text: a[i++] });
-      else result.push({ kind: "added", text: b[j++] });
+/**
+ * The greedy algorithm of Myers, "An O(ND) Difference Algorithm and Its Variations", section 3.
+ *
+ * @param {string[]} a @param {string[]} b
+ */
+export function compare(a, b) {
+  /** The path that gets furthest on each diagonal `x - y`. @type {Map<number, Path>} */
+  const furthest = new Map();
+  for (let edits = 0; edits <= EDITS_MAX; edits++) {
+    for (let diagonal = -edits; diagonal <= edits; diagonal += 2) {
+      const [left, above] = [furthest.get(diagonal - 1), furthest.get(diagonal + 1)];
+      const isRemoval = left && (!above || left.end >= above.end);
+      const previous = isRemoval ? left : above;
+      const start = isRemoval ? left.end + 1 : (above?.end ?? 0);
+      let end = start;
+      while (end < a.length && a[end] === b[end - diagonal]) end++;
+      const edit = isRemoval
+        ? lines("removed", [a[start - 1]])
+        : above
+          ? lines("added", [b[start - diagonal - 1]])
+          : [];
+      const path = { previous, edit, start, end };
+      if (end >= a.length && end - diagonal >= b.length) return linesOf(path, a);
+      furthest.set(diagonal, path);
     }
   }
-  return result.concat(lines("removed", a.slice(i)), lines("added", b.slice(j)));
+  return lines("removed", a).concat(lines("added", b));
 }
 
-/** @param {string[]} a @param {string[]} b */
-function compare(a, b) {
-  const shorter = Math.min(a.length, b.length);
-  let [head, tail] = [0, 0];
-  while (head < shorter && a[head] === b[head]) head++;
-  while (head + tail < shorter && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
-  const middle = align(a.slice(head, a.length - tail), b.slice(head, b.length - tail));
-  return lines("same", a.slice(0, head)).concat(middle, lines("same", a.slice(a.length - tail)));
+/** @param {Path | undefined} path @param {string[]} a */
+function linesOf(path, a) {
+  const parts = [];
+  for (; path; path = path.previous) parts.push(lines("same", a.slice(path.start, path.end)), path.edit);
+  return parts.reverse().flat();
 }
 
 /** JSON is indented first, unless only its white space differs. @param {Bytes} before @param {Bytes} after */
