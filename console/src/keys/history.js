@@ -124,7 +124,7 @@ export function historyView(key, current, revision, signal) {
   /** @type {Change[] | undefined} */
   let drawn;
   const timer = setInterval(() => {
-    if (drawn !== history.changes && (!current || history.changes.length)) draw("Searching for later changes…");
+    if (drawn !== history.changes && (!current || history.changes.length)) draw("The search continues…");
     drawn = history.changes;
   }, DRAW_MILLISECONDS);
   const timeout = AbortSignal.timeout(SEARCH_MILLISECONDS);

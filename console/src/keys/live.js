@@ -63,9 +63,11 @@ export function liveChanges(prefix, signal) {
     const own = new AbortController();
     [running, status, problem] = [own, "Connecting", undefined];
     draw();
+    // One revision may delete a million keys. Fragments keep each response small.
+    const request = { ...prefixRange(prefix), fragment: true };
     let second = { start: 0, bytes: 0 };
     try {
-      for await (const [response, bytes] of watch(prefixRange(prefix), AbortSignal.any([signal, own.signal]))) {
+      for await (const [response, bytes] of watch(request, AbortSignal.any([signal, own.signal]))) {
         if (own.signal.aborted) return;
         const { events = [], canceled } = response;
         const time = Date.now();
