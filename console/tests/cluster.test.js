@@ -10,7 +10,7 @@ const PUTS_MAX = 20_000;
 
 test("a healthy cluster shows its members, its leader and no findings", async (t) => {
   const page = await open(t, "");
-  await sees(page, "3 of 3 voters available; the quorum is 2. It survives 1 more failure.");
+  await sees(page, "3 of 3 voters available; the quorum is 2, with 1 to spare.");
   await sees(page, "No findings");
   await page.getByRole("img", { name: `${await cluster.leader()}: Leader` }).waitFor();
   assert.equal(await page.locator(".topology .link.replicating").count(), 2);
@@ -51,6 +51,15 @@ test("Activity shows the busiest prefixes at the chosen depth, and the clients",
   }
 });
 
+test("the member ends a watch when its view is left", async (t) => {
+  const activity = await open(t, "activity");
+  const watchers = region(activity, "Members").locator("tbody tr", { hasText: "m1" }).locator("td").last();
+  const page = await open(t, "keys?prefix=/idle/&tab=live");
+  await watchers.filter({ hasText: /^1$/ }).waitFor();
+  await follow(page, "Browse");
+  await watchers.filter({ hasText: /^0$/ }).waitFor();
+});
+
 test("the theme follows the system until it is switched", async (t) => {
   const page = await open(t, "cluster", { colorScheme: "dark" });
   const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
@@ -75,12 +84,12 @@ test("killing the leader shows the election, and its restart shows the catch-up"
   const member = NAMES.find((name) => name !== leader);
   const page = await open(t, "cluster", { member });
   const events = region(page, "Events");
-  await sees(page, "It survives 1 more failure.");
+  await sees(page, "with 1 to spare");
 
   await cluster.kill(leader);
   await sees(events, `${leader} is unreachable`);
   await sees(events, /m\d is elected leader in term \d+/);
-  await sees(page, "It survives no further failure.");
+  await sees(page, "with none to spare");
   await sees(region(page, "Findings"), leader);
   await page.getByRole("img", { name: `${leader}: Unreachable` }).waitFor();
   assert.equal(await page.locator(".topology .link.down").count(), 2);
@@ -88,7 +97,7 @@ test("killing the leader shows the election, and its restart shows the catch-up"
   await cluster.put("/missed", "1", "0", member);
   await cluster.restart();
   await sees(events, `${leader} has caught up`);
-  await sees(page, "It survives 1 more failure.");
+  await sees(page, "with 1 to spare");
 });
 
 test("without a quorum, the Cluster page names the unreachable members and keys can be read", async (t) => {

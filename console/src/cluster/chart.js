@@ -26,8 +26,8 @@ export function chart(title, series, format, smallestTop) {
   const last = monitor.samples.at(-1);
   const end = last?.time ?? 0;
   const age = end - (monitor.samples[0]?.time ?? 0);
-  const minutes = Math.max(1, Math.min(SAMPLES_MAX / 60, Math.ceil(age / MINUTE)));
-  const samples = monitor.samples.filter(({ time }) => end - time <= minutes * MINUTE);
+  const span = Math.max(MINUTE, Math.min(SAMPLES_MAX * 1000, age));
+  const samples = monitor.samples.filter(({ time }) => end - time <= span);
   const fields = Object.values(series);
   const top = roundUp(Math.max(smallestTop, ...samples.flatMap((sample) => fields.map((field) => sample[field]))));
 
@@ -38,7 +38,7 @@ export function chart(title, series, format, smallestTop) {
     runs.at(-1)?.push(sample);
   });
   /** @param {Sample} sample */
-  const x = ({ time }) => (100 - (100 * (end - time)) / (minutes * MINUTE)).toFixed(2);
+  const x = ({ time }) => (100 - (100 * (end - time)) / span).toFixed(2);
   const lines = fields.flatMap((field, index) =>
     runs.map((run) => {
       const points = run.map((sample) => `${x(sample)},${(100 - (100 * sample[field]) / top).toFixed(2)}`).join(" ");
@@ -51,7 +51,7 @@ export function chart(title, series, format, smallestTop) {
   );
   return card(
     title,
-    `${minutes} min`,
+    `${Math.round(span / MINUTE)} min`,
     h("div.legend", legend),
     h(
       "div.chart",

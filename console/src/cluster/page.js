@@ -2,30 +2,38 @@
 
 import { visible } from "../lib/bytes.js";
 import { h, patch } from "../lib/dom.js";
-import { capitalize, clock, count, hexId, latency, number, plural, rate, size } from "../lib/format.js";
+import { clock, count, hexId, latency, number, plural, rate, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { badge, card, copyable, empty, facts, heading, table } from "../lib/widgets.js";
 import { chart } from "./chart.js";
 import { health, largest, monitor, onSurvey, stateOf } from "./monitor.js";
 import { topology } from "./topology.js";
 
+/** A text of the diagnosis, in which backticks enclose code. A member's name keeps its case. @param {string} text */
+function prose(text) {
+  const isName = monitor.survey?.members.some(({ name }) => text.startsWith(name));
+  const capitalized = isName ? text : text.replace(/^[a-z](?=[a-z]*[ ;,])/, (letter) => letter.toUpperCase());
+  return visible(capitalized)
+    .split("`")
+    .map((part, index) => (index % 2 ? h("code", part) : part));
+}
+
 /** @param {Survey} survey */
 function headline(survey) {
   const { summary = "", leader, voters, quorum = 0, available = 0, spare } = survey.diagnosis;
   const { tone } = health();
-  const margin = spare ? `It survives ${plural(spare, "more failure")}.` : "It survives no further failure.";
   return h(
     `section.card.headline.${tone}`,
     { "aria-label": "Health" },
     icon(tone),
     h(
       "div.summary",
-      h("h2", { "aria-live": "polite" }, monitor.error ? "The state is unknown" : capitalize(visible(summary))),
+      h("h2", { "aria-live": "polite" }, monitor.error ? "The state is unknown" : prose(summary)),
       h(
         "p.muted",
         monitor.error ? `At ${clock(monitor.time)}: ` : "",
-        `${available} of ${plural(voters, "voter")} available; the quorum is ${quorum}. `,
-        available >= quorum ? margin : "The cluster accepts no writes.",
+        `${available} of ${plural(voters, "voter")} available; the quorum is ${quorum}`,
+        available >= quorum ? `, with ${spare || "none"} to spare.` : ", so the cluster accepts no writes.",
       ),
     ),
     facts({
@@ -43,9 +51,9 @@ function findingItem({ code, severity, summary, evidence, advice, command }) {
   return h(
     "li",
     { "data-code": code },
-    h("div.row", badge(tone, (severity ?? "note").toLowerCase()), h("strong", capitalize(visible(summary)))),
-    evidence && h("p.muted", capitalize(visible(evidence))),
-    advice && h("p", capitalize(visible(advice))),
+    h("div.row", badge(tone, (severity ?? "note").toLowerCase()), h("strong", prose(summary))),
+    evidence && h("p.muted", prose(`${evidence}.`)),
+    advice && h("p", prose(`${advice}.`)),
     command && copyable(visible(command)),
   );
 }
@@ -72,14 +80,14 @@ function eventsCard() {
 /** The name and the state of a member, as two cells. @param {Member} member */
 export function memberCells(member) {
   const { tone, label } = stateOf(member);
-  return [h("strong", visible(member.name)), badge(tone, label)];
+  return [h("strong", visible(member.name)), h("span", { title: member.error }, badge(tone, label))];
 }
 
 /** @param {Member} member */
 function memberRow(member) {
-  const { id, observation: seen, client_urls = [], lag, error = "" } = member;
+  const { id, observation: seen, client_urls = [], lag } = member;
   const known = [...memberCells(member), h("code", hexId(id)), h("code", visible(client_urls.join(", ")))];
-  if (!seen) return [...known, h("span.muted", visible(error)), "–", "–", "–"];
+  if (!seen) return [...known, "–", "–", "–", "–"];
   const quota = number(seen.quota_bytes) > 0 && h("span.muted", ` of ${size(seen.quota_bytes)}`);
   const version = visible(`${seen.program ?? ""} ${seen.version ?? ""}`);
   return [...known, version, count(seen.applied), count(lag), [size(seen.size_bytes), quota]];
@@ -99,7 +107,7 @@ export async function clusterPage({ root, signal }) {
         h(
           "div.charts",
           chart("Requests per second", { reads: "reads", writes: "writes" }, rate, 10),
-          chart("Latency, 99th percentile", { request: "request", "disk sync": "sync" }, latency, 0.001),
+          chart("Latency, 99th percentile", { request: "request", sync: "sync" }, latency, 0.001),
           chart("Watch events per second", { events: "events" }, rate, 10),
           chart("Database size", { total: "size", "in use": "used" }, size, 1000),
         ),

@@ -7,6 +7,9 @@ import { stateOf } from "./monitor.js";
 
 const WIDTH = 400;
 const RADIUS = 30;
+const LINE_HEIGHT = 16;
+/** A longer name does not fit the circle, and gets a line beside it. */
+const NAME_LENGTH_MAX = 6;
 
 /** @typedef {{ member: Member, x: number, y: number, isLabelAbove: boolean }} Place */
 
@@ -30,9 +33,14 @@ function node({ member, x, y, isLabelAbove }) {
   const { tone, label } = stateOf(member);
   const name = visible(member.name);
   const { observation, lag, error } = member;
-  const top = isLabelAbove ? -RADIUS - 30 : RADIUS + 23;
-  // A name that does not fit the circle goes into the label.
-  const isShort = name.length <= 6;
+  const isShort = name.length <= NAME_LENGTH_MAX;
+  const lines = [
+    !isShort && svg("text.full-name", cut(name, 18)),
+    svg("text.label", label),
+    observation && svg("text.detail", `term ${count(observation.term)} · lag ${count(lag)}`),
+  ].filter((line) => line instanceof Element);
+  const top = isLabelAbove ? -RADIUS + 2 - lines.length * LINE_HEIGHT : RADIUS + 23;
+  for (const [index, line] of lines.entries()) line.setAttribute("y", `${top + index * LINE_HEIGHT}`);
   return svg(
     `g.node.${tone}`,
     { transform: `translate(${x} ${y})` },
@@ -40,26 +48,26 @@ function node({ member, x, y, isLabelAbove }) {
     svg("circle.halo", { r: RADIUS + 6 }),
     svg("circle.disc", { r: RADIUS }),
     svg("text.initials", { y: 5 }, isShort ? name : `…${name.slice(-4)}`),
-    svg("text.label", { y: top }, isShort ? label : `${cut(name, 14)} · ${label}`),
-    svg("text.detail", { y: top + 16 }, observation && `term ${count(observation.term)} · lag ${count(lag)}`),
+    lines,
   );
 }
 
 /** @param {Member[]} members */
 export function topology(members) {
   const isLarge = members.length > 3;
-  const [width, height] = isLarge ? [WIDTH * 1.3, 410] : [WIDTH, 300];
+  const [width, span] = isLarge ? [WIDTH * 1.3, 270] : [WIDTH, 140];
+  const margin = members.some(({ name }) => name.length > NAME_LENGTH_MAX) ? 80 + LINE_HEIGHT : 80;
   const angles = members.map((_, index) => (2 * Math.PI * index) / members.length);
   const lowest = Math.max(...angles.map((angle) => 1 - Math.cos(angle)));
   const places = members.map((member, index) => {
     const depth = lowest ? (1 - Math.cos(angles[index])) / lowest : 0.5;
     const x = width / 2 + Math.sin(angles[index]) * width * (isLarge ? 0.35 : 0.3);
-    return { member, x, y: 80 + depth * (height - 160), isLabelAbove: depth < 0.3 };
+    return { member, x, y: margin + depth * span, isLabelAbove: depth < 0.3 };
   });
   const description = members.map((member) => `${visible(member.name)}: ${stateOf(member).label}`).join(", ");
   return svg(
     "svg.topology",
-    { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": description },
+    { viewBox: `0 0 ${width} ${span + 2 * margin}`, role: "img", "aria-label": description },
     places.flatMap((a, index) => places.slice(index + 1).map((b) => line(a, b))),
     places.map(node),
   );

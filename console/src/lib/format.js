@@ -51,6 +51,3 @@ export const hexId = (id) => BigInt.asUintN(64, BigInt(id)).toString(16);
 
 /** @param {string} text @param {number} length */
 export const cut = (text, length) => (text.length > length ? `${text.slice(0, length)}…` : text);
-
-/** @param {string} text */
-export const capitalize = (text) => (/^[a-z]+[ :;,]/.test(text) ? text[0].toUpperCase() + text.slice(1) : text);
