@@ -27,7 +27,8 @@ const KEYS_PER_ROW = 3;
 const POLL_MILLISECONDS = 3000;
 
 /** @param {Int64} id */
-export const leaseAnchor = (id) => h("a", { href: link("leases", { id: hexId(id) }) }, h("code", hexId(id)));
+export const leaseAnchor = (id) =>
+  h("a", { href: link("leases", { id: hexId(id) }) }, h("code", hexId(id).padStart(16, "0")));
 
 /** @param {Base64} key */
 const keyAnchor = (key) => h("div", h("a", { href: keyLink(decode(key)) }, keyName(decode(key))));

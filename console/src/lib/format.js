@@ -46,7 +46,7 @@ export function duration(value) {
 /** The local time of day. @param {number} milliseconds Since 1970. */
 export const clock = (milliseconds) => new Date(milliseconds).toLocaleTimeString("en-GB");
 
-/** The id of a member or a lease, as etcdctl shows it. @param {Int64} id */
+/** In hexadecimal, as etcdctl shows ids. @param {Int64} id */
 export const hexId = (id) => BigInt.asUintN(64, BigInt(id)).toString(16);
 
 /** @param {string} text @param {number} length */
