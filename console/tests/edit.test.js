@@ -102,6 +102,8 @@ test("a deleted key is found by its name and restored", async (t) => {
   await page.getByRole("searchbox").fill("key");
   await page.keyboard.press("Enter");
   await follow(page, "history of /lost/key");
+  await page.getByRole("button", { name: "Restore the deleted value" }).waitFor();
+  await page.getByText(/The search (continues|ended)/).waitFor({ state: "detached", timeout: 20_000 });
   await press(page, "Restore the deleted value");
   await confirm(page, "Revert");
   assert.equal((await cluster.get("/lost/key"))?.text, "precious");

@@ -37,8 +37,7 @@ async function firstRevision(kv, signal) {
 }
 
 /**
- * Fills `history`, and returns when it is complete: at the current version, or at the answer to the progress request.
- * A member drops that request while the watch is behind, so the search for a deleted key may run until it is aborted.
+ * Fills `history`, and returns when it is complete: at the current version, or at a report of progress.
  *
  * @param {History} history @param {Base64} key @param {KeyValue | undefined} current @param {AbortSignal} signal
  */

@@ -74,7 +74,8 @@ export function liveChanges(prefix, signal) {
         const latest = events.slice(-ROWS_MAX).map((event) => ({ ...event, time }));
         changes = latest.reverse().concat(changes).slice(0, ROWS_MAX);
         total += events.length;
-        [status, isDirty] = ["Watching", true];
+        isDirty ||= events.length > 0 || status !== "Watching";
+        status = "Watching";
         if (time - second.start >= 1000) second = { start: time, bytes: 0 };
         second.bytes += bytes;
         if (canceled || second.bytes > BYTES_PER_SECOND_MAX) {

@@ -70,6 +70,7 @@ export async function call(path, request, signal, seconds = TIMEOUT_SECONDS) {
 
 /**
  * Yields the responses of one watch, each with its length in bytes. Leaving the loop closes the connection.
+ * Once the watch has caught up, the member reports its progress several times a second, without events.
  * It throws when the watch ends for any reason but a compaction.
  *
  * @param {object} request A WatchCreateRequest.
@@ -77,8 +78,7 @@ export async function call(path, request, signal, seconds = TIMEOUT_SECONDS) {
  * @returns {AsyncGenerator<[WatchResponse, number]>}
  */
 export async function* watch(request, signal) {
-  const body = JSON.stringify({ create_request: request }) + JSON.stringify({ progress_request: {} });
-  const response = await post("watch", body, signal, {});
+  const response = await post("watch", JSON.stringify({ create_request: request }), signal, {});
   const reader = /** @type {ReadableStream} */ (response.body).pipeThrough(new TextDecoderStream()).getReader();
   let partial = "";
   try {

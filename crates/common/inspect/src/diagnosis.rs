@@ -119,9 +119,11 @@ fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool) ->
 mod tests {
     use super::*;
 
-    /// Each member is `None` if it does not answer, or its leader, its term and the members that it is connected to.
-    fn judged(answers: [Option<(u64, u64, &[u64])>; 3]) -> (String, Vec<String>) {
-        let member = |(id, answer): (u64, Option<(u64, u64, &[u64])>)| MemberSurvey {
+    /// A member's leader, its term and the members that it is connected to. `None` if it does not answer.
+    type Answer = Option<(u64, u64, &'static [u64])>;
+
+    fn judged(answers: [Answer; 3]) -> (String, Vec<String>) {
+        let member = |(id, answer): (u64, Answer)| MemberSurvey {
             id,
             name: format!("m{id}"),
             error: if answer.is_none() { "timed out".to_owned() } else { String::new() },

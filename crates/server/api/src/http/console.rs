@@ -4,6 +4,7 @@
 //! causes a request, so the origin of each request is checked.
 
 use bytes::Bytes;
+use futures_util::{StreamExt, stream};
 use gateway::Gateway;
 use grpc::HttpBody;
 use http::header::{
@@ -12,10 +13,16 @@ use http::header::{
 };
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, BodyStream, StreamBody};
+use hyper::body::Frame;
 use net::page::{error, full_body, method_not_allowed, not_found, redirect};
+use std::time::Duration;
 
 const ROOT: &str = "/console";
-const API: &str = "/console/api";
+/// The paths of the gateway follow this.
+pub(crate) const API: &str = "/console/api";
+/// How often a watch is asked for its progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Names relative to `console/src`, and contents.
 static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console.rs"));
@@ -50,11 +57,22 @@ pub(super) async fn answer(gateway: &Gateway, mut head: Parts, body: HttpBody) -
         Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refusal().map(full_body),
         Some(uri) => {
             head.uri = uri;
+            let body = if head.uri == "/v3/watch" { with_progress_requests(body) } else { body };
             gateway.answer(Request::from_parts(head, body)).await
         }
     };
     response.headers_mut().extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
     response
+}
+
+/// Appends requests for the progress, without end. Their answer tells the page that it has the whole history. A member
+/// drops them while the watch is behind, and a browser cannot add to a request that it has sent.
+fn with_progress_requests(body: HttpBody) -> HttpBody {
+    let requests = stream::repeat(()).then(async |()| {
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
+        Ok(Frame::data(Bytes::from_static(br#"{"progress_request":{}}"#)))
+    });
+    StreamBody::new(BodyStream::new(body).chain(requests)).boxed_unsync()
 }
 
 fn file(head: &Parts) -> Response<Bytes> {

@@ -4,7 +4,7 @@
 //! HTTP/1 requests and HTTP/2 requests that are not gRPC get the same responses. The pages read no body and change no
 //! state.
 
-mod console;
+pub(crate) mod console;
 mod cors;
 mod debug;
 mod health;

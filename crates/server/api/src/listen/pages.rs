@@ -1,7 +1,7 @@
 //! Serves an HTTP connection that is not gRPC.
 
 use crate::client::Client;
-use crate::http::{Listener, Site};
+use crate::http::{Listener, Site, console};
 use ::http::Request;
 use bytes::Bytes;
 use grpc::{HEAD_BYTES_MAX, Limits};
@@ -46,7 +46,8 @@ pub(super) async fn serve(
     let answer = service_fn(|request: Request<Incoming>| {
         // As in etcd, a half-close cancels a call of the gateway. This includes the paths below `/v3beta/`.
         let may_wait = handle.settings().enable_v2 && v2::may_wait(request.uri());
-        half_close.allow(!may_wait && !request.uri().path().starts_with("/v3"));
+        let is_call = ["/v3", console::API].iter().any(|prefix| request.uri().path().starts_with(prefix));
+        half_close.allow(!may_wait && !is_call);
         let site = site.clone();
         async move {
             let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
