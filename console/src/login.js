@@ -16,7 +16,7 @@ async function logIn(credentials) {
     token.set((await call("auth/authenticate", credentials, undefined, LOGIN_SECONDS)).token);
     pending = undefined;
   } catch (error) {
-    if (!isUnavailable(error)) throw error;
+    if (!isUnavailable(error) && !/not supported for learner/.test(String(error))) throw error;
     token.clear();
     await call("inspect/survey", { local: true, ...credentials });
     pending = credentials;

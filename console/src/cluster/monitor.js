@@ -132,11 +132,11 @@ export function recordFailure(error) {
 }
 
 /** How a member's state is shown. @param {Member} member @returns {{ tone: Tone, label: string }} */
-export function stateOf({ id, state }) {
+export function stateOf({ id, state, error }) {
   if (!state) return { tone: "bad", label: "Unreachable" };
   if (state === "LEADER") return { tone: "info", label: "Leader" };
   if (state === "NO_LEADER") return { tone: "warn", label: "No leader" };
-  if (state === "CONNECTED") return { tone: "warn", label: "No answer" };
+  if (state === "CONNECTED") return error ? { tone: "warn", label: "No answer" } : { tone: "good", label: "Connected" };
   if (monitor.behind.has(id)) return { tone: "warn", label: "Catching up" };
   return { tone: "good", label: state === "LEARNER" ? "Learner" : "Follower" };
 }

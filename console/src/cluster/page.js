@@ -33,7 +33,7 @@ function headline(survey) {
         "p.muted",
         monitor.error ? `At ${clock(monitor.time)}: ` : "",
         `${available} of ${plural(voters, "voter")} available; the quorum is ${quorum}`,
-        available >= quorum ? `, with ${spare || "none"} to spare.` : ", so the cluster accepts no writes.",
+        available >= quorum ? `, with ${spare || "none"} to spare.` : ". This member reaches too few to accept writes.",
       ),
     ),
     facts({

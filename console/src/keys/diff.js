@@ -9,6 +9,7 @@ import { indent, isJson } from "./value.js";
 const EDITS_MAX = 1000;
 const CONTEXT_LINES = 3;
 const LINES_SHOWN_MAX = 1000;
+const CONTEXT_CHARACTERS = 40;
 const LINE_LENGTH_MAX = 2000;
 
 /** @typedef {{ kind: "same" | "removed" | "added", text: string }} Line */
@@ -54,6 +55,15 @@ function linesOf(path, a) {
   return parts.reverse().flat();
 }
 
+/** Drops the beginning that a long line shares with one of the other side. @param {string} text @param {string[]} others */
+function fromDifference(text, others) {
+  const other = others.find((line) => line.startsWith(text.slice(0, LINE_LENGTH_MAX / 2)));
+  if (other === undefined || other === text) return text;
+  let same = 0;
+  while (text[same] === other[same]) same++;
+  return `…${text.slice(same - CONTEXT_CHARACTERS)}`;
+}
+
 /** JSON is indented first, unless only its white space differs. @param {Bytes} before @param {Bytes} after */
 export function diffView(before, after) {
   if (before === after) return h("p.diff.gap", before ? "The value is unchanged." : "The value is empty.");
@@ -73,7 +83,12 @@ export function diffView(before, after) {
     if (around.every(({ kind }) => kind === "same")) continue;
     const { kind, text } = all[index];
     if (index > next) rows.push(gap(index - next));
-    rows.push(h({ same: "div", removed: "del", added: "ins" }[kind], cut(text, LINE_LENGTH_MAX)));
+    rows.push(
+      h(
+        { same: "div", removed: "del", added: "ins" }[kind],
+        cut(text.length > LINE_LENGTH_MAX ? fromDifference(text, kind === "added" ? a : b) : text, LINE_LENGTH_MAX),
+      ),
+    );
     next = index + 1;
   }
   return h("div.diff", { tabindex: 0 }, rows, gap(all.length - next));

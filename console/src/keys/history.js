@@ -86,7 +86,9 @@ function details(changes, change, current, signal) {
       : target && badge("", "current");
   const title = `Revision ${count(kv.mod_revision)}`;
   if (!target) return card(title, "", empty("clock", "The deleted value is no longer known"));
-  return card(title, action, diffView(decode(before?.kv.value), decode(kv.value)));
+  const isUnknown = !before && kv.version !== "1";
+  const note = isUnknown && h("footer.muted", "The value before this one is not known.");
+  return card(title, action, diffView(decode(before?.kv.value), decode(kv.value)), note);
 }
 
 /**

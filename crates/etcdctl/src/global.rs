@@ -108,6 +108,10 @@ pub struct Session {
     pub client: Client,
     /// Those of the client.
     pub credentials: Option<Credentials>,
+    /// Whether an endpoint uses TLS.
+    pub uses_tls: bool,
+    /// The task that logs failing endpoints while the command waits.
+    pub reporter: tokio::task::AbortHandle,
     /// The output options.
     pub style: Style,
     /// How long a short command may take.
@@ -176,9 +180,13 @@ impl Session {
             error => Failure::from(error).exiting(Exit::BadConnection),
         };
         let credentials = config.credentials.clone();
+        let is_secure =
+            |endpoint: &String| is_tls_url(endpoint) || (config.tls.is_some() && !endpoint.starts_with("http://"));
+        let uses_tls = config.endpoints.iter().any(is_secure);
         let client = Client::new(config).map_err(bad_connection)?;
-        tokio::spawn(log_failing_endpoints(client.clone(), command_timeout));
-        let session = Self { client, credentials, style, command_timeout, dial_timeout, environment };
+        let reporter = tokio::spawn(log_failing_endpoints(client.clone(), command_timeout)).abort_handle();
+        let session =
+            Self { client, credentials, uses_tls, reporter, style, command_timeout, dial_timeout, environment };
         OPENED.get_or_init(|| session.clone());
         Ok(session)
     }
@@ -213,6 +221,11 @@ impl Session {
         let values = Values { matches, environment };
         values.is_on(flag)
     }
+}
+
+/// Whether the scheme of a URL asks for TLS.
+pub fn is_tls_url(url: &str) -> bool {
+    url.starts_with("https:") || url.starts_with("unixs:")
 }
 
 /// Periodically logs failing endpoints, so that a command without a timeout does not hang silently. Unreachable

@@ -2,6 +2,7 @@
 //!
 //! Quorate answers with the RPC `Survey`. For etcd, the same observation is built from its status and its metrics. A
 //! login needs a quorum, so without one Quorate gets the password, and of etcd only the metrics are known.
+//! Members choose their own URLs, so credentials go there only on request, and never from TLS to plain text.
 
 mod probe;
 
@@ -15,7 +16,7 @@ use proto::quoratepb::{Diagnosis, MemberSurvey, SurveyRequest};
 
 use self::probe::{Answer, probe};
 use crate::fail::{Exit, Failure, Result};
-use crate::global::Session;
+use crate::global::{Session, is_tls_url};
 
 /// Surveys a cluster, once or repeatedly.
 pub struct Surveyor {
@@ -25,6 +26,9 @@ pub struct Surveyor {
     with_password: Option<Client>,
     /// It has the password until then.
     request: SurveyRequest,
+    /// Whether URLs other than the given endpoints get the credentials, and whether they need TLS for that.
+    trusts_members: bool,
+    needs_tls: bool,
     /// The limit of each step.
     timeout: Duration,
     /// The client at which each member has last answered.
@@ -47,7 +51,18 @@ impl Surveyor {
             client = client.without_credentials()?;
         }
         let (clients, members, endpoints) = Default::default();
-        Ok(Surveyor { client, with_password, request, timeout, clients, members, endpoints })
+        let (trusts_members, needs_tls) = (false, session.uses_tls);
+        Ok(Surveyor { client, with_password, request, trusts_members, needs_tls, timeout, clients, members, endpoints })
+    }
+
+    /// Also sends the credentials to the URLs that the members advertise.
+    pub fn trusting_members(self) -> Surveyor {
+        Surveyor { trusts_members: true, ..self }
+    }
+
+    fn is_trusted(&self, url: &str) -> bool {
+        self.client.endpoints().iter().any(|given| given == url)
+            || (self.trusts_members && (!self.needs_tls || is_tls_url(url)))
     }
 
     /// One step: logs in if there is a password and no token yet. Fails only if a member refuses the password.
@@ -57,9 +72,7 @@ impl Surveyor {
             Ok(()) => {
                 self.client = self.with_password.take().expect("it was there");
                 self.request = SurveyRequest { local: true, ..SurveyRequest::default() };
-                for client in self.clients.values_mut() {
-                    *client = self.client.to_members(client.endpoints())?;
-                }
+                self.clients.clear();
                 Ok(())
             }
             Err(error) if probe::is_wrong_password(&error) => Err(Failure::from(error).exiting(Exit::BadConnection)),
@@ -92,10 +105,10 @@ impl Surveyor {
         }
         let Some(first) = answers.first() else {
             let text = "no member answers at the endpoints. Name running members with --endpoints. A member that was \
-                        restarted serves clients only once it has a quorum";
+                        restarted serves clients only once it has a quorum; until then, name its --listen-metrics-urls";
             return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });
         };
-        // Endpoints of other clusters are left out.
+        // Endpoints of other clusters are skipped.
         let same = answers.iter().filter(|answer| answer.cluster_id == first.cluster_id);
         self.members = newest_list(same).unwrap_or_else(|| {
             let ids = first.observation.links.keys().chain([&first.observation.id]);
@@ -146,7 +159,7 @@ impl Surveyor {
         };
         let ask_at = async |url: &String| {
             let answer = match known {
-                Some(client) => probe(client, &self.request, self.timeout).await.map(|answer| (client.clone(), answer)),
+                Some(client) => self.probe(client.clone()).await,
                 None => self.ask_at(url).await,
             };
             match answer {
@@ -161,8 +174,14 @@ impl Surveyor {
     }
 
     async fn ask_at(&self, url: &str) -> client::Result<(Client, Answer)> {
-        let client = self.client.to_members([url])?;
-        let answer = probe(&client, &self.request, self.timeout).await?;
+        let client = if self.is_trusted(url) { &self.client } else { &self.client.without_credentials()? };
+        self.probe(client.to_members([url])?).await
+    }
+
+    async fn probe(&self, client: Client) -> client::Result<(Client, Answer)> {
+        let anonymous = SurveyRequest { local: true, ..SurveyRequest::default() };
+        let request = if self.is_trusted(&client.endpoints()[0]) { &self.request } else { &anonymous };
+        let answer = probe(&client, request, self.timeout).await?;
         Ok((client, answer))
     }
 }

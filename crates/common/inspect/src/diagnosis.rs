@@ -38,9 +38,11 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
     let voters = || members.iter().filter(|member| !member.is_learner);
     let quorum = voters().count() / 2 + 1;
     let running = voters().filter(|member| member.state() != State::Unreachable).count();
+    // Without the member list, learners cannot be told from voters.
+    let has_list = members.iter().any(|member| !member.peer_urls.is_empty());
     // Without its leader's id, which only the status has, a follower still shows that there is one.
-    let has_leader =
-        running >= quorum && members.iter().any(|it| matches!(it.state(), State::Leader | State::Follower));
+    let has_leader = (running >= quorum || !has_list)
+        && members.iter().any(|it| matches!(it.state(), State::Leader | State::Follower));
     let cut_off = if has_leader { voters().filter(|member| member.state() == State::NoLeader).count() } else { 0 };
     let leader = members.iter().find(|member| has_leader && member.state() == State::Leader);
     let mut diagnosis = Diagnosis {
@@ -48,11 +50,12 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
         voters: voters().count() as u32,
         quorum: quorum as u32,
         available: (running - cut_off) as u32,
-        spare: if has_leader { (running - cut_off).saturating_sub(quorum) as u32 } else { 0 },
+        spare: if has_leader && has_list { (running - cut_off).saturating_sub(quorum) as u32 } else { 0 },
         ..Diagnosis::default()
     };
-    diagnosis.summary = summary(members, &diagnosis, has_leader);
-    diagnosis.findings = findings::all(&findings::Cluster { members, previous, diagnosis: &diagnosis, has_leader });
+    diagnosis.summary = summary(members, &diagnosis, has_leader, has_list);
+    diagnosis.findings =
+        findings::all(&findings::Cluster { members, previous, diagnosis: &diagnosis, has_leader, has_list });
     diagnosis.findings.sort_by_key(|finding| Reverse(finding.severity));
     diagnosis
 }
@@ -96,7 +99,7 @@ fn state(member: &MemberSurvey, members: &[MemberSurvey], previous: &[MemberSurv
     }
 }
 
-fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool) -> String {
+fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool, has_list: bool) -> String {
     let is_silent = |member: &&MemberSurvey| member.state() == State::Unreachable || !member.error.is_empty();
     let silent: Vec<&str> = members.iter().filter(is_silent).map(|member| member.name.as_str()).collect();
     let mut parts = vec![match diagnosis.leader.as_str() {
@@ -108,7 +111,7 @@ fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool) ->
         parts.push(format!("{} {} unreachable", list(&silent), if silent.len() == 1 { "is" } else { "are" }));
     }
     match diagnosis.spare {
-        _ if !has_leader => {}
+        _ if !has_leader || !has_list => {}
         0 => parts.push("the next failure stops the cluster".to_owned()),
         spare => parts.push(format!("the cluster survives {}", count(spare.into(), "more failure"))),
     }
@@ -126,6 +129,8 @@ mod tests {
         let member = |(id, answer): (u64, Answer)| MemberSurvey {
             id,
             name: format!("m{id}"),
+            peer_urls: vec!["http://peer:1".to_owned()],
+            client_urls: vec!["http://client:1".to_owned()],
             error: if answer.is_none() { "timed out".to_owned() } else { String::new() },
             observation: answer.map(|(leader, term, connected)| Observation {
                 id,

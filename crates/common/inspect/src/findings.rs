@@ -16,6 +16,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         availability::links,
         availability::even_size,
         availability::lag,
+        availability::stalled_writes,
         availability::leader_changes,
         space::alarms,
         space::quota,

@@ -73,6 +73,7 @@ fn read_state(observation: &mut Observation, sample: &Sample<'_>) {
         "etcd_server_is_leader" => observation.is_leader = value > 0.0,
         "etcd_server_proposals_committed_total" => observation.committed = value as u64,
         "etcd_server_proposals_applied_total" => observation.applied = value as u64,
+        "etcd_server_proposals_pending" => observation.pending = value as u64,
         "etcd_debugging_mvcc_current_revision" => observation.revision = value as i64,
         "etcd_debugging_mvcc_compact_revision" => observation.compacted = (value as i64).max(0),
         "etcd_debugging_mvcc_db_compaction_last" => observation.compacted_at = value,

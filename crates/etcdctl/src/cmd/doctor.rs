@@ -16,7 +16,7 @@ use crate::spec::CommandSpec;
 use crate::surveyor::Surveyor;
 
 /// Each of the four steps may take this share of `--command-timeout`.
-pub const TIMEOUT_SHARE: u32 = 5;
+const TIMEOUT_SHARE: u32 = 5;
 /// The time between the two surveys, which shows lag and rates.
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -57,7 +57,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 /// Logs in if that is possible, and finds the members.
 pub async fn begin(session: &Session) -> Result<Surveyor> {
-    let mut surveyor = Surveyor::new(session, session.command_timeout / TIMEOUT_SHARE)?;
+    let mut surveyor = Surveyor::new(session, session.command_timeout / TIMEOUT_SHARE)?.trusting_members();
     surveyor.log_in().await?;
     surveyor.discover().await?;
     for (endpoint, _) in surveyor.endpoints.iter().filter(|(_, id)| surveyor.members.iter().all(|it| it.id != *id)) {

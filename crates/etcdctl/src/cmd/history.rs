@@ -114,9 +114,13 @@ pub async fn read(session: &Session, key: Bytes, limit: usize) -> Result<History
     let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision);
     let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
     let mut history = History { versions: VecDeque::new(), omitted: 0, revision, compacted: 0 };
-    let watch =
-        |start_revision| client.watch(WatchCreateRequest { key: key.clone(), start_revision, ..Default::default() });
-    let mut watcher = watch(1);
+    let watch = async |start_revision| {
+        let opened = client.watch_stream(WatchCreateRequest { key: key.clone(), start_revision, ..Default::default() });
+        timeout(session.command_timeout, opened)
+            .await
+            .unwrap_or_else(|_| Err(client::Error::Deadline { troubles: client.troubles() }))
+    };
+    let mut watcher = watch(1).await?;
     let mut silent = Duration::ZERO;
     while history.versions.front().map_or(0, |kv| kv.mod_revision).max(history.compacted) < last {
         let Ok(response) = timeout(silence, watcher.next()).await else {
@@ -136,10 +140,11 @@ pub async fn read(session: &Session, key: Bytes, limit: usize) -> Result<History
             let revision = response.compact_revision;
             let oldest = client.range(RangeRequest { key: key.clone(), revision, ..Default::default() }).await?;
             history = History { versions: oldest.kvs.into(), omitted: 0, compacted: revision, ..history };
-            watcher = watch(revision + 1);
+            watcher = watch(revision + 1).await?;
         } else if let Some(error) = Watcher::cancellation(&response) {
             return Err(error.into());
         } else if response.events.is_empty()
+            && !response.created
             && current.kvs.is_empty()
             && response.header.unwrap_or_default().revision >= last
         {

@@ -1,9 +1,9 @@
-//! Reads a range of any size at one revision, in pages of bounded size.
+//! Reads a range of any size at one revision, in pages.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use client::Client;
+use client::{Client, Code};
 use prost::Message;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
@@ -13,7 +13,7 @@ use crate::fail::{Exit, Failure, Result};
 /// The number of keys in a page grows from the first to the largest, as long as a page has about this many bytes. etcd
 /// counts the rest of the range for each page, so small pages take quadratic time.
 const KEYS_FIRST: i64 = 32;
-const KEYS_MAX: i64 = 50_000;
+const KEYS_MAX: i64 = 10_000;
 const PAGE_BYTES: i64 = 16 << 20;
 
 /// The keys of a range, in order.
@@ -40,9 +40,20 @@ impl Pages {
     /// The next key, which stays the next.
     pub async fn peek(&mut self) -> Result<Option<&KeyValue>> {
         if self.page.is_empty()
-            && let Some(request) = self.next.take()
+            && let Some(mut request) = self.next.take()
         {
-            let response = self.client.range(request.clone()).await.map_err(|error| explained(error, self.revision))?;
+            let response = loop {
+                match self.client.range(request.clone()).await {
+                    // The values may be far larger than those of the previous page.
+                    Err(error)
+                        if request.limit > KEYS_FIRST
+                            && matches!(error.code(), Some(Code::DeadlineExceeded | Code::ResourceExhausted)) =>
+                    {
+                        request.limit = KEYS_FIRST;
+                    }
+                    response => break response.map_err(|error| explained(error, self.revision))?,
+                }
+            };
             if self.revision == 0 {
                 self.revision = response.header.unwrap_or_default().revision;
             }

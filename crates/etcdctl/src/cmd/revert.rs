@@ -43,7 +43,7 @@ Shows the changes, asks for confirmation, and writes the old values as new versi
 It stops if a key has changed since the preview. Up to 128 keys and 1 MiB change atomically. After an interruption, the
 same command with --rev does the rest.
 
-A key gets its old lease. If that has ended, a single key is restored without one, and a key below a prefix is skipped.
+A key gets its old lease. If that has ended, a single key keeps its current one, and a key below a prefix is skipped.
 ",
     ..CommandSpec::new("revert [options] <key>", "Puts back an old or deleted key or prefix")
         .flags(&[REV, PREFIX, DELETE_NEW, DRY_RUN, YES])
@@ -132,8 +132,11 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
             has_ended.extend([(old.lease, lease.ttl < 0)]);
         }
         if has_ended[&old.lease] {
+            old.lease = change.before.as_ref().map_or(0, |current| current.lease);
+            if change.before.as_ref().is_some_and(|current| current.value == old.value) {
+                continue;
+            }
             plan.expired += 1;
-            old.lease = 0;
             if is_prefix {
                 continue;
             }
@@ -160,7 +163,7 @@ fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
     match plan.expired {
         0 => {}
         keys if is_prefix => text += &format!("Skipped: {} whose lease has ended.\n", count(keys, "key")),
-        _ => text += "Its lease has ended. It is restored without one, and will not expire.\n",
+        _ => text += "Its old lease has ended. It keeps its current one; without that, it will not expire.\n",
     }
     text
 }

@@ -10,7 +10,7 @@ use super::{Answer, rows};
 use crate::fail::Result;
 use crate::out;
 
-/// The last column keeps this many characters, even if the line wraps.
+/// The last column is not cut to fewer characters.
 const LAST_COLUMN_MIN: usize = 20;
 
 /// The answer as a table.
@@ -58,20 +58,23 @@ fn draw_within(table: &rows::Table, width: Option<usize>) -> String {
 }
 
 /// Aligned columns without borders. The first column is aligned left if `has_names`, the last always, and the others
-/// right. On a terminal, the last is cut to fit.
+/// right. On a terminal, the last is cut to fit. If that is not enough, the table is drawn and turned.
 pub fn columns(table: rows::Table, has_names: bool) -> String {
     let titles = table.titles.iter().map(|title| title.to_uppercase()).collect();
-    let lines: Vec<Vec<String>> = [titles].into_iter().chain(table.rows).collect();
+    let lines: Vec<Vec<String>> = [titles].into_iter().chain(table.rows.iter().cloned()).collect();
     let widest = |at: usize| lines.iter().map(|line| line[at].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..table.titles.len() - 1).map(widest).collect();
     let terminal = out::width(std::io::stdout()).unwrap_or(usize::MAX);
+    if widths.iter().map(|width| width + 2).sum::<usize>() + widest(widths.len()).min(LAST_COLUMN_MIN) > terminal {
+        return draw(table);
+    }
     let format_line = |line: &Vec<String>| {
         let cell = |(at, (cell, &width)): (usize, (&String, &usize))| {
             let padding = " ".repeat(width - cell.chars().count());
             if at == 0 && has_names { format!("{cell}{padding}  ") } else { format!("{padding}{cell}  ") }
         };
         let start: String = line.iter().zip(&widths).enumerate().map(cell).collect();
-        let last = cut(&line[widths.len()], terminal.saturating_sub(start.chars().count()).max(LAST_COLUMN_MIN));
+        let last = cut(&line[widths.len()], terminal - start.chars().count());
         format!("{}\n", (start + &last).trim_end())
     };
     lines.iter().map(format_line).collect()

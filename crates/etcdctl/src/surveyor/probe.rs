@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use client::{Client, Code, Error};
 use inspect::{measure_clock, members_of, observe, seconds};
-use proto::etcdserverpb::MemberListRequest;
+use proto::etcdserverpb::{MemberListRequest, MemberListResponse, StatusResponse};
 use proto::quoratepb::{Certificate, MemberSurvey, Observation, SurveyRequest};
 use tokio::time::Instant;
 
@@ -31,10 +31,12 @@ pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) 
         Error::Deadline { troubles: client.troubles() }
     };
     let deadline = Instant::now() + timeout;
+    let until = |deadline: Instant| client.clone().with_timeout(Some(deadline - Instant::now()));
     let sent = now();
     let response = tokio::select! {
         response = client.survey(request.clone()) => response,
-        error = refused => return Err(error),
+        // A metrics port has no gRPC.
+        error = refused => return with_etcds_api(&until(deadline), async { Err(error) }).await,
     };
     match response {
         Ok(response) => {
@@ -45,25 +47,36 @@ pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) 
             Ok(Answer { cluster_id: response.header.unwrap_or_default().cluster_id, members, observation })
         }
         Err(error) if error.code() == Some(Code::DeadlineExceeded) || is_wrong_password(&error) => Err(error),
-        Err(_) => with_etcds_api(&client.clone().with_timeout(Some(deadline - Instant::now()))).await,
+        Err(_) => with_etcds_api(&until(deadline), status_and_list(&until(deadline))).await,
     }
 }
 
-async fn with_etcds_api(client: &Client) -> client::Result<Answer> {
+async fn status_and_list(client: &Client) -> client::Result<(StatusResponse, Option<MemberListResponse>)> {
+    let status = client.status().await?;
+    // A learner refuses the list, and the client would retry.
+    let list = if status.is_learner { None } else { client.member_list(MemberListRequest::default()).await.ok() };
+    Ok((status, list))
+}
+
+async fn with_etcds_api(
+    client: &Client,
+    status_and_list: impl Future<Output = client::Result<(StatusResponse, Option<MemberListResponse>)>>,
+) -> client::Result<Answer> {
     let sent = now();
     let page = async { (client.metrics_page().await, now()) };
-    // A learner refuses the list, and the client would retry.
-    let status_and_list = async {
-        let status = client.status().await?;
-        let list = if status.is_learner { None } else { client.member_list(MemberListRequest::default()).await.ok() };
-        Ok((status, list))
-    };
     let ((page, received), status) = tokio::join!(page, status_and_list);
     let (status, list) = match (status, &page) {
         (Ok((status, list)), _) => (Some(status), list),
         (Err(_), Ok(page)) if page.text.contains("etcd_server_id") => (None, None),
         (Err(error), _) => return Err(error),
     };
+    let id = status.as_ref().and_then(|status| status.header).map(|header| header.member_id);
+    let page = page.map_err(|error| reason(&error)).and_then(|page| match id {
+        Some(id) if !page.text.contains(&format!("etcd_server_id{{server_id=\"{id:x}\"}}")) => {
+            Err("the metrics are not those of this member. Name the members, and no load balancer".to_owned())
+        }
+        _ => Ok(page),
+    });
     let mut observation = observe(page.as_ref().map_or("", |page| &page.text), status.as_ref(), received);
     match page {
         Ok(page) => {
@@ -73,7 +86,7 @@ async fn with_etcds_api(client: &Client) -> client::Result<Answer> {
             let presented = page.certificate.map(|(subject, not_after)| Certificate { source, subject, not_after });
             observation.certificates.extend(presented.filter(|_| observation.program == inspect::ETCD));
         }
-        Err(error) => observation.metrics_error = reason(&error),
+        Err(error) => observation.metrics_error = error,
     }
     let cluster_id = status.and_then(|status| status.header).unwrap_or_default().cluster_id;
     Ok(Answer { cluster_id, members: members_of(list.unwrap_or_default().members), observation })

@@ -90,8 +90,13 @@ fn message(kind: &MessageDescriptor, schemas: &mut Map<String, Value>) -> Value 
         // Messages can contain themselves.
         schemas.insert(name.to_owned(), Value::Null);
         let fields = kind.fields().map(|field| {
-            let single = value(&field.kind(), schemas);
-            let schema = if field.is_list() { json!({ "type": "array", "items": single }) } else { single };
+            let schema = match field.kind() {
+                Kind::Message(entry) if field.is_map() => {
+                    json!({ "type": "object", "additionalProperties": value(&entry.map_entry_value_field().kind(), schemas) })
+                }
+                kind if field.is_list() => json!({ "type": "array", "items": value(&kind, schemas) }),
+                kind => value(&kind, schemas),
+            };
             (field.name().to_owned(), schema)
         });
         let fields: Map<String, Value> = fields.collect();

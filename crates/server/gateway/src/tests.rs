@@ -225,9 +225,14 @@ fn arbitrary(kind: &MessageDescriptor, rng: &mut Rng, depth: usize) -> DynamicMe
         if rng.bool() || depth == 0 {
             continue;
         }
-        let value = match field.is_list() {
-            true => Value::List((0..rng.usize(0..3)).map(|_| value(&field.kind(), rng, depth)).collect()),
-            false => value(&field.kind(), rng, depth),
+        let value = match field.kind() {
+            // The order of several entries is not defined.
+            Kind::Message(entry) if field.is_map() => {
+                let key = prost_reflect::MapKey::U64(rng.u64(..));
+                Value::Map([(key, value(&entry.map_entry_value_field().kind(), rng, depth))].into())
+            }
+            kind if field.is_list() => Value::List((0..rng.usize(0..3)).map(|_| value(&kind, rng, depth)).collect()),
+            kind => value(&kind, rng, depth),
         };
         // A later field of a `oneof` replaces an earlier one.
         message.set_field(&field, value);
@@ -244,10 +249,11 @@ fn value(kind: &Kind, rng: &mut Rng, depth: usize) -> Value {
         Kind::Int64 => Value::I64(rng.i64(..) >> shift),
         Kind::Uint32 => Value::U32(rng.u32(..) >> (shift / 2)),
         Kind::Uint64 => Value::U64(rng.u64(..) >> shift),
+        Kind::Double => Value::F64(f64::from(rng.i16(..)) / 8.0),
         Kind::Enum(_) => Value::EnumNumber(rng.i32(-1..9)),
         Kind::String => Value::String((0..rng.usize(0..9)).map(|_| rng.char(..)).collect()),
         Kind::Bytes => Value::Bytes((0..rng.usize(0..9)).map(|_| rng.u8(..)).collect()),
-        kind => panic!("etcd's messages have no {kind:?}"),
+        kind => panic!("no message has a {kind:?}"),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use proto::quoratepb::finding::Severity::{self, Critical, Warning};
 use proto::quoratepb::member_survey::State;
-use proto::quoratepb::{Diagnosis, Finding, MemberSurvey};
+use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
 use super::cluster::{Cluster, STATUS, argument, finding, shell_word};
 use crate::rates::readings;
@@ -22,8 +22,8 @@ pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
     if cluster.has_leader {
         Vec::new()
     } else if available < quorum {
-        let advice = "Start the stopped members, on their machines. If their data is lost, see \"Repair a cluster\" in \
-                      the manual";
+        let advice = "If the others run, the network is split: ask one of them. If their data is lost, see \"Repair a \
+                      cluster\" in the manual. Otherwise start them, on their machines";
         let summary = "there is no quorum, so writes and linearizable reads fail".to_owned();
         vec![finding("no-quorum", Critical, summary, evidence, (advice, "systemctl start etcd"))]
     } else {
@@ -35,7 +35,11 @@ pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
 
 /// The loss of a voter is serious if the cluster cannot lose another.
 fn severity_of_loss(cluster: &Cluster<'_>, member: &MemberSurvey) -> Severity {
-    if cluster.diagnosis.spare == 0 && !member.is_learner { Critical } else { Warning }
+    if cluster.diagnosis.spare == 0 && !member.is_learner && (cluster.has_list || !cluster.has_leader) {
+        Critical
+    } else {
+        Warning
+    }
 }
 
 pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
@@ -100,8 +104,7 @@ pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
 
 pub(super) fn even_size(cluster: &Cluster<'_>) -> Vec<Finding> {
     let Diagnosis { voters, quorum, .. } = *cluster.diagnosis;
-    // Without the member list, learners cannot be told from voters.
-    if voters % 2 == 1 || cluster.members.iter().all(|member| member.peer_urls.is_empty()) {
+    if voters % 2 == 1 || !cluster.has_list {
         return Vec::new();
     }
     let failures = count(voters.saturating_sub(quorum).into(), "failure");
@@ -127,6 +130,26 @@ pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
         finding("lag", Warning, format!("{} lags behind", member.name), evidence, (advice, "etcdctl top"))
     };
     behind.map(of).collect()
+}
+
+pub(super) fn stalled_writes(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let applied =
+        |members: &[MemberSurvey]| members.iter().filter_map(|it| Some(it.observation.as_ref()?.applied)).max();
+    if !cluster.has_leader || applied(cluster.members) > applied(cluster.previous) {
+        return Vec::new();
+    }
+    let waiting = cluster.observed().filter(|(member, it)| it.pending > 0 && member.state() != State::NoLeader);
+    let of = |(member, it): (&MemberSurvey, &Observation)| {
+        let before = cluster.previous.iter().find(|other| other.id == member.id)?.observation.as_ref()?;
+        let seconds = readings(member, cluster.previous).map(|[now, before]| now.time - before.time)?;
+        (before.pending > 0 && seconds >= LAG_SECONDS_MIN).then(|| {
+            let (writes, time) = (count(it.pending, "waiting write"), duration(seconds));
+            let evidence = format!("{} has {writes}, and no entry was applied for {time}", member.name);
+            let next = ("A disk may have stopped responding. On the machine of each member", "iostat -x 1");
+            finding("stalled", Critical, "writes do not complete".to_owned(), evidence, next)
+        })
+    };
+    waiting.filter_map(of).take(1).collect()
 }
 
 pub(super) fn leader_changes(cluster: &Cluster<'_>) -> Vec<Finding> {

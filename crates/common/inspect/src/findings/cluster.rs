@@ -15,6 +15,8 @@ pub(crate) struct Cluster<'a> {
     /// Without findings.
     pub diagnosis: &'a Diagnosis,
     pub has_leader: bool,
+    /// Whether the members come from a member list. Otherwise learners count as voters.
+    pub has_list: bool,
 }
 
 impl Cluster<'_> {

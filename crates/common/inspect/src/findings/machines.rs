@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proto::quoratepb::finding::Severity::{Critical, Note, Warning};
 use proto::quoratepb::member_survey::State;
-use proto::quoratepb::{Finding, MemberSurvey, Observation};
+use proto::quoratepb::{Certificate, Finding, MemberSurvey, Observation};
 
 use super::cluster::{Cluster, Period, STATUS, finding, shell_word};
 use crate::histogram::{quantile, since};
@@ -86,23 +86,29 @@ pub(super) fn clocks(cluster: &Cluster<'_>) -> Vec<Finding> {
 }
 
 pub(super) fn certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
-    let of = |(member, observation): (&MemberSurvey, &Observation)| {
-        let first = observation.certificates.iter().min_by_key(|certificate| certificate.not_after)?;
-        let left = first.not_after as f64 - observation.counters.as_ref()?.time;
+    let of = |member: &MemberSurvey, observation: &Observation, certificate: &Certificate| {
+        let now = observation.counters.as_ref()?.time;
+        let left = certificate.not_after as f64 - now;
+        let is_successor = |it: &Certificate| it.source == certificate.source && it.not_after as f64 > now;
         let (severity, verb, when) = match left {
+            // A file of CAs often keeps the old one.
+            ..0.0 if observation.certificates.iter().any(is_successor) => {
+                (Warning, "has expired", format!("expired {} ago; others in that file are valid", duration(-left)))
+            }
             ..0.0 => (Critical, "has expired", format!("expired {} ago", duration(-left))),
             ..CERTIFICATE_CRITICAL_SECONDS => (Critical, "expires soon", format!("expires in {}", duration(left))),
             ..CERTIFICATE_WARNING_SECONDS => (Warning, "expires soon", format!("expires in {}", duration(left))),
             _ => return None,
         };
-        let evidence = format!("\"{}\" in {} {when}", first.subject, first.source);
-        let file = if first.source.contains("://") { "FILE".to_owned() } else { shell_word(&first.source) };
+        let evidence = format!("\"{}\" in {} {when}", certificate.subject, certificate.source);
+        let file = if certificate.source.contains("://") { "FILE".to_owned() } else { shell_word(&certificate.source) };
         let command = format!("openssl x509 -noout -subject -enddate -in {file}");
-        let advice = "Replace the file on its machine. A new CA needs a restart in etcd. Then check the date";
+        let advice = "Replace it on its machine, and check the new date";
         let summary = format!("a certificate of {} {verb}", member.name);
         Some(finding("certificate", severity, summary, evidence, (advice, &command)))
     };
-    cluster.observed().filter_map(of).collect()
+    let all = cluster.observed().flat_map(|(member, it)| it.certificates.iter().map(move |one| (member, it, one)));
+    all.filter_map(|(member, observation, certificate)| of(member, observation, certificate)).collect()
 }
 
 pub(super) fn versions(cluster: &Cluster<'_>) -> Vec<Finding> {

@@ -88,7 +88,13 @@ pub(super) fn compaction(cluster: &Cluster<'_>) -> Vec<Finding> {
     let last = if newest.compacted > 0 { format!("none in the last {}", duration(seconds)) } else { "none".to_owned() };
     let evidence =
         format!("it has {} for {}; compactions: {last}", count(revisions, "revision"), count(newest.keys, "key"));
-    let advice = "Set --auto-compaction-retention on all members. To discard all but the last 1,000 revisions now";
+    // etcd does not tell its flags.
+    let advice = if newest.program == crate::ETCD {
+        "If --auto-compaction-retention is set, wait for that period. Otherwise set it on all members, or discard all \
+         but the last 1,000 revisions now"
+    } else {
+        "Set --auto-compaction-retention on all members, or discard all but the last 1,000 revisions now"
+    };
     let command = format!("etcdctl compaction {}", newest.revision.saturating_sub(1000));
     vec![finding("no-compaction", Warning, "the history is not compacted".to_owned(), evidence, (advice, &command))]
 }

@@ -29,10 +29,6 @@ pub struct Sample {
 impl Sample {
     pub async fn take(surveyor: &mut Surveyor, depth: u32) -> Sample {
         let diagnosis = surveyor.survey().await;
-        if !diagnosis.leader.is_empty() {
-            // The first attempt may have had no quorum. A refusal shows in the activity.
-            let _refused = surveyor.log_in().await;
-        }
         let activity = match surveyor.quorate() {
             Some(client) => client.activity(ActivityRequest { depth }).await.map_err(|error| match error.code() {
                 Some(Code::Unimplemented) => "Prefixes, clients and slow requests need a newer Quorate.".to_owned(),
@@ -40,10 +36,14 @@ impl Sample {
             }),
             None => Err(ONLY_QUORATE.to_owned()),
         };
+        if !diagnosis.leader.is_empty() {
+            // The first attempt may have had no quorum. A refusal shows in the activity.
+            let _refused = surveyor.log_in().await;
+        }
         Sample { members: surveyor.members.clone(), diagnosis, activity, time: inspect::seconds(SystemTime::now()) }
     }
 
-    /// What the tables of the activity leave out.
+    /// What the tables of the activity omit.
     pub fn note(&self) -> String {
         let activity = match &self.activity {
             Ok(activity) => activity,

@@ -31,6 +31,10 @@ static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console.rs"
 const MARKER: HeaderName = HeaderName::from_static("x-quorate-console");
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
+/// The certificate of a proxy must not identify the proxy's clients. The services ignore it if a call has that metadata.
+const PROXY_HEADERS: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
+const FROM_GATEWAY: HeaderName = HeaderName::from_static("grpc-metadata-grpcgateway-accept");
+
 const HEADERS: [(HeaderName, &str); 6] = [
     (
         CONTENT_SECURITY_POLICY,
@@ -57,6 +61,9 @@ pub(super) async fn answer(gateway: &Gateway, mut head: Parts, body: HttpBody) -
         Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refusal().map(full_body),
         Some(uri) => {
             head.uri = uri;
+            if PROXY_HEADERS.iter().any(|name| head.headers.contains_key(*name)) {
+                head.headers.insert(FROM_GATEWAY, HeaderValue::from_static("*/*"));
+            }
             let body = if head.uri == "/v3/watch" { with_progress_requests(body) } else { body };
             gateway.answer(Request::from_parts(head, body)).await
         }

@@ -64,7 +64,8 @@ pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result
 fn for_cursor(member: &MemberSurvey) -> MemberSurvey {
     let observation = member.observation.as_ref().map(|observation| {
         let counters = observation.counters.clone().map(|all| Counters { round_trips: Default::default(), ..all });
-        Observation { committed: observation.committed, counters, ..Observation::default() }
+        let Observation { committed, applied, pending, .. } = *observation;
+        Observation { committed, applied, pending, counters, ..Observation::default() }
     });
     MemberSurvey { id: member.id, observation, ..MemberSurvey::default() }
 }

@@ -100,7 +100,8 @@ impl Router {
                 start(self.gate(metadata), request)
             }
             Some(Row::Unary(start)) => {
-                self.admission.check(metadata, matches!(path, path::STATUS | path::SURVEY | path::ACTIVITY))?;
+                self.admission
+                    .check(metadata, matches!(path, path::STATUS | path::USAGE | path::SURVEY | path::ACTIVITY))?;
                 match credentials(metadata, &self.client) {
                     Credentials::None if self.client.may_list_members && path == path::MEMBER_LIST => {
                         let access = Access { handle: &self.handle, credentials: Credentials::MemberListCertificate };

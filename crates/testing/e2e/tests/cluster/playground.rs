@@ -178,13 +178,20 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
         assert_eq!(variables.is_empty(), flags.len() == 2, "{output}");
         let lines: Vec<&str> = output.lines().filter(|line| line.contains("/etcdctl'")).map(str::trim).collect();
         // The watch never exits.
-        let [put, get, health, _watch, set] = lines[..] else { panic!("{output}") };
-        for (line, answer) in [(put, "OK\n"), (get, "name\njoe\n"), (health, " is healthy: "), (set, "joe\n")] {
+        let [put, get, health, doctor, _watch, set] = lines[..] else { panic!("{output}") };
+        for (line, answer) in [
+            (put, "OK\n"),
+            (get, "name\njoe\n"),
+            (health, " is healthy: "),
+            (doctor, "m1 is the leader"),
+            (set, "joe\n"),
+        ] {
             let line = format!("{variables}\n{line}");
             let output = testkit::command::run(testkit::command::new("sh").args(["-c", &line]).current_dir("/"), b"");
             let text = String::from_utf8_lossy(&output.stdout);
             assert!(output.status.success() && text.contains(answer), "{line}: {output:?}");
         }
+        assert!(output.contains(&format!("://127.0.0.1:{}/console/\n", ports.port(0))), "{output}");
         assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     }
 }

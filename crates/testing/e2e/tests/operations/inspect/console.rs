@@ -80,6 +80,8 @@ async fn a_certificate_names_the_user_and_no_other_site_can_use_it() {
     enable_auth(member).await;
     assert_eq!(ask("POST", "/console/api/v3/inspect/survey", &[MARKER], "{}").await.json()["user"], "friend");
     assert_eq!(ask("POST", PUT, &[MARKER], OWN).await.status, 200);
+    let proxied = ask("POST", PUT, &[MARKER, ("x-forwarded-for", "127.0.0.9")], OWN).await;
+    assert_eq!(proxied.json()["message"], "etcdserver: user name is empty");
     assert_eq!(ask("POST", PUT, &[MARKER], OTHER).await.json()["message"], "etcdserver: permission denied");
     assert_eq!(ask("POST", "/v3/kv/put", &[], OWN).await.status, 400, "etcd's gateway still ignores the name");
 }

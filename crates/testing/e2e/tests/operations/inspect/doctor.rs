@@ -16,6 +16,11 @@ async fn losing_members(program: PathBuf) {
     assert_eq!(report["summary"], "m1 is the leader; the cluster survives 1 more failure");
     assert!(report["members"][0]["rates"]["writes"].as_f64() > Some(0.0), "{report}");
     load.stop().await;
+    cluster.wait_until_consistent().await;
+    let again = |number: usize| etcdctl(&cluster.members[number], "doctor --command-timeout=40s");
+    for ran in join_all([0, 1, 2].map(again)).await {
+        ran.expect(0, &["No findings."]);
+    }
 
     cluster.members[2].kill();
     let report = diagnosed(&cluster.members[0], "", &["unreachable: m3 is unreachable"]).await;
@@ -73,6 +78,20 @@ async fn with_users(program: PathBuf) -> serde_json::Value {
 #[tokio::test]
 async fn a_password_works_without_a_quorum() {
     assert_eq!(with_users(our_program()).await, "no leader; m2 and m3 are unreachable");
+}
+
+#[tokio::test]
+async fn a_member_that_was_restarted_alone_is_examined_at_its_metrics_port() {
+    let mut cluster = Cluster::plan("doctor-restart", 3, &[]);
+    let metrics = format!("http://127.0.0.1:{}", cluster.ports.port(6));
+    cluster.members[0].flags(&["--listen-metrics-urls", &metrics]);
+    cluster.start_all();
+    cluster.leader().await;
+    cluster.kill_all();
+    cluster.members[0].start();
+    // This endpoint comes in addition to the client port, which does not answer.
+    diagnosed(&cluster.members[0], &format!("--endpoints={metrics}"), &["no-quorum", "unreachable", "unreachable"])
+        .await;
 }
 
 #[tokio::test]

@@ -135,30 +135,46 @@ mod timed {
         testkit::assert_in_time("doctor", started.elapsed(), Duration::from_secs(5));
         ran.expect(1, &["no leader; m2 and m3 are unreachable"]);
     }
+
+    #[tokio::test]
+    async fn a_failed_command_does_not_blame_the_survivor_of_members_that_hang() {
+        let cluster = start("doctor-blame", vec![testkit::our_program(); 3], &testkit::ELECTIONS).await;
+        cluster.members[1..].iter().for_each(testkit::Member::pause);
+        let ran = etcdctl(&cluster.members[0], "put a b").await;
+        assert!(!ran.expect(1, &["no leader; m2 and m3 are unreachable"]).stderr.contains("did not answer"), "{ran:?}");
+    }
 }
 
 mod with_tools {
     use super::*;
 
-    #[tokio::test]
-    async fn a_slow_disk_is_found() {
-        let cluster = Cluster::start("doctor-disk", 1, &["--unsafe-no-fsync=false"]).await;
-        let member = &cluster.members[0];
+    /// Delays each sync by this many microseconds, while a client writes.
+    async fn with_slow_syncs(title: &str, delay: u32, finding: &str) {
+        let cluster = Cluster::start(title, 1, &["--unsafe-no-fsync=false"]).await;
+        let (member, client) = (&cluster.members[0], cluster.client());
         let mut strace = Command::new("strace");
-        strace.args([
-            "-f",
-            "-e",
-            "trace=fdatasync",
-            "-e",
-            "inject=fdatasync:delay_exit=300000",
-            "-p",
-            &member.pid().to_string(),
-        ]);
+        strace.args(["-f", "-e", "trace=fdatasync", "-e", &format!("inject=fdatasync:delay_exit={delay}")]);
+        strace.args(["-p", &member.pid().to_string()]);
         let log = cluster.directory.join("strace.log");
         let _delay = Process::spawn_logged(&mut strace, &log).expect("strace is needed: apt-get install strace");
-        let load = testkit::load::Load::start(&cluster, "load", 1, &[0]);
-        diagnosed(member, "", &["slow-disk: the disk of m1 is slow"]).await;
-        load.stop().await;
+        let write = proto::etcdserverpb::PutRequest { key: "k".into(), ..Default::default() };
+        let writing =
+            testkit::until("doctor has finished", async || client.put(write.clone()).await.ok().and(None::<()>));
+        let expected = [finding];
+        tokio::select! {
+            _ = diagnosed(member, "", &expected) => {}
+            () = writing => {}
+        }
+    }
+
+    #[tokio::test]
+    async fn a_slow_disk_is_found() {
+        with_slow_syncs("doctor-disk", 300_000, "slow-disk: the disk of m1 is slow").await;
+    }
+
+    #[tokio::test]
+    async fn a_disk_that_hangs_is_found() {
+        with_slow_syncs("doctor-hung-disk", 100_000_000, "stalled: writes do not complete").await;
     }
 
     #[tokio::test]

@@ -126,7 +126,14 @@ async fn prefix(program: PathBuf) {
     assert_eq!((&keys[149].value[..], keys[150].lease, &keys[151].key[..]), (&b"a\nb149\nc"[..], 1, &b"/p/new"[..]));
     etcdctl(&format!("{revert} --yes --delete-new")).await.expect(0, &["deleted /p/new", "Reverted 1 key"]);
     etcdctl(&revert).await.expect(0, &["Nothing to revert"]);
-    etcdctl("revert /p/lease2 --yes").await.expect(0, &["Its lease has ended", "Reverted 1 key"]);
+    etcdctl("revert /p/lease2 --yes").await.expect(0, &["Its old lease has ended", "Reverted 1 key"]);
+    client
+        .put(PutRequest { key: "/p/lease2".into(), value: "new".into(), lease: 1, ..Default::default() })
+        .await
+        .expect("a put");
+    etcdctl("revert /p/lease2 --rev 3 --yes").await.expect(0, &["Reverted 1 key"]);
+    assert_eq!(testkit::appears(&client, "/p/lease2").await.lease, 1);
+    etcdctl("revert /p/lease2 --rev 3").await.expect(0, &["Nothing to revert"]);
 }
 
 #[tokio::test]

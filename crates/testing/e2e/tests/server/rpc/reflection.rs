@@ -74,6 +74,7 @@ async fn every_kind_of_request() {
             "grpc.health.v1.Health",
             "grpc.reflection.v1.ServerReflection",
             "grpc.reflection.v1alpha.ServerReflection",
+            "quoratepb.Inspect",
             "v3electionpb.Election",
             "v3lockpb.Lock",
         ];
