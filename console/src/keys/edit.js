@@ -126,6 +126,12 @@ export function revertKey(old, current, signal) {
   openDialog({ title: `Revert to revision ${count(old.mod_revision)}`, content, action: "Revert", signal, submit });
 }
 
+/** Any bytes as one word for bash. @param {Bytes} bytes */
+function shellWord(bytes) {
+  const escaped = bytes.replace(/[^\w/.-]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
+  return bytes && escaped === bytes ? bytes : `$'${escaped}'`;
+}
+
 /** @param {Bytes} prefix @param {AbortSignal} signal */
 export function deletePrefix(prefix, signal) {
   const range = prefixRange(prefix);
@@ -141,6 +147,8 @@ export function deletePrefix(prefix, signal) {
       preview,
       h("p", "This deletes ", h("strong", plural(response.count, "key")), " with the prefix ", keyName(prefix), "."),
       h("ul.preview", items, rest > 0 && h("li.muted", `and ${count(rest)} more`)),
+      h("p.muted", "Until the next compaction, this command puts them back:"),
+      h("p.name", `etcdctl revert --prefix --rev ${response.header.revision} -- ${shellWord(prefix)}`),
     );
     revision = response.header.revision;
   }

@@ -101,7 +101,8 @@ fn state(member: &MemberSurvey, members: &[MemberSurvey], previous: &[MemberSurv
 
 fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool, has_list: bool) -> String {
     let is_silent = |member: &&MemberSurvey| member.state() == State::Unreachable || !member.error.is_empty();
-    let silent: Vec<&str> = members.iter().filter(is_silent).map(|member| member.name.as_str()).collect();
+    let (new, silent): (Vec<_>, Vec<_>) = members.iter().filter(is_silent).partition(|member| findings::is_new(member));
+    let silent: Vec<&str> = silent.iter().map(|member| member.name.as_str()).collect();
     let mut parts = vec![match diagnosis.leader.as_str() {
         _ if !has_leader => "no leader".to_owned(),
         "" => "there is a leader".to_owned(),
@@ -110,6 +111,7 @@ fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool, ha
     if !silent.is_empty() {
         parts.push(format!("{} {} unreachable", list(&silent), if silent.len() == 1 { "is" } else { "are" }));
     }
+    parts.extend(new.iter().map(|member| format!("member {} has not started", member.name)));
     match diagnosis.spare {
         _ if !has_leader || !has_list => {}
         0 => parts.push("the next failure stops the cluster".to_owned()),

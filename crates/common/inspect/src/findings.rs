@@ -5,7 +5,7 @@ mod cluster;
 mod machines;
 mod space;
 
-pub(crate) use cluster::Cluster;
+pub(crate) use cluster::{Cluster, is_new};
 use proto::quoratepb::Finding;
 
 /// Applies every rule.

@@ -20,6 +20,7 @@ use crate::spec::{CommandSpec, arguments};
 
 const FROM: Flag = Flag::int("from", "The earlier revision (required)");
 const TO: Flag = Flag::int("to", "The later revision (default: the current one)");
+const PREFIX: Flag = Flag::switch("prefix", "Has no effect, because the argument is always a prefix");
 const KEYS_ONLY: Flag = Flag::switch("keys-only", "List the keys without their values");
 
 /// The command.
@@ -29,7 +30,7 @@ Lists the keys that were created, deleted or changed, with the lines of their va
 value and lease at both revisions is not listed. The whole prefix is read twice.
 ",
     ..CommandSpec::new("diff [options] <prefix> --from <revision>", "Shows the changes between two revisions")
-        .flags(&[FROM, TO, KEYS_ONLY])
+        .flags(&[FROM, TO, KEYS_ONLY, PREFIX])
 };
 
 /// Runs the command.
@@ -38,9 +39,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("diff command needs 1 argument, the prefix; \"\" means all keys"));
     };
     let (from, to) = (FROM.number(matches), TO.number(matches));
-    if from < 1 || to < 0 {
+    if to < 0 {
+        return Err(Failure::arguments("--to must not be negative"));
+    }
+    if from < 1 {
         return Err(Failure::arguments(
-            "--from needs a revision, which is 1 or more, and --to likewise; `etcdctl history KEY` lists revisions",
+            "give --from a revision, 1 or more; `etcdctl history PREFIX --prefix` lists them",
         ));
     }
     let session = Session::open(matches).await?;

@@ -5,17 +5,21 @@ use client::{Client, Code};
 use inspect::Usage;
 use inspect::words::grouped;
 use prost::Message;
-use proto::etcdserverpb::ResponseHeader;
+use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use proto::quoratepb::{UsageRequest, UsageResponse};
 
+use super::get::serializable;
 use super::pages::{Pages, range_of};
 use crate::fail::Result;
+use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
 use crate::print::usage;
 use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 use crate::utl::du::{DEPTH, LIMIT, LONG, request};
+
+const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s), which needs no quorum");
 
 /// The progress line is updated after this many keys.
 const PROGRESS_KEYS: u64 = 1024;
@@ -24,13 +28,14 @@ const PROGRESS_KEYS: u64 = 1024;
 pub const COMMAND: CommandSpec = CommandSpec {
     long: LONG,
     ..CommandSpec::new("du [options] [prefix]", "Shows which prefixes fill the database")
-        .flags(&[DEPTH, LIMIT])
+        .flags(&[DEPTH, LIMIT, CONSISTENCY])
         .reading(1, "Use one `du` for each prefix")
 };
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
-    let request = request(matches, arguments(matches).first())?;
+    let serializable = serializable(&CONSISTENCY.value(matches))?;
+    let request = UsageRequest { serializable, ..request(matches, arguments(matches).first())? };
     let session = Session::open(matches).await?;
     session.style.format.require_text_or_json()?;
     let progress = Progress::new("adding up the keys");
@@ -45,7 +50,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 }
 
 async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress) -> Result<UsageResponse> {
-    let mut pages = Pages::open(client, range_of(&request.prefix, true), 0).await?;
+    let (key, range_end) = range_of(&request.prefix, true);
+    let range = RangeRequest { key, range_end, serializable: request.serializable, ..RangeRequest::default() };
+    let mut pages = Pages::of(client, range).await?;
     let (mut usage, mut done) = (Usage::new(request), 0);
     while let Some(kv) = pages.next().await? {
         usage.add(&kv.key, kv.encoded_len() as u64, kv.version);

@@ -13,15 +13,17 @@ use serde_json::{Value, json};
 use syntax::Version;
 use tokio::time::timeout;
 
+use super::pages::range_of;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
 use crate::go::size::si;
 use crate::out;
-use crate::print::{Format, Table, cut, keys};
+use crate::print::{Format, Style, Table, cut, keys};
 use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 
+const PREFIX: Flag = Flag::switch("prefix", "List the changes of all keys with this prefix");
 const LIMIT: Flag = Flag::new("limit", Kind::Int, "20", "Maximum number of versions; 0 means all");
 
 /// A watch that is silent for this long is asked for its progress. Servers ignore that while it is catching up.
@@ -40,7 +42,7 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Lists the versions and deletions of a key since the last compaction, newest first. Long values are cut;
 `get KEY --rev REVISION` prints one whole, and so does -w json.
 ",
-    ..CommandSpec::new("history [options] <key>", "Lists the versions of a key").flags(&[LIMIT])
+    ..CommandSpec::new("history [options] <key>", "Lists the versions of a key").flags(&[PREFIX, LIMIT])
 };
 
 /// What is left of the history of a key.
@@ -52,7 +54,7 @@ pub struct History {
     /// The revision at which it was read.
     revision: i64,
     /// The revision of the last compaction, or 0.
-    pub compacted: i64,
+    compacted: i64,
 }
 
 /// Runs the command.
@@ -65,7 +67,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let format = session.style.format;
     format.require_text_or_json()?;
-    let history = read(&session, key.into(), if limit == 0 { usize::MAX } else { limit }).await?;
+    let history =
+        read(&session, range_of(&key, PREFIX.is_on(matches)), if limit == 0 { usize::MAX } else { limit }).await?;
     if format == Format::Json {
         let version =
             |kv: &KeyValue| json!({ "type": if kv.version == 0 { "DELETE" } else { "PUT" }, "kv": keys::json(kv) });
@@ -74,27 +77,29 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let all = json!({ "revision": revision, "compacted": compacted, "versions": versions, "omitted": omitted });
         return out::line(&all.to_string());
     }
-    out::write(text(&history, format).as_bytes())
+    out::write(text(&history, session.style, PREFIX.is_on(matches)).as_bytes())
 }
 
-fn text(history: &History, format: Format) -> String {
+/// The last column has the keys of a prefix, or the values of a key.
+fn text(history: &History, style: Style, is_prefix: bool) -> String {
     let row = |kv: &KeyValue| {
-        let line = |text: &str| cut(&keys::name(cut(text, VALUE_CHARACTERS_MAX).as_bytes()), VALUE_CHARACTERS_MAX);
-        let value = keys::text(&kv.value).map_or_else(|| keys::binary(&kv.value), line);
-        let cells = match kv.version {
-            0 => ["deleted", "-", ""].map(str::to_owned),
-            version => [version.to_string(), si(kv.value.len() as u64), value],
+        let last = match keys::text(&kv.value) {
+            _ if is_prefix => keys::name(&kv.key),
+            _ if style.hex => kv.value.iter().take(VALUE_CHARACTERS_MAX).map(|byte| format!("\\x{byte:02x}")).collect(),
+            Some(text) => keys::name(cut(text, VALUE_CHARACTERS_MAX).as_bytes()),
+            None => keys::binary(&kv.value),
         };
-        [kv.mod_revision.to_string()].into_iter().chain(cells).collect()
+        let [version, size] = match kv.version {
+            0 => ["deleted", "-"].map(str::to_owned),
+            version => [version.to_string(), si(kv.value.len() as u64)],
+        };
+        vec![kv.mod_revision.to_string(), version, size, cut(&last, VALUE_CHARACTERS_MAX)]
     };
-    let table = Table {
-        titles: vec!["revision", "version", "size", "value"],
-        rows: history.versions.iter().map(row).collect(),
-    };
-    let mut text = if table.rows.is_empty() {
-        "The key has no history.\n".to_owned()
-    } else {
-        keys::listing(format, table, false)
+    let titles = vec!["revision", "version", "size", if is_prefix { "key" } else { "value" }];
+    let mut text = match history.versions.is_empty() {
+        true if is_prefix => "No key with this prefix has changed.\n".to_owned(),
+        true => "The key has no history. For all keys with a prefix, add --prefix.\n".to_owned(),
+        false => keys::listing(style.format, Table { titles, rows: history.versions.iter().map(row).collect() }, false),
     };
     if history.omitted > 0 {
         text += &format!("Not shown: {}. --limit sets the number.\n", count(history.omitted, "older version"));
@@ -104,19 +109,28 @@ fn text(history: &History, format: Format) -> String {
     text
 }
 
-/// Reads the newest `limit` versions.
-pub async fn read(session: &Session, key: Bytes, limit: usize) -> Result<History> {
+/// Reads the newest `limit` versions of a key or a range.
+pub async fn read(session: &Session, (key, range_end): (Bytes, Bytes), limit: usize) -> Result<History> {
     let _progress = Progress::new("reading the history");
     let client = session.timed();
-    let current = client.range(RangeRequest { key: key.clone(), keys_only: true, ..Default::default() }).await?;
+    let is_range = !range_end.is_empty();
+    let at = |revision| RangeRequest {
+        key: key.clone(),
+        range_end: range_end.clone(),
+        revision,
+        count_only: is_range,
+        ..Default::default()
+    };
+    let current = client.range(at(0)).await?;
     let revision = current.header.unwrap_or_default().revision;
-    // The last change of a key that exists is known. That of a deleted key is not.
+    // The last change of a key that exists is known. That of a deleted key or a range is not.
     let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision);
     let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
     let mut history = History { versions: VecDeque::new(), omitted: 0, revision, compacted: 0 };
     let watch = async |start_revision| {
-        let opened = client.watch_stream(WatchCreateRequest { key: key.clone(), start_revision, ..Default::default() });
-        timeout(session.command_timeout, opened)
+        let create =
+            WatchCreateRequest { key: key.clone(), range_end: range_end.clone(), start_revision, ..Default::default() };
+        timeout(session.command_timeout, client.watch_stream(create))
             .await
             .unwrap_or_else(|_| Err(client::Error::Deadline { troubles: client.troubles() }))
     };
@@ -138,7 +152,7 @@ pub async fn read(session: &Session, key: Bytes, limit: usize) -> Result<History
         if response.compact_revision > history.compacted {
             // The version that was current at the compaction remains.
             let revision = response.compact_revision;
-            let oldest = client.range(RangeRequest { key: key.clone(), revision, ..Default::default() }).await?;
+            let oldest = client.range(at(revision)).await?;
             history = History { versions: oldest.kvs.into(), omitted: 0, compacted: revision, ..history };
             watcher = watch(revision + 1).await?;
         } else if let Some(error) = Watcher::cancellation(&response) {

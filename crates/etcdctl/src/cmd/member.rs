@@ -8,6 +8,7 @@ pub mod replace;
 use clap::ArgMatches;
 use proto::etcdserverpb::MemberListRequest;
 
+use self::lookup::ID_OR_NAME;
 use self::peer_urls::split;
 use crate::cmd::get::serializable;
 use crate::fail::{Failure, Result};
@@ -22,10 +23,10 @@ const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs f
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("member <subcommand>", "Membership related commands").subcommands(&[
     add::COMMAND,
-    CommandSpec::new("remove <memberID>", "Removes a member from the cluster"),
-    CommandSpec::new("update <memberID> [options]", "Updates a member in the cluster").flags(&[PEER_URLS]),
+    CommandSpec { long: ID_OR_NAME, ..CommandSpec::new("remove <memberID>", "Removes a member from the cluster") },
+    CommandSpec { long: ID_OR_NAME, ..CommandSpec::new("update <memberID> [options]", "Updates a member in the cluster").flags(&[PEER_URLS]) },
     CommandSpec {
-        long: "Promotes a non-voting learner member to a voting one in the cluster.\n",
+        long: "Promotes a non-voting learner member to a voting one in the cluster. It is given by its id or its name.\n",
         ..CommandSpec::new("promote <memberID>", "Promotes a non-voting member in the cluster")
     },
     replace::COMMAND,

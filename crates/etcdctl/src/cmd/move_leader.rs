@@ -2,15 +2,17 @@
 
 use clap::ArgMatches;
 
-use super::member::lookup::id_of;
+use super::member::lookup::{ID_OR_NAME, id_of};
 use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::print::Answer;
 use crate::spec::{CommandSpec, arguments};
 
 /// The command.
-pub const COMMAND: CommandSpec =
-    CommandSpec::new("move-leader <transferee-member-id>", "Transfers leadership to another etcd cluster member.");
+pub const COMMAND: CommandSpec = CommandSpec {
+    long: ID_OR_NAME,
+    ..CommandSpec::new("move-leader <transferee-member-id>", "Transfers leadership to another etcd cluster member.")
+};
 
 /// Finds the leader among the endpoints and sends it the request.
 pub async fn run(matches: &ArgMatches) -> Result<()> {

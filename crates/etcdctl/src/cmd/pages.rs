@@ -31,7 +31,12 @@ pub struct Pages {
 impl Pages {
     /// Reads the first page. `revision` is 0 for the current one.
     pub async fn open(client: &Client, (key, range_end): (Bytes, Bytes), revision: i64) -> Result<Pages> {
-        let next = Some(RangeRequest { key, range_end, revision, limit: KEYS_FIRST, ..RangeRequest::default() });
+        Pages::of(client, RangeRequest { key, range_end, revision, ..RangeRequest::default() }).await
+    }
+
+    /// Like [`Pages::open`], for a request without a limit.
+    pub async fn of(client: &Client, request: RangeRequest) -> Result<Pages> {
+        let (revision, next) = (request.revision, Some(RangeRequest { limit: KEYS_FIRST, ..request }));
         let mut pages = Pages { client: client.clone(), next, page: VecDeque::new(), revision, count: 0 };
         pages.peek().await?;
         Ok(pages)

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
 use clap::ArgMatches;
-use client::Client;
+use client::{Client, Code};
 use inspect::words::{count, grouped};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::diff::{Changes, is_json};
 use super::history;
-use super::pages::range_of;
+use super::pages::{Pages, range_of};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -24,7 +24,7 @@ use crate::print::keys::Change;
 use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 
-const REV: Flag = Flag::int("rev", "The revision to return to (default for a key: its previous value)");
+const REV: Flag = Flag::int("rev", "The revision to return to (default for a key: the one before its last change)");
 const PREFIX: Flag = Flag::switch("prefix", "Revert all keys with this prefix; needs --rev");
 const DELETE_NEW: Flag = Flag::switch("delete-new", "Also delete the keys that did not exist at that revision");
 const DRY_RUN: Flag = Flag::switch("dry-run", "Show all changes, and make none");
@@ -41,7 +41,7 @@ pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Shows the changes, asks for confirmation, and writes the old values as new versions. Without a terminal it needs --yes.
 It stops if a key has changed since the preview. Up to 128 keys and 1 MiB change atomically. After an interruption, the
-same command with --rev does the rest.
+same command with --rev does the rest. To undo a deletion, give the revision before it.
 
 A key gets its old lease. If that has ended, a single key keeps its current one, and a key below a prefix is skipped.
 ",
@@ -81,7 +81,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
     let (mut applied, mut result) = (0, Ok(()));
     if !is_dry && !plan.changes.is_empty() {
-        result = if YES.is_on(matches) { Ok(()) } else { confirm(is_json) };
+        result = if YES.is_on(matches) { Ok(()) } else { confirm(is_json, plan.changes.len()) };
         if result.is_ok() {
             result = apply(&session.timed(), &plan, &mut applied).await;
         }
@@ -98,18 +98,15 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     result
 }
 
-/// The revision of the value before the last change.
+/// The revision before the last change of a key.
 async fn previous_revision(session: &Session, key: &[u8]) -> Result<i64> {
-    // At most a deletion lies between the two.
-    let history = history::read(session, key.to_vec().into(), 3).await?;
-    let previous = history.versions.iter().skip(1).find(|kv| kv.version > 0);
-    previous.map(|kv| kv.mod_revision.max(history.compacted)).ok_or_else(|| {
-        let advice = match history.compacted {
-            0 => "For all keys with a prefix, give --prefix and --rev".to_owned(),
-            revision => format!("The history before revision {revision} has been compacted, and is only in backups"),
-        };
-        Failure::new(Exit::Error, format!("the key has no earlier value. {advice}"))
-    })
+    let mut last = Pages::open(&session.timed(), range_of(key, false), 0).await?.next().await?;
+    if last.is_none() {
+        last = history::read(session, range_of(key, false), 1).await?.versions.pop_front();
+    }
+    let unknown = "the key does not exist, and has no history since the last compaction. For all keys with a prefix, \
+                   give --prefix and --rev";
+    Ok(last.ok_or_else(|| Failure::new(Exit::Error, unknown))?.mod_revision - 1)
 }
 
 async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) -> Result<Plan> {
@@ -143,6 +140,20 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
         }
         plan.changes.push(change);
     }
+    if changes.after.count == 0 && !DELETE_NEW.is_on(matches) {
+        let text = match (is_prefix, plan.kept) {
+            (true, _) => format!(
+                "no key with this prefix existed at revision {revision}. To undo a deletion, give the revision before \
+                 it; `etcdctl history PREFIX --prefix` lists the changes"
+            ),
+            (false, 0) => format!(
+                "the key did not exist at revision {revision}. To undo a deletion, give the revision before it. For \
+                 all keys with a prefix, add --prefix"
+            ),
+            (false, _) => format!("the key was created after revision {revision}. Add --delete-new to delete it"),
+        };
+        return Err(Failure::new(Exit::Error, text));
+    }
     Ok(plan)
 }
 
@@ -168,11 +179,11 @@ fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
     text
 }
 
-fn confirm(is_json: bool) -> Result<()> {
+fn confirm(is_json: bool, keys: usize) -> Result<()> {
     if is_json || !std::io::stdin().is_terminal() || !out::is_terminal() {
         return Err(Failure::new(Exit::Error, "nothing was changed; add --yes to make these changes"));
     }
-    out::write(b"Make these changes? [y/N] ")?;
+    out::write(format!("Change {}? [y/N] ", count(keys as u64, "key")).as_bytes())?;
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     match answer.trim().to_lowercase().as_str() {
@@ -205,6 +216,14 @@ async fn apply(client: &Client, plan: &Plan, applied: &mut usize) -> Result<()> 
             }
             // The server has lower limits.
             Err(error) if keys > 1 && is_too_large(&error) => keys_max = keys / 2,
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(Code::PermissionDenied | Code::InvalidArgument | Code::ResourceExhausted)
+                ) =>
+            {
+                return Err(Failure::new(Exit::Error, format!("{error}; {done}")));
+            }
             Err(error) => {
                 return Err(
                     Failure::new(Exit::Error, format!("{error}; at least {done}. {again}")).with_troubles(&error)

@@ -13,6 +13,9 @@ use super::style::Format;
 use super::table::{columns, draw};
 use crate::go::quote::escape_controls;
 
+/// How much of a binary value is shown.
+const BINARY_BYTES_MAX: usize = 48;
+
 /// A key on one line.
 pub fn name(key: &[u8]) -> String {
     escape_controls(key, &[])
@@ -37,9 +40,14 @@ pub fn text(value: &[u8]) -> Option<&str> {
     str::from_utf8(value).ok().filter(|text| !text.contains('\0'))
 }
 
-/// A description in place of a binary value.
+/// The size and the beginning of a binary value.
 pub fn binary(value: &[u8]) -> String {
-    format!("(binary, {})", count(value.len() as u64, "byte"))
+    let more = if value.len() > BINARY_BYTES_MAX { "…" } else { "" };
+    format!(
+        "(binary, {}) {}{more}",
+        count(value.len() as u64, "byte"),
+        name(&value[..value.len().min(BINARY_BYTES_MAX)])
+    )
 }
 
 /// A table with borders if the format asks for them. See [`columns`] for `has_names`.
@@ -79,7 +87,7 @@ impl Change {
             return text;
         }
         let [before, after] = [&self.before, &self.after].map(|kv| kv.as_ref().map(lines).unwrap_or_default());
-        // Two binary values of one size have the same description.
+        // Two binary values can have the same description.
         let is_text = self.before.iter().chain(&self.after).all(|kv| self::text(&kv.value).is_some());
         let is_same = |(a, b): &(&String, &String)| is_text && a == b;
         let head = before.iter().zip(&after).take_while(is_same).count();
@@ -111,7 +119,10 @@ mod tests {
         let text = |before, after| Change { before, after }.text(false);
         assert_eq!(text(kv(b"a\nb\nc"), kv(b"a\n\x1b[2J\nc")), "changed k\\n\n  - b\n  + \\x1b[2J\n");
         assert_eq!(text(kv(b"a"), kv(b"a\na")), "changed k\\n\n  + a\n");
-        assert_eq!(text(kv(b"\xff"), kv(b"\xfe")), "changed k\\n\n  - (binary, 1 byte)\n  + (binary, 1 byte)\n");
+        assert_eq!(
+            text(kv(b"\xff"), kv(b"\xfe")),
+            "changed k\\n\n  - (binary, 1 byte) \\xff\n  + (binary, 1 byte) \\xfe\n"
+        );
         assert_eq!(text(kv(b"a"), None), "deleted k\\n\n  - a\n");
     }
 }

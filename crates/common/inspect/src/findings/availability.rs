@@ -4,7 +4,7 @@ use proto::quoratepb::finding::Severity::{self, Critical, Warning};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
-use super::cluster::{Cluster, STATUS, argument, finding, shell_word};
+use super::cluster::{Cluster, STATUS, argument, finding, is_new, shell_word};
 use crate::rates::readings;
 use crate::words::{count, duration, grouped, list};
 
@@ -45,9 +45,8 @@ fn severity_of_loss(cluster: &Cluster<'_>, member: &MemberSurvey) -> Severity {
 pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |member: &MemberSurvey| {
         let (name, error, severity) = (&member.name, &member.error, severity_of_loss(cluster, member));
-        let is_new = member.client_urls.is_empty() && !member.peer_urls.is_empty();
         Some(match member.state() {
-            State::Unreachable if is_new => {
+            State::Unreachable if is_new(member) => {
                 let evidence = format!("it was added with {}, and has never joined", member.peer_urls.join(","));
                 let next = ("Start it, or remove it", &*format!("etcdctl member remove {}", syntax::hex(member.id)));
                 finding("not-started", severity, format!("member {name} has not started"), evidence, next)
@@ -55,12 +54,12 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
             State::Unreachable => {
                 let evidence = if error.is_empty() { "no member is connected to it" } else { error }.to_owned();
                 let replace = format!(
-                    "Read its log on its machine, and start it. If its data is lost, run `etcdctl member replace {}`",
+                    "It has stopped, hangs, or is cut off. If its data is lost, run `etcdctl member replace {}`. First \
+                     read its log, on its machine",
                     argument(cluster, member)
                 );
                 // A replacement needs a quorum.
-                let without_quorum =
-                    "Read its log on its machine. After a restart, it serves clients only with a quorum";
+                let without_quorum = "It has stopped, hangs, is cut off, or waits for a quorum after a restart. Read its log, on its machine";
                 let advice = if cluster.has_leader { &replace } else { without_quorum };
                 finding("unreachable", severity, format!("{name} is unreachable"), evidence, (advice, READ_LOG))
             }

@@ -37,6 +37,11 @@ impl Cluster<'_> {
     }
 }
 
+/// Whether a member was added, and has never published its client URLs.
+pub(crate) fn is_new(member: &MemberSurvey) -> bool {
+    member.client_urls.is_empty() && !member.peer_urls.is_empty()
+}
+
 /// The time between two readings of a member's counters, or since its start.
 #[derive(Clone, Copy)]
 pub(super) struct Period<'a> {

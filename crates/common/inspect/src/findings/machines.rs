@@ -131,10 +131,15 @@ pub(super) fn not_examined(cluster: &Cluster<'_>) -> Vec<Finding> {
         |it: &&MemberSurvey| it.observation.is_none() && it.error.is_empty() && it.state() != State::Unreachable;
     let unasked: Vec<&str> = cluster.members.iter().filter(is_unasked).map(|member| &*member.name).collect();
     let mut found = Vec::new();
-    if !unasked.is_empty() {
-        let evidence = "the links show that they run; asking them needs their client URLs".to_owned();
-        let next =
-            ("Name all members, and give --user if authentication is on", "etcdctl doctor --endpoints URL,URL,URL");
+    if !cluster.has_list {
+        let summary = "the member list is unknown, and so are names, learners and spare failures".to_owned();
+        let evidence = "only the metrics of the given endpoints could be read".to_owned();
+        let advice =
+            "If authentication is on, give a user; etcd needs a quorum for the login. Otherwise name all members";
+        found.push(finding("not-examined", Note, summary, evidence, (advice, "etcdctl doctor --user NAME")));
+    } else if !unasked.is_empty() {
+        let evidence = "the links show that they run, but they do not tell their state on the peer port".to_owned();
+        let next = ("Ask them at their client URLs", "etcdctl doctor");
         found.push(finding("not-examined", Note, format!("not examined: {}", list(&unasked)), evidence, next));
     }
     for (member, it) in cluster.observed().filter(|(_, observation)| !observation.metrics_error.is_empty()) {

@@ -1,13 +1,18 @@
 //! Finds a member by its id or its name.
 
+use std::io::IsTerminal;
+
 use inspect::words::list;
-use proto::etcdserverpb::MemberListRequest;
+use proto::etcdserverpb::{Member, MemberListRequest};
 
 use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::go::number::parse_uint;
 use crate::out;
 use crate::print::keys::name;
+
+/// The help of the commands that take a member.
+pub const ID_OR_NAME: &str = "The member is given by its id or its name.\n";
 
 /// An argument with this many hexadecimal digits is an id. A shorter one, such as `db1`, may be a name.
 const ID_DIGITS_MIN: usize = 14;
@@ -30,8 +35,16 @@ pub async fn id_of(session: &Session, typed: &[u8], invalid: impl FnOnce(String)
         (_, Ok(id)) if named.is_empty() || members.iter().any(|member| member.id == id) => Ok(id),
         ([id], _) => Ok(*id),
         ([], id) => {
-            let names: Vec<&str> = members.iter().map(|member| &*member.name).filter(|name| !name.is_empty()).collect();
-            out::warning(&format!("no member is called {}; the names are {}", name(typed), list(&names)));
+            let known = |member: &Member| match member.name.as_str() {
+                "" => format!("{:x}, which has not started", member.id),
+                known => known.to_owned(),
+            };
+            let known: Vec<String> = members.iter().map(known).collect();
+            let text = format!("no member is called {}; the cluster has {}", name(typed), list(&known));
+            if std::io::stderr().is_terminal() {
+                return Err(Failure::arguments(text));
+            }
+            out::warning(&text);
             id.map_err(invalid)
         }
         (several, _) => {

@@ -32,6 +32,9 @@ impl Sample {
         let activity = match surveyor.quorate() {
             Some(client) => client.activity(ActivityRequest { depth }).await.map_err(|error| match error.code() {
                 Some(Code::Unimplemented) => "Prefixes, clients and slow requests need a newer Quorate.".to_owned(),
+                _ if error.has_message("etcdserver: user name is empty") => {
+                    "Prefixes, clients and slow requests need --user, and a quorum for its login.".to_owned()
+                }
                 _ => name(format!("Prefixes, clients and slow requests are unknown: {error}.").as_bytes()),
             }),
             None => Err(ONLY_QUORATE.to_owned()),
@@ -61,7 +64,7 @@ impl Sample {
         let activity = self.activity.as_ref().ok()?;
         let loads = |title, loads: &[Load]| {
             let row = |it: &Load| {
-                vec![rate(it.reads), rate(it.writes), si(it.bytes as u64), latency(it.mean), name(&it.name)]
+                vec![rate(it.reads), rate(it.writes), si(it.bytes as u64), latency(it.mean), prefix(&it.name)]
             };
             Table {
                 titles: vec!["reads/s", "writes/s", "bytes/s", "mean", title],
@@ -111,4 +114,9 @@ impl Sample {
         all["activity"] = self.activity.as_ref().ok().map(activity).into();
         all
     }
+}
+
+/// A range of all keys begins at the key 0.
+fn prefix(bytes: &[u8]) -> String {
+    if bytes == [0] { "(all keys)".to_owned() } else { name(bytes) }
 }

@@ -8,7 +8,7 @@ use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Stylize};
 use ratatui::text::Line;
-use ratatui::widgets::{Block, Borders, RenderDirection, Row, Sparkline};
+use ratatui::widgets::{Block, Borders, Paragraph, RenderDirection, Row, Sparkline, Wrap};
 use ratatui::{DefaultTerminal, Frame};
 use tokio::sync::mpsc;
 use tokio::time::Interval;
@@ -22,6 +22,7 @@ use crate::surveyor::Surveyor;
 
 /// The number of samples in the charts, which no terminal exceeds.
 const HISTORY_MAX: usize = 512;
+const KEYS: &str = "q quit  +/- depth";
 const FINDINGS_MAX: usize = 3;
 /// From this width on, prefixes and clients are side by side.
 const WIDE_COLUMNS: u16 = 120;
@@ -127,11 +128,17 @@ impl Screen {
                         .areas(loads)
                 }
             };
-            draw_table(frame, left, &format!("Busiest prefixes, depth {depth}"), prefixes, false);
+            draw_table(frame, left, &format!("Busiest prefixes of the last 5 s, depth {depth}"), prefixes, false);
             draw_table(frame, right, "Busiest clients", clients, false);
             draw_table(frame, bottom, "Slow requests", slow, false);
+            frame.render_widget(format!("{KEYS}  {}", sample.note()).dim(), foot);
+        } else {
+            frame.render_widget(
+                Paragraph::new(sample.note()).wrap(Wrap { trim: true }).block(section("Activity")),
+                activity,
+            );
+            frame.render_widget(KEYS.dim(), foot);
         }
-        frame.render_widget(format!("q quit  +/- depth  {}", sample.note()).dim(), foot);
     }
 }
 

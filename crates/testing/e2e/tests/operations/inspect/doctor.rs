@@ -65,9 +65,11 @@ async fn with_users(program: PathBuf) -> serde_json::Value {
 
     cluster.members[1].kill();
     cluster.members[2].kill();
-    let report = diagnosed(&cluster.members[0], ROOT, &["no-quorum", "unreachable", "unreachable"]).await;
+    let is_ours = cluster.members[0].program == our_program();
+    let expected = ["no-quorum", "unreachable", "unreachable", "not-examined"];
+    let report = diagnosed(&cluster.members[0], ROOT, &expected[..if is_ours { 3 } else { 4 }]).await;
     assert_eq!(report["available"], 1);
-    if cluster.members[0].program == our_program() {
+    if is_ours {
         let refused =
             async || Some(etcdctl(&cluster.members[0], "doctor --user=root:x").await).filter(|ran| ran.code == 2);
         testkit::until("a wrong password is refused", refused).await.expect(2, &["authentication failed"]);
@@ -90,8 +92,12 @@ async fn a_member_that_was_restarted_alone_is_examined_at_its_metrics_port() {
     cluster.kill_all();
     cluster.members[0].start();
     // This endpoint comes in addition to the client port, which does not answer.
-    diagnosed(&cluster.members[0], &format!("--endpoints={metrics}"), &["no-quorum", "unreachable", "unreachable"])
-        .await;
+    diagnosed(
+        &cluster.members[0],
+        &format!("--endpoints={metrics}"),
+        &["no-quorum", "unreachable", "unreachable", "not-examined"],
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -120,7 +126,9 @@ async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
     let command = not_started["command"].as_str().and_then(|line| line.strip_prefix("etcdctl ")).expect("a command");
     patiently(first, command).await.expect(0, &["removed"]);
 
-    patiently(first, "member remove m9").await.expect(128, &["no member is called m9; the names are", "bad member ID"]);
+    patiently(first, "member remove m9")
+        .await
+        .expect(128, &["no member is called m9; the cluster has", "bad member ID"]);
     patiently(first, "member promote db2").await.expect(1, &["can only promote a learner"]);
     patiently(first, &format!("member update db2 --peer-urls {}", second.peer_url())).await.expect(0, &["updated"]);
     patiently(second, "move-leader m1").await.expect(0, &[&format!("to {:x}", cluster.id(0).await)]);

@@ -25,7 +25,7 @@ async fn sizes(program: PathBuf) {
  14 kB    42        42  (total)
 ";
     assert_eq!(etcdctl(member, "du --depth 2").await.stdout, expected);
-    let report = etcdctl(member, "du /pods/a/ --limit 1 -w json").await.json();
+    let report = etcdctl(member, "du /pods/a/ --limit 1 --consistency s -w json").await.json();
     assert_eq!((&report["total"]["bytes"], &report["omitted"]), (&4800.into(), &39.into()));
 
     let backup = cluster.directory.join("backup.db");
@@ -49,9 +49,9 @@ async fn one_key(program: PathBuf) {
     let cluster = start("history", vec![program], &[]).await;
     let (member, client) = (&cluster.members[0], cluster.client());
     let etcdctl = async |line: &str| etcdctl(member, &format!("{line} {PATIENT}")).await;
-    etcdctl("history k").await.expect(0, &["The key has no history."]);
+    etcdctl("history k").await.expect(0, &["The key has no history. For all"]);
     put(&client, "k", "one").await;
-    etcdctl("revert k --yes").await.expect(1, &["the key has no earlier value"]);
+    etcdctl("revert k --yes").await.expect(1, &["the key was created after revision 1. Add --delete-new"]);
     put(&client, "k", b"\xff\0").await;
     etcdctl("del k").await.expect(0, &[]);
     put(&client, "k", "a\n\x1b[2J").await;
@@ -61,7 +61,7 @@ async fn one_key(program: PathBuf) {
        6  deleted     -
        5        1   6 B  a\\n\\x1b[2J
        4  deleted     -
-       3        2   2 B  (binary, 2 bytes)
+       3        2   2 B  (binary, 2 bytes) \\xff\\x00
        2        1   3 B  one
 ";
     assert_eq!(etcdctl("history k").await.stdout, expected);
@@ -72,6 +72,7 @@ async fn one_key(program: PathBuf) {
     let report = etcdctl("history k --limit 2 -w json").await.json();
     assert_eq!((&report["versions"][1]["type"], &report["omitted"]), (&"DELETE".into(), &4.into()));
 
+    etcdctl("revert k --delete-new --dry-run").await.expect(0, &["deleted k\n"]);
     put(&client, "k", "last").await;
     put(&client, "other", "").await;
     etcdctl("compaction 10").await.expect(0, &[]);
@@ -117,6 +118,9 @@ async fn prefix(program: PathBuf) {
     let report = etcdctl("diff /p/ --from 156 --to 157 -w json").await.json();
     assert_eq!((&report["changes"][0]["after"]["value"], report["changes"].get(1)), (&"bg==".into(), None));
 
+    etcdctl("history /p/ --prefix --limit 4").await.expect(0, &["  /p/new\n", "154  deleted     -  /p/lease2\n"]);
+    etcdctl("revert /p/ --rev 153 --yes").await.expect(1, &["add --prefix"]);
+    etcdctl("revert /p/ --prefix --rev 154 --yes").await.expect(1, &["give the revision before it"]);
     let revert = format!("revert /p/ --prefix --rev {revision}");
     etcdctl(&format!("{revert} --dry-run"))
         .await
