@@ -33,7 +33,7 @@ struct Table {
 
     scrapes: IntCounter,
     scrapes_in_flight: IntGauge,
-    /// Held while a scrape raises counters to the components' totals.
+    /// Held during a scrape. It raises counters to the components' totals, and empties gauges before it sets them.
     scrape_lock: Mutex<()>,
 }
 
@@ -120,10 +120,8 @@ pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)
 
 /// Renders all metrics as text, with the current state of the member.
 pub(crate) fn render(handle: &Handle) -> Vec<u8> {
-    {
-        let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        handle.refresh_metrics();
-    }
+    let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
+    handle.refresh_metrics();
     telemetry::metrics::render(CALLS.handling())
 }
 

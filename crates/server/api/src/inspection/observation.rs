@@ -16,9 +16,10 @@ static READINGS: Mutex<VecDeque<Counters>> = Mutex::new(VecDeque::new());
 
 /// Takes a few milliseconds.
 pub(super) fn observe(handle: &Handle) -> Observation {
+    // Observations take turns, so that an edge thread waits for at most one when it serves `/metrics`.
+    let readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
     let (metrics, status) = (metrics::render(handle), status::status(handle));
     let now = inspect::observe(&String::from_utf8_lossy(&metrics), Some(&status), inspect::seconds(SystemTime::now()));
-    let readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
     let earlier = readings.front().filter(|_| readings.len() == READINGS_MAX).cloned();
     Observation { earlier, has_auto_compaction: handle.settings().has_auto_compaction, ..now }
 }

@@ -53,6 +53,24 @@ async fn a_healthy_cluster_has_no_finding_and_lost_members_are_named() {
     losing_members(our_program()).await;
 }
 
+/// A scrape empties the gauges of the links before it sets them.
+#[tokio::test]
+async fn concurrent_scrapes_see_all_links() {
+    let cluster = start("doctor-scrapes", vec![our_program(); 2], &[]).await;
+    diagnosed(&cluster.members[0], "", &["even-size"]).await;
+    let scrape = async || {
+        for _ in 0..40 {
+            let page = testkit::http1::get(cluster.members[0].client_port, "/metrics").await.text();
+            let count = |name| page.lines().filter(|line| line.starts_with(name) && line.ends_with(" 1")).count();
+            assert_eq!(
+                ["etcd_network_active_peers", "etcd_network_known_peers", "etcd_server_id"].map(count),
+                [1, 2, 1]
+            );
+        }
+    };
+    tokio::join!(scrape(), scrape(), scrape(), scrape());
+}
+
 /// Returns the summary without a quorum.
 async fn with_users(program: PathBuf) -> serde_json::Value {
     let mut cluster = start("doctor-users", vec![program; 3], &[]).await;
