@@ -229,7 +229,7 @@ mod with_etcd {
         let wanted = |method: &Method, case: &Case| {
             let absent = ["RangeStream", "Defragment", "Snapshot", "Downgrade", "MoveLeader", "Election/Observe"];
             let served = !absent.contains(&method.name.as_str());
-            let other = ["Auth", "grpc."].iter().any(|service| method.path.contains(service));
+            let other = ["Auth", "grpc.", "quoratepb."].iter().any(|service| method.path.contains(service));
             let reads = !method.path.contains("Cluster") || method.name == "MemberList";
             served && !other && reads && case.form != Form::Random && refusals::excluded(&case.title).is_none()
         };

@@ -95,7 +95,7 @@ fn authentication_is_off() {
 fn misuse_of_the_command_line() {
     let pair = MemberPair::new();
     for line in [
-        "foo",
+        "foobar",
         "gett a",
         "get --zzz",
         "get -z",
