@@ -115,7 +115,9 @@ fn misuse_of_the_command_line() {
     ] {
         let [ours, theirs] = pair.both(line);
         // Ignore the usage text, which differs intentionally.
-        let refusal = |outcome: &Outcome| outcome.stderr.split("\nUsage:\n").next().map(str::to_owned);
+        // etcd has no command `du` to suggest.
+        let refusal =
+            |outcome: &Outcome| outcome.stderr.split("\nUsage:\n").next().map(|text| text.replace("\tdu\n", ""));
         assert_eq!(refusal(&ours), refusal(&theirs), "{line}");
         assert_eq!((ours.stdout, ours.exit), (theirs.stdout, Some(1)), "{line}");
     }
