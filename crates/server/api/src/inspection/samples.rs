@@ -16,6 +16,8 @@ const SAMPLES_MAX: usize = 4096;
 const WINDOW: Duration = Duration::from_secs(5);
 /// The number of slow calls that are kept, and for how long.
 pub(super) const SLOW_MAX: usize = 50;
+/// Under overload all calls are slow, and recording each would add to it.
+const SLOW_PER_SECOND_MAX: u32 = 50;
 const SLOW_WINDOW: Duration = Duration::from_secs(15 * 60);
 
 /// A call that has ended.
@@ -41,20 +43,26 @@ pub(super) type Weighted = (Arc<Sample>, u32);
 static SAMPLES: Mutex<VecDeque<Weighted>> = Mutex::new(VecDeque::new());
 static SLOW: Mutex<VecDeque<Arc<Sample>>> = Mutex::new(VecDeque::new());
 
-thread_local! {
-    /// The end of this thread's current second, and its calls in that second.
-    static SECOND: Cell<(Option<Instant>, u32)> = const { Cell::new((None, 0)) };
+/// The calls of one thread in its current second.
+#[derive(Clone, Copy)]
+struct Second {
+    end: Instant,
+    calls: u32,
+    slow_calls: u32,
 }
 
-/// The weight of a call that ends now, if it is to be recorded.
-pub(crate) fn draw(now: Instant) -> Option<u32> {
-    let (end, calls) = match SECOND.get() {
-        (Some(end), calls) if now < end => (end, calls),
-        _ => (now + Duration::from_secs(1), 0),
-    };
-    SECOND.set((Some(end), calls + 1));
+thread_local! {
+    static SECOND: Cell<Option<Second>> = const { Cell::new(None) };
+}
+
+/// For a call that ends now: its weight if it is to be a sample, and whether it is to be recorded as slow.
+pub(crate) fn draw(now: Instant, is_slow: bool) -> (Option<u32>, bool) {
+    let current = SECOND.get().filter(|second| now < second.end);
+    let Second { end, calls, slow_calls } =
+        current.unwrap_or_else(|| Second { end: now + Duration::from_secs(1), calls: 0, slow_calls: 0 });
+    SECOND.set(Some(Second { end, calls: calls + 1, slow_calls: slow_calls + u32::from(is_slow) }));
     let weight = 1 + calls / CALLS_PER_WEIGHT;
-    (fastrand::u32(..weight) == 0).then_some(weight)
+    ((fastrand::u32(..weight) == 0).then_some(weight), is_slow && slow_calls < SLOW_PER_SECOND_MAX)
 }
 
 /// Records a call that was drawn, was slow, or both.
@@ -98,11 +106,14 @@ mod tests {
     fn few_calls_are_counted_exactly_and_many_are_estimated_from_few_samples() {
         fastrand::seed(1);
         let start = Instant::now();
-        let weights = |second, calls| (0..calls).filter_map(|_| draw(start + Duration::from_secs(second))).collect();
+        let weights =
+            |second, calls| (0..calls).filter_map(|_| draw(start + Duration::from_secs(second), false).0).collect();
         let many: Vec<u32> = weights(0, 100_000);
         assert!(many.len() < 700, "{}", many.len());
         assert!(many.iter().sum::<u32>().abs_diff(100_000) < 25_000);
         assert_eq!(weights(1, 64), [1; 64]);
+        let slow = (0..1000).filter(|_| draw(start + Duration::from_secs(2), true).1);
+        assert_eq!(slow.count(), SLOW_PER_SECOND_MAX as usize);
     }
 
     #[test]

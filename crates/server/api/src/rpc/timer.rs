@@ -49,9 +49,9 @@ impl Timer<'_> {
         if took > threshold || level::is_debug() {
             self.report(took, answer);
         }
-        let weight = samples::draw(now);
-        if took > threshold || weight.is_some() {
-            self.sample(took, answer, weight, took > threshold);
+        let (weight, is_slow) = samples::draw(now, took > threshold);
+        if is_slow || weight.is_some() {
+            self.sample(took, answer, weight, is_slow);
         }
     }
 
