@@ -151,12 +151,14 @@ fn responses_are_written_as_etcd_writes_them() {
     assert_eq!(json("AlarmResponse", alarms.encode_to_vec()), expected);
 }
 
-/// Every request and response type survives a round trip through JSON.
+/// Every request, and every response of etcd, survives a round trip through JSON.
 #[test]
 fn messages_survive_json() {
     for (route, _) in ROUTES {
         let (input, output) = types(find(route).unwrap());
-        for kind in [input, output] {
+        // The decoder is for requests, which have no doubles and no maps. Only the responses of Inspect do.
+        let output = (!route.starts_with("/v3/inspect/")).then_some(output);
+        for kind in [input].into_iter().chain(output) {
             for seed in 0..MESSAGES as u64 {
                 let message = arbitrary(&kind, &mut Rng::with_seed(seed), DEPTH_MAX).encode_to_vec();
                 let mut json = Vec::new();
