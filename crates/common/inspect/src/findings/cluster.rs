@@ -70,7 +70,7 @@ pub(super) fn finding(
     Finding { code, severity: severity.into(), summary, evidence, advice, command }
 }
 
-/// A word for a command line. Names and URLs are chosen by whoever starts a member.
+/// Quotes text for a shell. Member names and URLs are untrusted input.
 pub(super) fn shell_word(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte);
     if text.bytes().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
