@@ -7,10 +7,8 @@
 //! `prost` writes fields in snake case (`TTL` is `ttl`) and types in its own camel case (`HashKVRequest` is
 //! `HashKvRequest`). This does not affect the encoding.
 //!
-//! This crate defines only encodings, including the [`huffman`] code of HTTP/2 headers. It must never contain stubs,
-//! handlers, defaults, validation, I/O or storage.
+//! This crate defines only encodings. It must never contain stubs, handlers, defaults, validation, I/O or storage.
 
-pub mod huffman;
 pub mod methods;
 pub mod status;
 

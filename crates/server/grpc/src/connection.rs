@@ -1,51 +1,40 @@
 //! One HTTP/2 connection and all its calls, as one task.
 
-use std::future::{Future, pending, poll_fn};
+use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use futures_util::stream::{FuturesUnordered, StreamExt};
-use h2::{Ping, PingPong, Reason, RecvStream, server};
-use http::Request;
+use http2::{Event, StreamId};
+use net::inline_poll::is_polling_inline;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::coop::has_budget_remaining;
 use tokio::time::{sleep, timeout};
 
 use super::exchange::exchange;
-use super::message::{Framed, PartialBytes, UnsentBytes};
-use super::socket::{Flusher, Socket, buffered};
+use super::executor::Executor;
+use super::shared::{Shared, Stream, lock};
+use super::socket::Socket;
 use super::{Limits, Service};
-use net::inline_poll::is_polling_inline;
 
 /// The flow-control windows of one stream and of one connection.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// The size limit of a request's header list, as HTTP/2 computes it.
-pub const HEAD_BYTES_MAX: u32 = 256 * 1024;
-/// For each small unread DATA frame, h2 counts 256 bytes minus the payload, and it closes the connection above this
-/// total. The limit exceeds a stream window full of the smallest messages. A client that sends faster than its handler
-/// reads is therefore blocked by flow control, as with etcd.
-const SMALL_FRAMES_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// How many reset streams are remembered, each for a second. Late frames for them are not a protocol error.
-const RESETS_REMEMBERED_MAX: usize = 1024;
-/// How many streams a client may open and reset before they are accepted. Each holds its headers in memory until then.
-/// Above the limit the connection is closed.
-const PENDING_RESETS_MAX: usize = 16 * 1024;
-/// How many streams h2 itself may reset in the lifetime of a connection before it closes the connection. Each holds a
-/// few hundred bytes, and there is no other bound while the client does not read.
-const LOCAL_RESETS_MAX: usize = 50_000;
-/// How many new calls are accepted before the running calls are polled.
-const ACCEPTED_AT_ONCE_MAX: usize = 256;
+const HEAD_BYTES_MAX: u32 = 256 * 1024;
+/// A round stops reading after this many bytes.
+const ROUND_INPUT_BYTES: usize = 64 * 1024;
+/// After this many rounds, the other connections of the thread have their turn.
+const ROUNDS_MAX: usize = 4;
 /// A connection is not polled inline if it has more than this many calls in flight.
 const INLINE_CALLS_MAX: usize = 4;
 
 /// Serves one connection until the client disconnects or violates the protocol, or until `stop` resolves and the calls
 /// in flight have finished or timed out.
 ///
-/// `first` holds the bytes that were already read from `stream`.
+/// `first` holds the part of the preface that was already read from `stream`.
 pub async fn serve_connection<I, S>(
     stream: I,
     first: Bytes,
@@ -56,163 +45,185 @@ pub async fn serve_connection<I, S>(
     I: AsyncRead + AsyncWrite + Unpin,
     S: Service,
 {
-    let (socket, flusher) = buffered(stream, first);
-    let result = timeout(limits.handshake_timeout, handshake(socket, &flusher, limits));
-    let Ok(Ok(mut h2)) = result.await else { return };
-    let partial = PartialBytes::default();
-    let pings = h2.ping_pong().expect("the ping handle is taken once");
+    let shared = Arc::new(Mutex::new(Shared::new(http2::Connection::server(http2::Config {
+        stream_window_bytes: STREAM_WINDOW_BYTES,
+        connection_window_bytes: CONNECTION_WINDOW_BYTES,
+        head_bytes_max: HEAD_BYTES_MAX,
+        streams_max: limits.streams_max,
+    }))));
+    let mut socket = Socket::new(stream, &first);
     let mut connection = Connection {
-        h2,
-        flusher,
-        calls: FuturesUnordered::new(),
-        unsent: UnsentBytes::default(),
+        socket: &mut socket,
+        shared: &shared,
+        calls: Executor::new(),
         unsent_bytes_max: limits.unsent_bytes_max,
-        begin: |calls, unsent, request, respond| {
-            exchange(service.clone(), &limits, (calls, unsent, partial.clone()), request, respond)
+        is_read_pending: false,
+        begin: |state: &mut Shared, id, calls| {
+            exchange(&*service, &limits, state, (id, Stream::new(&shared, id)), calls)
         },
     };
-    let mut keepalive = pin!(keepalive(pings, limits.keepalive_interval, limits.keepalive_timeout));
-    let mut stop = pin!(stop);
-    tokio::select! {
+    let (mut watchdog, mut stop) = (pin!(watchdog(&shared, &limits)), pin!(stop));
+    let is_stopping = tokio::select! {
         biased;
-        () = poll_fn(|context| connection.poll(context)) => return,
-        () = &mut stop => {}
-        () = &mut keepalive => return,
-    }
-    connection.h2.graceful_shutdown();
-    // Calls that are still running after the timeout are dropped with the connection.
-    let _ended = timeout(limits.stop_timeout, poll_fn(|context| connection.poll(context))).await;
-}
-
-type Http2<I> = server::Connection<Socket<I>, Framed>;
-
-async fn handshake<I: AsyncRead + AsyncWrite + Unpin>(
-    socket: Socket<I>,
-    flusher: &Flusher<I>,
-    limits: Limits,
-) -> Result<Http2<I>, h2::Error> {
-    let mut builder = server::Builder::new();
-    builder
-        .initial_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .max_header_list_size(HEAD_BYTES_MAX)
-        .data_frame_budget(SMALL_FRAMES_BYTES_MAX)
-        .max_concurrent_reset_streams(RESETS_REMEMBERED_MAX)
-        .max_pending_accept_reset_streams(PENDING_RESETS_MAX)
-        .max_local_error_reset_streams(Some(LOCAL_RESETS_MAX));
-    if limits.streams_max < u32::MAX {
-        builder.max_concurrent_streams(limits.streams_max);
-    }
-    let mut handshaking = pin!(builder.handshake(socket));
-    poll_fn(|context| {
-        let result = handshaking.as_mut().poll(context);
-        match flusher.poll_flush(context) {
-            Poll::Ready(Err(_)) => Poll::Ready(Err(h2::Error::from(Reason::INTERNAL_ERROR))),
-            Poll::Ready(Ok(())) | Poll::Pending => result,
-        }
-    })
-    .await
-}
-
-/// Returns when the client has not answered a ping in time.
-async fn keepalive(mut pings: PingPong, interval: Duration, ping_timeout: Duration) {
-    loop {
-        sleep(interval).await;
-        match timeout(ping_timeout, pings.ping(Ping::opaque())).await {
-            Ok(Ok(_)) => {}
-            // The connection is closing, which `Connection::poll` reports.
-            Ok(Err(_)) => pending().await,
-            Err(_) => return,
+        _ = poll_fn(|context| connection.poll(context)) => false,
+        () = &mut stop => true,
+        () = &mut watchdog => return,
+    };
+    if is_stopping {
+        lock(&shared).http2.shut_down();
+        // Calls that are still running after the timeout are dropped with the connection.
+        if timeout(limits.stop_timeout, poll_fn(|context| connection.poll(context))).await.is_err() {
+            return;
         }
     }
+    drop(connection);
+    // The final frames, such as a GOAWAY, may not reach a client that is gone or does not read.
+    let closed = poll_fn(|context| {
+        while ready!(socket.poll_write(context, &mut lock(&shared).http2))? {}
+        socket.poll_shutdown(context)
+    });
+    let _closed = timeout(limits.stop_timeout, closed).await;
 }
 
-struct Connection<I, B, F> {
-    h2: Http2<I>,
-    flusher: Flusher<I>,
-    calls: FuturesUnordered<F>,
-    unsent: UnsentBytes,
+/// Returns when the client has not sent its preface, or has not answered a ping, in time.
+///
+/// It needs no waker for the input, because its task polls it after each poll of the connection.
+async fn watchdog(shared: &Mutex<Shared>, limits: &Limits) {
+    let until = |holds: fn(&Shared) -> bool| {
+        poll_fn(move |_| if holds(&lock(shared)) { Poll::Ready(()) } else { Poll::Pending })
+    };
+    let mut outcome = timeout(limits.handshake_timeout, until(|shared| shared.http2.is_established())).await;
+    while outcome.is_ok() {
+        sleep(limits.keepalive_interval).await;
+        lock(shared).ping();
+        outcome = timeout(limits.keepalive_timeout, until(|shared| !shared.awaits_pong)).await;
+    }
+}
+
+struct Connection<'a, I, B, F> {
+    socket: &'a mut Socket<I>,
+    shared: &'a Mutex<Shared>,
+    calls: Executor<F>,
     unsent_bytes_max: usize,
+    /// The last read was pending, so a waker is registered for new input.
+    is_read_pending: bool,
+    /// Creates the call of a new stream, given the number of other calls.
     begin: B,
 }
 
-impl<I, B, F> Connection<I, B, F>
+impl<I, B, F> Connection<'_, I, B, F>
 where
     I: AsyncRead + AsyncWrite + Unpin,
-    B: FnMut(usize, UnsentBytes, Request<RecvStream>, server::SendResponse<Framed>) -> F,
+    B: FnMut(&mut Shared, StreamId, usize) -> Option<F>,
     F: Future<Output = ()>,
 {
-    /// Accepts requests and polls the calls until neither makes progress, then flushes all output at once. Returns
-    /// `Ready` when the connection has closed. Its calls are then dropped with it.
+    /// Works in rounds: reads all requests, polls all calls that can make progress, and writes all responses at once.
+    /// Returns `Ready` when the connection has ended.
     ///
-    /// h2 wakes this task when a call sends data.
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if is_polling_inline() && self.calls.len() > INLINE_CALLS_MAX {
-            // Other calls may be ready too, and may have much work to do.
-            context.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        loop {
-            let accepted = self.accept_requests(context);
-            if accepted == Accepted::Ended {
-                // Try once to send the final frames, such as a GOAWAY.
-                let _sent: Poll<io::Result<()>> = self.flusher.poll_flush(context);
-                return Poll::Ready(());
+    /// An inline poll neither reads nor starts calls, because new requests belong on the connection's own thread.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let is_inline = is_polling_inline();
+        // Many other calls may be ready too, and may have much work to do.
+        let rounds = if is_inline && self.calls.count() > INLINE_CALLS_MAX { 0 } else { ROUNDS_MAX };
+        lock(self.shared).task = None;
+        for _ in 0..rounds {
+            if !is_inline {
+                self.read(context)?;
             }
-            let mut ended = false;
-            while let Poll::Ready(Some(())) = self.calls.poll_next_unpin(context) {
-                ended = true;
+            self.run_calls(!is_inline);
+            let mut shared = lock(self.shared);
+            let written = self.socket.poll_write(context, &mut shared.http2)?;
+            // Without this, the queues would stay as they are if the output was full before the write.
+            let has_output = written.is_ready() && !shared.http2.output().is_empty();
+            shared.wake_writers();
+            shared.count_unsent();
+            if shared.http2.is_finished() && written.is_ready() && !has_output {
+                return Poll::Ready(Ok(()));
             }
-            if !ended && accepted == Accepted::All {
+            let has_input = (!self.is_read_pending && !shared.http2.is_congested())
+                || (self.calls.has_new() && shared.unsent_bytes() < self.unsent_bytes_max);
+            if !has_input && !has_output && self.calls.park(context.waker()) {
+                shared.task = Some(context.waker().clone());
+                return Poll::Pending;
+            }
+            if (has_input && is_inline) || !has_budget_remaining() {
                 break;
             }
         }
-        match self.flusher.poll_flush(context) {
-            Poll::Ready(Err(_)) => Poll::Ready(()),
-            Poll::Ready(Ok(())) | Poll::Pending => Poll::Pending,
-        }
+        context.waker().wake_by_ref();
+        Poll::Pending
     }
 
-    /// Drives HTTP/2 and starts the calls that have arrived, unless too many response bytes are unsent.
+    /// Passes the input to the streams. Creates the calls of new streams, and drops those of streams that are reset.
+    fn read(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        let (mut total, mut cancelled) = (0, Vec::new());
+        let mut shared = lock(self.shared);
+        self.is_read_pending = false;
+        while total < ROUND_INPUT_BYTES && !self.is_read_pending && !shared.http2.is_congested() {
+            let read = self.socket.poll_read(context, |input| {
+                while let Some(event) = shared.http2.receive(input).map_err(io::Error::other)? {
+                    match event {
+                        Event::Request { stream, is_end } => {
+                            shared.open(stream, is_end);
+                            match (self.begin)(&mut shared, stream, self.calls.count() - cancelled.len()) {
+                                Some(call) => self.calls.add(stream, call),
+                                None => _ = shared.close(stream),
+                            }
+                        }
+                        Event::Data { stream, data, is_end } => shared.deliver(stream, data, is_end),
+                        Event::Headers { stream, is_end } => shared.deliver(stream, &[], is_end),
+                        Event::Reset { stream, .. } => cancelled.extend(shared.close(stream).then_some(stream)),
+                        Event::Pong => shared.awaits_pong = false,
+                        // The client closes the connection itself, as etcd expects.
+                        Event::GoAway { .. } => {}
+                    }
+                }
+                Ok(())
+            })?;
+            match read {
+                Poll::Ready(bytes) => total += bytes,
+                Poll::Pending => self.is_read_pending = true,
+            }
+        }
+        // A call may use its stream when it is dropped.
+        drop(shared);
+        cancelled.into_iter().for_each(|stream| self.calls.remove(stream));
+        Ok(())
+    }
+
+    /// Polls the calls that were woken. Then starts new ones, unless too many response bytes are unsent.
     ///
-    /// An inline poll starts no calls. Requests that were delayed by unsent responses are left to the connection's
-    /// task.
-    fn accept_requests(&mut self, context: &mut Context<'_>) -> Accepted {
-        if is_polling_inline() {
-            if self.unsent.bytes() >= self.unsent_bytes_max {
-                context.waker().wake_by_ref();
-            }
-            return if self.h2.poll_closed(context).is_ready() { Accepted::Ended } else { Accepted::All };
-        }
-        for _ in 0..ACCEPTED_AT_ONCE_MAX {
-            if self.unsent.bytes() >= self.unsent_bytes_max {
-                if self.h2.poll_closed(context).is_ready() {
-                    return Accepted::Ended;
-                }
-                if self.unsent.bytes() >= self.unsent_bytes_max {
-                    return Accepted::All;
-                }
-            }
-            match self.h2.poll_accept(context) {
-                Poll::Ready(Some(Ok((request, respond)))) => {
-                    self.calls.push((self.begin)(self.calls.len(), self.unsent.clone(), request, respond));
-                }
-                Poll::Ready(Some(Err(_)) | None) => return Accepted::Ended,
-                Poll::Pending => return Accepted::All,
+    /// Without budget, Tokio's channels and timers report no progress. The remaining calls then wait for the next poll.
+    fn run_calls(&mut self, may_start: bool) {
+        self.calls.collect_woken();
+        while has_budget_remaining()
+            && let Some(stream) = self.calls.next_woken()
+        {
+            if self.calls.poll(stream) {
+                lock(self.shared).close(stream);
             }
         }
-        Accepted::Some
+        let mut finished = None;
+        while may_start && self.calls.has_new() || finished.is_some() {
+            let mut shared = lock(self.shared);
+            if let Some(stream) = finished.take() {
+                shared.close(stream);
+            }
+            if shared.unsent_bytes() >= self.unsent_bytes_max || !has_budget_remaining() {
+                break;
+            }
+            drop(shared);
+            finished = self.calls.next_new().filter(|stream| self.calls.poll(*stream));
+        }
     }
 }
 
-#[derive(PartialEq, Eq)]
-enum Accepted {
-    /// No more requests can be accepted now.
-    All,
-    /// More requests may be waiting.
-    Some,
-    /// The connection has closed.
-    Ended,
+impl<I, B, F> Drop for Connection<'_, I, B, F> {
+    fn drop(&mut self) {
+        if let Ok(mut shared) = self.shared.lock() {
+            shared.close_all();
+        }
+    }
 }
 
 #[cfg(test)]
@@ -220,7 +231,9 @@ mod tests {
     use super::super::{Answer, HttpBody, Inbound, Metadata, Method, Outbound, Status};
     use super::*;
     use h2::client;
+    use http::Request;
     use net::inline_poll::{InlineConnection, defer_poll, with_deferred_polls};
+    use std::future::pending;
     use std::pin::Pin;
     use testkit::TIMEOUT;
     use tokio::net::TcpStream;

@@ -5,25 +5,25 @@
 //! stream is reset, its deadline passes or its connection closes. Its proposals are not withdrawn.
 //!
 //! ```text
-//! accept ─ stream ─▶ connection ─ request ─▶ exchange ─ bytes ─▶ Service
-//!                        │  ▲                   │
-//!                      socket └──── framed ─────┘
+//! socket ◀─ bytes ─▶ connection ─ request ─▶ exchange ─ message ─▶ Service
+//!                        ▲                      │
+//!                        └─ shared (`http2`) ◀──┘
 //! ```
 //!
 //! The edge handles bytes, paths, metadata and statuses. It must never decode a message, refer to a method by name or
-//! implement etcd's semantics. A service must never use a type of `h2`, so that the edge stays replaceable.
+//! implement etcd's semantics. A service must never use a type of `http2`, so that the edge stays replaceable.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod answer;
 mod connection;
 mod exchange;
-mod fields;
-mod header_filter;
+mod executor;
 mod message;
 mod metadata;
 mod plain;
 mod request_memory;
+mod shared;
 mod socket;
 mod status;
 mod stream;
@@ -36,9 +36,9 @@ use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 
 pub use answer::{Answer, LongMessage, Piece};
-pub use connection::{HEAD_BYTES_MAX, serve_connection};
-pub use message::total_unsent_bytes;
+pub use connection::serve_connection;
 pub use metadata::{Metadata, token};
+pub use shared::total_unsent_bytes;
 pub use status::{Code, Status};
 pub use stream::{Inbound, Outbound};
 
@@ -59,6 +59,9 @@ pub struct Method {
 /// A call's future runs on the connection's task. It may wait, but must not compute for long. A call is cancelled by
 /// dropping its future.
 pub trait Service: Send + Sync + 'static {
+    /// If false, and [`Limits::serves_http`] is set, every request goes to [`Service::plain`].
+    const HAS_GRPC: bool = true;
+
     /// Looks up the method of a path such as `/etcdserverpb.KV/Put`.
     fn find(&self, path: &str) -> Result<Method, Status>;
 

@@ -11,17 +11,15 @@
 //! message grows with the bytes that arrive, and never beyond the declared length.
 
 use std::io::Read;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::{Buf, Bytes};
-use net::Share;
 
 use super::status::{Code, Status};
-use crate::request_memory::CALLS;
 
 /// The length of the prefix of every message.
-pub const PREFIX_BYTES: usize = 5;
+const PREFIX_BYTES: usize = 5;
+/// The size limit of an outgoing message (etcd's value).
+pub const MESSAGE_SENT_BYTES_MAX: usize = i32::MAX as usize;
 
 /// The client's compression, from `grpc-encoding`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,137 +175,16 @@ fn inflate(message: &[u8], size_bytes_max: usize) -> Result<Bytes, Status> {
     Ok(Bytes::from(inflated))
 }
 
-/// Counts the unsent response bytes of one connection.
-#[derive(Clone, Debug, Default)]
-pub struct UnsentBytes(Arc<AtomicUsize>);
-
-/// Counts the bytes of incomplete request messages on one connection. Each stream may have one such message.
-#[derive(Clone, Debug, Default)]
-pub struct PartialBytes(Arc<AtomicUsize>);
-
-impl PartialBytes {
-    /// The sum, in bytes.
-    pub fn bytes(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
-    }
+/// The prefix of an uncompressed message of at most [`MESSAGE_SENT_BYTES_MAX`].
+pub fn prefix(size_bytes: usize) -> [u8; PREFIX_BYTES] {
+    let [a, b, c, d] = u32::try_from(size_bytes).expect("a message is shorter than 4 GiB").to_be_bytes();
+    [0, a, b, c, d]
 }
 
-/// One stream's share of [`PartialBytes`]. It is subtracted on drop.
-#[derive(Debug)]
-pub struct PartialShare {
-    total: PartialBytes,
-    share: Share,
-}
-
-impl PartialShare {
-    /// A share of zero bytes.
-    pub fn new(total: PartialBytes) -> PartialShare {
-        PartialShare { total, share: CALLS.share() }
-    }
-
-    /// Sets the stream's share and returns the connection's total.
-    pub fn set(&mut self, bytes: usize) -> usize {
-        if bytes == self.share.bytes() {
-            // This is the common case, and needs no atomic write.
-            return self.total.bytes();
-        }
-        self.total.0.fetch_add(bytes, Ordering::Relaxed);
-        self.total.0.fetch_sub(self.share.bytes(), Ordering::Relaxed);
-        self.share.set(bytes);
-        self.total.bytes()
-    }
-}
-
-impl Drop for PartialShare {
-    fn drop(&mut self) {
-        self.set(0);
-    }
-}
-
-/// The sum of [`UnsentBytes`] over all connections of this process.
-static TOTAL_UNSENT_BYTES: AtomicUsize = AtomicUsize::new(0);
-
-/// The unsent response bytes of all connections of this process.
-pub fn total_unsent_bytes() -> usize {
-    TOTAL_UNSENT_BYTES.load(Ordering::Relaxed)
-}
-
-impl UnsentBytes {
-    fn add(&self, bytes: usize) {
-        self.0.fetch_add(bytes, Ordering::Relaxed);
-        TOTAL_UNSENT_BYTES.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    fn remove(&self, bytes: usize) {
-        self.0.fetch_sub(bytes, Ordering::Relaxed);
-        TOTAL_UNSENT_BYTES.fetch_sub(bytes, Ordering::Relaxed);
-    }
-
-    /// The sum, in bytes.
-    pub fn bytes(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-/// One outgoing message with its prefix, as a buffer that copies neither.
-///
-/// It counts in its connection's [`UnsentBytes`] until h2 drops it, when it is written or its stream is reset.
-#[derive(Debug)]
-pub struct Framed {
-    prefix: [u8; PREFIX_BYTES],
-    /// How many bytes of the prefix are consumed.
-    prefix_consumed: usize,
-    message: Bytes,
-    counted: usize,
-    unsent: UnsentBytes,
-}
-
-impl Framed {
-    /// Frames a message, which has fewer than 2^32 bytes.
-    pub fn new(message: Bytes, unsent: &UnsentBytes) -> Framed {
-        let size_bytes = message.len();
-        Framed::begin(size_bytes, message, unsent)
-    }
-
-    /// Frames the first piece of a message of `size_bytes`, which must be below 2^32.
-    pub fn begin(size_bytes: usize, piece: Bytes, unsent: &UnsentBytes) -> Framed {
-        let length = u32::try_from(size_bytes).expect("a message is shorter than 4 GiB");
-        let [a, b, c, d] = length.to_be_bytes();
-        let counted = PREFIX_BYTES + piece.len();
-        unsent.add(counted);
-        Framed { prefix: [0, a, b, c, d], prefix_consumed: 0, message: piece, counted, unsent: unsent.clone() }
-    }
-
-    /// A buffer without a prefix: a later piece of a message, or the body of a response that is not gRPC.
-    pub fn bare(body: Bytes, unsent: &UnsentBytes) -> Framed {
-        let counted = body.len();
-        unsent.add(counted);
-        let prefix = [0; PREFIX_BYTES];
-        Framed { prefix, prefix_consumed: PREFIX_BYTES, message: body, counted, unsent: unsent.clone() }
-    }
-}
-
-impl Drop for Framed {
-    fn drop(&mut self) {
-        self.unsent.remove(self.counted);
-    }
-}
-
-impl Buf for Framed {
-    fn remaining(&self) -> usize {
-        PREFIX_BYTES - self.prefix_consumed + self.message.len()
-    }
-
-    fn chunk(&self) -> &[u8] {
-        let prefix = &self.prefix[self.prefix_consumed..];
-        if prefix.is_empty() { &self.message } else { prefix }
-    }
-
-    fn advance(&mut self, count: usize) {
-        let of_prefix = count.min(PREFIX_BYTES - self.prefix_consumed);
-        self.prefix_consumed += of_prefix;
-        self.message.advance(count - of_prefix);
-    }
+/// The error for a longer message. The text is grpc-go's.
+pub fn too_large(length: usize) -> Status {
+    let text = format!("grpc: trying to send message larger than max ({length} vs. {MESSAGE_SENT_BYTES_MAX})");
+    Status::new(Code::ResourceExhausted, text)
 }
 
 #[cfg(test)]
@@ -396,19 +273,5 @@ mod tests {
         assert_eq!(decoder.take().unwrap().unwrap(), "plain");
         decoder.push(Bytes::from(gzip(&[0; 10_000])));
         assert_eq!(decoder.take().unwrap_err().code(), Code::ResourceExhausted);
-    }
-
-    #[test]
-    fn a_framed_message_has_a_prefix_and_is_counted_until_dropped() {
-        let unsent = UnsentBytes::default();
-        let mut framed = Framed::new(Bytes::from_static(b"abc"), &unsent);
-        assert_eq!(unsent.bytes(), 8);
-        let mut copy = vec![0; 2];
-        framed.copy_to_slice(&mut copy);
-        assert_eq!(framed.remaining(), 6);
-        copy.extend_from_slice(&framed.copy_to_bytes(6));
-        assert_eq!(copy, b"\0\0\0\0\x03abc");
-        drop(framed);
-        assert_eq!(unsent.bytes(), 0);
     }
 }

@@ -4,18 +4,82 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::HeaderMap;
 use tokio::time::Instant;
 
 use super::status::{Code, Status};
 
-const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
-const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
-const TOKEN: HeaderName = HeaderName::from_static("token");
-const GATEWAY_ACCEPT: HeaderName = HeaderName::from_static("grpcgateway-accept");
-const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
-const CLIENT_API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
+const GRPC: &[u8] = b"application/grpc";
+
+/// The first value of each field that the edge reads.
+#[derive(Default)]
+pub(super) struct Headers<'a> {
+    pub method: Option<&'a [u8]>,
+    pub content_type: Option<&'a [u8]>,
+    path: Option<&'a [u8]>,
+    timeout: Option<&'a [u8]>,
+    encoding: Option<&'a [u8]>,
+    token: Option<&'a [u8]>,
+    authorization: Option<&'a [u8]>,
+    gateway_accept: Option<&'a [u8]>,
+    has_leader: Option<&'a [u8]>,
+    client_api_version: Option<&'a [u8]>,
+}
+
+impl<'a> Headers<'a> {
+    /// Selects the fields in one pass.
+    pub fn find(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Headers<'a> {
+        let mut headers = Headers::default();
+        for (name, value) in fields {
+            let slot = match name {
+                b":method" => &mut headers.method,
+                b":path" => &mut headers.path,
+                b"content-type" => &mut headers.content_type,
+                b"grpc-timeout" => &mut headers.timeout,
+                b"grpc-encoding" => &mut headers.encoding,
+                b"token" => &mut headers.token,
+                b"authorization" => &mut headers.authorization,
+                b"grpcgateway-accept" => &mut headers.gateway_accept,
+                b"hasleader" => &mut headers.has_leader,
+                b"client-api-version" => &mut headers.client_api_version,
+                _ => continue,
+            };
+            slot.get_or_insert(value);
+        }
+        headers
+    }
+
+    /// The path, without a query.
+    pub fn path(&self) -> &'a str {
+        // HTTP/2 has checked that it is ASCII.
+        let target = str::from_utf8(self.path.unwrap_or_default()).unwrap_or_default();
+        &target[..target.bytes().position(|byte| matches!(byte, b'?' | b'#')).unwrap_or(target.len())]
+    }
+
+    /// Whether the content type is gRPC with protobuf messages:
+    /// `application/grpc`, or with `+subtype` or `;parameters` after it.
+    pub fn is_grpc(&self) -> bool {
+        let Some((name, rest)) = self.content_type.and_then(|value| value.split_at_checked(GRPC.len())) else {
+            return false;
+        };
+        name.eq_ignore_ascii_case(GRPC) && matches!(rest.first(), None | Some(b'+' | b';'))
+    }
+
+    /// Whether the content type contains `application/grpc`. etcd uses this test on ports that also serve HTTP.
+    pub fn mentions_grpc(&self) -> bool {
+        self.content_type.is_some_and(|value| value.windows(GRPC.len()).any(|part| part == GRPC))
+    }
+
+    /// The value of `grpc-encoding`, unless it is absent or `identity`.
+    pub fn encoding(&self) -> Option<&'a [u8]> {
+        self.encoding.filter(|value| value != b"identity")
+    }
+
+    fn token(&self) -> Option<Bytes> {
+        let value = self.token.or(self.authorization)?;
+        Some(Bytes::copy_from_slice(value.strip_prefix(b"Bearer ").unwrap_or(value)))
+    }
+}
 
 /// The metadata of one call. Clones share the byte strings.
 #[derive(Clone, Default)]
@@ -43,63 +107,34 @@ impl fmt::Debug for Metadata {
 }
 
 impl Metadata {
-    /// Reads the headers of a call that began at `now`.
+    /// Reads the headers of a call that begins at `now`.
     ///
     /// Fails when `grpc-timeout` is malformed, as grpc-go does.
-    pub fn read(headers: &HeaderMap, now: Instant) -> Result<Metadata, Status> {
-        let deadline = match headers.get(GRPC_TIMEOUT) {
+    pub(super) fn read(headers: &Headers<'_>, now: impl FnOnce() -> Instant) -> Result<Metadata, Status> {
+        let deadline = match headers.timeout {
             None => None,
             Some(text) => {
-                let timeout = parse_timeout(text.as_bytes()).ok_or_else(|| {
-                    let text = String::from_utf8_lossy(text.as_bytes());
+                let timeout = parse_timeout(text).ok_or_else(|| {
+                    let text = String::from_utf8_lossy(text);
                     Status::new(Code::Internal, format!("malformed grpc-timeout: {text:?}"))
                 })?;
                 // A deadline that overflows the clock is ignored.
-                now.checked_add(timeout)
+                now().checked_add(timeout)
             }
         };
         Ok(Metadata {
-            token: token(headers),
-            is_from_gateway: headers.contains_key(GATEWAY_ACCEPT),
-            require_leader: headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
-            client_api_version: headers.get(CLIENT_API_VERSION).map(to_bytes),
+            token: headers.token(),
+            is_from_gateway: headers.gateway_accept.is_some(),
+            require_leader: headers.has_leader == Some(b"true"),
+            client_api_version: headers.client_api_version.map(Bytes::copy_from_slice),
             deadline,
         })
     }
 }
 
-/// Whether the content type is gRPC with protobuf messages:
-/// `application/grpc`, or with `+subtype` or `;parameters` after it.
-pub fn is_grpc(headers: &HeaderMap) -> bool {
-    let Some(value) = headers.get(CONTENT_TYPE) else { return false };
-    let value = value.as_bytes();
-    let name = b"application/grpc";
-    if value.len() < name.len() || !value[..name.len()].eq_ignore_ascii_case(name) {
-        return false;
-    }
-    matches!(value.get(name.len()), None | Some(b'+' | b';'))
-}
-
-/// Whether the content type contains `application/grpc`. etcd uses this test on ports that also serve HTTP.
-pub fn mentions_grpc(headers: &HeaderMap) -> bool {
-    let name = b"application/grpc";
-    headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().windows(name.len()).any(|part| part == name))
-}
-
-/// The value of `grpc-encoding`, unless it is absent or `identity`.
-pub fn encoding(headers: &HeaderMap) -> Option<Bytes> {
-    headers.get(GRPC_ENCODING).filter(|value| *value != "identity").map(to_bytes)
-}
-
-/// See [`Metadata::token`].
+/// The token of a request that is not gRPC. See [`Metadata::token`].
 pub fn token(headers: &HeaderMap) -> Option<Bytes> {
-    let value = to_bytes(headers.get(TOKEN).or_else(|| headers.get(AUTHORIZATION))?);
-    let bearer = b"Bearer ";
-    Some(if value.starts_with(bearer) { value.slice(bearer.len()..) } else { value })
-}
-
-fn to_bytes(value: &HeaderValue) -> Bytes {
-    Bytes::copy_from_slice(value.as_bytes())
+    Headers::find(headers.iter().map(|(name, value)| (name.as_ref(), value.as_bytes()))).token()
 }
 
 /// `TimeoutValue TimeoutUnit` of gRPC's HTTP/2 protocol: at most eight digits
@@ -125,12 +160,8 @@ fn parse_timeout(text: &[u8]) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    fn headers(fields: &[(&'static str, &'static str)]) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        for (name, value) in fields {
-            headers.append(*name, HeaderValue::from_static(value));
-        }
-        headers
+    fn headers(fields: &[(&'static str, &'static str)]) -> Headers<'static> {
+        Headers::find(fields.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())))
     }
 
     #[test]
@@ -146,22 +177,18 @@ mod tests {
     #[test]
     fn content_types() {
         for good in ["application/grpc", "application/grpc+proto", "application/grpc;x=y"] {
-            let mut map = HeaderMap::new();
-            map.insert(CONTENT_TYPE, HeaderValue::from_static(good));
-            assert!(is_grpc(&map), "{good}");
+            assert!(headers(&[("content-type", good)]).is_grpc(), "{good}");
         }
         for bad in ["application/json", "application/grpcweb", "text/plain"] {
-            let mut map = HeaderMap::new();
-            map.insert(CONTENT_TYPE, HeaderValue::from_static(bad));
-            assert!(!is_grpc(&map), "{bad}");
+            assert!(!headers(&[("content-type", bad)]).is_grpc(), "{bad}");
         }
-        assert!(!is_grpc(&HeaderMap::new()));
+        assert!(!headers(&[]).is_grpc());
     }
 
     #[test]
     fn fields() {
         let now = Instant::now();
-        let read = |fields: &[_]| Metadata::read(&headers(fields), now);
+        let read = |fields: &[_]| Metadata::read(&headers(fields), || now);
         let metadata = read(&[
             ("token", "a"),
             ("authorization", "b"),
@@ -187,6 +214,6 @@ mod tests {
 
         let error = read(&[("grpc-timeout", "soon")]).unwrap_err();
         assert_eq!(error.message(), "malformed grpc-timeout: \"soon\"");
-        assert_eq!(encoding(&headers(&[("grpc-encoding", "identity")])), None);
+        assert_eq!(headers(&[("grpc-encoding", "identity")]).encoding(), None);
     }
 }

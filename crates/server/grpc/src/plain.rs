@@ -1,90 +1,110 @@
-//! HTTP requests that are not gRPC, on a connection that serves both.
+//! HTTP requests that are not gRPC.
 
 use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::SystemTime;
 
 use bytes::Bytes;
-use h2::{Reason, RecvStream};
-use http::header::CONTENT_LENGTH;
+use http::header::{CONTENT_LENGTH, DATE};
 use http::request::Parts;
-use http::{Method, Request, Response};
+use http::uri::{Authority, Scheme};
+use http::{HeaderName, HeaderValue, Method, Request, Uri, Version};
 use http_body_util::BodyExt;
+use http2::{Fields, Head, Reason};
 use hyper::body::{Body, Frame};
 
-use super::stream::{Responder, unless_reset};
-use super::{HttpBody, Service};
+use super::Service;
+use super::shared::Stream;
 
-/// Serves one request. Returns the unread request body, or `None` if the stream was reset.
-pub(super) async fn exchange<S: Service>(
-    service: &S,
-    head: Parts,
-    body: RecvStream,
-    mut responder: Responder,
-) -> Option<RecvStream> {
+/// The fields that describe an HTTP/1 connection. HTTP/2 has no use for them (RFC 9113, section 8.2.2).
+const CONNECTION_FIELDS: [&str; 6] =
+    ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade"];
+
+/// Converts the headers of a request. Returns `None` if its target is not a URL.
+///
+/// etcd accepts any scheme and authority, so invalid ones are omitted. `content-length` is omitted because it is not
+/// checked against the body.
+pub(super) fn parse_head(fields: &Fields) -> Option<Parts> {
+    let (mut head, ()) = Request::new(()).into_parts();
+    let mut uri = http::uri::Parts::default();
+    for (name, value) in fields.iter() {
+        match name {
+            b":method" => head.method = Method::from_bytes(value).ok()?,
+            b":scheme" => uri.scheme = Scheme::try_from(value).ok(),
+            b":authority" => uri.authority = Authority::try_from(value).ok(),
+            b":path" => uri.path_and_query = Some(value.try_into().ok()?),
+            _ => {
+                let name = HeaderName::from_lowercase(name).ok()?;
+                if name != CONTENT_LENGTH && !CONNECTION_FIELDS.contains(&name.as_str()) {
+                    head.headers.try_append(name, HeaderValue::from_bytes(value).ok()?).ok()?;
+                }
+            }
+        }
+    }
+    if uri.path_and_query.is_some() {
+        uri.scheme = uri.authority.is_some().then(|| uri.scheme.unwrap_or(Scheme::HTTPS));
+    }
+    (head.uri, head.version) = (Uri::from_parts(uri).ok()?, Version::HTTP_2);
+    Some(head)
+}
+
+/// Serves one request, and sends the response body as flow control allows.
+pub(super) async fn exchange<S: Service>(service: &S, head: Parts, stream: &Stream) {
     let has_body = head.method != Method::HEAD;
-    let body = Arc::new(Mutex::new(body));
-    let request = Request::from_parts(head, RequestBody(body.clone()).boxed_unsync());
-    let answer = pin!(service.plain(request));
-    let (mut head, content) = unless_reset(|context| responder.poll_reset(context), answer).await?.into_parts();
+    let body = RequestBody { stream: stream.clone(), is_end: false };
+    let (mut head, mut content) = service.plain(Request::from_parts(head, body.boxed_unsync())).await.into_parts();
     if let Some(length) = content.size_hint().exact() {
         head.headers.insert(CONTENT_LENGTH, length.into());
     }
-    let head = Response::from_parts(head, ());
-    let end_stream = !has_body || content.is_end_stream();
-    if !responder.begin(head, end_stream) {
-        return None;
+    let mut block = Head::default().with(":status", head.status.as_str().as_bytes());
+    for (name, value) in head.headers.iter().filter(|(name, _)| !CONNECTION_FIELDS.contains(&name.as_str())) {
+        block = block.with(name.as_str(), value.as_bytes());
     }
-    match end_stream {
-        true => drop(content),
-        false => send(content, &mut responder).await?,
+    if !head.headers.contains_key(DATE) {
+        block = block.with(DATE.as_str(), httpdate::fmt_http_date(SystemTime::now()).as_bytes());
     }
-    Arc::into_inner(body).map(|body| body.into_inner().unwrap_or_else(PoisonError::into_inner))
-}
-
-/// Sends the response body as flow control allows.
-async fn send(mut content: HttpBody, responder: &mut Responder) -> Option<()> {
-    loop {
-        let next = pin!(content.frame());
-        match unless_reset(|context| responder.poll_reset(context), next).await? {
-            Some(Ok(frame)) => {
-                let Ok(data) = frame.into_data() else { continue };
-                let is_last = content.is_end_stream();
-                poll_fn(|context| responder.poll_ready(context)).await.ok()?;
-                responder.send_plain(data, is_last);
-                if is_last {
-                    return Some(());
-                }
-            }
-            Some(Err(_)) => {
-                responder.reset(Reason::INTERNAL_ERROR);
-                return None;
-            }
+    let mut is_end = !has_body || content.is_end_stream();
+    stream.with(|shared, id| shared.http2.send_headers(id, block, is_end));
+    while !is_end {
+        let data = match content.frame().await {
+            Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+            Some(Err(_)) => return stream.with(|shared, id| shared.reset(id, Reason::INTERNAL_ERROR)),
             None => {
-                responder.send_plain(Bytes::new(), true);
-                return Some(());
+                stream.with(|shared, id| shared.http2.send_data(id, &[], Bytes::new(), true));
+                return;
             }
+        };
+        is_end = content.is_end_stream();
+        if poll_fn(|context| stream.with(|shared, id| shared.poll_writable(id, context))).await.is_err() {
+            return;
         }
+        stream.with(|shared, id| shared.http2.send_data(id, &[], data, is_end));
     }
 }
 
 /// A request's body as the service reads it.
-struct RequestBody(Arc<Mutex<RecvStream>>);
+struct RequestBody {
+    stream: Stream,
+    is_end: bool,
+}
 
 impl Body for RequestBody {
     type Data = Bytes;
     type Error = io::Error;
 
-    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let mut body = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(piece) = ready!(body.poll_data(context)) else { return Poll::Ready(None) };
-        let read = piece.and_then(|piece| body.flow_control().release_capacity(piece.len()).map(|()| piece));
-        Poll::Ready(Some(read.map(Frame::data).map_err(io::Error::other)))
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        if self.is_end {
+            return Poll::Ready(None);
+        }
+        let input = ready!(self.stream.with(|shared, id| shared.poll_input(id, context)));
+        let input = input.map_err(|_| io::Error::new(io::ErrorKind::ConnectionReset, "the stream is closed"))?;
+        self.is_end = input.is_end;
+        Poll::Ready((!input.piece.is_empty()).then(|| Ok(Frame::data(input.piece))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_end_stream()
+        self.is_end
     }
 }

@@ -6,14 +6,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use bytes::{BufMut, Bytes, BytesMut};
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http2::Head;
 use proto::status::CODE_NAMES;
-
-/// The trailer with the code, in decimal.
-pub const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
-/// The trailer with the text, percent-encoded.
-pub const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
 /// gRPC's status codes, with their wire values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,12 +64,6 @@ impl Code {
     pub fn name(self) -> &'static str {
         CODE_NAMES[self as usize]
     }
-
-    fn header(self) -> HeaderValue {
-        const NUMBERS: [&str; 17] =
-            ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15", "16"];
-        HeaderValue::from_static(NUMBERS[self as usize])
-    }
 }
 
 /// The error of a call: a code other than `Ok`, and a message.
@@ -112,19 +100,10 @@ impl Status {
         &self.message
     }
 
-    /// The trailers that carry this status.
-    pub fn trailers(&self) -> HeaderMap {
-        let mut trailers = HeaderMap::with_capacity(2);
-        self.write(&mut trailers);
-        trailers
-    }
-
-    /// Adds the code and the message to `headers`, as a trailers-only response needs.
-    pub fn write(&self, headers: &mut HeaderMap) {
-        headers.insert(GRPC_STATUS, self.code.header());
-        if !self.message.is_empty() {
-            headers.insert(GRPC_MESSAGE, percent_encode(&self.message));
-        }
+    /// Appends the code and the message to a header block.
+    pub(crate) fn add_to(&self, head: Head) -> Head {
+        let head = head.with("grpc-status", (self.code as u8).to_string().as_bytes());
+        if self.message.is_empty() { head } else { head.with("grpc-message", &percent_encode(&self.message)) }
     }
 }
 
@@ -135,28 +114,20 @@ impl fmt::Display for Status {
     }
 }
 
-/// The trailers of a successful call.
-pub fn ok_trailers() -> HeaderMap {
-    let mut trailers = HeaderMap::with_capacity(1);
-    trailers.insert(GRPC_STATUS, Code::Ok.header());
-    trailers
-}
-
 /// gRPC's `Percent-Encoded`: `%` and all bytes outside printable ASCII become `%XX`.
-fn percent_encode(message: &str) -> HeaderValue {
+fn percent_encode(message: &str) -> Vec<u8> {
     const HEX: &[u8; 16] = b"0123456789ABCDEF";
     let plain = |byte: u8| (b' '..=b'~').contains(&byte) && byte != b'%';
-    let mut encoded = BytesMut::with_capacity(message.len() + 16);
+    let mut encoded = Vec::with_capacity(message.len() + 16);
     for byte in message.bytes() {
         if plain(byte) {
-            encoded.put_u8(byte);
+            encoded.push(byte);
         } else {
             let digits = [b'%', HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]];
-            encoded.put_slice(&digits);
+            encoded.extend_from_slice(&digits);
         }
     }
-    let encoded: Bytes = encoded.freeze();
-    HeaderValue::from_maybe_shared(encoded).expect("printable ASCII is a header value")
+    encoded
 }
 
 #[cfg(test)]
@@ -165,10 +136,7 @@ mod tests {
 
     #[test]
     fn messages_are_percent_encoded() {
-        let status = Status::new(Code::Unknown, "100% of „a“\n");
-        let trailers = status.trailers();
-        assert_eq!(trailers[GRPC_STATUS], "2");
-        assert_eq!(trailers[GRPC_MESSAGE], "100%25 of %E2%80%9Ea%E2%80%9C%0A");
+        assert_eq!(percent_encode("100% of „a“\n"), b"100%25 of %E2%80%9Ea%E2%80%9C%0A");
         assert_eq!(
             Status::new(Code::PermissionDenied, "etcdserver: permission denied").to_string(),
             "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
@@ -180,7 +148,6 @@ mod tests {
         for (number, code) in Code::ALL.into_iter().enumerate() {
             assert_eq!(code as usize, number);
             assert_eq!(Code::from_number(number as u8), code);
-            assert_eq!(code.header(), number.to_string().as_str());
         }
         assert_eq!(Code::from_number(200), Code::Unknown);
     }

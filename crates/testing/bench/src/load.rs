@@ -6,6 +6,7 @@
 //! latency is the time from writing the request's batch to reading the reply's batch.
 
 mod blocking;
+mod calls;
 mod encrypted;
 pub mod endpoint;
 mod watch;
@@ -136,7 +137,7 @@ pub fn run(endpoints: &[Endpoint], keyspace: &Rc<Keyspace>, load: &Load) -> Resu
 impl Worker {
     async fn open(endpoint: &Endpoint, kind: Kind, in_flight: usize, seed: u64) -> Result<Self> {
         let mut wire = Wire::open(endpoint, kind.path()).await?;
-        let stream = kind.has_stream().then(|| wire.connection.open(STREAM_TAG));
+        let stream = kind.has_stream().then(|| wire.connection.open(STREAM_TAG)).transpose()?;
         let now = Instant::now();
         Ok(Self {
             wire,
@@ -179,11 +180,7 @@ impl Worker {
             let Some(number) = self.next.take().or_else(|| run.next_key(now, &mut self.rng)) else { break };
             run.kind.encode(&run.keyspace, number, &mut self.body);
             let connection = &mut self.wire.connection;
-            let can_request = match self.stream {
-                Some(stream) => connection.can_send(stream, self.body.len())?,
-                None => connection.can_request(self.body.len())?,
-            };
-            if !can_request {
+            if self.stream.is_none() && !connection.http2.can_open() {
                 ensure!(!self.is_idle(), "the server allows no request at all");
                 self.next = Some(number);
                 break;
@@ -195,7 +192,7 @@ impl Worker {
                     connection.send(stream, &self.body);
                     self.stream_tags.push_back(tag);
                 }
-                None => connection.request(tag, &self.body),
+                None => connection.request(tag, &self.body)?,
             }
         }
         Ok(())

@@ -7,12 +7,12 @@
 //!     │         │  ├───▶ workloads, size ──▶ dataset   history, large values
 //!     │         │  └───▶ figure ───▶ report         numbers
 //!     └──▶ load ◀┘
-//!           └──▶ request, keyspace, grpc, http2     bytes
+//!           └──▶ request, keyspace, grpc            bytes
 //! ```
 //!
 //! `bench load` sends one kind of load to a running server. `bench compare` starts clusters of two programs alternately
 //! and compares them. `bench paired` compares two builds side by side. Every reply is decoded and checked. The load
-//! generator must never be the bottleneck, so it has its own minimal HTTP/2 client, on one thread.
+//! generator must never be the bottleneck, so it uses the crate `http2` directly, on one thread.
 
 mod auth;
 mod backup;
@@ -24,7 +24,6 @@ mod failover;
 mod figure;
 mod grpc;
 mod histogram;
-mod http2;
 mod keyspace;
 mod load;
 mod logins;

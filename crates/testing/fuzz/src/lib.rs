@@ -8,6 +8,7 @@
 mod certificates;
 mod config_file;
 mod framing;
+mod http2_frames;
 mod json_gateway;
 mod log;
 mod mutator;
@@ -35,7 +36,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 16] = [
+pub const ALL: [Target; 17] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
     Target { name: "revisions_file", run: store_log::file, seeds: store_log::file_seeds },
@@ -52,6 +53,7 @@ pub const ALL: [Target; 16] = [
     Target { name: "certificates", run: certificates::check, seeds: certificates::seeds },
     Target { name: "json_gateway", run: json_gateway::request, seeds: json_gateway::seeds },
     Target { name: "v2_requests", run: v2_requests::run, seeds: v2_requests::seeds },
+    Target { name: "http2", run: http2_frames::run, seeds: http2_frames::seeds },
 ];
 
 /// Looks up a target by name.

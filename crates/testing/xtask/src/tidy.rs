@@ -10,10 +10,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 36] = [
+const LAYERS: [(&str, &str); 37] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
+    ("http2", ""),
     ("tls", ""),
     ("raft", ""),
     ("proto", ""),
@@ -26,7 +27,7 @@ const LAYERS: [(&str, &str); 36] = [
     ("telemetry", "os syntax proto"),
     ("net", "telemetry os tls"),
     ("auth", "telemetry os tls store"),
-    ("grpc", "net proto"),
+    ("grpc", "net http2 proto"),
     ("gateway", "net proto"),
     ("config", "auth telemetry os syntax tls"),
     ("peer", "grpc net telemetry syntax tls member store raft proto"),
@@ -39,12 +40,12 @@ const LAYERS: [(&str, &str); 36] = [
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
     ("e2e", ""),
-    ("bench", "client proto tls testkit"),
+    ("bench", "http2 client proto tls testkit"),
     ("compat", "client proto testkit"),
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
-    ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto syntax tls"),
+    ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto http2 syntax tls"),
     ("packager", "config etcdctl"),
     ("xtask", ""),
 ];

@@ -2,14 +2,13 @@
 
 use crate::client::Client;
 use crate::http::{Listener, Site, console};
-use ::http::Request;
+use ::http::{Request, Response};
 use bytes::Bytes;
-use grpc::{HEAD_BYTES_MAX, Limits};
+use grpc::{Answer, Code, HttpBody, Inbound, Limits, Metadata, Method, Outbound, Service, Status};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use hyper::server::conn::http2;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use net::connections::Slot;
 use net::http1::{self, HalfClose};
 use net::{Accepted, shutdown_signal};
@@ -28,6 +27,8 @@ use tokio::sync::watch;
 /// retried. The timeout is therefore long enough to close only connections that are probably abandoned. hyper uses the
 /// same timeout for incomplete request headers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+/// The limit on the concurrent requests of an HTTP/2 connection.
+const HTTP2_STREAMS_MAX: u32 = 200;
 
 /// Serves requests until the client disconnects or the member stops.
 pub(super) async fn serve(
@@ -42,6 +43,10 @@ pub(super) async fn serve(
     let is_http2 = is_http2 && stream.is_tls();
     let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&stream, &handle), stream.is_tls()));
     let stream = Prefixed { first, stream, slot };
+    let limits = Limits { serves_http: true, streams_max: HTTP2_STREAMS_MAX, ..Limits::default() };
+    if is_http2 {
+        return Box::pin(grpc::serve_connection(stream, Bytes::new(), site, limits, shutdown_signal(stopped))).await;
+    }
     let half_close = HalfClose::default();
     let answer = service_fn(|request: Request<Incoming>| {
         // As in etcd, a half-close cancels a call of the gateway. This includes the paths below `/v3beta/`.
@@ -54,41 +59,44 @@ pub(super) async fn serve(
             Ok::<_, Infallible>(site.answer(request).await)
         }
     });
-    let limits = Limits::default();
-    // Disconnects and protocol errors are not logged.
-    if is_http2 {
-        let connection = http2::Builder::new(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .max_header_list_size(HEAD_BYTES_MAX)
-            .keep_alive_interval(limits.keepalive_interval)
-            .keep_alive_timeout(limits.keepalive_timeout)
-            .serve_connection(TokioIo::new(stream), answer);
-        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), &half_close, stopped).await;
-    } else {
-        let head_timeout = if listener == Listener::Client { IDLE_TIMEOUT } else { limits.handshake_timeout };
-        let connection = http1::builder(head_timeout)
-            .title_case_headers(true)
-            .serve_connection(TokioIo::new(half_close.stream(stream)), answer)
-            .with_upgrades();
-        let _ended = until_stopped(connection, |connection| connection.graceful_shutdown(), &half_close, stopped).await;
+    let head_timeout = if listener == Listener::Client { IDLE_TIMEOUT } else { limits.handshake_timeout };
+    let connection = http1::builder(head_timeout)
+        .title_case_headers(true)
+        .serve_connection(TokioIo::new(half_close.stream(stream)), answer)
+        .with_upgrades();
+    let mut connection = pin!(connection);
+    // Disconnects and protocol errors are not logged. At shutdown, requests in flight are still answered.
+    tokio::select! {
+        _ended = half_close.run(connection.as_mut(), |connection| connection.graceful_shutdown()) => {}
+        () = shutdown_signal(stopped) => {
+            connection.as_mut().graceful_shutdown();
+            let _ended = tokio::time::timeout(limits.stop_timeout, connection).await;
+        }
     }
 }
 
-/// Runs a connection until it closes. At shutdown, requests in flight are still answered.
-async fn until_stopped<C: Future<Output = hyper::Result<()>>>(
-    connection: C,
-    shut_down: impl Fn(Pin<&mut C>) + Copy,
-    half_close: &HalfClose,
-    stopped: watch::Receiver<bool>,
-) -> hyper::Result<()> {
-    let mut connection = pin!(connection);
-    tokio::select! {
-        ended = half_close.run(connection.as_mut(), shut_down) => ended,
-        () = shutdown_signal(stopped) => {
-            shut_down(connection.as_mut());
-            tokio::time::timeout(Limits::default().stop_timeout, connection).await.unwrap_or(Ok(()))
-        }
+impl Service for Site {
+    const HAS_GRPC: bool = false;
+
+    fn find(&self, _: &str) -> Result<Method, Status> {
+        Err(no_grpc())
     }
+
+    async fn unary(&self, _: Method, _: &Metadata, _: Bytes) -> Result<Answer, Status> {
+        Err(no_grpc())
+    }
+
+    async fn stream(&self, _: Method, _: Metadata, _: &mut Inbound, _: Outbound) -> Result<(), Status> {
+        Err(no_grpc())
+    }
+
+    async fn plain(&self, request: Request<HttpBody>) -> Response<HttpBody> {
+        self.answer(request).await
+    }
+}
+
+fn no_grpc() -> Status {
+    Status::new(Code::Unimplemented, "this port serves only HTTP")
 }
 
 /// A stream with a prefix that was already read from it. It owns the slot, because a WebSocket outlives [`serve`].

@@ -18,7 +18,7 @@ pub fn call<M: Message + Default>(endpoint: &Endpoint, path: &str, request: &imp
         let mut wire = Wire::open(endpoint, path).await?;
         let mut body = Vec::new();
         grpc::frame(request, &mut body);
-        wire.connection.request(0, &body);
+        wire.connection.request(0, &body)?;
         let mut reply = None;
         while reply.is_none() {
             wire.flush()?;

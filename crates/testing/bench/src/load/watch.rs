@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail};
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchResponse};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -119,12 +119,11 @@ impl WatchStream {
     /// Opens a stream and creates its watchers.
     async fn open(endpoint: &Endpoint, keyspace: &Keyspace) -> Result<Self> {
         let mut wire = Wire::open(endpoint, Kind::Watch.path()).await?;
-        let stream = wire.connection.open(STREAM_TAG);
+        let stream = wire.connection.open(STREAM_TAG)?;
         let mut body = Vec::new();
         Kind::Watch.encode(keyspace, KEY, &mut body);
         let mut watchers = BTreeMap::new();
         for _ in 0..WATCHERS_PER_STREAM {
-            ensure!(wire.connection.can_send(stream, body.len())?, "the server's window is too small for the watchers");
             wire.connection.send(stream, &body);
         }
         let mut error = None;
@@ -212,11 +211,11 @@ impl Writer {
             let number = checker.sent();
             let (key, value) = (shared.keyspace.key(KEY), shared.keyspace.value(number));
             grpc::frame(&PutRequest { key, value, ..Default::default() }, &mut self.body);
-            if !self.wire.connection.can_request(self.body.len())? {
+            if !self.wire.connection.http2.can_open() {
                 break;
             }
             checker.send(now);
-            self.wire.connection.request(number as u32, &self.body);
+            self.wire.connection.request(number as u32, &self.body)?;
             self.left -= 1;
         }
         Ok(())

@@ -12,10 +12,9 @@ use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::calls::{Calls, Reply};
 use super::encrypted::Encrypted;
 use super::endpoint::Endpoint;
-use crate::http2::connection::{Connection, Reply};
-use crate::http2::hpack::Scheme;
 
 /// The timeout for connecting, for the server's settings and for the next reply.
 pub const TIMEOUT: Duration = Duration::from_secs(15);
@@ -29,7 +28,9 @@ const READ_BYTES: usize = 64 << 10;
 /// An established connection to a server.
 pub struct Wire {
     transport: Transport,
-    pub connection: Connection,
+    pub connection: Calls,
+    /// The bytes for the socket.
+    outbox: Vec<u8>,
     inbox: BytesMut,
 }
 
@@ -46,18 +47,18 @@ impl Wire {
         let socket = socket.with_context(|| format!("connecting to {endpoint}"))?;
         socket.set_nodelay(true).context("turning off Nagle's algorithm")?;
         let (transport, scheme) = match &endpoint.tls {
-            None => (Transport::Plain(socket), Scheme::Http),
+            None => (Transport::Plain(socket), "http"),
             Some(client) => {
                 let stream = client.connect(Socket::Tcp(socket), endpoint.host(), TIMEOUT).await;
                 let stream = stream.with_context(|| format!("connecting to {endpoint}"))?;
                 ensure!(stream.protocol() == Some(b"h2"), "{endpoint} does not support HTTP/2");
-                (Transport::Tls(Encrypted::new(stream)), Scheme::Https)
+                (Transport::Tls(Encrypted::new(stream)), "https")
             }
         };
         let inbox = BytesMut::with_capacity(READ_BYTES);
-        let connection = Connection::new(scheme, &endpoint.address, path, endpoint.token.as_deref());
-        let mut wire = Self { transport, connection, inbox };
-        while !wire.connection.is_ready() {
+        let connection = Calls::new(scheme, &endpoint.address, path, endpoint.token.as_deref());
+        let mut wire = Self { transport, connection, outbox: Vec::new(), inbox };
+        while !wire.connection.http2.is_established() {
             wire.flush()?;
             timeout(TIMEOUT, wire.read()).await.with_context(|| format!("{endpoint} sent no settings"))??;
             wire.receive(|_, _| panic!("a reply without a request"))?;
@@ -73,7 +74,12 @@ impl Wire {
     /// Writes as much of the outbox as the socket accepts.
     pub fn flush(&mut self) -> Result<()> {
         let mut written = 0;
-        let outbox = &mut self.connection.outbox;
+        let (outbox, http2) = (&mut self.outbox, &mut self.connection.http2);
+        while let output @ [_, ..] = http2.output() {
+            outbox.extend_from_slice(output);
+            let bytes = output.len();
+            http2.advance(bytes);
+        }
         while written < outbox.len() {
             let result = match &mut self.transport {
                 Transport::Plain(socket) => socket.try_write(&outbox[written..]),
@@ -94,9 +100,9 @@ impl Wire {
     pub async fn read(&mut self) -> Result<()> {
         self.inbox.reserve(READ_BYTES);
         let read = match &mut self.transport {
-            Transport::Tls(stream) => stream.read(&mut self.connection.outbox, &mut self.inbox, READ_BYTES).await,
+            Transport::Tls(stream) => stream.read(&mut self.outbox, &mut self.inbox, READ_BYTES).await,
             // Tokio treats a short read as the end of the available data, so a batch needs one system call.
-            Transport::Plain(socket) if self.connection.outbox.is_empty() => socket.read_buf(&mut self.inbox).await,
+            Transport::Plain(socket) if self.outbox.is_empty() => socket.read_buf(&mut self.inbox).await,
             Transport::Plain(socket) => {
                 let either = Interest::READABLE | Interest::WRITABLE;
                 socket.ready(either).await.context("waiting for the server")?;

@@ -8,8 +8,8 @@ const MUTATIONS: u64 = 3_000;
 /// Fewer for the targets whose inputs are many calls of a running member.
 const SERVICE_MUTATIONS: u64 = 1_000;
 /// The targets that may have seeds alone.
-const WITHOUT_CORPUS: [&str; 6] =
-    ["revisions_index", "tokens", "config_file", "certificates", "json_gateway", "v2_requests"];
+const WITHOUT_CORPUS: [&str; 7] =
+    ["revisions_index", "tokens", "config_file", "certificates", "json_gateway", "v2_requests", "http2"];
 
 /// The stored corpus: inputs that libFuzzer found useful, and all that ever caused a failure.
 fn corpus(target: Target) -> Vec<Vec<u8>> {
@@ -55,5 +55,5 @@ macro_rules! each {
 
 each! {
     wal_file wal_frames revisions_file revisions_frames revisions_index snapshot peer_stream entries services peer_requests flags tokens
-    config_file certificates json_gateway v2_requests
+    config_file certificates json_gateway v2_requests http2
 }

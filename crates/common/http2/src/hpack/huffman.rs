@@ -1,4 +1,4 @@
-//! Decodes the Huffman code of HTTP/2 headers (RFC 7541, section 5.2 and appendix B), for the server and the benchmark.
+//! Decodes the Huffman code of HTTP/2 headers (RFC 7541, section 5.2 and appendix B).
 
 use std::sync::LazyLock;
 
@@ -22,6 +22,8 @@ struct Code {
     bytes: Vec<u8>,
     /// For each length: the first code, the index of its byte in `bytes`, and the number of codes.
     lengths: [(u32, usize, u32); BITS_MAX + 1],
+    /// For each value of the next eight bits: the length of the code that they begin with, or 9 if it is longer.
+    shortest: [u8; 256],
 }
 
 static CODE: LazyLock<Code> = LazyLock::new(|| {
@@ -36,43 +38,48 @@ static CODE: LazyLock<Code> = LazyLock::new(|| {
         first += count as u32;
         at += count;
     }
-    Code { bytes, lengths }
+    let shortest = std::array::from_fn(|bits| {
+        let is_code = |length: &usize| (bits as u32 >> (8 - length)) < lengths[*length].0 + lengths[*length].2;
+        (1..=8).find(is_code).unwrap_or(9) as u8
+    });
+    Code { bytes, lengths, shortest }
 });
 
-/// Whether an encoded string is certainly printable ASCII. The codes of all other bytes contain ten consecutive ones.
-/// Some printable strings do too, so false negatives are possible.
-pub fn is_printable(coded: &[u8]) -> bool {
-    // A sliding window over the last three bytes.
-    let mut window = 0_u32;
-    coded.iter().all(|byte| {
-        window = (window << 8 | u32::from(*byte)) & 0xff_ffff;
-        let two = window & window >> 1;
-        let four = two & two >> 2;
-        let eight = four & four >> 4;
-        eight & eight >> 2 == 0
-    })
-}
-
-/// Decodes a string. Returns `None` if its padding is invalid or it contains the end-of-string code.
-pub fn decode(coded: &[u8]) -> Option<Vec<u8>> {
-    let mut text = Vec::with_capacity(coded.len() * 2);
-    let (mut code, mut length) = (0_u32, 0);
-    for bit in coded.iter().flat_map(|byte| (0..8).rev().map(move |at| byte >> at & 1)) {
-        code = code << 1 | u32::from(bit);
-        length += 1;
-        let (first, at, count) = *CODE.lengths.get(length)?;
-        if let Some(offset) = code.checked_sub(first).filter(|offset| *offset < count) {
-            text.push(CODE.bytes[at + offset as usize]);
-            (code, length) = (0, 0);
+/// Appends the decoded string to `out`. Returns `None` if its padding is invalid or it contains the end-of-string code.
+pub fn decode(mut coded: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    let table = &*CODE;
+    // The next `count` bits are the highest of `window`. The others are zero.
+    let (mut window, mut count) = (0_u64, 0);
+    loop {
+        while count <= 56
+            && let Some(byte) = coded.split_off_first()
+        {
+            window |= u64::from(*byte) << (56 - count);
+            count += 8;
         }
+        // The padding is all ones, and no short code is.
+        if count < 8 && window.leading_ones() as usize == count {
+            return Some(());
+        }
+        let shortest = usize::from(table.shortest[(window >> 56) as usize]);
+        let (length, at) = (shortest..=BITS_MAX.min(count)).find_map(|length| {
+            let (first, at, codes) = table.lengths[length];
+            let offset = ((window >> (64 - length)) as u32).checked_sub(first)?;
+            (offset < codes).then_some((length, at + offset as usize))
+        })?;
+        out.push(table.bytes[at]);
+        (window, count) = (window << length, count - length);
     }
-    // The remaining bits are padding, which must be all ones.
-    (length < 8 && code == (1 << length) - 1).then_some(text)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{BITS, CODE};
+
+    fn decode(coded: &[u8]) -> Option<Vec<u8>> {
+        let mut text = Vec::new();
+        super::decode(coded, &mut text).map(|()| text)
+    }
 
     /// The examples of RFC 7541, appendix C.4 and C.6.
     #[test]
@@ -105,16 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn unprintable_bytes_are_always_detected() {
-        for unprintable in (0..=u8::MAX).filter(|byte| !byte.is_ascii_graphic() && *byte != b' ') {
+    fn every_byte_is_decoded_at_every_offset() {
+        for byte in 0..=u8::MAX {
             for before in 0..8 {
-                let text = [&b"/abcdefgh"[..before], &[unprintable], b"a"].concat();
-                assert_eq!(decode(&encode(&text)), Some(text.clone()));
-                assert!(!is_printable(&encode(&text)), "{text:x?}");
+                for after in [&b""[..], b"a", &[0xfe; 3]] {
+                    let text = [&b"/abcdefgh"[..before], &[byte], after].concat();
+                    assert_eq!(decode(&encode(&text)), Some(text));
+                }
             }
-        }
-        for text in ["/etcdserverpb.KV/Range", "127.0.0.1:2379", "grpc-go/1.80.0", "application/grpc", "4999939u", ""] {
-            assert!(is_printable(&encode(text.as_bytes())), "{text}");
         }
     }
 

@@ -1,0 +1,286 @@
+//! The state that a connection shares with its calls: HTTP/2, and the unread input of each stream.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
+
+use bytes::{Bytes, BytesMut};
+use foldhash::HashMap;
+use http2::{Head, Prepared, Reason, StreamId};
+
+use super::message::{MESSAGE_SENT_BYTES_MAX, prefix, too_large};
+use super::status::{Code, Status};
+
+/// Small requests are copied into a common buffer of this size, which saves two allocations for each.
+const ARENA_BYTES: usize = 4096;
+/// The size limit of a piece of input. Small DATA frames are joined up to it.
+const PIECE_BYTES_MAX: usize = 16 * 1024;
+/// The table of streams keeps space for this many, however few are open.
+const STREAMS_KEPT: usize = 256;
+
+/// The sum of [`Shared::unsent_bytes`] over all connections of this process.
+static TOTAL_UNSENT_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// The unsent response bytes of all connections of this process.
+pub fn total_unsent_bytes() -> usize {
+    TOTAL_UNSENT_BYTES.load(Ordering::Relaxed)
+}
+
+/// The state of a stream that has a call.
+#[derive(Default)]
+struct State {
+    /// The unread input: the older pieces, and the latest.
+    pieces: VecDeque<BytesMut>,
+    latest: BytesMut,
+    has_request_ended: bool,
+    reader: Option<Waker>,
+    writer: Option<Waker>,
+    /// Its share of [`Shared::partial_bytes`].
+    partial_bytes: usize,
+    has_sent_head: bool,
+    /// The remaining bytes of a message that is sent in pieces.
+    missing: usize,
+}
+
+/// A piece of a request body. It is empty only at the end.
+pub struct Input {
+    pub piece: Bytes,
+    pub is_end: bool,
+}
+
+/// Methods that take a [`StreamId`] fail with [`Status::canceled`], or do nothing, if that stream is closed.
+pub struct Shared {
+    pub http2: http2::Connection,
+    /// Whether a keepalive ping is unanswered.
+    pub awaits_pong: bool,
+    /// The connection's task, while it waits.
+    pub task: Option<Waker>,
+    streams: HashMap<StreamId, State>,
+    arena: BytesMut,
+    response_head: Prepared,
+    ok_trailers: Prepared,
+    /// The bytes of incomplete request messages. Each stream may have one such message.
+    partial_bytes: usize,
+    /// This connection's part of `TOTAL_UNSENT_BYTES`.
+    counted_bytes: usize,
+}
+
+impl Shared {
+    pub fn new(mut http2: http2::Connection) -> Shared {
+        Shared {
+            response_head: http2.prepare(&[(":status", b"200"), ("content-type", b"application/grpc")]),
+            ok_trailers: http2.prepare(&[("grpc-status", b"0")]),
+            http2,
+            awaits_pong: false,
+            task: None,
+            streams: HashMap::default(),
+            arena: BytesMut::new(),
+            partial_bytes: 0,
+            counted_bytes: 0,
+        }
+    }
+
+    /// Sends a keepalive ping.
+    pub fn ping(&mut self) {
+        self.http2.ping();
+        self.awaits_pong = true;
+        self.wake_task();
+    }
+
+    fn wake_task(&mut self) {
+        if let Some(task) = self.task.take() {
+            task.wake();
+        }
+    }
+
+    /// Registers the stream of a new request.
+    pub fn open(&mut self, id: StreamId, is_end: bool) {
+        self.streams.insert(id, State { has_request_ended: is_end, ..State::default() });
+    }
+
+    /// Forgets a stream. A complete response is still sent, and an incomplete one is cancelled. Returns whether
+    /// the stream was known.
+    pub fn close(&mut self, id: StreamId) -> bool {
+        let Some(state) = self.streams.remove(&id) else { return false };
+        self.http2.abandon(id);
+        if let unread @ 1.. = state.latest.len() + state.pieces.iter().map(BytesMut::len).sum::<usize>() {
+            self.http2.release(id, unread);
+        }
+        self.partial_bytes -= state.partial_bytes;
+        // Another task may hold the stream.
+        state.reader.into_iter().chain(state.writer).for_each(Waker::wake);
+        if self.streams.capacity() > 8 * self.streams.len() + 2 * STREAMS_KEPT {
+            self.streams.shrink_to(2 * self.streams.len() + STREAMS_KEPT / 2);
+        }
+        true
+    }
+
+    /// Forgets all streams, when the connection has ended.
+    pub fn close_all(&mut self) {
+        self.streams.drain().flat_map(|(_, state)| [state.reader, state.writer]).flatten().for_each(Waker::wake);
+    }
+
+    /// Resets a stream and drops its queued data.
+    pub fn reset(&mut self, id: StreamId, reason: Reason) {
+        self.http2.reset(id, reason);
+        self.close(id);
+    }
+
+    /// Stores a part of a request body for its call.
+    pub fn deliver(&mut self, id: StreamId, data: &[u8], is_end: bool) {
+        let Some(state) = self.streams.get_mut(&id) else { return self.http2.release(id, data.len()) };
+        if state.latest.len() + data.len() > PIECE_BYTES_MAX {
+            state.pieces.push_back(std::mem::take(&mut state.latest));
+        }
+        if state.latest.is_empty() && (1..=ARENA_BYTES / 4).contains(&data.len()) {
+            if !self.arena.try_reclaim(data.len()) {
+                self.arena = BytesMut::with_capacity(ARENA_BYTES);
+            }
+            self.arena.extend_from_slice(data);
+            state.latest = self.arena.split();
+        } else {
+            state.latest.extend_from_slice(data);
+        }
+        state.has_request_ended = is_end;
+        if let Some(reader) = state.reader.take() {
+            reader.wake();
+        }
+    }
+
+    /// Takes the next piece of a request body, and opens the flow-control windows by its length.
+    pub fn poll_input(&mut self, id: StreamId, context: &mut Context<'_>) -> Poll<Result<Input, Status>> {
+        let state = self.streams.get_mut(&id).ok_or_else(Status::canceled)?;
+        let piece = state.pieces.pop_front().unwrap_or_else(|| std::mem::take(&mut state.latest)).freeze();
+        let is_end = state.has_request_ended && state.pieces.is_empty() && state.latest.is_empty();
+        if piece.is_empty() && !is_end {
+            state.reader = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+        self.http2.release(id, piece.len());
+        Poll::Ready(Ok(Input { piece, is_end }))
+    }
+
+    /// Sets the length of a stream's incomplete message, and returns the sum of all streams.
+    pub fn set_partial(&mut self, id: StreamId, bytes: usize) -> usize {
+        if let Some(state) = self.streams.get_mut(&id) {
+            self.partial_bytes = self.partial_bytes + bytes - std::mem::replace(&mut state.partial_bytes, bytes);
+        }
+        self.partial_bytes
+    }
+
+    /// The response bytes that wait for the client's window or for the socket.
+    pub fn unsent_bytes(&self) -> usize {
+        self.http2.queued_bytes()
+    }
+
+    /// Updates [`total_unsent_bytes`].
+    pub fn count_unsent(&mut self) {
+        self.set_counted(self.unsent_bytes());
+    }
+
+    fn set_counted(&mut self, bytes: usize) {
+        if bytes != self.counted_bytes {
+            // The addition wraps around if the number shrinks.
+            TOTAL_UNSENT_BYTES.fetch_add(bytes.wrapping_sub(self.counted_bytes), Ordering::Relaxed);
+            self.counted_bytes = bytes;
+        }
+    }
+
+    /// Wakes the calls whose streams have become writable.
+    pub fn wake_writers(&mut self) {
+        while let Some(id) = self.http2.next_writable() {
+            if let Some(writer) = self.streams.get_mut(&id).and_then(|state| state.writer.take()) {
+                writer.wake();
+            }
+        }
+    }
+
+    /// Sends the headers of a gRPC response, unless they were sent.
+    pub fn begin_response(&mut self, id: StreamId) -> Result<(), Status> {
+        self.responding(id).map(drop)
+    }
+
+    fn responding(&mut self, id: StreamId) -> Result<&mut State, Status> {
+        let state = self.streams.get_mut(&id).ok_or_else(Status::canceled)?;
+        if !std::mem::replace(&mut state.has_sent_head, true) {
+            self.http2.send_headers(id, self.response_head.into(), false);
+        }
+        Ok(state)
+    }
+
+    /// Ready when everything that was queued is encoded, and the client's window allows more.
+    pub fn poll_writable(&mut self, id: StreamId, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        if self.http2.is_writable(id).ok_or_else(Status::canceled)? {
+            return Poll::Ready(Ok(()));
+        }
+        self.streams.get_mut(&id).ok_or_else(Status::canceled)?.writer = Some(context.waker().clone());
+        Poll::Pending
+    }
+
+    /// Queues a piece of a message. `total_bytes` is its whole length for the first piece, and `None` for later ones.
+    pub fn send(&mut self, id: StreamId, total_bytes: Option<usize>, piece: Bytes) -> Result<(), Status> {
+        if let Some(bytes) = total_bytes.filter(|bytes| *bytes > MESSAGE_SENT_BYTES_MAX) {
+            return Err(too_large(bytes));
+        }
+        let missing = &mut self.responding(id)?.missing;
+        let whole = total_bytes.unwrap_or(*missing);
+        *missing = whole.checked_sub(piece.len()).expect("the pieces do not exceed the declared length");
+        let prefix = total_bytes.map(prefix);
+        let is_sent = self.http2.send_data(id, prefix.as_ref().map_or(&[], |prefix| prefix), piece, false);
+        if is_sent { Ok(()) } else { Err(Status::canceled()) }
+    }
+
+    /// Ends a call with a status.
+    ///
+    /// A status cannot follow an incomplete message, because the client would report the truncation instead. The stream
+    /// is reset in that case, which a client reports as a timeout if its deadline has passed. In place of
+    /// Unavailable, the reason is one after which etcd's clients resume their watches.
+    pub fn finish(&mut self, id: StreamId, outcome: Result<(), Status>) {
+        let Some(state) = self.streams.get(&id) else { return };
+        if state.missing > 0 {
+            let may_retry = outcome.is_err_and(|status| status.code() == Code::Unavailable);
+            return self.reset(id, if may_retry { Reason::INTERNAL_ERROR } else { Reason::CANCEL });
+        }
+        let head = match (state.has_sent_head, outcome) {
+            (true, Ok(())) => self.ok_trailers.into(),
+            (true, Err(status)) => status.add_to(Head::default()),
+            (false, Ok(())) => Head::from(self.response_head).with("grpc-status", b"0"),
+            (false, Err(status)) => status.add_to(self.response_head.into()),
+        };
+        self.http2.send_headers(id, head, true);
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.set_counted(0);
+    }
+}
+
+/// Locks the state of a connection. Only a call that has passed its stream to another task causes contention.
+pub fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
+    shared.lock().expect("the connection's lock is not poisoned")
+}
+
+/// The handle of a call to its stream.
+#[derive(Clone)]
+pub struct Stream {
+    shared: Arc<Mutex<Shared>>,
+    id: StreamId,
+}
+
+impl Stream {
+    pub fn new(shared: &Arc<Mutex<Shared>>, id: StreamId) -> Stream {
+        Stream { shared: shared.clone(), id }
+    }
+
+    /// Runs `work`, and ensures that the connection's task sends the output that it may have caused.
+    pub fn with<R>(&self, work: impl FnOnce(&mut Shared, StreamId) -> R) -> R {
+        let mut shared = lock(&self.shared);
+        let result = work(&mut shared, self.id);
+        shared.count_unsent();
+        shared.wake_task();
+        result
+    }
+}

@@ -1,0 +1,147 @@
+//! The gRPC calls of one connection, which all have the same path. This module does no I/O.
+//!
+//! The tag of a request is reported exactly once. The tag of an open stream is reported with every message, and with an
+//! error when the server ends the stream. A protocol violation or a GOAWAY fails the whole connection, because the
+//! measurement would be invalid.
+
+use anyhow::{Context, Result, bail};
+use bytes::{Buf, Bytes, BytesMut};
+use foldhash::HashMap;
+use http2::{Config, Connection, Event, Fields, Prepared, StreamId};
+
+use crate::grpc;
+
+const CONFIG: Config = Config {
+    stream_window_bytes: 4 << 20,
+    connection_window_bytes: i32::MAX as u32,
+    head_bytes_max: 64 << 10,
+    streams_max: u32::MAX,
+};
+
+/// The body of a successful response, one framed message of an open stream, or an error.
+pub type Reply<'a> = Result<&'a [u8], String>;
+
+/// A request that waits for its reply, or a stream that stays open.
+struct Call {
+    tag: u32,
+    is_open: bool,
+    body: Vec<u8>,
+}
+
+/// The client side of a connection. Flow control delays the data of a request, if necessary.
+pub struct Calls {
+    pub http2: Connection,
+    head: Prepared,
+    calls: HashMap<StreamId, Call>,
+    /// The buffers of finished calls.
+    spare: Vec<Vec<u8>>,
+}
+
+impl Calls {
+    pub fn new(scheme: &str, authority: &str, path: &str, token: Option<&str>) -> Calls {
+        let mut fields = vec![
+            (":method", "POST"),
+            (":scheme", scheme),
+            (":path", path),
+            (":authority", authority),
+            ("content-type", "application/grpc"),
+            ("user-agent", "quorate-bench"),
+            ("te", "trailers"),
+        ];
+        fields.extend(token.map(|token| ("token", token)));
+        let mut http2 = Connection::client(CONFIG);
+        let head = http2.prepare(&fields.iter().map(|(name, value)| (*name, value.as_bytes())).collect::<Vec<_>>());
+        Calls { http2, head, calls: HashMap::default(), spare: Vec::new() }
+    }
+
+    /// Requests without a reply, and streams that are open.
+    pub fn in_flight(&self) -> usize {
+        self.calls.len()
+    }
+
+    /// Sends a request. Its reply will carry `tag`.
+    ///
+    /// # Errors
+    /// When the server allows no further stream.
+    pub fn request(&mut self, tag: u32, body: &[u8]) -> Result<()> {
+        let stream = self.begin(tag, false)?;
+        self.http2.send_data(stream, body, Bytes::new(), true);
+        Ok(())
+    }
+
+    /// Opens a bidirectional stream. Every message from the server will carry `tag`.
+    ///
+    /// # Errors
+    /// As [`Calls::request`].
+    pub fn open(&mut self, tag: u32) -> Result<StreamId> {
+        self.begin(tag, true)
+    }
+
+    /// Sends a message on an open stream.
+    pub fn send(&mut self, stream: StreamId, body: &[u8]) {
+        self.http2.send_data(stream, body, Bytes::new(), false);
+    }
+
+    fn begin(&mut self, tag: u32, is_open: bool) -> Result<StreamId> {
+        let stream = self.http2.open(self.head.into(), false).context("the server allows no further stream")?;
+        self.calls.insert(stream, Call { tag, is_open, body: self.spare.pop().unwrap_or_default() });
+        Ok(stream)
+    }
+
+    /// Processes and removes all complete frames of `inbox`.
+    ///
+    /// # Errors
+    /// When the server closes the connection or violates the protocol.
+    pub fn receive(&mut self, inbox: &mut BytesMut, mut on_reply: impl FnMut(u32, Reply<'_>)) -> Result<()> {
+        let mut input = &inbox[..];
+        while let Some(event) = self.http2.receive(&mut input)? {
+            let (stream, outcome) = match event {
+                Event::Data { stream, data, is_end } => {
+                    self.http2.release(stream, data.len());
+                    self.calls.get_mut(&stream).context("data without a call")?.push(data, &mut on_reply);
+                    if !is_end {
+                        continue;
+                    }
+                    (stream, Err("no grpc-status".to_owned()))
+                }
+                Event::Headers { stream, is_end: true } => (stream, status(self.http2.fields())),
+                Event::Reset { stream, reason } => (stream, Err(format!("stream reset, code {}", reason.0))),
+                Event::GoAway { reason, text, .. } => {
+                    bail!("the server ended the connection (code {}) {}", reason.0, String::from_utf8_lossy(text));
+                }
+                Event::Headers { .. } | Event::Request { .. } | Event::Pong => continue,
+            };
+            self.http2.abandon(stream);
+            let Call { tag, is_open, mut body } = self.calls.remove(&stream).context("a reply without a call")?;
+            let ended = || "the server ended the stream".to_owned();
+            on_reply(tag, outcome.and_then(|()| if is_open { Err(ended()) } else { Ok(&body[..]) }));
+            body.clear();
+            self.spare.push(body);
+        }
+        inbox.advance(inbox.len() - input.len());
+        Ok(())
+    }
+}
+
+impl Call {
+    /// Adds a part of the response. The messages of an open stream are reported as soon as they are complete.
+    fn push(&mut self, data: &[u8], on_reply: &mut impl FnMut(u32, Reply<'_>)) {
+        self.body.extend_from_slice(data);
+        let mut at = 0;
+        while let Some(message) = grpc::first_frame(&self.body[at..]).filter(|_| self.is_open) {
+            on_reply(self.tag, Ok(message));
+            at += message.len();
+        }
+        self.body.drain(..at);
+    }
+}
+
+/// The outcome that the last header block of a response reports.
+fn status(fields: &Fields) -> Result<(), String> {
+    let text = |name| String::from_utf8_lossy(fields.get(name).unwrap_or_default());
+    match fields.get("grpc-status") {
+        Some(b"0") => Ok(()),
+        Some(_) => Err(format!("grpc-status {} {}", text("grpc-status"), text("grpc-message"))),
+        None => Err(format!("no grpc-status, HTTP status {}", text(":status"))),
+    }
+}
