@@ -29,7 +29,7 @@ use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
 use crate::workloads::GROUPS;
-use crate::{backup, failover, logins, report, restart, size, v2};
+use crate::{backup, chart, failover, logins, report, restart, size, v2};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -138,6 +138,9 @@ pub fn run(plan: &Plan) -> Result<bool> {
     println!();
     print!("{}", report::table(&lines));
     warn_if_busy(&findings.samples);
+    if let Some(path) = &plan.chart {
+        std::fs::write(path, chart::svg(&lines)).with_context(|| format!("writing {}", path.display()))?;
+    }
     if let Some(path) = &plan.json {
         let result = json!({
             "machine": machine, "rounds": plan.rounds, "members": plan.members, "keys": plan.keys,
@@ -342,6 +345,7 @@ mod tests {
             extra: vec![],
             directory: PathBuf::from("."),
             json: None,
+            chart: None,
         }
     }
 

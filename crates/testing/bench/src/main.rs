@@ -5,7 +5,7 @@
 //!     │         │  │        └──────▶ security, auth certificates, users
 //!     │         │  ├───▶ restart, backup, failover, logins, v2, origin
 //!     │         │  ├───▶ workloads, size ──▶ dataset   history, large values
-//!     │         │  └───▶ figure ───▶ report         numbers
+//!     │         │  └───▶ figure ───▶ report, chart  numbers
 //!     └──▶ load ◀┘
 //!           └──▶ request, keyspace, grpc            bytes
 //! ```
@@ -16,6 +16,7 @@
 
 mod auth;
 mod backup;
+mod chart;
 mod cluster;
 mod compare;
 mod costs;
@@ -151,6 +152,7 @@ fn command() -> Command {
                         .allow_hyphen_values(true),
                 )
                 .arg(dir.clone())
+                .arg(file("chart", "Draw the main rates into this SVG file"))
                 .arg(json.value_parser(value_parser!(PathBuf))),
         )
         .subcommand(
@@ -257,6 +259,7 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
         extra: many(matches, "with"),
         directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
         json: matches.get_one::<PathBuf>("json").cloned(),
+        chart: matches.get_one::<PathBuf>("chart").cloned(),
     })
 }
 

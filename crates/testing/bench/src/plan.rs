@@ -37,6 +37,7 @@ pub struct Plan {
     /// The parent of the clusters' directories.
     pub directory: PathBuf,
     pub json: Option<PathBuf>,
+    pub chart: Option<PathBuf>,
 }
 
 impl Plan {
