@@ -30,7 +30,7 @@ use budget::Budget;
 use disk::OsDisk;
 use member::core::{Input, Proposal, Rejection, Status};
 use member::corruption;
-use member::ids::{IdGenerator, MemberId, ReadId, RequestId};
+use member::ids::{IdGenerator, MemberId, RequestId};
 use peer::Peers;
 use prost::Message;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
@@ -118,6 +118,11 @@ impl Handle {
         View::clone(&self.0.view.load())
     }
 
+    /// The revision of the latest published View.
+    pub fn revision(&self) -> i64 {
+        self.0.view.load().revision()
+    }
+
     /// The latest View, which has this revision of a watch event. Hub may send an event just before its View is
     /// published.
     pub fn view_of_event(&self, revision: i64) -> View {
@@ -133,7 +138,7 @@ impl Handle {
             cluster_id: self.0.settings.cluster_id,
             member_id: self.0.settings.member_id,
             revision,
-            raft_term: self.status().term,
+            raft_term: self.0.latest_status.load().term,
         }
     }
 
@@ -177,7 +182,7 @@ impl Handle {
 
     /// Whether this member is the leader, according to its latest status.
     pub fn leads(&self) -> bool {
-        self.status().leader == self.0.settings.member_id
+        self.0.latest_status.load().leader == self.0.settings.member_id
     }
 
     /// Whether there is a known leader.
@@ -342,8 +347,8 @@ impl Handle {
         let mut input = first;
         loop {
             let ticket = self.submit(id, input)?;
-            let left = self.0.settings.request_timeout.saturating_sub(started.elapsed());
-            let answer = tokio::time::timeout(left, ticket.answer()).await;
+            let deadline = started + self.0.settings.request_timeout;
+            let answer = tokio::time::timeout_at(deadline.into(), ticket.answer()).await;
             if !matches!(answer, Ok(Some(Err(Rejection::Superseded)))) {
                 return self.outcome(answer, started);
             }
@@ -352,7 +357,7 @@ impl Handle {
     }
 
     /// Registers a waiter for `id` and submits the input to Core.
-    fn submit(&self, id: RequestId, input: Input) -> Result<Ticket<ProposalAnswer>, Error> {
+    fn submit(&self, id: RequestId, input: Input) -> Result<Ticket, Error> {
         if self.is_stopping() {
             return Err(Unavailable::Stopped.into());
         }
@@ -380,7 +385,7 @@ impl Handle {
     /// # Errors
     /// If no quorum confirms the leader in time.
     pub async fn linearizable(&self) -> Result<(), Error> {
-        self.read_round(Inbox::read).await
+        self.read_round(false).await
     }
 
     /// Like [`Handle::linearizable`], and also confirms that this member is the leader.
@@ -388,24 +393,29 @@ impl Handle {
     /// # Errors
     /// Also fails as soon as this member is not the leader.
     pub(crate) async fn linearizable_as_leader(&self) -> Result<(), Error> {
-        self.read_round(Inbox::read_as_leader).await
+        self.read_round(true).await
     }
 
-    async fn read_round(&self, submit: fn(&Inbox, ReadId) -> Result<(), Full>) -> Result<(), Error> {
-        let id = self.next_id();
+    async fn read_round(&self, as_leader: bool) -> Result<(), Error> {
         let started = Instant::now();
-        let ticket = self.0.waiters.reads.register(id);
-        submit(&self.0.inbox, id).map_err(|Full| Unavailable::TooManyRequests)?;
-        let mut answer = std::pin::pin!(ticket.answer());
+        let reads = &self.0.waiters.reads;
+        let (group, new_id) = reads.join(as_leader, || self.next_id());
+        if let Some(id) = new_id
+            && self.0.inbox.request(if as_leader { Input::ReadAsLeader(id) } else { Input::Read(id) }) == Err(Full)
+        {
+            reads.seal();
+            reads.answer(id, Err(Rejection::TooMany));
+        }
         let request_timeout = self.0.settings.request_timeout;
         // Fail early if a full disk blocks the read, so that the client can try another member.
         let timeout = if self.is_full() { DISK_FULL_TIMEOUT.min(request_timeout) } else { request_timeout };
-        let mut result = tokio::time::timeout(timeout, &mut answer).await;
+        let mut result = tokio::time::timeout_at((started + timeout).into(), group.wait()).await;
         if result.is_err() && !self.is_blocked_by_disk() {
-            result = tokio::time::timeout(request_timeout.saturating_sub(started.elapsed()), answer).await;
+            result = tokio::time::timeout_at((started + request_timeout).into(), group.wait()).await;
         }
         match result {
             Ok(Some(Ok(()))) => Ok(()),
+            Ok(Some(Err(Rejection::TooMany))) => Err(Unavailable::TooManyRequests.into()),
             Ok(Some(Err(Rejection::NotLeader))) => Err(Unavailable::NotLeader.into()),
             Ok(Some(Err(Rejection::NotApplied))) | Err(_) if self.is_blocked_by_disk() => {
                 Err(Unavailable::DiskFull.into())
@@ -469,13 +479,13 @@ impl Handle {
             self.wait_for_space(bytes).await?;
         }
         let Some(quota) = self.0.settings.quota_bytes else { return Ok(()) };
-        let view = self.0.view.load_full();
-        if view.size_in_use_bytes() + cost < quota {
+        if self.0.view.load().size_in_use_bytes() + cost < quota {
             return Ok(());
         }
         // Raise the alarm again if it was disarmed while the quota is still exceeded.
         let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
-        if !view.alarms().iter().any(|raised| raised == alarm) {
+        let is_raised = self.view().alarms().iter().any(|raised| raised == alarm);
+        if !is_raised {
             Box::pin(self.raise_no_space(quota, cost)).await?;
         }
         Err(Refusal::NoSpace.into())

@@ -17,6 +17,7 @@ pub mod keeper_loop;
 pub mod log_executor;
 pub mod log_reader;
 mod raft_log;
+pub mod read_groups;
 mod reclaim;
 pub mod store_executor;
 pub mod store_worker;

@@ -45,7 +45,7 @@ pub(super) fn propose<'a>(
         // A reply that has its own revision keeps it. Membership replies get 0, and all others the current revision.
         let header = handle.header(match &reply {
             Reply::Members(_) | Reply::MemberAdd(_) => 0,
-            _ => handle.view().revision(),
+            _ => handle.revision(),
         });
         Ok(reply.encode(&header).into())
     }

@@ -5,20 +5,22 @@ use super::budget::{reserve_temporary, with_reservation};
 use super::gate::{Guarded, Permit, Unchecked};
 use super::streams::Responses;
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
+use futures_util::{FutureExt, StreamExt};
 use grpc::{Answer, Status};
 use net::ELEMENTS_INLINE_MAX;
-use node::Error;
+use node::{Error, Handle};
 use proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
     LeaseLeasesResponse, LeaseRevokeRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
+use std::iter::{from_fn, once};
 use store::Lease;
 use store::auth::Operation;
 
-/// The limit on concurrent renewals per stream.
-const RENEWALS_MAX: usize = 64;
+/// The limits on the renewals in a batch, and on the concurrent batches of a stream.
+const BATCH_RENEWALS_MAX: usize = 64;
+const BATCHES_MAX: usize = 4;
 /// The peak memory per element of a list of leases or keys, without the key itself.
 const ELEMENT_BYTES: usize = 48;
 
@@ -42,36 +44,64 @@ pub(super) async fn keep_alive(
     outbound: Responses<'_>,
 ) -> Result<(), Status> {
     let handle = inbound.access().handle;
-    let mut renewals = FuturesOrdered::new();
+    let mut batches = FuturesOrdered::new();
     // The final status of the stream, set when no more requests can be read.
     let mut end = None;
     loop {
         // On a follower, each forwarded renewal occupies a connection to the leader.
-        let concurrency = if handle.leads() { RENEWALS_MAX } else { 1 };
+        let (batches_max, renewals_max) = if handle.leads() { (BATCHES_MAX, BATCH_RENEWALS_MAX) } else { (1, 1) };
         tokio::select! {
             biased;
-            request = inbound.next(), if end.is_none() && renewals.len() < concurrency => match request {
-                Ok(Some(request)) => renewals.push_back(renew(request)),
-                Ok(None) => end = Some(Ok(())),
-                Err(status) => end = Some(Err(status)),
-            },
-            Some(answer) = renewals.next() => {
-                let answer = answer?;
-                outbound.ready().await?;
-                outbound.send(encoded(&answer))?;
+            first = inbound.next(), if end.is_none() && batches.len() < batches_max => {
+                let mut requests = Vec::new();
+                for request in once(first).chain(from_fn(|| inbound.next().now_or_never())).take(renewals_max) {
+                    match request {
+                        Ok(Some(request)) => requests.push(request),
+                        Ok(None) | Err(_) => {
+                            end = Some(request.map(drop));
+                            break;
+                        }
+                    }
+                }
+                batches.push_back(renew(handle, requests));
+            }
+            Some((responses, outcome)) = batches.next() => {
+                for response in responses {
+                    outbound.ready().await?;
+                    outbound.send(response)?;
+                }
+                outcome.map_err(|error| status_of(&error))?;
             }
             else => return end.unwrap_or(Ok(())),
         }
     }
 }
 
-async fn renew(request: Unchecked<'_, LeaseKeepAliveRequest>) -> Result<LeaseKeepAliveResponse, Status> {
-    let (permit, LeaseKeepAliveRequest { id }) = request.check().await.map_err(|error| status_of(&error))?;
-    let handle = permit.handle();
+/// Renews a batch, up to the first request that is refused. Returns the responses, and the error that follows them.
+async fn renew(
+    handle: &Handle,
+    requests: Vec<Unchecked<'_, LeaseKeepAliveRequest>>,
+) -> (Vec<Bytes>, Result<(), Error>) {
+    let (mut ids, mut outcome) = (Vec::with_capacity(requests.len()), Ok(()));
+    for request in requests {
+        match request.check().await {
+            Ok((_, request)) => ids.push(request.id),
+            Err(error) => {
+                outcome = Err(error);
+                break;
+            }
+        }
+    }
+    if ids.is_empty() {
+        return (Vec::new(), outcome);
+    }
     // As in etcd, the header has the revision from before the renewal.
-    let header = handle.header(handle.view().revision());
-    let ttl = handle.keep_alive(id).await.map_err(|error| status_of(&error))?;
-    Ok(LeaseKeepAliveResponse { header: Some(wire_header(&header)), id, ttl })
+    let header = Some(wire_header(&handle.header(handle.revision())));
+    let response = |(id, ttl)| encoded(&LeaseKeepAliveResponse { header, id, ttl });
+    match handle.keep_alive(&ids).await {
+        Ok(ttls) => (ids.into_iter().zip(ttls).map(response).collect(), outcome),
+        Err(error) => (Vec::new(), Err(error)),
+    }
 }
 
 pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiveRequest) -> Result<Answer, Status> {
@@ -84,7 +114,7 @@ pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiv
     let reservation = reserve_temporary(handle, bytes).await;
     let found = handle.time_to_live(request.id, request.keys).await.map_err(|error| status_of(&error))?;
     check_keys(&mut permit, &found.keys).await.map_err(|error| status_of(&error))?;
-    let header = handle.header(handle.view().revision());
+    let header = handle.header(handle.revision());
     let response = LeaseTimeToLiveResponse {
         header: Some(wire_header(&header)),
         id: request.id,
@@ -114,7 +144,7 @@ pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<
     let bytes = handle.view().lease_count() * ELEMENT_BYTES;
     let reservation = reserve_temporary(handle, bytes).await;
     let leases = handle.leases().await.map_err(|error| status_of(&error))?;
-    let header = handle.header(handle.view().revision());
+    let header = handle.header(handle.revision());
     let response = blocking_if(leases.len() > ELEMENTS_INLINE_MAX, move || {
         let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
         encoded(&LeaseLeasesResponse { header: Some(wire_header(&header)), leases })

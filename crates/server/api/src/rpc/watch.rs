@@ -9,13 +9,15 @@ use super::gate::{Guarded, Unchecked};
 use super::streams::Responses;
 use super::watch_long;
 use super::watch_wire::encode;
+use futures_util::FutureExt;
 use grpc::Status;
 use member::hub::Response;
 use node::access::Credentials;
-use node::{Error, Unavailable, WatchStream, metrics};
+use node::{Error, Handle, Unavailable, WatchStream, metrics};
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use std::time::Instant;
+use store::Header;
 
 /// Reading requests pauses while this many responses are queued.
 const QUEUED_RESPONSES_MAX: usize = 64;
@@ -57,19 +59,34 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
                 }
             }
             Step::Writable => is_writable = true,
-            Step::Response(Some(mut response)) => {
+            Step::Response(Some(first)) => {
                 is_writable = false;
-                if let Some(events) = response.long.take() {
-                    Box::pin(watch_long::send(handle, &watching.views, &outbound, response, *events)).await?;
-                    continue;
-                }
-                let started = Instant::now();
-                outbound.send(encode(&handle.header(response.revision), &response))?;
-                metrics::watch_response_sent(started, &response);
+                send_batch(handle, &mut watching, &outbound, first).await?;
             }
             Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }
     }
+}
+
+/// Sends `first`, and the responses that have arrived with it while flow control allows.
+async fn send_batch(
+    handle: &Handle,
+    watching: &mut WatchStream,
+    outbound: &Responses<'_>,
+    first: Response,
+) -> Result<(), Status> {
+    let (header, mut started, mut next) = (handle.header(0), Instant::now(), Some(first));
+    while let Some(mut response) = next {
+        if let Some(events) = response.long.take() {
+            return Box::pin(watch_long::send(handle, &watching.views, outbound, response, *events)).await;
+        }
+        outbound.send(encode(&Header { revision: response.revision, ..header }, &response))?;
+        let ended = Instant::now();
+        metrics::watch_response_sent(ended - started, &response);
+        started = ended;
+        next = outbound.ready().now_or_never().transpose()?.and_then(|()| watching.next_received());
+    }
+    Ok(())
 }
 
 /// Passes a request to Hub. A refused watch does not end the stream.

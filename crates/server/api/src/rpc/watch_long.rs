@@ -59,7 +59,7 @@ pub(super) async fn send(
         }
         if end == Stop::End {
             views.pop();
-            metrics::watch_events_sent(started, count);
+            metrics::watch_events_sent(started.elapsed(), count);
             return Ok(());
         }
         events = ahead;

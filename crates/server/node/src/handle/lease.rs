@@ -3,6 +3,7 @@
 use super::{Error, Handle, Unavailable};
 use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use member::keeper::{NotLeading, Remaining};
 use net::ELEMENTS_INLINE_MAX;
 use net::descriptors::FORWARDS;
@@ -27,24 +28,34 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Handle {
-    /// Renews a lease and returns its TTL, or 0 if the lease does not exist.
+    /// Renews leases and returns their TTLs, with 0 for a lease that does not exist. The leader renews them together. A
+    /// follower sends one request to the leader for each.
     ///
     /// # Errors
     /// If no leader responds in time.
-    pub async fn keep_alive(&self, id: i64) -> Result<i64, Error> {
+    pub async fn keep_alive(&self, ids: &[i64]) -> Result<Vec<i64>, Error> {
+        if self.leads() {
+            match self.keep_alive_as_leader(ids).await {
+                Err(Error::Unavailable(Unavailable::NotLeader)) => {}
+                renewed => return renewed,
+            }
+        }
+        try_join_all(ids.iter().map(|id| self.keep_alive_at_any_leader(*id))).await
+    }
+
+    async fn keep_alive_at_any_leader(&self, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let leader = self.status().leader;
             if leader == self.0.settings.member_id {
-                match self.keep_alive_as_leader(id).await {
-                    Ok(ttl) => return Ok(ttl),
+                match self.keep_alive_as_leader(&[id]).await {
+                    Ok(ttls) => return Ok(ttls[0]),
                     Err(Error::Unavailable(Unavailable::NotLeader)) => {}
                     Err(error) => return Err(error),
                 }
             } else if leader != 0 {
-                // Boxed, so that the leader's renewals do not carry the large future of a request to a peer.
                 let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
-                if let Some((sent, Ok(ttl))) = Box::pin(self.forward(leader, deadline, renewal)).await
+                if let Some((sent, Ok(ttl))) = self.forward(leader, deadline, renewal).await
                     && self.is_fresh(sent)
                 {
                     return Ok(ttl);
@@ -54,11 +65,11 @@ impl Handle {
         }
     }
 
-    /// Renews a lease as the leader. Also serves renewals that followers forward.
+    /// Renews leases as the leader. Also serves renewals that followers forward.
     ///
     /// # Errors
     /// If this member is not the leader.
-    pub(crate) async fn keep_alive_as_leader(&self, id: i64) -> Result<i64, Error> {
+    pub(crate) async fn keep_alive_as_leader(&self, ids: &[i64]) -> Result<Vec<i64>, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let started = Instant::now();
@@ -67,10 +78,11 @@ impl Handle {
             // then retries there.
             self.linearizable_as_leader().await?;
             let (reply, receiver) = oneshot::channel();
-            self.send_to_keeper(KeeperInput::KeepAlive(id, reply))?;
+            self.send_to_keeper(KeeperInput::KeepAlive(ids.to_vec(), reply))?;
             let renewed = receiver.await.map_err(|_| Unavailable::Stopped)?;
             if self.is_fresh(started) {
-                return renewed.map(|ttl| ttl.unwrap_or(0)).map_err(|NotLeading| Unavailable::NotLeader.into());
+                let ttls: Result<_, _> = renewed.into_iter().map(|ttl| Ok(ttl?.unwrap_or(0))).collect();
+                return ttls.map_err(|NotLeading| Unavailable::NotLeader.into());
             }
             self.wait_before_retry(self.0.settings.member_id, deadline).await?;
         }

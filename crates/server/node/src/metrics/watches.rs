@@ -3,7 +3,7 @@
 use member::hub::Response;
 use prometheus::{IntCounter, IntGauge};
 use std::sync::{Arc, LazyLock};
-use std::time::Instant;
+use std::time::Duration;
 use telemetry::metrics::{Histogram, REGISTRY, Registry, raise};
 
 pub(super) static WATCHES: LazyLock<Watches> = LazyLock::new(|| Watches::new(&REGISTRY));
@@ -69,19 +69,18 @@ pub fn hub(stats: member::hub::Stats) {
 }
 
 /// Records the time to send a watch response.
-pub fn watch_response_sent(since: Instant, response: &Response) {
+pub fn watch_response_sent(took: Duration, response: &Response) {
     if !response.events.is_empty() {
-        watch_events_sent(since, response.events.len());
+        watch_events_sent(took, response.events.len());
     } else if response.created || response.canceled {
-        WATCHES.send_control.observe(since.elapsed());
+        WATCHES.send_control.observe(took);
     } else {
-        WATCHES.send_progress.observe(since.elapsed());
+        WATCHES.send_progress.observe(took);
     }
 }
 
 /// Records the time to send a watch response with this many events.
-pub fn watch_events_sent(since: Instant, events: usize) {
-    let took = since.elapsed();
+pub fn watch_events_sent(took: Duration, events: usize) {
     WATCHES.send_events.observe(took);
     WATCHES.send_per_event.observe(took / events.clamp(1, u32::MAX as usize) as u32);
 }

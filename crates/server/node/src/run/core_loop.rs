@@ -113,6 +113,9 @@ impl Consumer for Driver {
         let Driver { core, batch, outputs, .. } = self;
         batch.reports.drain(..).for_each(|input| core.step(input));
         batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
+        if !batch.requests.is_empty() {
+            self.downstream.waiters.reads.seal();
+        }
         batch.requests.drain(..).for_each(|input| core.step(input));
         (batch.message_bytes, batch.request_bytes) = (0, 0);
         core.take(outputs);
@@ -165,7 +168,7 @@ impl Executor for Dispatcher<'_> {
     }
 
     fn read(&mut self, id: ReadId, result: Result<(), Rejection>) {
-        self.downstream.waiters.read(id, result);
+        self.downstream.waiters.reads.answer(id, result);
     }
 
     fn rejected(&mut self, id: RequestId, reason: Rejection) {

@@ -6,7 +6,7 @@ use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
 use member::hub::{Hub, Response, Settings, StreamId};
 use proto::etcdserverpb::WatchCreateRequest;
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, TryRecvError};
@@ -28,7 +28,7 @@ const ADVANCE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct HubWorker {
     pub hub: Hub<disk::OsDisk>,
     pub queue: HubReceiver,
-    streams: HashMap<StreamId, (mpsc::UnboundedSender<Response>, StreamViews)>,
+    streams: HashMap<StreamId, (mpsc::UnboundedSender<Vec<Response>>, StreamViews)>,
     /// The streams that may hold Views for long responses.
     holding: HashMap<StreamId, StreamViews>,
     /// The published View. Store queues no updates while no stream is open.
@@ -83,7 +83,7 @@ impl HubWorker {
         Ok(())
     }
 
-    /// Sends all ready responses to their streams.
+    /// Sends all ready responses to their streams, as one batch for each.
     pub fn send_responses(&mut self) {
         for source in self.hub.take_sources() {
             if let Some((_, views)) = self.streams.get(&source.stream) {
@@ -91,10 +91,14 @@ impl HubWorker {
             }
         }
         self.hub.take(&mut self.out);
+        let mut batches = foldhash::HashMap::<StreamId, Vec<Response>>::default();
         for (stream, response) in self.out.drain(..) {
+            batches.entry(stream).or_default().push(response);
+        }
+        for (stream, batch) in batches {
             if let Some((sender, _)) = self.streams.get(&stream) {
                 // If the client has disconnected, its `Close` follows.
-                let _ = sender.send(response);
+                let _ = sender.send(batch);
             }
         }
     }
@@ -160,15 +164,17 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
 pub struct WatchStream {
     id: StreamId,
     hub: HubQueue,
-    responses: mpsc::UnboundedReceiver<Response>,
+    batches: mpsc::UnboundedReceiver<Vec<Response>>,
+    /// The responses that were taken from `batches`.
+    responses: VecDeque<Response>,
     /// The Views of its long responses.
     pub views: StreamViews,
     taken: usize,
     taken_bytes: usize,
 }
 
-/// Credit is returned after this many responses, even if more are ready.
-const CREDIT_EVERY: usize = 32;
+/// Credit is returned after this many responses, even if more are ready. Each return may wake the hub thread.
+const CREDIT_EVERY: usize = member::limits::WATCH_RESPONSES_MAX / 2;
 
 impl WatchStream {
     pub(crate) fn open(hub: HubQueue, ids: &AtomicU64) -> WatchStream {
@@ -176,10 +182,10 @@ impl WatchStream {
         // View.
         hub.register_stream();
         let id = ids.fetch_add(1, Ordering::Relaxed);
-        let (sender, responses) = mpsc::unbounded_channel();
+        let (sender, batches) = mpsc::unbounded_channel();
         let views = StreamViews::default();
         hub.send(HubInput::Open(id, sender, views.clone()));
-        WatchStream { id, hub, responses, views, taken: 0, taken_bytes: 0 }
+        WatchStream { id, hub, batches, responses: VecDeque::new(), views, taken: 0, taken_bytes: 0 }
     }
 
     /// Creates a watch that lasts while `caller` may read its keys. The response arrives through [`WatchStream::next`].
@@ -211,23 +217,39 @@ impl WatchStream {
 
     /// The next response, in order; `None` when the member stops.
     pub async fn next(&mut self) -> Option<Response> {
-        let ready = self.responses.try_recv();
-        if self.taken >= CREDIT_EVERY || (ready.is_err() && self.taken > 0) {
-            let (responses, bytes) = (std::mem::take(&mut self.taken), std::mem::take(&mut self.taken_bytes));
-            self.hub.send(HubInput::Credit(self.id, responses, bytes));
+        while self.waiting() == 0 {
+            self.return_credit();
+            // An idle stream keeps no buffer.
+            self.responses = VecDeque::new();
+            self.responses = self.batches.recv().await?.into();
         }
-        let response = match ready {
-            Ok(response) => response,
-            Err(_) => self.responses.recv().await?,
-        };
+        self.next_received()
+    }
+
+    /// The next response, if [`WatchStream::next`] or [`WatchStream::waiting`] has received it already.
+    pub fn next_received(&mut self) -> Option<Response> {
+        if self.taken >= CREDIT_EVERY {
+            self.return_credit();
+        }
+        let response = self.responses.pop_front()?;
         self.taken += 1;
         self.taken_bytes += response.size_bytes();
         Some(response)
     }
 
     /// The number of queued responses.
-    pub fn waiting(&self) -> usize {
+    pub fn waiting(&mut self) -> usize {
+        while let Ok(batch) = self.batches.try_recv() {
+            self.responses.extend(batch);
+        }
         self.responses.len()
+    }
+
+    fn return_credit(&mut self) {
+        if self.taken > 0 {
+            let (responses, bytes) = (std::mem::take(&mut self.taken), std::mem::take(&mut self.taken_bytes));
+            self.hub.send(HubInput::Credit(self.id, responses, bytes));
+        }
     }
 }
 

@@ -32,7 +32,7 @@ type View = store::View<OsDisk>;
 
 /// An input for Hub.
 pub enum HubInput {
-    Open(StreamId, UnboundedSender<Response>, StreamViews),
+    Open(StreamId, UnboundedSender<Vec<Response>>, StreamViews),
     Create(StreamId, Box<WatchCreateRequest>, Result<Caller, Refusal>),
     Cancel(StreamId, i64),
     Progress(StreamId),

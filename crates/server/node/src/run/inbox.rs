@@ -10,7 +10,6 @@
 
 use super::combiner::{Combiner, Guard, Queue};
 use member::core::{Applied, Input, Proposal};
-use member::ids::ReadId;
 use member::limits;
 use net::inline_poll;
 use raft::{Message, MessageKind};
@@ -155,22 +154,6 @@ impl Inbox {
         self.request(Input::Propose(proposal))
     }
 
-    /// Requests a read round.
-    ///
-    /// # Errors
-    /// If the request queue is full.
-    pub fn read(&self, id: ReadId) -> Result<(), Full> {
-        self.request(Input::Read(id))
-    }
-
-    /// Requests a read round that fails unless this member is the leader.
-    ///
-    /// # Errors
-    /// If the request queue is full.
-    pub fn read_as_leader(&self, id: ReadId) -> Result<(), Full> {
-        self.request(Input::ReadAsLeader(id))
-    }
-
     /// Queues any request.
     ///
     /// # Errors
@@ -305,11 +288,11 @@ mod tests {
             assert_eq!(inbox.propose(proposal(id, &large)), Ok(()));
         }
         assert_eq!(inbox.propose(proposal(64, &large)), Err(Full), "64 MiB are queued");
-        assert_eq!(inbox.read(65), Ok(()), "a read has no bytes");
+        assert_eq!(inbox.request(Input::Read(65)), Ok(()), "a read has no bytes");
         for id in 65..limits::PROPOSALS_MAX as u64 {
-            assert_eq!(inbox.read(id), Ok(()));
+            assert_eq!(inbox.request(Input::Read(id)), Ok(()));
         }
-        assert_eq!(inbox.read(u64::MAX), Err(Full), "too many requests are queued");
+        assert_eq!(inbox.request(Input::Read(u64::MAX)), Err(Full), "too many requests are queued");
 
         let larger = Bytes::from(vec![0; limits::PROPOSAL_BYTES_MAX + 1]);
         assert_eq!(Inbox::default().propose(proposal(1, &larger)), Ok(()), "an empty queue accepts any size");

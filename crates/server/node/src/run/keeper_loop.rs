@@ -6,6 +6,8 @@ use member::core::Proposal;
 use member::ids::{RequestId, Term};
 use member::keeper::driver::{Effect, LeaseDriver, Renewed, leases_of};
 use member::keeper::{Millis, NotLeading, Remaining};
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -24,13 +26,22 @@ pub enum KeeperInput {
     Reset(View),
     /// Core has rejected a proposal of the driver.
     Rejected(RequestId),
-    /// Renews a lease.
-    KeepAlive(LeaseId, oneshot::Sender<Renewed>),
+    /// Renews leases. The results have the same order.
+    KeepAlive(Vec<LeaseId>, oneshot::Sender<Vec<Renewed>>),
     /// Requests the remaining time of a lease.
     Remaining(LeaseId, oneshot::Sender<Result<Option<Remaining>, NotLeading>>),
     /// Lists all leases.
     List(oneshot::Sender<Vec<LeaseId>>),
 }
+
+/// A batch of renewals. It is answered with the last of them.
+struct Renewals {
+    results: RefCell<Vec<Renewed>>,
+    reply_to: oneshot::Sender<Vec<Renewed>>,
+}
+
+/// A renewal, as its batch and its position there.
+type Waiter = (Rc<Renewals>, usize);
 
 /// The dependencies and settings of the keeper thread.
 pub struct Context {
@@ -75,23 +86,33 @@ pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
     }
 }
 
-fn process(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, input: KeeperInput, now: Millis) {
+fn process(driver: &mut LeaseDriver<Waiter>, input: KeeperInput, now: Millis) {
     match input {
         KeeperInput::Leads(term) => driver.set_leader_term(term, now),
         KeeperInput::Leases(changes) => changes.into_iter().for_each(|change| driver.changed(change, now)),
         KeeperInput::Reset(view) => driver.reset(leases_of(&view), now),
         KeeperInput::Rejected(id) => drop(driver.rejected(id)),
-        KeeperInput::KeepAlive(id, reply_to) => driver.keep_alive(id, reply_to, now),
+        KeeperInput::KeepAlive(ids, reply_to) => {
+            let batch = Rc::new(Renewals { results: RefCell::new(vec![Ok(None); ids.len()]), reply_to });
+            for (position, (id, batch)) in ids.iter().zip(std::iter::repeat_n(batch, ids.len())).enumerate() {
+                driver.keep_alive(*id, (batch, position), now);
+            }
+        }
         // The client may have disconnected.
         KeeperInput::Remaining(id, reply_to) => drop(reply_to.send(driver.remaining(id, now))),
         KeeperInput::List(reply_to) => drop(reply_to.send(driver.leases())),
     }
 }
 
-fn execute(driver: &mut LeaseDriver<oneshot::Sender<Renewed>>, context: &Context, now: Millis) {
+fn execute(driver: &mut LeaseDriver<Waiter>, context: &Context, now: Millis) {
     while let Some(effect) = driver.next_effect() {
         match effect {
-            Effect::Answer(reply_to, answer) => drop(reply_to.send(answer)),
+            Effect::Answer((batch, position), answer) => {
+                batch.results.borrow_mut()[position] = answer;
+                if let Some(Renewals { results, reply_to }) = Rc::into_inner(batch) {
+                    drop(reply_to.send(results.into_inner()));
+                }
+            }
             Effect::Propose(purpose, request, term) => {
                 let id = (context.next_id)();
                 driver.proposed(id, purpose, now);

@@ -3,9 +3,10 @@
 //! A waiter is registered before its request is submitted. It is removed when its result arrives, or when its ticket is
 //! dropped because the client has disconnected.
 
+use super::read_groups::ReadGroups;
+use foldhash::HashMap;
 use member::core::Rejection;
-use member::ids::{ReadId, RequestId};
-use std::collections::HashMap;
+use member::ids::RequestId;
 use std::sync::{Arc, Mutex, MutexGuard};
 use store::Refusal;
 use store::reply::Reply;
@@ -13,33 +14,24 @@ use tokio::sync::oneshot;
 
 /// The result of a proposal.
 pub type ProposalAnswer = Result<Result<Reply, Refusal>, Rejection>;
-/// The result of a read round. `Ok` means that the View is recent enough.
-pub type ReadAnswer = Result<(), Rejection>;
-
 const SHARDS: usize = 16;
 
-/// One kind of waiter, by id.
-#[derive(Debug)]
-pub struct Waiters<T> {
-    shards: [Mutex<HashMap<u64, oneshot::Sender<T>>>; SHARDS],
+/// The waiters for proposals.
+#[derive(Debug, Default)]
+pub struct Waiters {
+    shards: [Mutex<HashMap<u64, oneshot::Sender<ProposalAnswer>>>; SHARDS],
 }
 
-impl<T> Default for Waiters<T> {
-    fn default() -> Self {
-        Waiters { shards: std::array::from_fn(|_| Mutex::default()) }
-    }
-}
-
-impl<T> Waiters<T> {
+impl Waiters {
     /// Registers a waiter. Dropping the ticket unregisters it.
-    pub fn register(self: &Arc<Self>, id: u64) -> Ticket<T> {
+    pub fn register(self: &Arc<Self>, id: u64) -> Ticket {
         let (sender, receiver) = oneshot::channel();
         self.shard(id).insert(id, sender);
         Ticket { id, waiters: self.clone(), receiver }
     }
 
     /// Sends the result to a waiter. Returns false if no waiter has this id.
-    pub fn answer(&self, id: u64, answer: T) -> bool {
+    pub fn answer(&self, id: u64, answer: ProposalAnswer) -> bool {
         let waiter = self.shard(id).remove(&id);
         match waiter {
             // The client may have just disconnected.
@@ -58,27 +50,27 @@ impl<T> Waiters<T> {
         }
     }
 
-    fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<T>>> {
+    fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<ProposalAnswer>>> {
         self.shards[id as usize % SHARDS].lock().expect("the shard lock is not poisoned")
     }
 }
 
 /// The receiving side of a registered waiter.
 #[derive(Debug)]
-pub struct Ticket<T> {
+pub struct Ticket {
     id: u64,
-    waiters: Arc<Waiters<T>>,
-    receiver: oneshot::Receiver<T>,
+    waiters: Arc<Waiters>,
+    receiver: oneshot::Receiver<ProposalAnswer>,
 }
 
-impl<T> Ticket<T> {
+impl Ticket {
     /// Waits for the result. Returns `None` if the member stops.
-    pub async fn answer(mut self) -> Option<T> {
+    pub async fn answer(mut self) -> Option<ProposalAnswer> {
         (&mut self.receiver).await.ok()
     }
 }
 
-impl<T> Drop for Ticket<T> {
+impl Drop for Ticket {
     fn drop(&mut self) {
         // The waiter was removed before its result was sent.
         if !self.receiver.is_terminated() {
@@ -91,19 +83,14 @@ impl<T> Drop for Ticket<T> {
 #[derive(Debug, Default)]
 pub struct AllWaiters {
     /// By [`RequestId`].
-    pub proposals: Arc<Waiters<ProposalAnswer>>,
-    /// By [`ReadId`].
-    pub reads: Arc<Waiters<ReadAnswer>>,
+    pub proposals: Arc<Waiters>,
+    /// Linearizable reads.
+    pub reads: ReadGroups,
 }
 
 impl AllWaiters {
     /// Completes a proposal with Store's outcome.
     pub fn outcome(&self, id: RequestId, outcome: Result<Reply, Refusal>) -> bool {
         self.proposals.answer(id, Ok(outcome))
-    }
-
-    /// Completes a read with the result of its read round.
-    pub fn read(&self, id: ReadId, answer: ReadAnswer) {
-        self.reads.answer(id, answer);
     }
 }

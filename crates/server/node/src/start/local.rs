@@ -171,7 +171,7 @@ impl Local for LocalMember {
         let handle = self.handle.clone();
         Box::pin(async move {
             let handle = handle.upgrade().map_err(|error| LeaseError::Other(error.to_string()))?;
-            match handle.keep_alive_as_leader(id).await {
+            match handle.keep_alive_as_leader(&[id]).await.map(|ttls| ttls[0]) {
                 Ok(0) => Err(LeaseError::NotFound),
                 Ok(ttl) => Ok(ttl),
                 Err(error) => Err(lease_error(&error)),
