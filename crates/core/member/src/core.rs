@@ -45,6 +45,8 @@ const STALL_DIVISOR: u64 = 5;
 pub enum Input {
     /// A heartbeat interval has passed.
     Tick,
+    /// A heartbeat interval divided by [`raft::SUBTICKS_PER_TICK`] has passed. See [`Core::needs_subticks`].
+    Subtick,
     /// A message from another member.
     Message(Message),
     /// A proposal from a client or from Keeper.
@@ -67,6 +69,8 @@ pub enum Input {
     Synced(Index),
     /// A message to this member could not be sent.
     Unreachable(MemberId),
+    /// This member's process seems to have exited. The report may be false.
+    Down(MemberId),
     /// A snapshot to this member has been sent, or has failed.
     SnapshotSent(MemberId, bool),
     /// Transfer leadership to this member.
@@ -299,6 +303,7 @@ impl Core {
     pub fn step(&mut self, input: Input) {
         match input {
             Input::Tick => self.tick(),
+            Input::Subtick => self.raft.subtick(),
             Input::Message(message) => self.receive(message),
             Input::Propose(proposal) => self.proposals.wait(proposal, self.ticks),
             Input::ProposeChange(request, kind, data) => {
@@ -320,6 +325,7 @@ impl Core {
                 self.synced = index;
             }
             Input::Unreachable(id) => self.raft.report_unreachable(id),
+            Input::Down(id) => self.raft.report_down(id),
             Input::SnapshotSent(id, ok) => self.raft.report_snapshot(id, ok),
             Input::Transfer(to) => self.raft.transfer_leader(to),
             Input::Campaign => self.raft.campaign(),
@@ -434,6 +440,11 @@ impl Core {
     /// unless another input arrives soon.
     pub fn has_unsent_commits(&self) -> bool {
         self.raft.has_deferred_commits()
+    }
+
+    /// Whether a fast election is in progress. The driver must then step [`Input::Subtick`] in addition to the ticks.
+    pub fn needs_subticks(&self) -> bool {
+        self.raft.needs_subticks()
     }
 
     /// Returns raft's own, more detailed status.

@@ -84,6 +84,7 @@ impl Raft {
         self.vote = self.config.id;
         self.state = State::Candidate { votes: Votes::new() };
         self.writes.held.own_vote = Some(self.term);
+        self.delay_fast_election();
         let context = if transfer { Bytes::from_static(CAMPAIGN_TRANSFER) } else { Bytes::new() };
         self.send_vote_requests(MessageKind::Vote, self.term, context);
     }
@@ -119,6 +120,9 @@ impl Raft {
         if grant && !pre {
             self.election_elapsed = 0;
             self.vote = message.from;
+        }
+        if grant {
+            self.yield_to(message);
         }
     }
 
@@ -179,6 +183,7 @@ impl Raft {
 
     fn become_leader(&mut self) {
         self.enter_term(self.term);
+        self.fast_election = None;
         let last = self.tail.last_index();
         let mut progress: std::collections::BTreeMap<MemberId, Progress> =
             self.voters.member_ids().into_iter().map(|id| (id, self.new_progress(id, last + 1))).collect();

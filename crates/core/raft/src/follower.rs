@@ -17,6 +17,7 @@ impl Raft {
             State::PreCandidate { .. } | State::Candidate { .. } => self.become_follower(self.term, message.from),
             State::Leader(_) => unreachable!("another leader in this leader's own term is refused by `step`"),
         }
+        self.fast_election = None;
         match message.kind {
             MessageKind::App => self.handle_append(message),
             MessageKind::Heartbeat => {

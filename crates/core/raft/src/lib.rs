@@ -29,15 +29,16 @@
 //!
 //! The files: `message` (protocol types), `tail` (the log in memory), `retained` (older entries for peers that catch
 //! up), `writes` (writes in flight), `voters` and `quorum` (configurations and majorities), `role` (per-role state),
-//! `election`, `replication` (leader), `follower`, `change` (membership), `progress` (one peer as the leader sees it),
-//! `read` (linearizable reads), `step` (validation and dispatch of messages), `contradiction` (protocol violations),
-//! `compaction`, `error`, `output`, `status`.
+//! `election`, `fast_election` (when the leader is reported down), `replication` (leader), `follower`, `change`
+//! (membership), `progress` (one peer as the leader sees it), `read` (linearizable reads), `step` (validation and
+//! dispatch of messages), `contradiction` (protocol violations), `compaction`, `error`, `output`, `status`.
 
 mod change;
 mod compaction;
 mod contradiction;
 mod election;
 mod error;
+mod fast_election;
 mod follower;
 mod message;
 mod output;
@@ -58,6 +59,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 pub use error::{Contradiction, DropReason, ProposeError, Refused};
+pub use fast_election::SUBTICKS_PER_TICK;
 pub use message::{
     CAMPAIGN_TRANSFER, ConfState, Entry, EntryKind, HardState, Index, MemberId, Message, MessageKind, NO_MEMBER,
     Snapshot, SnapshotMeta, Term, UnknownNumber,
@@ -70,6 +72,7 @@ pub use role::Role;
 pub use status::{PeerStatus, Status};
 pub use voters::{ChangeError, ChangeKind, ConfChange, Transition};
 
+use fast_election::FastElection;
 use read::{Contexts, ReadRequest};
 use role::State;
 use tail::Tail;
@@ -180,6 +183,7 @@ pub struct Raft {
     binding_announced_in: Term,
     election_elapsed: u32,
     election_limit: u32,
+    fast_election: Option<FastElection>,
     contexts: Contexts,
     messages: Vec<Message>,
     reads: Vec<ReadReady>,
@@ -220,6 +224,7 @@ impl Raft {
             binding_announced_in: 0,
             election_elapsed: 0,
             election_limit: 0,
+            fast_election: None,
             contexts: Contexts::default(),
             messages: Vec::new(),
             reads: Vec::new(),

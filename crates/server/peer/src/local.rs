@@ -24,6 +24,9 @@ pub trait Local: Send + Sync + 'static {
     }
     /// Reports that messages to member `id` were lost. Must not block.
     fn unreachable(&self, id: u64);
+    /// Reports that the process of member `id` seems to have exited: its streams in both directions have closed, and it
+    /// accepts no new one. The report is repeated after each further attempt. Must not block.
+    fn down(&self, _id: u64) {}
     /// Reports the result of sending a snapshot. Must not block.
     fn snapshot_sent(&self, id: u64, ok: bool);
     /// The peer `by` reports that this member was removed.

@@ -2,6 +2,9 @@
 //!
 //! A task connects, reads until the stream fails, waits for the redial interval and connects again. It runs until the
 //! peer leaves the member list. Only the first of consecutive failures is logged as a warning.
+//!
+//! If the peer closes a stream and refuses the next one, its process may have exited (`Remote::report_if_down`). A
+//! timeout never counts as that.
 
 use std::sync::Arc;
 
@@ -51,16 +54,24 @@ pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
 }
 
 async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: StreamKind) {
+    // Whether the peer has closed the last stream.
+    let mut was_closed = false;
     loop {
         let Some(transport) = transport.upgrade() else { return };
         let attempt = Instant::now();
-        let failure = match open(&transport, &remote, kind).await {
+        let opened = open(&transport, &remote, kind).await;
+        // A reset counts too: an exiting process may close its listener last, and a proxy accepts before it dials.
+        let is_refused = matches!(opened, Err(StreamError::Request(_))) && attempt.elapsed() < transport.timeouts.dial;
+        remote.set_refusing(was_closed && is_refused);
+        remote.report_if_down(&*transport.local);
+        let failure = match opened {
             Ok(body) => {
                 remote.activate();
                 let (title, id) = (kind.title(), hex(remote.id));
                 tracing::info!("stream-reader-type" = title, "remote-peer-id" = %id, "established TCP streaming connection with remote peer");
                 let failure = read(&transport, &remote, kind, body).await;
                 tracing::warn!("stream-reader-type" = title, "remote-peer-id" = %id, error = %failure, "lost TCP streaming connection with remote peer");
+                was_closed = matches!(failure, StreamError::End | StreamError::Request(_));
                 if matches!(failure, StreamError::Frame(_)) {
                     count(&remote.counters.received_failures, 1);
                 }

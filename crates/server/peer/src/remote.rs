@@ -73,6 +73,8 @@ pub(super) struct Remote {
     /// Idle connections for requests.
     pub idle_connections: Mutex<Vec<Connection>>,
     pub counters: Counters,
+    /// The peer has closed a stream, and the last attempt to open another has failed without a timeout.
+    is_refusing: AtomicBool,
     lacks_auth: AtomicBool,
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
@@ -121,6 +123,7 @@ impl Remote {
             no_chain_until: Mutex::new(None),
             idle_connections: Mutex::new(Vec::new()),
             counters: Counters::default(),
+            is_refusing: AtomicBool::new(false),
             lacks_auth: AtomicBool::new(false),
             version: Mutex::default(),
             reported_versions: Mutex::default(),
@@ -236,9 +239,21 @@ impl Remote {
     }
 
     /// Whether the remote has dialled this stream.
-    #[cfg(test)]
     pub fn has_stream(&self, kind: StreamKind) -> bool {
         lock(self.slot(kind)).as_ref().is_some_and(|outbox| !outbox.is_closed())
+    }
+
+    /// Records whether the peer has refused to replace a stream that it had closed.
+    pub fn set_refusing(&self, is_refusing: bool) {
+        self.is_refusing.store(is_refusing, Ordering::SeqCst);
+    }
+
+    /// Reports the peer if its process seems to have exited. If only a proxy in front of it has exited, the streams
+    /// that the peer has dialled stay open.
+    pub fn report_if_down(&self, local: &dyn Local) {
+        if self.is_refusing.load(Ordering::SeqCst) && !StreamKind::ALL.into_iter().any(|kind| self.has_stream(kind)) {
+            local.down(self.id);
+        }
     }
 
     fn slot(&self, kind: StreamKind) -> &Mutex<Option<Outbox>> {
@@ -370,6 +385,7 @@ pub(super) fn on_stream_end(
         }
         // Queued and in-flight messages may be lost, so raft must probe the peer again.
         local.unreachable(remote.id);
+        remote.report_if_down(&*local);
     })
 }
 

@@ -105,10 +105,12 @@ pub enum Fault {
     AllClientsCut(Micros),
     /// The log, store and disk of one member are all slow for this time.
     SlowMachine(usize, Micros),
+    /// These members are told that the leader is down, although it is running.
+    FalseReport(Vec<usize>),
 }
 
 /// The number of fault kinds. A kind is the position of a variant in [`Fault`].
-pub const KINDS: usize = 49;
+pub const KINDS: usize = 50;
 
 /// The name of each kind.
 pub const NAMES: [&str; KINDS] = [
@@ -161,6 +163,7 @@ pub const NAMES: [&str; KINDS] = [
     "StopAll",
     "AllClientsCut",
     "SlowMachine",
+    "FalseReport",
 ];
 
 /// The kinds that cut links.
@@ -334,7 +337,8 @@ impl Fault {
             45 => Fault::FollowersPowerLoss,
             46 => Fault::StopAll,
             47 => Fault::AllClientsCut(rng.u64(50_000..3_000_000)),
-            _ => Fault::SlowMachine(one, rng.u64(200_000..4_000_000)),
+            48 => Fault::SlowMachine(one, rng.u64(200_000..4_000_000)),
+            _ => Fault::FalseReport((0..count).filter(|_| rng.u8(..4) != 0).collect()),
         }
     }
 }

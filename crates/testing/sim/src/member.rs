@@ -55,6 +55,8 @@ pub struct Member {
     syncs: VecDeque<Sync<SimFile>>,
     /// The disk is syncing for Store.
     pub sync_busy: bool,
+    /// A subtick is scheduled.
+    pub awaits_subtick: bool,
     /// The index file that is being written.
     index: Option<IndexWriter<SimDisk>>,
     /// The segment that is being scrubbed.
@@ -207,6 +209,7 @@ impl Member {
             store_busy: false,
             syncs: VecDeque::new(),
             sync_busy: false,
+            awaits_subtick: false,
             index: None,
             scrub: None,
             ids: IdGenerator::new(identity.member_id, id_seed),

@@ -119,6 +119,8 @@ pub enum Mutant {
     RoundsDeadlineDown,
     /// A renewal is confirmed regardless of the age of its read round.
     AcceptsOldReadRounds,
+    /// A lease is reported as expired without a second read round.
+    ReportsExpiryAtOnce,
     /// A renewal waits for the disk of a deposed leader.
     RenewalWaitsForDisk,
     /// Watch filters are ignored.

@@ -15,6 +15,7 @@ pub mod corrupt_disk;
 pub mod deletion_near_compaction;
 pub mod deposed_leader_and_leases;
 pub mod duplicate_events;
+pub mod expiry_after_fast_election;
 pub mod follower_lost_in_catch_up;
 pub mod forced_new_cluster;
 pub mod full_disk;
@@ -41,6 +42,7 @@ pub mod renewal_near_expiry;
 pub mod renewal_races_grant;
 pub mod renewals_on_a_hung_disk;
 pub mod repeated_leader_failures;
+pub mod reports_of_exits;
 pub mod response_before_sync;
 pub mod responses_lost;
 pub mod restart_on_stalled_disk;
@@ -82,16 +84,17 @@ macro_rules! named {
 }
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 57] = named! {
+pub const ALL: [(&str, Scenario); 59] = named! {
     alarm_for_member_zero, alarm_twice, all_killed, applied_index_mismatch, backlog_on_slow_link, behind_on_slow_link,
     broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk, deletion_near_compaction,
-    deposed_leader_and_leases, duplicate_events, follower_lost_in_catch_up, forced_new_cluster, full_disk,
-    interrupted_compaction, interrupted_snapshot, interrupted_sweep, late_heartbeat_responses, leader_lost_in_catch_up,
-    learner_on_slow_link, lease_deadline_rounding, leases_across_leaders, majority_lost, member_replaced,
-    negative_lease_ids, power_loss_after_alarm, power_loss_after_vote, progress_under_load, read_after_pause,
-    read_at_first_commit, removed_members, renewal_after_pause, renewal_near_expiry, renewal_races_grant,
-    renewals_on_a_hung_disk, repeated_leader_failures, response_before_sync, responses_lost, restart_on_stalled_disk,
-    restored_and_read, restored_from_backup, revoked_in_snapshot, slow_watch_and_compaction, snapshot_during_sweep,
-    stalled_leader, store_behind, torn_tail, two_snapshots, txns_that_fail, unsynced_directory, users_restored,
-    watch_across_snapshot, watch_bytes, watch_from_minus_one, watches_of_every_kind
+    deposed_leader_and_leases, duplicate_events, expiry_after_fast_election, follower_lost_in_catch_up,
+    forced_new_cluster, full_disk, interrupted_compaction, interrupted_snapshot, interrupted_sweep,
+    late_heartbeat_responses, leader_lost_in_catch_up, learner_on_slow_link, lease_deadline_rounding,
+    leases_across_leaders, majority_lost, member_replaced, negative_lease_ids, power_loss_after_alarm,
+    power_loss_after_vote, progress_under_load, read_after_pause, read_at_first_commit, removed_members,
+    renewal_after_pause, renewal_near_expiry, renewal_races_grant, renewals_on_a_hung_disk, repeated_leader_failures,
+    reports_of_exits, response_before_sync, responses_lost, restart_on_stalled_disk, restored_and_read,
+    restored_from_backup, revoked_in_snapshot, slow_watch_and_compaction, snapshot_during_sweep, stalled_leader,
+    store_behind, torn_tail, two_snapshots, txns_that_fail, unsynced_directory, users_restored, watch_across_snapshot,
+    watch_bytes, watch_from_minus_one, watches_of_every_kind
 };

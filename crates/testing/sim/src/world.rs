@@ -10,6 +10,7 @@ mod clients;
 mod components;
 mod disk_faults;
 mod event;
+mod failover;
 mod injection;
 mod leases;
 mod links;
@@ -325,6 +326,8 @@ impl World {
         }
         match event {
             Event::Tick(slot, incarnation) => self.tick(slot, incarnation),
+            Event::Subtick(slot, incarnation) => self.subtick(slot, incarnation),
+            Event::Down(slot, incarnation, id) => self.down(slot, incarnation, id),
             Event::Log(slot, incarnation) => self.write_log(slot, incarnation),
             Event::Store(slot, incarnation) => self.work_store(slot, incarnation),
             Event::Sync(slot, incarnation) => self.work_sync(slot, incarnation),

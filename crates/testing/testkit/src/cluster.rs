@@ -105,8 +105,8 @@ impl Cluster {
 
     /// Waits until all running members serve and agree on a running leader. Returns its index.
     ///
-    /// A new cluster usually has a leader at once. After a split vote, a restart of all members or the loss of the
-    /// leader, an election takes one to two election timeouts.
+    /// A new cluster usually has a leader at once. After a split vote, a restart of all members or the silence of
+    /// the leader, an election takes one to two election timeouts.
     pub async fn leader(&self) -> usize {
         until("all running members agree on a leader", async || {
             let mut leader = None;

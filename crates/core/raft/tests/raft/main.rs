@@ -3,6 +3,7 @@
 mod change;
 mod cluster;
 mod election;
+mod fast_election;
 mod invalid_messages;
 mod read;
 mod replication;

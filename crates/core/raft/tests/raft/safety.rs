@@ -150,6 +150,8 @@ fn report(cluster: &mut Cluster, rng: &mut Rng, id: MemberId) {
     let ok = rng.bool();
     cluster.on(id, |raft| raft.report_snapshot(to, ok));
     cluster.on(id, |raft| raft.report_unreachable(to));
+    cluster.on(id, |raft| raft.report_down(to));
+    (0..rng.u32(..SUBTICKS_PER_TICK)).for_each(|_| cluster.on(id, Raft::subtick));
 }
 
 /// Writes a few appends and acknowledges either all of them or only the last. Also repeats an old acknowledgement.

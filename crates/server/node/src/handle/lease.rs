@@ -72,7 +72,7 @@ impl Handle {
     pub(crate) async fn keep_alive_as_leader(&self, ids: &[i64]) -> Result<Vec<i64>, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
-            let started = Instant::now();
+            let (started, term) = (Instant::now(), self.status().term);
             // The read round, shared with concurrent reads, confirms that this member is still the leader and has
             // applied all committed entries. A stalled disk blocks it only until another leader is elected; the caller
             // then retries there.
@@ -80,7 +80,11 @@ impl Handle {
             let (reply, receiver) = oneshot::channel();
             self.send_to_keeper(KeeperInput::KeepAlive(ids.to_vec(), reply))?;
             let renewed = receiver.await.map_err(|_| Unavailable::Stopped)?;
-            if self.is_fresh(started) {
+            if renewed.contains(&Ok(None)) {
+                // Another leader may have been elected since the round, and may have renewed the lease.
+                self.linearizable_as_leader().await?;
+            }
+            if self.is_fresh(started) && self.status().term == term {
                 let ttls: Result<_, _> = renewed.into_iter().map(|ttl| Ok(ttl?.unwrap_or(0))).collect();
                 return ttls.map_err(|NotLeading| Unavailable::NotLeader.into());
             }

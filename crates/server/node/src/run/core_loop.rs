@@ -128,6 +128,10 @@ impl Consumer for Driver {
         self.core.waits_for_applied()
     }
 
+    fn needs_subticks(&self) -> bool {
+        self.core.needs_subticks()
+    }
+
     fn raft_status(&self) -> raft::Status {
         self.core.raft_status()
     }
@@ -190,9 +194,15 @@ impl Executor for Dispatcher<'_> {
 /// The core thread: ticks Core and continues work that other threads hand over. Runs until the inbox is closed.
 pub fn drive(inbox: &Inbox, tick: Duration) {
     let mut next_tick = Instant::now() + tick;
+    let mut next_subtick = None;
     loop {
-        let wakeup = inbox.wait(next_tick);
+        let from_now = || Instant::now() + tick / raft::SUBTICKS_PER_TICK;
+        next_subtick = inbox.needs_subticks().then(|| next_subtick.unwrap_or_else(from_now));
+        let wakeup = inbox.wait(next_subtick.map_or(next_tick, |due| due.min(next_tick)));
         let now = Instant::now();
+        if next_subtick.take_if(|due| now >= *due).is_some() {
+            inbox.report(Input::Subtick);
+        }
         if now >= next_tick {
             // Missed ticks are skipped. A paused process cannot tell whether its peers sent anything in the meantime.
             let is_late = now - next_tick > tick;

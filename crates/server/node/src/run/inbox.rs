@@ -51,6 +51,8 @@ pub trait Consumer: Send {
     fn round(&mut self) -> bool;
     /// Whether Core is waiting for Store to apply an entry.
     fn waits_for_applied(&self) -> bool;
+    /// Whether Core needs subticks.
+    fn needs_subticks(&self) -> bool;
     /// Raft's full status.
     fn raft_status(&self) -> raft::Status;
 }
@@ -60,6 +62,8 @@ struct CoreQueue {
     batch: Batch,
     /// Core is waiting for Store to apply an entry.
     waits_for_applied: bool,
+    /// Core needs subticks.
+    needs_subticks: bool,
 }
 
 impl Queue for CoreQueue {
@@ -209,6 +213,11 @@ impl Inbox {
         }
     }
 
+    /// Whether Core needs subticks. When it begins to, [`Inbox::wait`] returns.
+    pub fn needs_subticks(&self) -> bool {
+        self.combiner.lock().needs_subticks
+    }
+
     /// Raft's full status. Waits for the running rounds, and briefly delays the next one.
     pub fn raft_status(&self) -> Option<raft::Status> {
         self.combiner.component().as_ref().map(|consumer| consumer.raft_status())
@@ -260,6 +269,11 @@ impl Inbox {
                 queue.close();
             }
             queue.waits_for_applied = consumer.waits_for_applied();
+            let had_subticks = std::mem::replace(&mut queue.needs_subticks, consumer.needs_subticks());
+            if queue.needs_subticks && !had_subticks && !queue.is_closed() {
+                // This wakes the core thread, which is waiting for the next tick.
+                return queue.hand_over();
+            }
             if queue.is_closed() || !queue.has_work() {
                 return queue.release();
             }
@@ -312,8 +326,8 @@ mod tests {
         assert_eq!(inbox.combiner.lock().batch.messages.len(), (limits::MESSAGE_BYTES_MAX >> 20) + 1);
     }
 
-    /// Passes the number of reports in each round to a closure.
-    struct FakeCore<F>(Batch, F);
+    /// Passes the number of reports in each round to a closure. The flag says whether it needs subticks.
+    struct FakeCore<F>(Batch, F, bool);
 
     impl<F: FnMut(usize) -> bool + Send> Consumer for FakeCore<F> {
         fn batch(&mut self) -> &mut Batch {
@@ -328,9 +342,25 @@ mod tests {
             false
         }
 
+        fn needs_subticks(&self) -> bool {
+            self.2
+        }
+
         fn raft_status(&self) -> raft::Status {
             unreachable!("no test reads the status")
         }
+    }
+
+    #[test]
+    fn the_core_thread_is_woken_once_when_core_needs_subticks() {
+        let inbox = Inbox::default();
+        inbox.open(Box::new(FakeCore(Batch::default(), |_| true, true)));
+        assert!(!inbox.needs_subticks());
+        inbox.report(Input::Down(2));
+        assert_eq!(inbox.wait(Instant::now()), Wakeup::HandedOver);
+        inbox.run();
+        assert!(inbox.needs_subticks());
+        assert_eq!(inbox.wait(Instant::now()), Wakeup::Deadline);
     }
 
     #[test]
@@ -338,7 +368,7 @@ mod tests {
         let inbox = Inbox::default();
         let (sender, rounds) = mpsc::channel();
         inbox.report(Input::Tick);
-        inbox.open(Box::new(FakeCore(Batch::default(), move |count| sender.send(count).is_ok())));
+        inbox.open(Box::new(FakeCore(Batch::default(), move |count| sender.send(count).is_ok(), false)));
         inbox.gather(|| (0..3).for_each(|_| inbox.report(Input::Tick)));
         inbox.report(Input::Tick);
         assert_eq!(rounds.try_iter().collect::<Vec<_>>(), [1, 3, 1]);
@@ -353,10 +383,14 @@ mod tests {
         let inbox = Arc::new(Inbox::default());
         let (sender, rounds) = mpsc::channel();
         let producer = inbox.clone();
-        inbox.open(Box::new(FakeCore(Batch::default(), move |count| {
-            producer.report(Input::Tick);
-            sender.send(count).is_ok()
-        })));
+        inbox.open(Box::new(FakeCore(
+            Batch::default(),
+            move |count| {
+                producer.report(Input::Tick);
+                sender.send(count).is_ok()
+            },
+            false,
+        )));
         inbox.report(Input::Tick);
         assert_eq!(rounds.try_iter().count(), INLINE_ROUNDS_MAX);
         inbox.report(Input::Tick);

@@ -61,6 +61,12 @@ impl Local for LocalMember {
         self.inbox.report(Input::Unreachable(id));
     }
 
+    fn down(&self, id: u64) {
+        // Requests are processed after messages, so the peer's last messages do not cancel this. If the queue is full,
+        // the transport repeats the report.
+        let _ = self.inbox.request(Input::Down(id));
+    }
+
     fn snapshot_sent(&self, id: u64, ok: bool) {
         self.inbox.report(Input::SnapshotSent(id, ok));
     }

@@ -17,6 +17,7 @@ use frame::StreamKind;
 
 mod duplicates;
 mod endpoints;
+mod exits;
 mod first_start;
 mod invalid_requests;
 mod links;
@@ -58,6 +59,8 @@ thread_local! {
 struct Recorder {
     events: mpsc::UnboundedSender<Event>,
     removed: Mutex<BTreeSet<u64>>,
+    /// The members that were reported down.
+    down: Mutex<BTreeSet<u64>>,
     /// The body of a snapshot. With `None`, producing it fails midway.
     state: Option<Vec<u8>>,
     /// Blocks the sync of the next snapshot until the test sends a signal.
@@ -126,6 +129,9 @@ impl Local for Recorder {
     }
     fn unreachable(&self, id: u64) {
         let _ = self.events.send(Event::Unreachable(id));
+    }
+    fn down(&self, id: u64) {
+        self.down.lock().unwrap().insert(id);
     }
     fn snapshot_sent(&self, id: u64, ok: bool) {
         self.record(Event::SnapshotSent(id, ok));
@@ -248,6 +254,7 @@ async fn node_on(id: u64, port: u16, state: Option<Vec<u8>>, timeouts: Timeouts,
     let local = Arc::new(Recorder {
         events: sender,
         removed: Mutex::default(),
+        down: Mutex::default(),
         state,
         slow_disk: Mutex::default(),
         stuck: Mutex::default(),

@@ -1,12 +1,17 @@
-//! The leader is killed while clients write. A new leader is elected within two election timeouts, and no acknowledged
+//! The leader is killed while clients write. A new leader is elected without an election timeout, and no acknowledged
 //! write is lost.
 
+use proto::etcdserverpb::PutRequest;
 use std::time::{Duration, Instant};
 use testkit::load::{self, Load};
 use testkit::{Cluster, ELECTIONS};
 
 /// The number of leaders killed in turn.
 const KILLS: usize = 5;
+
+fn put(key: &'static str) -> PutRequest {
+    PutRequest { key: key.into(), ..PutRequest::default() }
+}
 
 /// Returns the time from each kill to the next leader.
 async fn kill_leaders() -> Vec<Duration> {
@@ -45,23 +50,51 @@ async fn killing_the_leader_loses_no_acknowledged_write() {
     kill_leaders().await;
 }
 
+/// Kills member 0 as the leader of followers whose election timeout is 50 s.
+async fn kill_before_long_timeout(title: &str, flags: &[&str]) -> (Cluster, u64) {
+    let mut cluster = Cluster::plan(title, 3, flags);
+    cluster.members[1..].iter_mut().for_each(|member| member.flags(&["--election-timeout", "50000"]));
+    cluster.start_all();
+    cluster.make_leader(0).await;
+    let leader = cluster.id(0).await;
+    let name = format!("{leader:x}");
+    let is_linked = |line: &&str| line.contains("established TCP streaming connection") && line.contains(&name);
+    let has_streams = |member: &testkit::Member| {
+        member.output().lines().filter(is_linked).any(|line| line.contains("stream-reader-type"))
+    };
+    testkit::until("the followers have streams", async || cluster.members[1..].iter().all(has_streams).then_some(()))
+        .await;
+    cluster.members[0].kill();
+    (cluster, leader)
+}
+
+#[tokio::test]
+async fn a_killed_leader_is_replaced_before_the_election_timeout() {
+    let (cluster, _) = kill_before_long_timeout("fast-election", &[]).await;
+    let client = cluster.members[1].client().with_timeout(Some(Duration::from_secs(30)));
+    client.put(put("key")).await.expect("the put succeeds");
+}
+
+#[tokio::test]
+async fn without_pre_vote_the_followers_wait_for_the_election_timeout() {
+    let (cluster, leader) = kill_before_long_timeout("no-fast-election", &["--pre-vote=false"]).await;
+    let client = cluster.members[1].client().with_timeout(Some(Duration::from_millis(300)));
+    client.put(put("key")).await.expect_err("there is no leader");
+    for follower in &cluster.members[1..] {
+        assert_eq!(follower.status().await.expect("the follower serves").leader, leader);
+    }
+}
+
 mod timed {
     use super::*;
     use testkit::{ELECTION, POLL};
 
-    /// A follower campaigns after a random silence of one to two election timeouts, in whole ticks, so the first of
-    /// several does so within two. This is the additional time for pre-vote and vote (two round trips)
-    /// and for the status request that sees the result.
-    const ROUND_TRIPS: Duration = Duration::from_millis(50);
-
     #[tokio::test]
-    async fn a_new_leader_within_two_election_timeouts() {
+    async fn a_new_leader_within_a_quarter_of_a_second() {
         let mut took = kill_leaders().await;
         println!("from the kill to another leader: {took:?}");
-        let bound = 2 * ELECTION + ROUND_TRIPS + POLL;
         took.sort_unstable();
-        testkit::assert_in_time("the median election", took[KILLS / 2], bound);
-        // Two candidates in the same tick split the vote. That is rare, and may cost one more election.
-        testkit::assert_in_time("the slowest election", took[KILLS - 1], 2 * bound);
+        testkit::assert_in_time("the median election", took[KILLS / 2], Duration::from_millis(250) + POLL);
+        testkit::assert_in_time("the slowest election", took[KILLS - 1], 2 * ELECTION);
     }
 }

@@ -16,18 +16,19 @@ pub fn renewed(record: &mut Record, then: Micros, id: i64, ttl_seconds: i64, had
     (*since, *ttl) = ((*since).max(then), ttl_seconds);
 }
 
+/// Whether no member has applied the revocation of a lease, and its TTL has not passed since the last grant or renewal.
+pub fn is_alive(record: &Record, now: Micros, id: i64) -> bool {
+    let has_time =
+        |&(since, ttl_seconds): &(Micros, i64)| now.saturating_sub(since) < min_lifetime(record, ttl_seconds);
+    !record.ended.contains(&id) && record.leases.get(&id).is_some_and(has_time)
+}
+
 /// Checks a response that reports a lease as expired.
 ///
 /// # Panics
-/// If no member has applied its revocation, and its TTL has not passed since the last grant or renewal.
-pub fn reported_expired(record: &Record, now: Micros, id: i64) {
-    if let Some(&(since, ttl_seconds)) = record.leases.get(&id)
-        && !record.ended.contains(&id)
-    {
-        let age = now.saturating_sub(since);
-        let least = min_lifetime(record, ttl_seconds);
-        assert!(age >= least, "lease {id} of {ttl_seconds} s was reported as expired {age} µs after its last renewal");
-    }
+/// If the lease [was alive](is_alive) when the leader looked it up.
+pub fn reported_expired(id: i64, was_alive: bool) {
+    assert!(!was_alive, "lease {id} was reported as expired before its TTL had passed since its last renewal");
 }
 
 /// Checks the request that has revoked a lease in the model.

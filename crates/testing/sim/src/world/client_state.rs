@@ -34,6 +34,8 @@ pub(super) struct Renewing {
     pub had_ended: bool,
     /// The start of that round, in simulated time and on the member's monotonic clock.
     pub asked: (Micros, Micros),
+    /// The term in which Keeper found the lease expired, and whether that was too early. A second round follows.
+    pub expired: Option<(u64, bool)>,
 }
 
 /// The default request timeout of clients. The outcome of a timed-out request is unknown.

@@ -78,7 +78,7 @@ impl World {
                 // A read round confirms that this member is still the leader.
                 member.confirm_leadership(id);
                 let had_ended = self.record.ended.contains(&lease);
-                renewal = Some(Renewing { lease, had_ended, asked: (self.now, monotonic) });
+                renewal = Some(Renewing { lease, had_ended, asked: (self.now, monotonic), expired: None });
                 None
             }
         };

@@ -224,6 +224,7 @@ impl World {
             check::queues::check(&mut self.record.peak_queues, &member.bounds(), &member.queue_sizes());
         }
         self.begin_work(slot);
+        self.schedule_subtick(slot);
         self.complete_renewals(slot);
         self.notify_watchers(slot);
     }

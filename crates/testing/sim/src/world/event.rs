@@ -8,6 +8,9 @@ use std::rc::Rc;
 /// A scheduled event. Events for a process start with its slot and incarnation.
 pub(super) enum Event {
     Tick(usize, u32),
+    Subtick(usize, u32),
+    /// The transport reports that the member with this id is down.
+    Down(usize, u32, u64),
     Log(usize, u32),
     Store(usize, u32),
     /// A sync of the revision log completes.
@@ -46,6 +49,8 @@ impl Event {
     pub fn slot(&self) -> Option<usize> {
         match self {
             Event::Tick(slot, _)
+            | Event::Subtick(slot, _)
+            | Event::Down(slot, ..)
             | Event::Log(slot, _)
             | Event::Store(slot, _)
             | Event::Sync(slot, _)

@@ -70,6 +70,10 @@ impl World {
         let back = self.now + down;
         self.slots[slot].restarts_at = back;
         self.at(back, Event::Restart(slot));
+        // A machine without power closes no connections.
+        if !power {
+            self.report_exit(slot);
+        }
         // The downtime after an exit on a corrupt disk counts as an effect of the corruption.
         corrupted_by.into_iter().for_each(|by| self.ledger.extend_effect(by, back));
         if let Some(by) = died_by {
@@ -242,6 +246,7 @@ impl World {
                 machine.set_clock(self.now, machine.tick, frozen);
             }
             Fault::Alarm(slot, on) => self.alarm(slot, on, by),
+            Fault::FalseReport(slots) => self.report_falsely(&slots, by),
             Fault::Transfer(slot) => self.transfer(slot, by),
         }
     }

@@ -47,12 +47,21 @@ impl World {
         let (renewed, refused) =
             (std::mem::take(&mut member.leases.renewed), std::mem::take(&mut member.leases.rejected));
         let counts_old_proofs = member.has_mutant(Mutant::AcceptsOldReadRounds);
+        let (term, reports_at_once) = (member.core.status().term, member.has_mutant(Mutant::ReportsExpiryAtOnce));
         for (request, lease, seconds) in renewed {
             let had_ended = self.record.ended.contains(&lease);
+            let is_early = check::lease::is_alive(&self.record, now, lease);
             let Some(renewing) = self.renewing(slot, request) else { continue };
-            if monotonic - renewing.asked.1 > ELECTION_TIMEOUT && !counts_old_proofs {
-                // The process may have been suspended since the read round (`docs/decisions/007-renewals.md`).
-                (renewing.had_ended, renewing.asked) = (had_ended, (now, monotonic));
+            // The process may have been suspended since the read round (`docs/decisions/007-renewals.md`).
+            let is_old = monotonic - renewing.asked.1 > ELECTION_TIMEOUT && !counts_old_proofs;
+            // Another leader may have been elected since the round, and may have renewed the lease.
+            let is_unconfirmed = seconds.is_none() && renewing.expired.is_none_or(|(found_in, _)| found_in != term);
+            if is_old {
+                (renewing.had_ended, renewing.asked, renewing.expired) = (had_ended, (now, monotonic), None);
+            } else if is_unconfirmed {
+                renewing.expired = Some((term, is_early));
+            }
+            if is_old || (is_unconfirmed && !reports_at_once) {
                 let member = self.slots[slot].alive.as_mut().expect("the member is running");
                 member.confirm_leadership(request);
                 continue;
@@ -64,7 +73,7 @@ impl World {
             let since = renewing.asked.0.max(by_clock);
             match seconds {
                 Some(ttl) => check::lease::renewed(&mut self.record, since, lease, ttl, renewing.had_ended),
-                None => check::lease::reported_expired(&self.record, now, lease),
+                None => check::lease::reported_expired(lease, renewing.expired.is_some_and(|(_, is_early)| is_early)),
             }
         }
         for request in refused {

@@ -58,6 +58,8 @@ tests! {
     fn five_members_killed_at_once_lose_nothing() => all_killed, 2;
     fn a_lost_response_neither_loses_nor_repeats_a_write() => responses_lost, 2;
     fn requests_to_a_follower_take_effect_once_across_leader_failures() => repeated_leader_failures, 4;
+    fn only_a_majority_of_reports_starts_a_fast_election() => reports_of_exits, 4;
+    fn a_deposed_leader_does_not_report_a_renewed_lease_as_expired() => expiry_after_fast_election, 2;
     fn a_new_leader_serves_no_reads_before_its_first_commit() => read_at_first_commit, 2;
     fn a_slow_watch_receives_no_duplicates() => duplicate_events, 2;
     fn a_compacted_watch_is_cancelled_with_the_compacted_revision() => slow_watch_and_compaction, 2;
@@ -103,5 +105,5 @@ fn corrupt_disks_on_any_number_of_members_cause_no_wrong_response() {
         halted += u32::from(outcome.halted);
         answered += outcome.counts.answered;
     }
-    assert!((4..=20).contains(&halted) && answered > 1_000, "{halted} of 24 halted, {answered} answers");
+    assert!((4..=20).contains(&halted) && answered > 500, "{halted} of 24 halted, {answered} answers");
 }

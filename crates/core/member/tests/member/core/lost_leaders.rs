@@ -86,3 +86,25 @@ fn proposals_to_a_leader_without_term_binding_are_unbound() {
     node.propose(7);
     assert_eq!(forwarded(&mut node), [6]);
 }
+
+#[test]
+fn a_fast_election_completes_proposals_and_reads_without_a_tick() {
+    let mut cluster = Cluster::with_leader(3);
+    cluster.isolate(1);
+    cluster.at(2).propose(1);
+    cluster.at(2).read(7);
+    [2, 3].into_iter().for_each(|id| cluster.at(id).step(Input::Down(1)));
+    cluster.at(2).propose(2);
+    cluster.at(3).propose(3);
+    for _ in 0..raft::SUBTICKS_PER_TICK {
+        for id in [2, 3] {
+            cluster.at(id).step(Input::Subtick);
+            cluster.at(id).step(Input::SendCommits);
+        }
+        cluster.deliver();
+    }
+    assert_eq!(cluster.at(2).superseded, [1], "the later proposals have waited for the next leader");
+    assert_eq!(cluster.at(2).commands().len(), 2);
+    assert_eq!(cluster.at(2).reads, [7]);
+    assert!(!cluster.at(2).core.needs_subticks());
+}
