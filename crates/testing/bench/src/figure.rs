@@ -216,30 +216,30 @@ pub const FIGURES: &[Figure] = {
         figure("  servers' CPU for each", load, unit, None, read)
     }
     &const { [
-        figure("put to the leader, c10 m100", "put-leader", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        figure("put to the leader, c10 m100", "put-leader", PerSecond, Some(AtLeast(6.0)), |m| m.rate),
         figure("p99 of a put under that load", "put-leader", Milliseconds, Some(AtMost(0.5)), |m| m.p99_us / 1e3),
         figure("put to a follower, c10 m100", "put-follower", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("put, c100 m1", "put-100", PerSecond, None, |m| m.rate),
         figure("put, one client, median", "put-one", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
         figure("put, one client, p99", "put-one", Milliseconds, None, |m| m.p99_us / 1e3),
         figure("put, single member, c10 m100", "put-single", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
-        figure("linearizable range, c10 m100", "range", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
-        figure("serializable range, c10 m100", "serializable-range", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
-        figure("TLS: put to the leader, c10 m100", "put-leader-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        figure("linearizable range, c10 m100", "range", PerSecond, Some(AtLeast(5.0)), |m| m.rate),
+        figure("serializable range, c10 m100", "serializable-range", PerSecond, Some(AtLeast(7.0)), |m| m.rate),
+        figure("TLS: put to the leader, c10 m100", "put-leader-tls", PerSecond, Some(AtLeast(6.0)), |m| m.rate),
         figure("TLS: put to a follower, c10 m100", "put-follower-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("TLS: put, c100 m1", "put-100-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("TLS: put, one client, median", "put-one-tls", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
-        figure("TLS: linearizable range, c10 m100", "range-tls", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        figure("TLS: linearizable range, c10 m100", "range-tls", PerSecond, Some(AtLeast(5.0)), |m| m.rate),
         figure("auth: put to the leader, c10 m100", "put-leader-auth", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("auth: put, one client, median", "put-one-auth", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
         figure("auth: linearizable range, c10 m100", "range-auth", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
         figure("put p99 with / without logins", LOGINS, Times, None, |m| m.p99_beside_logins),
         figure("put p99 with logins", LOGINS, Milliseconds, None, |m| m.p99_us / 1e3),
         figure("logins, c32 m1", LOGINS, PerSecond, None, |m| m.rate),
-        figure("watch events, 10 x 100, one put", "watch", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        figure("watch events, 10 x 100, one put", "watch", PerSecond, Some(AtLeast(4.0)), |m| m.rate),
         figure("p99 from a put to its events", "watch", Milliseconds, None, |m| m.p99_us / 1e3),
         figure("watch events, 10 x 100, ten puts", "watch-10", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
-        figure("lease keepalive, c10 m100", "keepalive", PerSecond, Some(AtLeast(1.0)), |m| m.rate),
+        figure("lease keepalive, c10 m100", "keepalive", PerSecond, Some(AtLeast(3.0)), |m| m.rate),
         figure("v2: set, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["set"]),
         figure("v2: get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["get"]),
         figure("v2: quorum get, c100 m1", V2, PerSecond, Some(AtLeast(1.0)), |m| m.rates["quorum get"]),
@@ -399,13 +399,13 @@ mod tests {
         };
         let samples = [
             sample(Side::Ours, 100.0, 10.0),
-            sample(Side::Etcd, 40.0, 10.0),
+            sample(Side::Etcd, 15.0, 10.0),
             sample(Side::Ours, 1.0, 10.0),
             sample(Side::Ours, 90.0, 10.0),
         ];
         let lines = lines(&samples);
         assert_eq!(lines.len(), 3, "put-leader gives three figures and nothing else was measured");
-        assert_eq!((lines[0].ratio, lines[0].met), (Some(2.25), Some(true)));
+        assert_eq!((lines[0].ratio, lines[0].met), (Some(6.0), Some(true)));
         assert_eq!((lines[1].ratio, lines[1].met), (Some(1.0), Some(false)));
         assert_eq!(lines[0].ours_rounds, [100.0, 1.0, 90.0]);
         assert_eq!(lines[2].ratio, None, "etcd used no measurable time");

@@ -4,7 +4,7 @@ use crate::figure::{Goal, Line, Unit};
 
 /// Formats the lines as a table with aligned columns.
 pub fn table(lines: &[Line]) -> String {
-    let header = ["", "ours", "etcd", "ratio", "first goal", "met"].map(str::to_owned);
+    let header = ["", "ours", "etcd", "ratio", "goal", "met"].map(str::to_owned);
     let row = |line: &Line| {
         let cell = |median: Option<f64>, rounds: &[f64]| {
             median.map_or("-".to_owned(), |value| with_spread(value, rounds, line.unit))
@@ -120,9 +120,9 @@ mod tests {
             etcd: Some(1.5),
             ..line.clone()
         };
-        let wanted = "                                  ours       etcd  ratio  first goal  met\n\
-                      put         40,000 /s (39,000..41,000)  18,500 /s   2.16        >= 2  yes\n\
-                      one client                           -    1.50 ms      -      <= 0.5    -\n";
+        let wanted = "                                  ours       etcd  ratio    goal  met\n\
+                      put         40,000 /s (39,000..41,000)  18,500 /s   2.16    >= 2  yes\n\
+                      one client                           -    1.50 ms      -  <= 0.5    -\n";
         assert_eq!(table(&[line, latency]), wanted);
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use crate::service::{FLOOD_BYTES, Server};
 
 const ALIVE: &[u8; 8] = b"alive?!?";
-/// More than the resets that `h2` tolerates per connection (1,024) plus the reset streams that it remembers (50).
+/// More than the reset streams that a connection remembers (1,024).
 const CALLS: u32 = 1_200;
 
 /// A number of failed or cancelled calls that etcd tolerates from one client.
