@@ -6,7 +6,7 @@
 //!
 //! The timer counts subticks, because a tick is too long to stagger candidates. It runs beside the election timer.
 
-use crate::role::State;
+use crate::role::{FastElection, State};
 use crate::{MemberId, Message, MessageKind, NO_MEMBER, Raft};
 
 /// The number of subticks in a tick. See [`Raft::subtick`].
@@ -14,15 +14,6 @@ pub const SUBTICKS_PER_TICK: u32 = 20;
 
 /// The longest random delay before a pre-vote, in subticks.
 const STAGGER_SUBTICKS: u32 = 8;
-
-/// The timers of a fast election, in subticks.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FastElection {
-    /// The time until the next pre-vote.
-    delay: u32,
-    /// The time until only the election timeout starts campaigns again.
-    remaining: u32,
-}
 
 impl Raft {
     /// Reports that the process of member `id` seems to have exited. If it is this follower's leader, a fast election

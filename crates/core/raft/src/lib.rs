@@ -72,9 +72,8 @@ pub use role::Role;
 pub use status::{PeerStatus, Status};
 pub use voters::{ChangeError, ChangeKind, ConfChange, Transition};
 
-use fast_election::FastElection;
 use read::{Contexts, ReadRequest};
-use role::State;
+use role::{FastElection, State};
 use tail::Tail;
 use voters::Voters;
 use writes::Writes;

@@ -40,6 +40,15 @@ pub(crate) enum State {
 /// The first answer of each member counts.
 pub(crate) type Votes = BTreeMap<MemberId, bool>;
 
+/// The timers of a fast election, in subticks. They outlast changes of the role.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FastElection {
+    /// The time until the next pre-vote.
+    pub(crate) delay: u32,
+    /// The time until only the election timeout starts campaigns again.
+    pub(crate) remaining: u32,
+}
+
 /// The state of a leader.
 #[derive(Debug)]
 pub(crate) struct Leader {
