@@ -9,7 +9,8 @@ use crate::hpack::encoder::{Encoder, Head};
 const DATA_BYTES_MAX: usize = 256 * 1024;
 /// Other frames are always added. Above this size no input should be read, because it may cause more of them.
 const CONGESTED_BYTES: usize = 2 * 1024 * 1024;
-/// A buffer that grows beyond this takes its full size in one step, and is freed when it is empty.
+/// A buffer that data fills beyond this takes its full size in one step. One with more than twice this capacity is freed
+/// when it is empty.
 const KEPT_BYTES_MAX: usize = 64 * 1024;
 
 /// A buffer of whole frames.
@@ -33,7 +34,7 @@ impl Output {
     pub fn advance(&mut self, count: usize) {
         assert!(count <= self.unsent().len(), "only unsent bytes are sent");
         self.sent += count;
-        if self.sent == self.bytes.len() && self.bytes.capacity() > DATA_BYTES_MAX {
+        if self.sent == self.bytes.len() && self.bytes.capacity() > 2 * KEPT_BYTES_MAX {
             (self.bytes, self.sent) = (Vec::new(), 0);
         } else if self.sent == self.bytes.len() || self.sent >= DATA_BYTES_MAX {
             self.bytes.drain(..self.sent);

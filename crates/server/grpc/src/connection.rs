@@ -65,8 +65,8 @@ pub async fn serve_connection<I, S>(
     let (mut watchdog, mut stop) = (pin!(watchdog(&shared, &limits)), pin!(stop));
     let is_stopping = tokio::select! {
         biased;
-        _ = poll_fn(|context| connection.poll(context)) => false,
         () = &mut stop => true,
+        _ = poll_fn(|context| connection.poll(context)) => false,
         () = &mut watchdog => return,
     };
     if is_stopping {
@@ -141,7 +141,7 @@ where
                 return Poll::Ready(Ok(()));
             }
             let has_input = (!self.is_read_pending && !shared.http2.is_congested())
-                || (self.calls.has_new() && shared.unsent_bytes() < self.unsent_bytes_max);
+                || (self.calls.has_new() && self.accepts_calls(&shared));
             if !has_input && !has_output && self.calls.park(context.waker()) {
                 shared.task = Some(context.waker().clone());
                 return Poll::Pending;
@@ -165,7 +165,7 @@ where
                     match event {
                         Event::Request { stream, is_end } => {
                             shared.open(stream, is_end);
-                            match (self.begin)(&mut shared, stream, self.calls.count() - cancelled.len()) {
+                            match (self.begin)(&mut shared, stream, self.calls.count()) {
                                 Some(call) => self.calls.add(stream, call),
                                 None => _ = shared.close(stream),
                             }
@@ -191,30 +191,28 @@ where
         Ok(())
     }
 
-    /// Polls the calls that were woken. Then starts new ones, unless too many response bytes are unsent.
+    /// Polls woken calls and new ones in turns, so that neither kind can starve the other.
     ///
     /// Without budget, Tokio's channels and timers report no progress. The remaining calls then wait for the next poll.
     fn run_calls(&mut self, may_start: bool) {
         self.calls.collect_woken();
-        while has_budget_remaining()
-            && let Some(stream) = self.calls.next_woken()
-        {
-            if self.calls.poll(stream) {
-                lock(self.shared).close(stream);
+        while has_budget_remaining() {
+            let can_start = may_start && self.calls.has_new() && self.accepts_calls(&lock(self.shared));
+            let turn = [self.calls.next_woken(), if can_start { self.calls.next_new() } else { None }];
+            if turn == [None, None] {
+                return;
+            }
+            for stream in turn.into_iter().flatten() {
+                if self.calls.poll(stream) {
+                    lock(self.shared).close(stream);
+                }
             }
         }
-        let mut finished = None;
-        while may_start && self.calls.has_new() || finished.is_some() {
-            let mut shared = lock(self.shared);
-            if let Some(stream) = finished.take() {
-                shared.close(stream);
-            }
-            if shared.unsent_bytes() >= self.unsent_bytes_max || !has_budget_remaining() {
-                break;
-            }
-            drop(shared);
-            finished = self.calls.next_new().filter(|stream| self.calls.poll(*stream));
-        }
+    }
+
+    /// New calls wait while the client has left too much output unread.
+    fn accepts_calls(&self, shared: &Shared) -> bool {
+        shared.unsent_bytes() < self.unsent_bytes_max && !shared.http2.is_congested()
     }
 }
 

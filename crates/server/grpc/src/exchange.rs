@@ -5,6 +5,7 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use http2::{Fields, Head, Reason, StreamId};
+use net::Share;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answer::{Answer, LongMessage};
@@ -24,6 +25,7 @@ const CALL_BYTES: usize = 2 * 1024;
 const PLAIN_BYTES: usize = 64 * 1024;
 
 /// What the headers of a request ask for.
+#[allow(clippy::large_enum_variant, reason = "a unary call must not allocate")]
 enum Request<'a> {
     Unary(Method, Metadata, Inbound),
     /// Every other kind has a boxed future, so that the future of a unary call stays small.
@@ -57,7 +59,7 @@ pub(super) fn exchange<'a, S: Service>(
     }
     let request = match is_plain {
         true => plain_request(service, limits, fields, stream),
-        false => grpc_request(service, limits, &headers, stream),
+        false => grpc_request(service, limits, &headers, stream, &mut share),
     };
     Some(async move {
         let _share = share;
@@ -93,11 +95,16 @@ fn grpc_request<'a, S: Service>(
     limits: &'a Limits,
     headers: &Headers<'_>,
     stream: Stream,
+    share: &mut Share,
 ) -> Request<'a> {
-    if let Some(head) = reject_non_grpc(headers) {
+    // An error may quote a field, and is held until the call starts.
+    let mut count = |status: &Status| share.set(share.bytes() + status.message().len());
+    if let Some((http, status)) = reject_non_grpc(headers) {
+        count(&status);
         // curl 7.88 hangs if the response ends while it is still sending.
         return Request::Other(Box::pin(async move {
             linger(&stream, limits.linger_timeout).await;
+            let head = status.add_to(Head::default().with(":status", http).with("content-type", b"application/grpc"));
             stream.with(|shared, id| shared.http2.send_headers(id, head, true));
         }));
     }
@@ -117,10 +124,13 @@ fn grpc_request<'a, S: Service>(
             }))
         }
         Ok((method, metadata, decoder)) => Request::Unary(method, metadata, Inbound::new(stream, decoder, limits)),
-        Err(status) => Request::Other(Box::pin(async move {
-            stream.with(|shared, id| shared.finish(id, Err(status)));
-            linger(&stream, limits.linger_timeout).await;
-        })),
+        Err(status) => {
+            count(&status);
+            Request::Other(Box::pin(async move {
+                stream.with(|shared, id| shared.finish(id, Err(status)));
+                linger(&stream, limits.linger_timeout).await;
+            }))
+        }
     }
 }
 
@@ -205,18 +215,17 @@ fn parse_head<S: Service>(
 }
 
 /// The response to a request that is not a gRPC call: 415 or 405, with etcd's error texts.
-fn reject_non_grpc(headers: &Headers<'_>) -> Option<Head> {
+fn reject_non_grpc(headers: &Headers<'_>) -> Option<(&'static [u8], Status)> {
     let found = |value: Option<&[u8]>| String::from_utf8_lossy(value.unwrap_or_default()).into_owned();
-    let (http, status) = if !headers.is_grpc() {
+    if !headers.is_grpc() {
         let text = format!("invalid gRPC request content-type {:?}", found(headers.content_type));
-        (b"415", Status::new(Code::InvalidArgument, text))
+        Some((b"415", Status::new(Code::InvalidArgument, text)))
     } else if headers.method != Some(b"POST") {
         let text = format!("Received a HEADERS frame with :method {:?} which should be POST", found(headers.method));
-        (b"405", Status::new(Code::Internal, text))
+        Some((b"405", Status::new(Code::Internal, text)))
     } else {
-        return None;
-    };
-    Some(status.add_to(Head::default().with(":status", http).with("content-type", b"application/grpc")))
+        None
+    }
 }
 
 /// Runs `work` until the deadline. It is borrowed, because this future would store it twice if it were passed by value.

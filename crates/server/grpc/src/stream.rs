@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use net::Share;
 
-use super::Limits;
+use super::limits::Limits;
 use super::message::Decoder;
 use super::shared::{Input, Shared, Stream};
 use super::status::{Code, Status};

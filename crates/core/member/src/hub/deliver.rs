@@ -4,7 +4,6 @@ use super::select::{Selected, Selector};
 use super::{Hub, LongEvents, Response, StreamId, WatcherId};
 use crate::{Fault, limits};
 use disk::Disk;
-use std::collections::BTreeMap;
 use store::Events;
 
 /// A revision with more matches than this, plus two for each watcher, is searched once for each watcher instead.
@@ -16,8 +15,11 @@ impl<D: Disk> Hub<D> {
         let mut selector = Selector::new(change, self.settings.inline_events);
         match self.matches(change) {
             Some(matched) => {
-                for (id, positions) in matched {
-                    self.notify(id, &mut selector, Some(positions))?;
+                let mut positions = Vec::new();
+                for of_watcher in matched.chunk_by(|one, other| one.0 == other.0) {
+                    positions.clear();
+                    positions.extend(of_watcher.iter().map(|(_, position)| position));
+                    self.notify(of_watcher[0].0, &mut selector, Some(&mut positions))?;
                 }
             }
             None => {
@@ -32,19 +34,16 @@ impl<D: Disk> Hub<D> {
         Ok(())
     }
 
-    /// The positions of the events in the range of each synced watcher; `None` if there are too many.
-    fn matches(&self, change: &Events) -> Option<BTreeMap<WatcherId, Vec<usize>>> {
-        let mut matched: BTreeMap<WatcherId, Vec<usize>> = BTreeMap::new();
-        let mut count = 0;
+    /// Each synced watcher with the position of each event in its range, sorted; `None` if there are too many.
+    fn matches(&self, change: &Events) -> Option<Vec<(WatcherId, usize)>> {
+        let mut matched = Vec::new();
         for (position, event) in change.events.iter().enumerate() {
-            if count > MATCHES_MAX + 2 * self.watchers.len() {
+            if matched.len() > MATCHES_MAX + 2 * self.watchers.len() {
                 return None;
             }
-            self.matching.find(&event.key, |id| {
-                count += 1;
-                matched.entry(id).or_default().push(position);
-            });
+            self.matching.find(&event.key, |id| matched.push((id, position)));
         }
+        matched.sort_unstable();
         Some(matched)
     }
 
@@ -53,7 +52,7 @@ impl<D: Disk> Hub<D> {
         &mut self,
         id: WatcherId,
         selector: &mut Selector<'_>,
-        positions: Option<Vec<usize>>,
+        positions: Option<&mut Vec<usize>>,
     ) -> Result<(), Fault> {
         let (watcher, change) = (&self.watchers[&id], selector.change);
         if change.revision < watcher.cursor {
@@ -62,9 +61,9 @@ impl<D: Disk> Hub<D> {
         let has_capacity = self.streams[&id.0].has_capacity();
         let bytes_max = if has_capacity { self.inline_bytes_max(id.0) } else { 0 };
         let selected = match positions {
-            Some(mut positions) => {
+            Some(positions) => {
                 positions.retain(|&position| watcher.wants(&change.events[position]));
-                selector.at(&self.view, watcher, &positions, bytes_max)?
+                selector.at(&self.view, watcher, positions, bytes_max)?
             }
             None => selector.search(&self.view, watcher, bytes_max)?,
         };
@@ -106,6 +105,10 @@ impl<D: Disk> Hub<D> {
         let limit = if watcher.fragment { self.settings.fragment_bytes } else { usize::MAX };
         let base = Response { watch_id, revision: header_revision, ..Response::default() };
         match selected {
+            Selected::Inline(events) if !watcher.fragment => {
+                self.events += events.len() as u64;
+                self.send(stream, Response { events, ..base });
+            }
             Selected::Inline(events) => {
                 self.events += events.len() as u64;
                 for response in base.split(events, limit) {

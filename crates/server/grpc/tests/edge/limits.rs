@@ -32,6 +32,17 @@ async fn many_calls_at_once_on_one_connection() {
     }
 }
 
+#[tokio::test]
+async fn calls_that_always_have_work_do_not_starve_a_new_one() {
+    let server = Server::new(Limits::default());
+    let mut client = Client::new(server.connect()).await;
+    let mut busy: Vec<_> = (0..500).map(|_| client.begin("/test.Echo/Spin", &[])).collect();
+    for call in &mut busy {
+        call.send.send_data(Bytes::from(frame(b"")), true).unwrap();
+    }
+    assert_eq!(client.call("/test.Echo/Unary", &[], frame(b"me too")).await.body, frame(b"me too"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_message_larger_than_every_window_is_delivered() {
     let server = Server::new(Limits::default());

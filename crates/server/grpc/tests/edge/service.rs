@@ -16,7 +16,7 @@ use tokio::io::DuplexStream;
 use tokio::sync::{Notify, mpsc};
 
 /// Paths of the test service, by index.
-pub const PATHS: [&str; 7] = [
+pub const PATHS: [&str; 8] = [
     "/test.Echo/Unary",
     "/test.Echo/Fail",
     "/test.Echo/Hang",
@@ -24,6 +24,7 @@ pub const PATHS: [&str; 7] = [
     "/test.Echo/Flood",
     "/test.Echo/Token",
     "/test.Echo/Long",
+    "/test.Echo/Spin",
 ];
 
 /// The size of each message of the Flood method.
@@ -96,6 +97,11 @@ impl Service for Echo {
                 let (pieces, ended) = (self.pieces.clone(), self.long_ended.clone());
                 Ok(Answer::Long(Box::new(Long { left, size_bytes: left * FLOOD_BYTES, pieces, ended })))
             }
+            // Always has work, like a watch of a key that changes all the time.
+            "/test.Echo/Spin" => loop {
+                tokio::task::coop::consume_budget().await;
+                tokio::task::yield_now().await;
+            },
             _ => {
                 let _hanging = Hanging::begin(&self.hanging);
                 pending().await

@@ -34,31 +34,24 @@ impl Handle {
     /// # Errors
     /// If no leader responds in time.
     pub async fn keep_alive(&self, ids: &[i64]) -> Result<Vec<i64>, Error> {
-        if self.leads() {
-            match self.keep_alive_as_leader(ids).await {
-                Err(Error::Unavailable(Unavailable::NotLeader)) => {}
-                renewed => return renewed,
-            }
-        }
-        try_join_all(ids.iter().map(|id| self.keep_alive_at_any_leader(*id))).await
-    }
-
-    async fn keep_alive_at_any_leader(&self, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let leader = self.status().leader;
             if leader == self.0.settings.member_id {
-                match self.keep_alive_as_leader(&[id]).await {
-                    Ok(ttls) => return Ok(ttls[0]),
+                match self.keep_alive_as_leader(ids).await {
                     Err(Error::Unavailable(Unavailable::NotLeader)) => {}
-                    Err(error) => return Err(error),
+                    renewed => return renewed,
                 }
             } else if leader != 0 {
-                let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
-                if let Some((sent, Ok(ttl))) = self.forward(leader, deadline, renewal).await
-                    && self.is_fresh(sent)
+                let renew = |id: i64| async move {
+                    let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
+                    let renewed = self.forward(leader, deadline, renewal).await;
+                    renewed.and_then(|(sent, ttl)| Some((sent, ttl.ok()?))).ok_or(())
+                };
+                if let Ok(renewed) = try_join_all(ids.iter().copied().map(renew)).await
+                    && renewed.iter().all(|(sent, _)| self.is_fresh(*sent))
                 {
-                    return Ok(ttl);
+                    return Ok(renewed.into_iter().map(|(_, ttl)| ttl).collect());
                 }
             }
             self.wait_before_retry(leader, deadline).await?;

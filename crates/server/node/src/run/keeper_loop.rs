@@ -93,7 +93,7 @@ fn process(driver: &mut LeaseDriver<Waiter>, input: KeeperInput, now: Millis) {
         KeeperInput::Reset(view) => driver.reset(leases_of(&view), now),
         KeeperInput::Rejected(id) => drop(driver.rejected(id)),
         KeeperInput::KeepAlive(ids, reply_to) => {
-            let batch = Rc::new(Renewals { results: RefCell::new(vec![Ok(None); ids.len()]), reply_to });
+            let batch = Rc::new(Renewals { results: RefCell::new(vec![Err(NotLeading); ids.len()]), reply_to });
             for (position, (id, batch)) in ids.iter().zip(std::iter::repeat_n(batch, ids.len())).enumerate() {
                 driver.keep_alive(*id, (batch, position), now);
             }
