@@ -59,8 +59,7 @@ impl World {
         self.end_faults();
         // New leases would only prolong the end of the run.
         self.set_load(Mix { grants: 0, filler: Mix::default().filler, ..self.mix }, THINK_TIME, None);
-        let all_run_at = self.slots.iter().map(|slot| slot.restarts_at).fold(self.pauses_end(), Micros::max);
-        self.run_for(all_run_at - self.now);
+        self.run_for(self.downtimes_end() - self.now);
         self.snapshots_sent.clear();
         let (start, backlog) = (self.now, self.slots.iter().map(|slot| self.backlog_bytes(slot)).max().unwrap_or(0));
         loop {

@@ -115,6 +115,11 @@ impl World {
         self.slots.iter().map(resumes_at).fold(self.now, Micros::max)
     }
 
+    /// Like [`World::pauses_end`], and includes the restarts that are pending.
+    pub(super) fn downtimes_end(&self) -> Micros {
+        self.slots.iter().map(|slot| slot.restarts_at).fold(self.pauses_end(), Micros::max)
+    }
+
     fn is_quiescent(&self) -> bool {
         let mut applied = BTreeSet::new();
         for slot in &self.slots {

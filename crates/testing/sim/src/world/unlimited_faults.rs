@@ -30,7 +30,7 @@ impl World {
                 slot.clear_disk_faults();
             }
         }
-        self.run_for(self.pauses_end() - self.now + SETTLE_TIME);
+        self.run_for(self.downtimes_end() - self.now + SETTLE_TIME);
         let (halted, committed) = (self.has_halted(), self.committed());
         self.run_for(SETTLE_TIME);
         if halted {
@@ -58,7 +58,8 @@ impl World {
     pub(super) fn has_halted(&self) -> bool {
         let gone = |id: &u64| self.slots.iter().any(|slot| slot.down && slot.id == *id);
         let lost = |slot: &super::Slot| {
-            let Some(member) = &slot.alive else { return true };
+            // A member that is about to restart may still find a quorum.
+            let Some(member) = &slot.alive else { return slot.down };
             let voters = &member.core.conf_state().voters;
             voters.iter().filter(|id| gone(id)).count() * 2 >= voters.len().max(1)
         };
@@ -86,5 +87,16 @@ mod tests {
             (0..3).filter(|slot| *slot != leader).for_each(|slot| world.lose_disk(slot));
             assert!(world.end_unlimited_faults().halted, "two of three disks are lost");
         }
+    }
+
+    #[test]
+    fn members_that_are_about_to_restart_count_towards_the_majority() {
+        let mut world = World::scripted(Variant::of(1), 3);
+        world.run_for(5 * SECOND);
+        world.unlimited_faults = true;
+        world.lose_disk(0);
+        world.inject(Fault::AllPowerLoss);
+        assert!(world.slots[0].down && !world.has_halted(), "two of three disks are intact");
+        assert!(!world.end_unlimited_faults().halted);
     }
 }
