@@ -28,6 +28,15 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
         )
     });
     let last = format!("{etcdctl} --endpoints {}", endpoints[count - 1]);
+    // The playground ends with its last member.
+    let failure = match count {
+        1 => String::new(),
+        _ => format!(
+            "Kill a member with kill -9 and its pid: the others keep running. If it was the leader, a remaining majority\n\
+             elects a new one at once. kill -USR1 {} restarts the killed member.\n",
+            std::process::id()
+        ),
+    };
     format!(
         "A cluster of {count} is running: {}\n{survives}\n\n\
          \x20 console     {}/console/\n\
@@ -43,15 +52,13 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
          \x20 {etcdctl} doctor\n\
          \x20 {etcdctl} watch name\n\
          \x20 ETCDCTL_API=2 {etcdctl} set /name joe\n\n\
-         Kill a member with kill -9 and its pid: the others keep running. If it was the leader, requests to the others\n\
-         wait about a second for a new leader. kill -USR1 {} restarts the killed member.\n\
+         {failure}\
          Ctrl-C stops the cluster. The data is kept for the next start.\n",
         endpoints.join(","),
         commands.url(members[0].client_port),
         members.iter().map(process_of).collect::<Vec<_>>().join(", "),
         members.iter().map(|member| member.log.display().to_string()).collect::<Vec<_>>().join(", "),
         commands.file().display(),
-        std::process::id(),
     )
 }
 

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, DATE};
+use http::header::{CONTENT_LENGTH, DATE, EXPECT};
 use http::request::Parts;
 use http::uri::{Authority, Scheme};
 use http::{HeaderName, HeaderValue, Method, Request, Uri, Version};
@@ -53,6 +53,9 @@ pub(super) fn parse_head(fields: &Fields) -> Option<Parts> {
 /// Serves one request, and sends the response body as flow control allows.
 pub(super) async fn exchange<S: Service>(service: &S, head: Parts, stream: &Stream) {
     let has_body = head.method != Method::HEAD;
+    if head.headers.get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
+        stream.with(|shared, id| shared.http2.send_headers(id, Head::default().with(":status", b"100"), false));
+    }
     let body = RequestBody { stream: stream.clone(), is_end: false };
     let (mut head, mut content) = service.plain(Request::from_parts(head, body.boxed_unsync())).await.into_parts();
     if let Some(length) = content.size_hint().exact() {

@@ -111,7 +111,7 @@ impl Site {
             }
             (_, Some(clean)) => redirect(&clean).map(full_body),
             (Some(gateway), _) if is_for_gateway => gateway.answer(Request::from_parts(head, body)).await,
-            (Some(_), _) if head.uri.path() == OPENAPI && head.method == Method::GET => {
+            (Some(_), _) if head.uri.path() == OPENAPI && matches!(head.method, Method::GET | Method::HEAD) => {
                 json(gateway::openapi(version::SERVER)).map(full_body)
             }
             _ => page(self.listener, &self.handle, &head).await.map(full_body),

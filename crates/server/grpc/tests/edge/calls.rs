@@ -114,6 +114,20 @@ async fn the_content_type_selects_grpc_or_plain_http() {
     assert_eq!(answer.body, frame(b"still here"));
 }
 
+/// curl would wait for a second before it sends the body.
+#[tokio::test(start_paused = true)]
+async fn a_request_that_expects_100_continue_gets_it() {
+    let server = Server::new(Limits { serves_http: true, ..Limits::default() });
+    let mut client = Client::new(server.connect()).await;
+    let mut head = request("PUT", "text/plain");
+    head.headers_mut().insert("expect", "100-Continue".parse().unwrap());
+    let mut asked = client.send(head, false);
+    let interim = std::future::poll_fn(|context| asked.response.poll_informational(context)).await;
+    assert_eq!(interim.expect("an interim response").unwrap().status(), 100);
+    asked.send.send_data("the body".into(), true).unwrap();
+    assert_eq!(asked.answer().await.body, "the body");
+}
+
 #[tokio::test(start_paused = true)]
 async fn plain_http_bodies_are_full_duplex() {
     const BYTES: usize = 100_000;

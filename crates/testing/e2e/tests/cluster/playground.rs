@@ -174,6 +174,7 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
         playground.wait_for_banner().await;
         playground.wait_for("out", "Ctrl-C stops the cluster").await;
         let output = std::fs::read_to_string(directory.join("out")).expect("the banner");
+        assert!(!output.contains("Kill a member"), "the playground ends with its only member: {output}");
         let variables = output.lines().find(|line| line.trim().starts_with("export ")).unwrap_or_default();
         assert_eq!(variables.is_empty(), flags.len() == 2, "{output}");
         let lines: Vec<&str> = output.lines().filter(|line| line.contains("/etcdctl'")).map(str::trim).collect();

@@ -79,6 +79,7 @@ async fn the_gateway_describes_itself() {
     let answer = member.get("/openapi.json").await;
     assert_eq!(answer.headers["content-type"], "application/json");
     assert!(answer.json()["paths"]["/v3/kv/put"]["post"].is_object());
+    assert_eq!(ask(member.client_port, request("HEAD", "/openapi.json", &[], "")).await.status, 200);
 }
 
 #[tokio::test]
