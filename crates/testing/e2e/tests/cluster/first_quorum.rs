@@ -150,10 +150,10 @@ mod with_etcd {
         assert!(records(joiner, NO_QUORUM).is_empty(), "{}", joiner.output());
 
         cluster.members[0].start();
-        // A learner cannot campaign and never forgets its leader, so it logs that the leader is silent.
+        // A learner cannot campaign, so it does not forget a leader that is only silent.
         let led = cluster.leader().await;
         let names = [0, 1].map(|number| cluster.members[number].name.clone());
-        cluster.members[..2].iter_mut().for_each(Member::kill);
+        cluster.members[..2].iter().for_each(Member::pause);
         let joiner = &cluster.members[2];
         const SILENT: &str = "the leader is unresponsive: too few members are reachable for a quorum";
         let lines = testkit::until("the silent leader is logged twice", async || {
@@ -161,14 +161,14 @@ mod with_etcd {
             (records.len() >= 2).then_some(records)
         })
         .await;
-        for record in lines {
-            assert_eq!(record["leader"], names[led], "{record}");
-            let unreachable = record["lacking"].as_array().expect("a list");
-            let found = |name: &String| {
-                unreachable.iter().any(|one| one.as_str().is_some_and(|one| one.starts_with(&format!("{name}: "))))
-            };
-            assert!(unreachable.len() == 2 && names.iter().all(found), "{record}");
-        }
+        assert!(lines.iter().all(|record| record["leader"] == names[led]), "{lines:?}");
+        // The first line may precede the timeout of the connections.
+        let unreachable = lines[1]["lacking"].as_array().expect("a list");
+        let found = |name: &String| {
+            unreachable.iter().any(|one| one.as_str().is_some_and(|one| one.starts_with(&format!("{name}: "))))
+        };
+        assert!(unreachable.len() == 2 && names.iter().all(found), "{lines:?}");
+        cluster.members[..2].iter_mut().for_each(Member::kill);
         cluster.start_all();
         cluster.leader().await;
         testkit::until("the learner reconnects and stops warning", async || {

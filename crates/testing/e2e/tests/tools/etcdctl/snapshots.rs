@@ -118,18 +118,19 @@ fn a_slow_disk_and_an_interruption() {
     // The download continues until all buffers are full.
     poll(|| pipe.read(&mut [0; 100]).ok(), |count| matches!(count, Some(1..)));
     let resident = stable_memory(saving.pid());
-    assert!(resident < VALUES * VALUE_BYTES / 1000, "{resident} kB of memory for {VALUES} MB");
+    assert!(resident < VALUES * VALUE_BYTES / 1000 * 2 / 3, "{resident} kB of memory for {VALUES} MB");
     let outcome = saving.stop();
     // 130 is the code that a shell reports for SIGINT.
     assert_eq!((outcome.text().as_str(), outcome.stderr.as_str(), outcome.exit), ("", "", Some(130)));
     assert_eq!(names(&directory), [""; 0]);
 }
 
-/// Waits until the resident memory of a process is stable, and returns it in kB.
+/// Waits until the resident memory of a process is stable, and returns it in kB. The pages of the program do not
+/// count, because their number depends on the page cache.
 fn stable_memory(pid: u32) -> usize {
     let resident = || {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is running");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a VmRSS line");
+        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("an RssAnon line");
         line.trim().trim_end_matches(" kB").parse::<usize>().expect("a number")
     };
     let mut last = 0;
