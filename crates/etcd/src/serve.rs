@@ -45,6 +45,9 @@ pub fn main(config: &Config, commit: &str) -> i32 {
     if let Err(error) = os::trim_heap_periodically() {
         return fail(&format!("cannot start a thread: {error}"));
     }
+    if let Some(Err(reason)) = config.tracing.as_ref().map(traces::start) {
+        return fail(&reason);
+    }
     // The main thread accepts connections, publishes the member and waits for signals. Connections and components run
     // on other threads.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -53,6 +56,7 @@ pub fn main(config: &Config, commit: &str) -> i32 {
     };
     let ended = runtime.block_on(run_member(config, commit, runtime.handle()));
     drop(runtime);
+    traces::stop();
     match ended {
         Ok(signal) => {
             lifecycle_log::closing(config, "closed etcd server");

@@ -55,6 +55,14 @@ impl Socket {
             Socket::Unix(_) => None,
         }
     }
+
+    /// The local address. `None` for a unix socket.
+    pub fn local(&self) -> Option<SocketAddr> {
+        match self {
+            Socket::Tcp(stream) => stream.local_addr().ok(),
+            Socket::Unix(_) => None,
+        }
+    }
 }
 
 impl Detached {

@@ -88,9 +88,18 @@ impl Stream {
 
     /// The remote address. `None` for a unix socket.
     pub fn peer(&self) -> Option<SocketAddr> {
+        self.socket()?.peer()
+    }
+
+    /// The local address. `None` for a unix socket.
+    pub fn local(&self) -> Option<SocketAddr> {
+        self.socket()?.local()
+    }
+
+    fn socket(&self) -> Option<&Socket> {
         match self {
-            Stream::Plain(socket) => socket.peer(),
-            Stream::Tls(encrypted) => encrypted.tls.get_ref().0.socket().and_then(Socket::peer),
+            Stream::Plain(socket) => Some(socket),
+            Stream::Tls(encrypted) => encrypted.tls.get_ref().0.socket(),
         }
     }
 

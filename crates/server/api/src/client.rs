@@ -1,7 +1,7 @@
 //! The client at the other end of a connection.
 
 use node::Handle;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// A longer user name is cut in the description of a client.
@@ -12,6 +12,8 @@ const USER_BYTES_MAX: usize = 64;
 pub struct Client {
     /// `None` on a unix socket.
     pub address: Option<IpAddr>,
+    /// The address that it has connected to. It is set only with distributed tracing.
+    pub server_address: Option<SocketAddr>,
     /// The common name of the verified certificate. It is set only with `--client-cert-auth`.
     pub common_name: Option<String>,
     /// Whether it may list the members without a user. Patroni does that through the gateway before it logs in.
@@ -29,6 +31,7 @@ impl Client {
     pub(crate) fn of(stream: &tls::Stream, handle: &Handle) -> Client {
         Client {
             address: stream.peer().map(|address| address.ip()),
+            server_address: traces::is_enabled().then(|| stream.local()).flatten(),
             common_name: handle.settings().client_cert_auth.then(|| stream.common_name()).flatten(),
             has_certificate: stream.peer_certificate().is_some(),
             ..Client::default()

@@ -13,6 +13,7 @@ mod log;
 mod misread;
 mod security;
 mod start_record;
+mod tracing;
 mod unused;
 
 use std::net::IpAddr;
@@ -160,6 +161,8 @@ pub struct Config {
     pub log: logging::Settings,
     /// Additional log outputs: files and the journal.
     pub log_targets: logging::outputs::Targets,
+    /// Distributed tracing, if it is enabled.
+    pub tracing: Option<traces::Settings>,
     /// The fields of [`Config::start_record`].
     start_fields: Vec<(&'static str, serde_json::Value)>,
 }

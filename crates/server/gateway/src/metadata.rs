@@ -27,7 +27,7 @@ const RESERVED: [&str; 12] = [
 /// A timeout has at most eight digits.
 const TIMEOUT_MAX: u128 = 99_999_999;
 
-/// The metadata: `Authorization`, `Grpc-Metadata-*` and `Grpc-Timeout`.
+/// The metadata: `Authorization`, `Grpc-Metadata-*`, `Grpc-Timeout` and the headers of W3C Trace Context.
 pub(crate) fn metadata(headers: &HeaderMap) -> Result<HeaderMap, Failure> {
     let mut metadata = HeaderMap::new();
     if let Some(timeout) = headers.get(TIMEOUT) {
@@ -42,8 +42,8 @@ pub(crate) fn metadata(headers: &HeaderMap) -> Result<HeaderMap, Failure> {
         }
     }
     for (name, value) in headers {
-        if name == AUTHORIZATION {
-            metadata.append(AUTHORIZATION, value.clone());
+        if name == AUTHORIZATION || name == "traceparent" || name == "tracestate" {
+            metadata.append(name, value.clone());
         }
         let Some(plain) = name.as_str().strip_prefix(PREFIX) else { continue };
         let Ok(plain) = HeaderName::from_bytes(plain.as_bytes()) else { continue };

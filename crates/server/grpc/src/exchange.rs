@@ -208,7 +208,10 @@ fn parse_head<S: Service>(
     headers: &Headers<'_>,
     message_bytes_max: usize,
 ) -> Result<(Method, Metadata, Decoder), Status> {
-    let metadata = Metadata::read(headers, Instant::now)?;
+    let mut metadata = Metadata::read(headers, Instant::now)?;
+    if service.reads_trace_context() {
+        metadata.trace_context = headers.trace_context();
+    }
     let method = service.find(headers.path())?;
     let compression = Compression::from_encoding(headers.encoding())?;
     Ok((method, metadata, Decoder::new(compression, message_bytes_max)))

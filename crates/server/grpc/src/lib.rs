@@ -38,7 +38,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 pub use answer::{Answer, LongMessage, Piece};
 pub use connection::serve_connection;
 pub use limits::Limits;
-pub use metadata::{Metadata, token};
+pub use metadata::{Metadata, TraceContext, token};
 pub use shared::total_unsent_bytes;
 pub use status::{Code, Status};
 pub use stream::{Inbound, Outbound};
@@ -62,6 +62,11 @@ pub struct Method {
 pub trait Service: Send + Sync + 'static {
     /// If false, and [`Limits::serves_http`] is set, every request goes to [`Service::plain`].
     const HAS_GRPC: bool = true;
+
+    /// Whether calls get [`Metadata::trace_context`], which costs allocations.
+    fn reads_trace_context(&self) -> bool {
+        false
+    }
 
     /// Looks up the method of a path such as `/etcdserverpb.KV/Put`.
     fn find(&self, path: &str) -> Result<Method, Status>;

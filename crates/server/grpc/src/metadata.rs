@@ -24,6 +24,8 @@ pub(super) struct Headers<'a> {
     gateway_accept: Option<&'a [u8]>,
     has_leader: Option<&'a [u8]>,
     client_api_version: Option<&'a [u8]>,
+    traceparent: Option<&'a [u8]>,
+    tracestate: Option<&'a [u8]>,
 }
 
 impl<'a> Headers<'a> {
@@ -42,6 +44,8 @@ impl<'a> Headers<'a> {
                 b"grpcgateway-accept" => &mut headers.gateway_accept,
                 b"hasleader" => &mut headers.has_leader,
                 b"client-api-version" => &mut headers.client_api_version,
+                b"traceparent" => &mut headers.traceparent,
+                b"tracestate" => &mut headers.tracestate,
                 _ => continue,
             };
             slot.get_or_insert(value);
@@ -75,6 +79,12 @@ impl<'a> Headers<'a> {
         self.encoding.filter(|value| value != b"identity")
     }
 
+    /// The caller's trace, if there is a `traceparent`.
+    pub fn trace_context(&self) -> Option<Box<TraceContext>> {
+        let (traceparent, tracestate) = (self.traceparent?.into(), self.tracestate.unwrap_or_default().into());
+        Some(Box::new(TraceContext { traceparent, tracestate }))
+    }
+
     fn token(&self) -> Option<Bytes> {
         let value = self.token.or(self.authorization)?;
         Some(Bytes::copy_from_slice(value.strip_prefix(b"Bearer ").unwrap_or(value)))
@@ -94,6 +104,17 @@ pub struct Metadata {
     pub client_api_version: Option<Bytes>,
     /// When the client stops waiting, on this machine's clock.
     pub deadline: Option<Instant>,
+    /// The caller's trace, if the service [reads it](crate::Service::reads_trace_context).
+    pub trace_context: Option<Box<TraceContext>>,
+}
+
+/// The headers of W3C Trace Context, not yet validated.
+#[derive(Clone, Debug)]
+pub struct TraceContext {
+    /// `traceparent`
+    pub traceparent: Vec<u8>,
+    /// `tracestate`, or empty if it is absent.
+    pub tracestate: Vec<u8>,
 }
 
 /// Omits the token.
@@ -128,6 +149,7 @@ impl Metadata {
             require_leader: headers.has_leader == Some(b"true"),
             client_api_version: headers.client_api_version.map(Bytes::copy_from_slice),
             deadline,
+            trace_context: None,
         })
     }
 }

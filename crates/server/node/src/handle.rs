@@ -344,6 +344,7 @@ impl Handle {
         retry: impl Fn() -> Option<Input>,
     ) -> Result<Reply, Error> {
         let started = Instant::now();
+        let _traced = traces::proposal::Proposal::begin(id);
         let mut input = first;
         loop {
             let ticket = self.submit(id, input)?;
@@ -398,6 +399,7 @@ impl Handle {
 
     async fn read_round(&self, as_leader: bool) -> Result<(), Error> {
         let started = Instant::now();
+        let _span = traces::Span::in_scope("read_index");
         let reads = &self.0.waiters.reads;
         let (group, new_id) = reads.join(as_leader, || self.next_id());
         if let Some(id) = new_id

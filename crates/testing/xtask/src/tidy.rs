@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 37] = [
+const LAYERS: [(&str, &str); 38] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
@@ -26,17 +26,18 @@ const LAYERS: [(&str, &str); 37] = [
     ("offline", "inspect member store raft disk proto bolt v2keys syntax os"),
     ("telemetry", "os syntax proto"),
     ("net", "telemetry os tls"),
+    ("traces", "net telemetry syntax tls"),
     ("auth", "telemetry os tls store"),
     ("grpc", "net http2 proto"),
     ("gateway", "net proto"),
-    ("config", "auth telemetry os syntax tls"),
+    ("config", "auth traces telemetry os syntax tls"),
     ("peer", "grpc net telemetry syntax tls member store raft proto"),
-    ("node", "peer auth net offline telemetry syntax member store raft disk proto"),
+    ("node", "peer auth traces net offline telemetry syntax member store raft disk proto"),
     ("v2", "node peer net telemetry v2keys syntax member store raft proto"),
-    ("api", "inspect v2 node gateway grpc auth net telemetry os syntax tls member store raft disk proto"),
+    ("api", "inspect v2 node gateway grpc auth traces net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto tls"),
     ("etcdctl", "inspect client offline v2keys syntax proto tls"),
-    ("etcd", "api v2 config node peer net telemetry etcdctl offline os syntax tls member store disk proto"),
+    ("etcd", "api v2 config node peer traces net telemetry etcdctl offline os syntax tls member store disk proto"),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
     ("e2e", ""),

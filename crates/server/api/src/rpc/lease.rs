@@ -4,6 +4,7 @@ use super::answer::{blocking_if, encoded, propose, status_of, wire_header};
 use super::budget::{reserve_temporary, with_reservation};
 use super::gate::{Guarded, Permit, Unchecked};
 use super::streams::Responses;
+use super::traced;
 use bytes::Bytes;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
@@ -29,6 +30,7 @@ pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) ->
     if request.id == 0 {
         request.id = handle.next_lease_id();
     }
+    traced::lease_id(request.id);
     propose(handle, permit.caller(), InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
 }
 
@@ -98,6 +100,7 @@ async fn renew(
     // As in etcd, the header has the revision from before the renewal.
     let header = Some(wire_header(&handle.header(handle.revision())));
     let response = |(id, ttl)| encoded(&LeaseKeepAliveResponse { header, id, ttl });
+    let _spans = traced::renewals(&ids);
     match handle.keep_alive(&ids).await {
         Ok(ttls) => (ids.into_iter().zip(ttls).map(response).collect(), outcome),
         Err(error) => (Vec::new(), Err(error)),

@@ -31,6 +31,7 @@ mod snapshot;
 mod streams;
 mod table;
 mod timer;
+mod traced;
 mod watch;
 mod watch_long;
 mod watch_wire;
@@ -53,6 +54,7 @@ use store::Refusal;
 use streams::Messages;
 use table::{Row, StartUnary};
 use timer::Timer;
+use traced::TracedCall;
 
 /// How often a request is served if users or roles keep changing between its check and its entry.
 const ATTEMPTS_MAX: usize = 8;
@@ -84,6 +86,25 @@ impl Router {
     fn gate<'a>(&'a self, metadata: &'a Metadata) -> Gate<'a> {
         let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
         Gate::new(access, &self.client)
+    }
+
+    /// As [`Router::start`], with spans if the call is sampled. They are boxed, so the future of every call is unchanged.
+    fn start_traced<'a>(
+        &'a self,
+        path: &'static str,
+        metadata: &'a Metadata,
+        message: Bytes,
+    ) -> Result<Started<'a>, Status> {
+        let traced = TracedCall::begin(&self.handle, &self.client, path, metadata, Some(&message));
+        let started = self.start(path, metadata, message);
+        match (traced, started) {
+            (None, started) => started,
+            (Some(traced), Ok(Started::Pending(pending))) => Ok(Started::Pending(traced.unary(pending))),
+            (Some(traced), ended) => {
+                traced.end(ended.as_ref().err());
+                ended
+            }
+        }
     }
 
     /// Admits a unary call and starts it. This is not `async`, to keep the request out of the future of every call.
@@ -137,13 +158,17 @@ impl Router {
         path: &'static str,
         metadata: &Metadata,
         messages: Messages<'_>,
+        traced: Option<&TracedCall>,
     ) -> Result<(), Status> {
         let handle = &self.handle;
         self.admission.check_api_version(metadata, true)?;
         self.admission.check(metadata, path == path::SNAPSHOT)?;
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
-        let served = start(self.gate(metadata), messages);
+        let mut served = start(self.gate(metadata), messages);
+        if let Some(traced) = traced {
+            served = traced.scope(served);
+        }
         tokio::select! {
             ended = served => ended,
             status = self.admission.until_corrupt(path) => Err(status),
@@ -179,6 +204,10 @@ fn unknown(path: &str) -> Status {
 }
 
 impl Service for Router {
+    fn reads_trace_context(&self) -> bool {
+        traces::is_enabled()
+    }
+
     fn find(&self, path: &str) -> Result<Method, Status> {
         match METHODS.iter().position(|method| method.path == path) {
             Some(index) => {
@@ -193,7 +222,7 @@ impl Service for Router {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         counted.received(message.len());
         let call = Timer::begin(&self.handle, &self.client, method.index, &message);
-        let answer = match self.start(METHODS[method.index].path, metadata, message) {
+        let answer = match self.start_traced(METHODS[method.index].path, metadata, message) {
             Ok(Started::Answered(message)) => Ok(Answer::Whole(message)),
             Ok(Started::Pending(pending)) => pending.await,
             Err(status) => Err(status),
@@ -215,8 +244,13 @@ impl Service for Router {
     ) -> Result<(), Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         let messages = Messages::new(inbound, outbound, &counted);
-        let ended = self.serve_stream(METHODS[method.index].path, &metadata, messages).await;
+        let path = METHODS[method.index].path;
+        let traced = TracedCall::begin(&self.handle, &self.client, path, &metadata, None);
+        let ended = self.serve_stream(path, &metadata, messages, traced.as_deref()).await;
         counted.end(ended.as_ref().err());
+        if let Some(traced) = traced {
+            traced.end(ended.as_ref().err());
+        }
         ended
     }
 

@@ -9,6 +9,7 @@ use super::budget::measured;
 use super::gate::Permit;
 use super::kv::read_range;
 use super::streams::Responses;
+use super::traced;
 use super::watch_wire::{delimited_len, put_delimited};
 use bytes::{BufMut, Bytes};
 use grpc::{Code, Limits, Status};
@@ -30,6 +31,7 @@ pub(super) async fn range_stream(
     outbound: Responses<'_>,
 ) -> Result<(), Status> {
     let handle = permit.handle();
+    let _span = traced::range_stream(handle, &request);
     if !request.serializable {
         linearizable(handle).await?;
     }

@@ -7,6 +7,7 @@
 use super::answer::status_of;
 use super::gate::{Guarded, Unchecked};
 use super::streams::Responses;
+use super::traced;
 use super::watch_long;
 use super::watch_wire::encode;
 use futures_util::FutureExt;
@@ -93,7 +94,10 @@ async fn send_batch(
 async fn submit(watching: &WatchStream, request: Unchecked<'_, WatchRequest>) -> Result<(), Status> {
     match request.check().await {
         Ok((permit, request)) => match request.request_union {
-            Some(RequestUnion::CreateRequest(create)) => watching.create(permit.lasting_caller(), create),
+            Some(RequestUnion::CreateRequest(create)) => {
+                traced::watch(permit.handle(), &create);
+                watching.create(permit.lasting_caller(), create);
+            }
             Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
             Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
             // etcd ignores unknown requests.

@@ -227,7 +227,6 @@ const NO_V2: &str = "there is no separate v2 store";
 const COMPARED: &str = "members are always compared";
 const WITH_DISCOVERY: &str = "it only applies with --discovery-endpoints";
 const NO_SELF_CONNECTION: &str = "a member does not connect to its own client port";
-const WITH_TRACING: &str = "it only applies with --enable-distributed-tracing";
 
 /// Every flag, in the order of the help text.
 #[rustfmt::skip]
@@ -345,15 +344,15 @@ pub const FLAGS: &[Flag] = &[
     works(Logging, "enable-log-rotation", Bool, "false", "Enable log rotation of a single log-outputs file target."),
     works(Logging, "log-rotation-config-json", Text, "{\"maxsize\": 100, \"maxage\": 0, \"maxbackups\": 0, \"localtime\": false, \"compress\": false}", "Configures log rotation if enabled with a JSON logger config."),
 
-    unsupported(Tracing, "enable-distributed-tracing", Bool, "false", "Enable distributed tracing.")
+    works(Tracing, "enable-distributed-tracing", Bool, "false", "Enable distributed tracing.")
         .alias(&["experimental-enable-distributed-tracing"]),
-    ignored(WITH_TRACING, Tracing, "distributed-tracing-address", Text, "localhost:4317", "Distributed tracing collector address.")
+    works(Tracing, "distributed-tracing-address", Text, "localhost:4317", "Distributed tracing collector address.")
         .alias(&["experimental-distributed-tracing-address"]),
-    ignored(WITH_TRACING, Tracing, "distributed-tracing-service-name", Text, "etcd", "Distributed tracing service name, must be same across all etcd instances.")
+    works(Tracing, "distributed-tracing-service-name", Text, "etcd", "Distributed tracing service name, must be same across all etcd instances.")
         .alias(&["experimental-distributed-tracing-service-name"]),
-    ignored(WITH_TRACING, Tracing, "distributed-tracing-instance-id", Text, "", "Distributed tracing instance ID, must be unique per each etcd instance.")
+    works(Tracing, "distributed-tracing-instance-id", Text, "", "Distributed tracing instance ID, must be unique per each etcd instance.")
         .alias(&["experimental-distributed-tracing-instance-id"]),
-    ignored(WITH_TRACING, Tracing, "distributed-tracing-sampling-rate", Int, "0", "Number of samples to collect per million spans for distributed tracing.")
+    works(Tracing, "distributed-tracing-sampling-rate", Int, "0", "Number of samples to collect per million spans for distributed tracing.")
         .alias(&["experimental-distributed-tracing-sampling-rate"]),
 
     always(COMPARED, Features, "corrupt-check-time", Duration, "0s", "Duration of time between cluster corruption check passes.")

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{
     ClusterState, Config, DEFAULT_NAME, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, LEASE_CHECKPOINT_INTERVAL,
     QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, start_record,
-    unused,
+    tracing, unused,
 };
 use crate::flags::{Read, Value, Values};
 use crate::gates::{self, Gates, HASH_CHECK};
@@ -100,6 +100,7 @@ impl Config {
             unsafe_no_fsync: values.boolean("unsafe-no-fsync"),
             log,
             log_targets: targets,
+            tracing: tracing::settings(values, records)?,
             name,
             start_fields: Vec::new(),
         };

@@ -105,8 +105,10 @@ impl Disk {
 
 /// Times the write and sync of one batch of the write-ahead log.
 pub struct WalWrite {
-    started: Instant,
-    written: Option<Instant>,
+    /// The start of the write.
+    pub started: Instant,
+    /// The start of the sync, if there is one.
+    pub written: Option<Instant>,
 }
 
 impl WalWrite {

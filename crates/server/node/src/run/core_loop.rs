@@ -156,6 +156,9 @@ impl Executor for Dispatcher<'_> {
 
     /// Cheap entries are applied inline, on this thread.
     fn apply(&mut self, apply: Apply) {
+        if let Apply::Entries(entries) = &apply {
+            traces::proposal::committed(entries.iter().map(|entry| &entry.data[..]));
+        }
         self.is_running &= self.downstream.store.run_or_put(StoreJob::Apply(apply)).is_ok();
     }
 

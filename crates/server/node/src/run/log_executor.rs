@@ -232,6 +232,8 @@ impl<D: Disk> LogExecutor<D> {
             let mut timed = crate::metrics::disk::WalWrite::begin();
             let mark = log.append_with(batch, || timed.begin_sync())?;
             if mark.is_some() {
+                let entries = batch.iter().flat_map(|append| &append.entries).map(|entry| &entry.data[..]);
+                traces::proposal::written(entries, timed.started, timed.written);
                 timed.end(log.stats());
             }
             Ok(mark)

@@ -147,6 +147,7 @@ impl Worker {
         let (catches_up, compacted) = (self.driver.is_replaying(), self.driver.store().compacted());
         self.driver.apply(entries, |applied, store| {
             let took = started.elapsed();
+            traces::proposal::applied(entries.iter().map(|entry| &entry.data[..]), started);
             self.has_changed_auth |= applied.auth.contains(&AuthChange::Changed);
             crate::metrics::applied(took, entries, applied, &store.stats());
             // Log replay at startup uses large batches, which are expected to be slow.

@@ -92,7 +92,7 @@ impl<S: tracing::Subscriber> Layer<S> for Lines {
 
 /// Filters out library events, which mean nothing to an operator.
 fn is_ours(target: &str) -> bool {
-    !["h2", "hyper", "hyper_util", "tokio", "mio"]
+    !["h2", "hyper", "hyper_util", "tokio", "mio", "tonic", "tower"]
         .iter()
         .any(|library| target.strip_prefix(library).is_some_and(|rest| rest.is_empty() || rest.starts_with("::")))
 }

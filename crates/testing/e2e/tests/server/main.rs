@@ -12,4 +12,5 @@ mod rpc;
 mod scripts;
 mod secured;
 mod start;
+mod traces;
 mod v2;
