@@ -100,7 +100,7 @@ impl TracedCall {
     }
 
     /// Ends the call.
-    pub fn end(mut self: Box<Self>, error: Option<&Status>) {
+    pub fn end(mut self, error: Option<&Status>) {
         self.outcome = Some(error.cloned().map_or(Ok(()), Err));
     }
 }
