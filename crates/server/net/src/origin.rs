@@ -10,6 +10,7 @@
 use domain::base::Name;
 use domain::resolv::StubResolver;
 use domain::resolv::stub::conf::ResolvConf;
+use srv::resolv_conf;
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -88,7 +89,7 @@ struct Names {
 
 impl Names {
     fn of_system() -> Names {
-        Names { hosts: os::hosts(), servers: ResolvConf::default() }
+        Names { hosts: os::hosts(), servers: resolv_conf::read() }
     }
 
     /// Checks that the address belongs to one of the allowed hosts.
@@ -133,7 +134,7 @@ impl Names {
             return Ok(known);
         }
         let mut last = Ok(Vec::new());
-        for name in self.candidates(name) {
+        for name in resolv_conf::search_names(&self.servers, name) {
             let name: Name<Vec<u8>> = name.parse().map_err(io::Error::other)?;
             last = resolver.lookup_host(name).await.map(|found| found.iter().collect::<Vec<IpAddr>>());
             if last.as_ref().is_ok_and(|found| !found.is_empty()) {
@@ -141,20 +142,6 @@ impl Names {
             }
         }
         last
-    }
-
-    /// The names to query, in Go's order. A name with at least `ndots` dots is tried unchanged first, then with the
-    /// `search` domains of resolv.conf. For other names the search domains come first.
-    fn candidates(&self, name: &str) -> Vec<String> {
-        if name.ends_with('.') {
-            return vec![name.to_owned()];
-        }
-        let options = &self.servers.options;
-        let domains = options.search.as_slice().iter().filter(|domain| !domain.is_root());
-        let mut all: Vec<String> = domains.map(|domain| format!("{name}.{domain}")).collect();
-        let has_dots = name.matches('.').count() >= options.ndots;
-        all.insert(if has_dots { 0 } else { all.len() }, name.to_owned());
-        all
     }
 }
 

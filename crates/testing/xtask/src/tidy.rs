@@ -10,10 +10,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 38] = [
+const LAYERS: [(&str, &str); 39] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
+    ("srv", ""),
     ("http2", ""),
     ("tls", ""),
     ("raft", ""),
@@ -25,7 +26,7 @@ const LAYERS: [(&str, &str); 38] = [
     ("member", "raft store disk proto bolt"),
     ("offline", "inspect member store raft disk proto bolt v2keys syntax os"),
     ("telemetry", "os syntax proto"),
-    ("net", "telemetry os tls"),
+    ("net", "telemetry os tls srv"),
     ("traces", "net telemetry syntax tls"),
     ("auth", "telemetry os tls store"),
     ("grpc", "net http2 proto"),
@@ -36,8 +37,8 @@ const LAYERS: [(&str, &str); 38] = [
     ("v2", "node peer net telemetry v2keys syntax member store raft proto"),
     ("api", "inspect v2 node gateway grpc auth traces net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto tls"),
-    ("etcdctl", "inspect client offline v2keys syntax proto tls"),
-    ("etcd", "api v2 config node peer traces net telemetry etcdctl offline os syntax tls member store disk proto"),
+    ("etcdctl", "inspect client offline v2keys syntax proto tls srv"),
+    ("etcd", "api v2 config node peer traces net telemetry etcdctl offline os syntax tls member store disk proto client srv"),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
     ("e2e", ""),
