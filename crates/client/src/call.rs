@@ -299,7 +299,7 @@ impl Client {
         &self.shared.login
     }
 
-    fn check_size<M: Message>(&self, message: &M) -> Result<()> {
+    pub(crate) fn check_size<M: Message>(&self, message: &M) -> Result<()> {
         let (size, max) = (message.encoded_len(), self.shared.config.request_bytes_max);
         if size <= max {
             return Ok(());

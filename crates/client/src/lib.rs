@@ -63,6 +63,7 @@ mod maintenance;
 mod metrics;
 mod peer_urls;
 pub mod range;
+pub mod relay;
 mod resolver;
 mod snapshot;
 mod streams;

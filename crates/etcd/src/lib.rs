@@ -11,6 +11,7 @@ mod limits;
 mod notify;
 mod options;
 pub mod playground;
+pub mod proxies;
 mod secure;
 mod seed;
 pub mod serve;

@@ -4,7 +4,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 use config::{Action, Exit};
-use etcd::{playground, serve};
+use etcd::{playground, proxies, serve};
 use std::io::Write;
 use std::process::ExitCode;
 use telemetry::logging;
@@ -25,6 +25,9 @@ fn main() -> ExitCode {
     }
     if etcdctl::utl::is_called() {
         return etcdctl::utl::main();
+    }
+    if proxies::is_called() {
+        return proxies::main();
     }
     server();
     ExitCode::SUCCESS

@@ -118,7 +118,12 @@ fn server_pair<'a>(config: &Config, side: &Side, urls: impl Iterator<Item = &'a 
     generated.map(Some).map_err(|reason| format!("--{prefix}auto-tls: {reason}"))
 }
 
-fn pair(flags: &[String; 2], certificate: Option<&Path>, key: Option<&Path>) -> Result<Option<Pair>, String> {
+/// A certificate and its key, from the two `flags`.
+pub(crate) fn pair(
+    flags: &[String; 2],
+    certificate: Option<&Path>,
+    key: Option<&Path>,
+) -> Result<Option<Pair>, String> {
     let [certificate_flag, key_flag] = flags;
     match (certificate, key) {
         (None, None) => Ok(None),

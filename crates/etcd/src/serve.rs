@@ -19,7 +19,7 @@ use telemetry::logging;
 use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 
-mod bind;
+pub(crate) mod bind;
 mod lifecycle_log;
 
 /// How long in-flight requests may take to finish at shutdown.
@@ -81,7 +81,7 @@ fn fail(reason: &str) -> i32 {
 
 /// A panic on any thread exits the process, because a partly working member is worse than a stopped one. A restart
 /// recovers from the write-ahead log.
-fn exit_on_panic() {
+pub(crate) fn exit_on_panic() {
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         default_hook(panic);

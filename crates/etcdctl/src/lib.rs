@@ -13,6 +13,7 @@
 
 mod cli;
 mod cmd;
+pub mod commands;
 mod dispatch;
 mod fail;
 mod flag;

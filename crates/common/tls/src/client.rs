@@ -62,6 +62,13 @@ impl Client {
         })
     }
 
+    /// The common name of the client certificate, if it has one.
+    pub fn common_name(&self) -> Option<String> {
+        let (_, identity) = self.pair.as_ref()?;
+        let info = crate::verify::CertificateInfo::of(identity.get().cert.first()?).ok()?;
+        Some(info.common_name).filter(|name| !name.is_empty())
+    }
+
     /// The expiry times of the client certificate chain and of the trusted CAs.
     pub fn expiries(&self) -> Vec<Expiry> {
         let own = self.pair.iter().flat_map(|(pair, identity)| identity::expiries(pair, identity));

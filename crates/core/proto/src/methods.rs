@@ -241,3 +241,14 @@ pub const METHODS: &[Method] = &[
     Method::unary(INSPECT, "Survey", path::SURVEY),
     Method::unary(INSPECT, "Activity", path::ACTIVITY),
 ];
+
+/// grpc-go's error message for a path that is not served.
+pub fn unknown(path: &str) -> String {
+    let Some((service, method)) = path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) else {
+        return format!("malformed method name: {path:?}");
+    };
+    match METHODS.iter().any(|known| known.service == service) {
+        true => format!("unknown method {method} for service {service}"),
+        false => format!("unknown service {service}"),
+    }
+}

@@ -83,11 +83,7 @@ async fn one(config: &Config, url: &Url, flag: &str, files: &mut Files) -> Resul
         let made = unix(Path::new(url.authority()), files);
         Listener::Unix(made.map_err(|error| format!("--{flag} {url}: cannot listen there: {error}"))?)
     } else {
-        let address = address(url).await.map_err(|reason| format!("--{flag} {url}: {reason}"))?;
-        let bound = tcp(address, config.socket_reuse_port);
-        Listener::Tcp(
-            bound.map_err(|error| format!("--{flag} {url}: cannot listen on port {}: {error}", address.port()))?,
-        )
+        Listener::Tcp(port(url, config.socket_reuse_port).await.map_err(|reason| format!("--{flag} {url}: {reason}"))?)
     };
     let address = match &listener {
         Listener::Tcp(listener) => listener.local_addr().map(|address| address.to_string()),
@@ -95,6 +91,12 @@ async fn one(config: &Config, url: &Url, flag: &str, files: &mut Files) -> Resul
     };
     let address = address.unwrap_or_else(|_| "unknown".to_owned());
     Ok(Bound { listener, address, is_plain: !url.is_secure(), is_secure: url.is_secure() })
+}
+
+/// Binds the TCP port of a URL.
+pub(crate) async fn port(url: &Url, reuse_port: bool) -> Result<TcpListener, String> {
+    let address = address(url).await?;
+    tcp(address, reuse_port).map_err(|error| format!("cannot listen on port {}: {error}", address.port()))
 }
 
 async fn address(url: &Url) -> Result<SocketAddr, String> {

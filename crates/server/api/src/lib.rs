@@ -20,6 +20,7 @@ mod metrics;
 mod rpc;
 mod status;
 
+pub use http::debug::profile_page;
 pub use inspection::serve_inspection;
 pub use listen::{Protocols, serve, serve_http};
 pub use metrics::configure_metrics;

@@ -1,10 +1,5 @@
 //! The metrics of clients' requests, and the page `/metrics`.
 
-mod calls;
-
-pub(crate) use calls::CallMetrics;
-
-use calls::CALLS;
 use node::Handle;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::collections::BTreeSet;
@@ -109,10 +104,7 @@ impl Table {
 /// Registers the metrics at startup. `is_extensive` enables the latency histograms of calls. Each feature gate has a
 /// name, a stage and a value.
 pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)]) {
-    LazyLock::force(&CALLS);
-    if is_extensive {
-        CALLS.enable_latency();
-    }
+    telemetry::calls::register(is_extensive);
     for (name, stage, is_on) in feature_gates {
         TABLE.features.with_label_values(&[name, stage]).set(i64::from(*is_on));
     }
@@ -122,7 +114,7 @@ pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)
 pub(crate) fn render(handle: &Handle) -> Vec<u8> {
     let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
     handle.refresh_metrics();
-    telemetry::metrics::render(CALLS.handling())
+    telemetry::metrics::render(telemetry::calls::latencies())
 }
 
 /// Like [`render`], and counts a request for `/metrics`.

@@ -65,11 +65,6 @@ pub fn parse(arguments: &[String], environment: &[(String, String)]) -> Result<A
 /// Checks run in etcd's order: flag syntax and values (exit 2), help, positional arguments, version, environment or
 /// file, combinations of values (exit 1).
 pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: Read<'_>) -> Result<Action, Exit> {
-    if let Some(first) = arguments.first()
-        && matches!(first.as_str(), "gateway" | "grpc-proxy")
-    {
-        return Err(Exit::refused(Vec::new(), format!("etcd {first} is not supported yet")));
-    }
     let split = match args::split(arguments) {
         Ok(split) => split,
         Err(args::Stop::Help) => {

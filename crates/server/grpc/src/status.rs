@@ -60,6 +60,11 @@ impl Code {
         Code::ALL.get(usize::from(number)).copied().unwrap_or(Code::Unknown)
     }
 
+    /// The code of a call with this outcome.
+    pub fn of<T>(outcome: &Result<T, Status>) -> Code {
+        outcome.as_ref().err().map_or(Code::Ok, Status::code)
+    }
+
     /// The name as etcd's metrics and error texts print it.
     pub fn name(self) -> &'static str {
         CODE_NAMES[self as usize]

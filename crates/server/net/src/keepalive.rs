@@ -12,7 +12,10 @@ const PROBES: u32 = 9;
 
 /// Enables TCP keepalive, as Go's listeners and dialers do. Otherwise a client whose machine lost power would keep its
 /// connection and its watches, and a leader would wait long for such a member to acknowledge a snapshot.
-pub(crate) fn enable_keepalive(socket: &Socket) -> io::Result<()> {
+///
+/// # Errors
+/// If the system refuses an option.
+pub fn enable_keepalive(socket: &Socket) -> io::Result<()> {
     let Socket::Tcp(stream) = socket else { return Ok(()) };
     sockopt::set_tcp_keepidle(stream, PROBE_INTERVAL)?;
     sockopt::set_tcp_keepintvl(stream, PROBE_INTERVAL)?;

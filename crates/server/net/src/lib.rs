@@ -31,6 +31,7 @@ pub use acceptor::TlsAcceptor;
 pub use allowance::{Allowance, Share};
 pub use dial::{Dialer, resolve};
 pub use edge::{ELEMENTS_INLINE_MAX, Edge, blocking, blocking_if};
+pub use keepalive::enable_keepalive;
 pub use protocol::{Accepted, TlsMode, open_stream};
 pub use rejected::Rejections;
 pub use shutdown::shutdown_signal;

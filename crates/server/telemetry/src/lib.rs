@@ -5,6 +5,7 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+pub mod calls;
 pub mod logging;
 pub mod metrics;
 pub mod slow;

@@ -20,7 +20,7 @@ use serde_json::json;
 use crate::cluster::{self, Cluster, Shape};
 use crate::costs::{self, Costs};
 use crate::figure::{
-    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, RESTART, ROWS, Row, SIZE, Sample, Setup, Side, To, V2, lines,
+    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, PROXY, RESTART, ROWS, Row, SIZE, Sample, Setup, Side, To, V2, lines,
 };
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
@@ -29,7 +29,7 @@ use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
 use crate::workloads::GROUPS;
-use crate::{backup, chart, failover, logins, report, restart, size, v2};
+use crate::{backup, chart, failover, logins, proxy, report, restart, size, v2};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ const OTHER_CORES_MAX: f64 = 0.1;
 /// A measurement that starts its own cluster: its name, its function and a formatter for its result.
 type Standalone = (&'static str, fn(&Path, &Path, &Plan) -> Result<Measurement>, fn(&Measurement) -> String);
 
-const STANDALONE: [Standalone; 6] = [
+const STANDALONE: [Standalone; 7] = [
     (RESTART, restart::measure, |m| {
         format!("first read {:.1} ms  resident {:?} bytes", m.first_read_us / 1e3, m.resident_after)
     }),
@@ -48,6 +48,7 @@ const STANDALONE: [Standalone; 6] = [
     (LOGINS, logins::measure, |m| {
         format!("put p99 {:.2} ms  {:.2} x  logins {:.1}/s", m.p99_us / 1e3, m.p99_beside_logins, m.rate)
     }),
+    (PROXY, proxy::measure, |m| format!("events {:.0}/s  peak {:?} bytes", m.rate, m.resident_peak)),
     (V2, v2::measure, |m| format!("per second {:.0?}", m.rates)),
     (BACKUP, backup::measure, |m| {
         format!("snapshot {:.1} s  restore {:.1} s", m.snapshot_us / 1e6, m.restore_us / 1e6)

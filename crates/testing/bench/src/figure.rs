@@ -71,6 +71,9 @@ pub const FAILOVER: &str = "failover";
 /// The name of the measurement of puts during a storm of logins, which has its own cluster.
 pub const LOGINS: &str = "logins";
 
+/// The name of the measurement of the gRPC proxy, which has its own cluster.
+pub const PROXY: &str = "proxy";
+
 /// The name of the measurement of API version 2, which has its own cluster.
 pub const V2: &str = "v2";
 
@@ -246,6 +249,8 @@ pub const FIGURES: &[Figure] = {
         figure("restart to first read", RESTART, Milliseconds, Some(AtMost(0.1)), |m| m.first_read_us / 1e3),
         cpu(RESTART, Milliseconds),
         figure("resident, restarted", RESTART, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_after)),
+        figure("proxy: events to 10,000 watchers", PROXY, PerSecond, Some(AtLeast(2.0)), |m| m.rate),
+        figure("proxy: peak memory", PROXY, Megabytes, Some(AtMost(0.5)), |m| megabytes(&m.resident_peak)),
         figure("leader killed: longest put", FAILOVER, Milliseconds, None, |m| m.longest_us / 1e3),
         figure("leader killed: failed puts", FAILOVER, Requests, None, |m| m.failed),
         figure("snapshot of 1 GiB", BACKUP, Milliseconds, Some(AtMost(0.77)), |m| m.snapshot_us / 1e3),
@@ -377,7 +382,7 @@ mod tests {
         let grouped = || crate::workloads::GROUPS.iter().flat_map(|group| group.rows);
         for figure in FIGURES {
             assert!(
-                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS, V2, SIZE].contains(&figure.load)
+                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS, PROXY, V2, SIZE].contains(&figure.load)
                     || grouped().any(|row| *row == figure.load)
                     || ROWS.iter().any(|row| row.name == figure.load),
                 "{}",

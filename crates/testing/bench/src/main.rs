@@ -3,7 +3,7 @@
 //! ```text
 //!   main ──▶ compare ──▶ cluster ──▶ started        processes
 //!     │         │  │        └──────▶ security, auth certificates, users
-//!     │         │  ├───▶ restart, backup, failover, logins, v2, origin
+//!     │         │  ├───▶ restart, backup, failover, logins, proxy, v2, origin
 //!     │         │  ├───▶ workloads, size ──▶ dataset   history, large values
 //!     │         │  └───▶ figure ───▶ report, chart  numbers
 //!     └──▶ load ◀┘
@@ -32,6 +32,7 @@ mod machine;
 mod origin;
 mod paired;
 mod plan;
+mod proxy;
 mod report;
 mod request;
 mod restart;

@@ -1,6 +1,6 @@
 //! A cluster of Quorate and etcd processes. Dropping it kills them and removes their directory.
 
-use crate::lane::{Kind, Lane};
+use crate::lane::{Kind, Lane, Proxied};
 use crate::release::Release;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,8 @@ pub struct Programs {
 pub struct Cluster {
     /// The members, whether they run or not.
     pub members: Vec<Member>,
+    /// The gRPC proxy of a single member.
+    pub proxy: Option<Member>,
     directory: PathBuf,
     _ports: Ports,
 }
@@ -46,8 +48,17 @@ impl Cluster {
                 member.disable_syncs();
             }
         }
-        let mut cluster = Cluster { members, directory, _ports: ports };
+        let has_proxy = lane.proxied.is_some_and(|proxied| ours[0] || proxied == Proxied::Both);
+        let proxy = has_proxy.then(|| {
+            let (program, endpoints) = (members[0].program.clone(), [members[0].endpoint()]);
+            let mut proxy = Member::proxy("grpc-proxy", program, &directory, ports.port(2), &endpoints);
+            // The member's limit is under test.
+            proxy.flags(&["--max-send-bytes", "4194304"]);
+            proxy
+        });
+        let mut cluster = Cluster { members, proxy, directory, _ports: ports };
         cluster.restart()?;
+        cluster.proxy.iter_mut().try_for_each(Member::try_start)?;
         Ok(cluster)
     }
 
@@ -68,12 +79,13 @@ impl Cluster {
 
     /// Describes a member that has exited unexpectedly.
     pub fn ended(&mut self) -> Option<String> {
-        self.members.iter_mut().find_map(Member::describe_exit)
+        self.members.iter_mut().chain(&mut self.proxy).find_map(Member::describe_exit)
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        self.proxy = None;
         self.members.clear();
         let _ = std::fs::remove_dir_all(&self.directory);
     }

@@ -16,6 +16,15 @@ pub enum Kind {
     MixedTwo,
 }
 
+/// Which sides are reached through a gRPC proxy of their own program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Proxied {
+    /// Only Quorate. Its proxy must behave like a member of etcd.
+    Ours,
+    /// Both. Only the requests that etcd's proxy serves like a member are sent.
+    Both,
+}
+
 /// The parameters of one seed's run.
 #[derive(Clone, Copy, Debug)]
 pub struct Lane {
@@ -32,6 +41,8 @@ pub struct Lane {
     pub assigned_leases: bool,
     /// The request limits of the members.
     pub limits: Limits,
+    /// The sides that have a proxy.
+    pub proxied: Option<Proxied>,
 }
 
 /// The request limits that members are started with.
@@ -75,7 +86,12 @@ impl Lane {
         // Mixed lanes exist to compare HashKV. A third of the other lanes do without it.
         let assigned_leases =
             matches!(kind, Kind::One | Kind::Three) && (seed / ROTATION.len() as u64 + seed).is_multiple_of(3);
-        Lane { seed, release, kind, steps, assigned_leases, limits }
+        Lane { seed, release, kind, steps, assigned_leases, limits, proxied: None }
+    }
+
+    /// The same lane with one member on each side, and with proxies.
+    pub fn through(self, proxied: Proxied) -> Lane {
+        Lane { kind: Kind::One, proxied: Some(proxied), ..self }
     }
 
     /// Whether members are killed and leadership moves.

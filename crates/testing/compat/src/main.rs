@@ -9,6 +9,7 @@ mod excluded;
 mod grammar;
 mod lane;
 mod minimise;
+mod proxied;
 mod release;
 mod request;
 mod response;
@@ -21,7 +22,7 @@ use anyhow::Result;
 use clap::Parser;
 use cluster::Programs;
 use futures_util::future::join_all;
-use lane::Lane;
+use lane::{Lane, Proxied};
 use release::Release;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -69,6 +70,9 @@ struct Arguments {
     /// Number of concurrent lanes
     #[arg(long, default_value_t = 6)]
     lanes: usize,
+    /// Send the requests through gRPC proxies
+    #[arg(long)]
+    proxy: Option<Proxied>,
 }
 
 /// The directory for data. It is in memory if possible, because disks are not under test.
@@ -144,6 +148,7 @@ async fn runner(arguments: &Arguments, programs: &Programs, started: Instant, to
             return Ok(());
         }
         let mut lane = Lane::of(seed, programs.release);
+        lane = arguments.proxy.map_or(lane, |proxied| lane.through(proxied));
         lane.steps = arguments.steps.map_or(lane.steps, |steps| steps.min(lane.steps));
         run_lane(programs, lane, totals).await?;
         if arguments.seed.is_some() {
@@ -154,7 +159,8 @@ async fn runner(arguments: &Arguments, programs: &Programs, started: Instant, to
 
 /// Runs one lane. A timeout counts as a difference.
 async fn run_lane(programs: &Programs, lane: Lane, totals: &Totals) -> Result<()> {
-    let steps = grammar::sequence(lane);
+    let mut steps = grammar::sequence(lane);
+    steps.retain(|step| lane.proxied.is_none_or(|proxied| proxied::includes(proxied, step)));
     let (started, scratch) = (Instant::now(), scratch());
     let mut attempt = 1;
     let outcome = loop {
@@ -179,7 +185,8 @@ async fn run_lane(programs: &Programs, lane: Lane, totals: &Totals) -> Result<()
         outcome.events,
         started.elapsed().as_secs_f64()
     );
-    let repeat = format!("`cargo x compat --release {} --seed {}`", lane.release, lane.seed);
+    let options = if lane.proxied.is_some() { "--proxies".to_owned() } else { format!("--release {}", lane.release) };
+    let repeat = format!("`cargo x compat {options} --seed {}`", lane.seed);
     let message = match (outcome.mismatch, outcome.interrupted) {
         (Some(mismatch), _) => {
             println!(

@@ -3,6 +3,7 @@
 use crate::cluster::Programs;
 use crate::excluded::HASH_AT_COMPACTED;
 use crate::lane::{Kind, Lane};
+use crate::proxied;
 use crate::request::{Request, Step};
 use crate::response::Response;
 use crate::side::Side;
@@ -187,6 +188,12 @@ impl Pair {
         }
         left.normalise(&self.real.symbols, request);
         right.normalise(&self.ours.symbols, request);
+        if let Some(sides) = self.lane.proxied {
+            [&mut left, &mut right].into_iter().for_each(|response| proxied::normalise(request, response));
+            if proxied::is_excluded(sides, &left, &right) {
+                return Ok((real, ours));
+            }
+        }
         if left != right && !crate::response::is_excluded(self.lane.release, &for_ours, &left, &right) {
             let sent = crate::diff::short(&for_ours);
             return Err((format!("request: {sent}\n{}", crate::diff::difference(&left, &right)), ()));
@@ -232,6 +239,9 @@ impl Pair {
             Ok(responses) => {
                 let mut response = Response::Watch(responses);
                 response.normalise(&side.symbols, sent);
+                if self.lane.proxied.is_some() {
+                    proxied::normalise(sent, &mut response);
+                }
                 Ok(response)
             }
             Err(why) => Err(why),

@@ -103,7 +103,11 @@ impl Side {
     /// A fresh cluster that has a leader.
     pub async fn start(programs: &Programs, scratch: &Path, ours: &[bool], lane: Lane) -> Result<Side> {
         let cluster = Cluster::start(programs, scratch, ours, lane)?;
-        let channels = cluster.members.iter().map(testkit::grpc::channel).collect();
+        let channels = cluster
+            .members
+            .iter()
+            .map(|member| testkit::grpc::channel(cluster.proxy.as_ref().unwrap_or(member)))
+            .collect();
         let symbols = Symbols::new(programs.release);
         let mut side = Side { cluster, channels, symbols, streams: Streams::default() };
         side.ready().await?;

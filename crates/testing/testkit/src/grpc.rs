@@ -87,6 +87,23 @@ pub async fn encoded(
     begin(channel, path, request, Unparsed).await
 }
 
+/// Any number of requests and responses, with custom metadata.
+pub async fn bidi<M, R>(
+    channel: &Channel,
+    path: &'static str,
+    request: Request<impl tonic::codegen::tokio_stream::Stream<Item = M> + Send + 'static>,
+) -> Result<Streaming<R>, Status>
+where
+    M: Message + 'static,
+    R: Message + Default + 'static,
+{
+    in_time(path, async {
+        let mut grpc = ready(channel).await?.max_decoding_message_size(usize::MAX);
+        Ok(grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::<M, R>::default()).await?.into_inner())
+    })
+    .await
+}
+
 async fn begin<C>(
     channel: &Channel,
     path: &'static str,

@@ -74,6 +74,17 @@ impl Member {
         members
     }
 
+    /// The proxy `etcd COMMAND start` for these endpoints, in place of a member. Does not start the process.
+    pub fn proxy(command: &str, program: PathBuf, directory: &Path, port: u16, endpoints: &[String]) -> Member {
+        let mut proxy = Member::new(&format!("{command}-{port}"), program, directory, port, 0);
+        let address = proxy.endpoint();
+        proxy.flags(&[command, "start", "--listen-addr", &address, "--endpoints", &endpoints.join(",")]);
+        if command == "grpc-proxy" {
+            proxy.flags(&["--advertise-client-url", &address]);
+        }
+        proxy
+    }
+
     /// The address of its client port, without a scheme.
     pub fn endpoint(&self) -> String {
         format!("127.0.0.1:{}", self.client_port)

@@ -65,6 +65,9 @@ pub enum Task {
         /// Compare with one release of etcd only
         #[arg(long)]
         release: Option<compat::Release>,
+        /// Only the differential suite through the gRPC proxies, with etcd 3.7
+        #[arg(long, conflicts_with_all = ["release", "clients"])]
+        proxies: bool,
         /// Only the third-party clients: all, or those whose name contains this
         #[arg(long, num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["seed", "minutes", "release"])]
         clients: Option<String>,

@@ -77,7 +77,9 @@ const FURTHER: [Step; 16] = [
     ("tools", e2e::tools),
     ("timed", e2e::timed),
     ("scale", e2e::scale),
-    ("compat", || compat::differential(compat::Options::default())),
+    ("compat", || {
+        compat::differential(compat::Options::default()).and_then(|()| compat::proxies(compat::Options::default()))
+    }),
     ("clients", || clients::run(None)),
     ("console", console::test),
     ("migrate", migrate::check),

@@ -2,6 +2,7 @@
 
 use crate::{build, clients, real_etcd, shell};
 use anyhow::{Context, Result};
+use std::path::Path;
 use std::process::Command;
 
 /// The options of a run.
@@ -29,6 +30,8 @@ pub enum Release {
 /// The default number of seeds against 3.5.1: one per kind of lane. 3.7.4 runs all seeds, which cover every combination
 /// of a range's options.
 const SEEDS_3_5: &str = "8";
+/// The number of seeds through the proxies.
+const SEEDS_PROXIES: &str = "6";
 
 /// Runs the differential suite. Without a seed or release, also runs the third-party clients.
 pub fn compat(options: Options) -> Result<()> {
@@ -43,15 +46,27 @@ pub fn differential(options: Options) -> Result<()> {
             Release::V3_5 => (real_etcd::fetch_3_5()?, &["--seeds", SEEDS_3_5]),
             Release::V3_7 => (real_etcd::build_3_7()?, &[]),
         };
-        let bin = build::programs(&["etcd", "compat"])?;
-        let mut suite = Command::new(bin.join("compat"));
-        suite.arg("--ours").arg(bin.join("etcd")).arg("--real").arg(real.join("etcd")).args(seeds);
-        for (name, value) in [("--seed", options.seed), ("--minutes", options.minutes)] {
-            if let Some(value) = value {
-                suite.args([name, &value.to_string()]);
-            }
-        }
-        shell::run(suite).context("the differential suite failed")?;
+        run_suite(&real, seeds, options)?;
     }
     Ok(())
+}
+
+/// Compares Quorate's gRPC proxy with a member of etcd 3.7, and with its proxy.
+pub fn proxies(options: Options) -> Result<()> {
+    let real = real_etcd::build_3_7()?;
+    ["ours", "both"]
+        .into_iter()
+        .try_for_each(|sides| run_suite(&real, &["--seeds", SEEDS_PROXIES, "--proxy", sides], options))
+}
+
+fn run_suite(real: &Path, arguments: &[&str], options: Options) -> Result<()> {
+    let bin = build::programs(&["etcd", "compat"])?;
+    let mut suite = Command::new(bin.join("compat"));
+    suite.arg("--ours").arg(bin.join("etcd")).arg("--real").arg(real.join("etcd")).args(arguments);
+    for (name, value) in [("--seed", options.seed), ("--minutes", options.minutes)] {
+        if let Some(value) = value {
+            suite.args([name, &value.to_string()]);
+        }
+    }
+    shell::run(suite).context("the differential suite failed")
 }

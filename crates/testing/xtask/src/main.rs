@@ -41,9 +41,10 @@ fn main() -> Result<()> {
         Task::Dist { arch } => dist::run(arch),
         Task::Bench { rest } => check::bench(&rest),
         Task::Compat { clients: Some(name), .. } => clients::run(Some(&name)),
-        Task::Compat { seed, minutes, release, clients: None } => {
-            compat::compat(compat::Options { seed, minutes, release })
+        Task::Compat { seed, minutes, proxies: true, .. } => {
+            compat::proxies(compat::Options { seed, minutes, release: None })
         }
+        Task::Compat { seed, minutes, release, .. } => compat::compat(compat::Options { seed, minutes, release }),
         Task::Fuzz { minutes, only } => fuzz::run(minutes, only.as_deref()),
         Task::Chaos { minutes, seed, members, leaders } => {
             chaos::run(&[chaos::Options { minutes, seed, members, leaders, ..Default::default() }])

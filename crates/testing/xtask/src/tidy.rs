@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 39] = [
+const LAYERS: [(&str, &str); 40] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
@@ -37,8 +37,9 @@ const LAYERS: [(&str, &str); 39] = [
     ("v2", "node peer net telemetry v2keys syntax member store raft proto"),
     ("api", "inspect v2 node gateway grpc auth traces net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto tls"),
+    ("proxy", "client grpc net telemetry os tls proto"),
     ("etcdctl", "inspect client offline v2keys syntax proto tls srv"),
-    ("etcd", "api v2 config node peer traces net telemetry etcdctl offline os syntax tls member store disk proto client srv"),
+    ("etcd", "api v2 config node peer traces net telemetry etcdctl offline os syntax tls member store disk proto client srv proxy grpc"),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
     ("e2e", ""),

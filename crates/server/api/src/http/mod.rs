@@ -6,7 +6,7 @@
 
 pub(crate) mod console;
 mod cors;
-mod debug;
+pub(crate) mod debug;
 mod health;
 mod hosts;
 mod paths;

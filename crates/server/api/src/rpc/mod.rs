@@ -40,7 +40,6 @@ mod watch_wire;
 mod tests;
 
 use crate::client::Client;
-use crate::metrics::CallMetrics;
 use admission::Admission;
 use answer::{decode, status_of};
 use bytes::Bytes;
@@ -53,6 +52,7 @@ use std::pin::Pin;
 use store::Refusal;
 use streams::Messages;
 use table::{Row, StartUnary};
+use telemetry::calls::CallMetrics;
 use timer::Timer;
 use traced::TracedCall;
 
@@ -191,16 +191,8 @@ fn is_outdated_caller(status: &Status) -> bool {
     [Refusal::UserEmpty, Refusal::AuthOldRevision].iter().any(|refusal| refusal.message() == status.message())
 }
 
-/// grpc-go's error for an unknown path.
 fn unknown(path: &str) -> Status {
-    let Some((service, method)) = path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) else {
-        return Status::new(Code::Unimplemented, format!("malformed method name: {path:?}"));
-    };
-    let text = match METHODS.iter().any(|known| known.service == service) {
-        true => format!("unknown method {method} for service {service}"),
-        false => format!("unknown service {service}"),
-    };
-    Status::new(Code::Unimplemented, text)
+    Status::new(Code::Unimplemented, proto::methods::unknown(path))
 }
 
 impl Service for Router {
@@ -230,7 +222,7 @@ impl Service for Router {
         if let Ok(answer) = &answer {
             counted.sent(answer.size_bytes());
         }
-        counted.end(answer.as_ref().err());
+        counted.end(Code::of(&answer) as u8);
         call.end(&answer);
         answer
     }
@@ -247,7 +239,7 @@ impl Service for Router {
         let path = METHODS[method.index].path;
         let traced = TracedCall::begin(&self.handle, &self.client, path, &metadata, None);
         let ended = self.serve_stream(path, &metadata, messages, traced.as_deref()).await;
-        counted.end(ended.as_ref().err());
+        counted.end(Code::of(&ended) as u8);
         if let Some(traced) = traced {
             traced.end(ended.as_ref().err());
         }

@@ -1,9 +1,9 @@
 //! Both directions of a streaming call, with decoding and metrics.
 
-use crate::metrics::CallMetrics;
 use bytes::Bytes;
 use grpc::{Code, Inbound, Outbound, Status};
 use prost::Message;
+use telemetry::calls::CallMetrics;
 
 pub(super) struct Messages<'a> {
     pub(super) inbound: Requests<'a>,
@@ -31,13 +31,13 @@ impl<'a> Messages<'a> {
 impl Requests<'_> {
     /// The next request, or `None` after the last. Cancel safe.
     pub(super) async fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
-        let next = self.inbound.next().await.inspect_err(|status| self.counted.stream_failed(status));
+        let next = self.inbound.next().await.inspect_err(|status| self.counted.stream_failed(status.code() as u8));
         let Some(message) = next? else { return Ok(None) };
         self.counted.received(message.len());
         // grpc-go uses a different message here than for unary requests.
         let unreadable = |error| format!("grpc: failed to unmarshal the received message: {error}");
         let decoded = M::decode(message).map_err(|error| Status::new(Code::Internal, unreadable(error)));
-        decoded.map(Some).inspect_err(|status| self.counted.stream_failed(status))
+        decoded.map(Some).inspect_err(|status| self.counted.stream_failed(status.code() as u8))
     }
 }
 

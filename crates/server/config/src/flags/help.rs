@@ -21,10 +21,10 @@ pub(crate) const USAGE: &str = "Usage:
     Run a whole cluster on this machine, to try it; etcd playground --help lists its flags.
 
   etcd gateway
-    Run the stateless pass-through etcd TCP connection forwarding proxy (not supported yet).
+    Run the stateless pass-through etcd TCP connection forwarding proxy.
 
   etcd grpc-proxy
-    Run the stateless etcd v3 gRPC L7 reverse proxy (not supported yet).
+    Run the stateless etcd v3 gRPC L7 reverse proxy.
 ";
 
 /// The description of a flag.

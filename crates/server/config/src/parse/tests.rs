@@ -227,7 +227,6 @@ fn unsupported_flags_accept_only_their_default() {
     }
     let same = "--wal-dir= --auto-compaction-retention 0 --auth-token simple --cors * --grpc-keepalive-interval 120m";
     assert_eq!(config(same).name, "default");
-    assert_eq!(exit("gateway start").message, "etcd gateway is not supported yet");
 }
 
 #[test]

@@ -21,6 +21,7 @@ mod migration;
 mod not_ready;
 mod notify;
 mod playground;
+mod proxies;
 mod reclaim;
 mod refusals;
 mod replaced_files;

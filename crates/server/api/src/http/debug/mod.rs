@@ -10,7 +10,7 @@ mod vars;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION};
 use http::request::Parts;
-use http::{Method, Response, StatusCode};
+use http::{Method, Response, StatusCode, Uri};
 use net::page::{error, method_not_allowed, text, with_nosniff};
 use node::Handle;
 use syntax::go;
@@ -49,9 +49,16 @@ pub(super) async fn answer(handle: &Handle, head: &Parts) -> Option<Response<Byt
         "/debug/vars" => Some(vars::answer(handle).await),
         "/debug/requests" if level::is_debug() => Some(text(slow::recent::page())),
         "/debug/events" if level::is_debug() => Some(text(recent::page())),
-        "/debug/pprof" if has_profiles => Some(moved("/debug/pprof/")),
-        _ if has_profiles => Some(profiles(path.strip_prefix("/debug/pprof/")?, head.uri.query()).await),
+        _ if has_profiles => profile_page(head.uri.clone()).await,
         _ => None,
+    }
+}
+
+/// Serves the pages below `/debug/pprof`, which need no member. Returns `None` for another path.
+pub async fn profile_page(uri: Uri) -> Option<Response<Bytes>> {
+    match uri.path() {
+        "/debug/pprof" => Some(moved("/debug/pprof/")),
+        path => Some(profiles(path.strip_prefix("/debug/pprof/")?, uri.query()).await),
     }
 }
 

@@ -1,18 +1,36 @@
 //! gRPC call metrics, labelled as by etcd's middleware: service, method, type and status code. `--metrics=extensive`
 //! adds latency histograms.
 
-use grpc::{Code, Status};
+use crate::metrics::{Histogram, Histograms, REGISTRY, Registry, Unit};
 use prometheus::proto::MetricFamily;
 use prometheus::{DEFAULT_BUCKETS, IntCounter};
 use proto::methods::{METHODS, Method, path};
+use proto::status::CODE_NAMES;
 use std::sync::{Arc, LazyLock, OnceLock};
-use telemetry::metrics::{Histogram, Histograms, REGISTRY, Registry, Unit};
 use tokio::time::Instant;
 
-pub(super) static CALLS: LazyLock<Calls> = LazyLock::new(|| Calls::new(&REGISTRY));
+static CALLS: LazyLock<Calls> = LazyLock::new(|| Calls::new(&REGISTRY));
+
+/// The status codes of calls that a client or its connection ends.
+const CANCELED: u8 = 1;
+const DEADLINE_EXCEEDED: u8 = 4;
+const UNAVAILABLE: u8 = 14;
+
+/// Registers the metrics at startup, with the latency histograms if `is_extensive`.
+pub fn register(is_extensive: bool) {
+    LazyLock::force(&CALLS);
+    if is_extensive {
+        CALLS.enable_latency();
+    }
+}
+
+/// The latency histograms, if they are enabled.
+pub fn latencies() -> Option<MetricFamily> {
+    CALLS.handling.get().map(|handling| handling.family.family())
+}
 
 /// One row of counters per method, indexed like [`METHODS`].
-pub(super) struct Calls {
+struct Calls {
     rows: Vec<Row>,
     /// Latency histograms, indexed the same way. Unset unless enabled.
     handling: OnceLock<Handling>,
@@ -71,8 +89,8 @@ impl Calls {
                 started: started.with_label_values(&labels),
                 received: received.with_label_values(&labels),
                 sent: sent.with_label_values(&labels),
-                handled: Code::ALL
-                    .map(|code| handled.with_label_values(&[code.name(), method.name, method.service, kind(method)])),
+                handled: CODE_NAMES
+                    .map(|code| handled.with_label_values(&[code, method.name, method.service, kind(method)])),
                 failures: stream.map(|stream| stream_failures.with_label_values(&["receive", stream])),
             }
         };
@@ -91,7 +109,7 @@ impl Calls {
     }
 
     /// Enables the latency histograms.
-    pub(super) fn enable_latency(&self) {
+    fn enable_latency(&self) {
         self.handling.get_or_init(|| {
             let family = Histograms::new(
                 "grpc_server_handling_seconds",
@@ -104,11 +122,6 @@ impl Calls {
             let rows = METHODS.iter().map(row).collect();
             Handling { family, rows }
         });
-    }
-
-    /// The latency histograms, if enabled.
-    pub(super) fn handling(&self) -> Option<MetricFamily> {
-        self.handling.get().map(|handling| handling.family.family())
     }
 }
 
@@ -152,21 +165,21 @@ impl CallMetrics {
     }
 
     /// Records an error while receiving from a stream. Cancellations, timeouts and disconnects do not count.
-    pub fn stream_failed(&self, status: &Status) {
+    pub fn stream_failed(&self, code: u8) {
         if let Some(failures) = &self.row.failures
-            && !matches!(status.code(), Code::Canceled | Code::DeadlineExceeded | Code::Unavailable)
+            && !matches!(code, CANCELED | DEADLINE_EXCEEDED | UNAVAILABLE)
         {
             failures.inc();
         }
     }
 
-    /// Records the end of the call. `None` means success.
-    pub fn end(mut self, status: Option<&Status>) {
-        self.count(status.map_or(Code::Ok, Status::code));
+    /// Records the end of the call, with the number of its status code.
+    pub fn end(mut self, code: u8) {
+        self.count(code);
     }
 
-    fn count(&mut self, code: Code) {
-        self.row.handled[code as usize].inc();
+    fn count(&mut self, code: u8) {
+        self.row.handled[usize::from(code)].inc();
         if let Some((row, started)) = self.handling {
             row.observe(started.elapsed());
         }
@@ -180,6 +193,6 @@ impl Drop for CallMetrics {
             return;
         }
         let late = self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        self.count(if late { Code::DeadlineExceeded } else { Code::Canceled });
+        self.count(if late { DEADLINE_EXCEEDED } else { CANCELED });
     }
 }

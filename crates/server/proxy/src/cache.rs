@@ -1,0 +1,126 @@
+//! The cache of serializable ranges.
+//!
+//! A member checks the caller's permission for every hit, with a request that begins after the caller's arrival.
+//! Concurrent callers with the same token and range share that request. Its response has the member's revision, so
+//! an entry stays valid while the cluster does not change. Otherwise it is served for [`STALE_MAX`], or until a write
+//! through this proxy may have changed it.
+
+mod entries;
+mod flights;
+
+use crate::metrics::METRICS;
+use crate::upstream::{Upstream, decode};
+use bytes::Bytes;
+use entries::{Entries, Entry, Keys};
+use flights::Flights;
+use grpc::{Metadata, Status};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest};
+use proto::methods::path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// How long an entry is served although the cluster has a newer revision.
+const STALE_MAX: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(crate) struct Cache {
+    entries: Mutex<Entries>,
+    /// By token, `hasleader` and request.
+    flights: Flights<(Option<Bytes>, bool, Bytes), Read>,
+}
+
+/// The outcome of a read, and whether it came from an entry.
+type Read = Result<(Bytes, bool), Status>;
+
+/// The first field of every response.
+#[derive(prost::Message)]
+struct Headed {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+}
+
+impl Cache {
+    /// Answers any range.
+    pub async fn range(&self, upstream: &Upstream, metadata: &Metadata, message: Bytes) -> Result<Bytes, Status> {
+        let request: RangeRequest = decode(message.clone())?;
+        if !request.serializable {
+            return upstream.unary(path::RANGE, metadata, message).await;
+        }
+        let key = (metadata.token.clone(), metadata.require_leader, message.clone());
+        let (read, is_shared) = self.flights.run(key, self.read(upstream, metadata, request, message)).await;
+        let is_hit = read.as_ref().is_ok_and(|(_, is_cached)| *is_cached || is_shared);
+        if is_hit { &METRICS.cache_hits } else { &METRICS.cache_misses }.inc();
+        read.map(|(response, _)| response)
+    }
+
+    async fn read(&self, upstream: &Upstream, metadata: &Metadata, request: RangeRequest, message: Bytes) -> Read {
+        let found = self.entries().get(&message);
+        if let Some(entry) = found {
+            let revision = upstream.check_read(metadata, request.key.clone(), request.range_end.clone()).await?;
+            // A compaction changes the response for a past revision without creating a new one.
+            let is_current = revision == entry.revision && request.revision <= 0;
+            if is_current || entry.requested_at.elapsed() < STALE_MAX {
+                return Ok((entry.response, true));
+            }
+        }
+        let (writes, requested_at) = (self.entries().writes(), Instant::now());
+        let response = upstream.unary(path::RANGE, metadata, message.clone()).await?;
+        let revision = decode::<Headed>(response.clone())?.header.unwrap_or_default().revision;
+        let entry = Entry { response: response.clone(), revision, requested_at };
+        self.entries().insert(&message, Keys::of(&request.key, &request.range_end), entry, writes);
+        Ok((response, false))
+    }
+
+    /// Returns a guard for a call that may change keys. Dropping it invalidates their entries.
+    pub fn writing(&self, path: &str, message: &Bytes) -> Option<Writing<'_>> {
+        let keys = match path {
+            path::PUT => decode(message.clone()).map(|put: PutRequest| vec![Keys::of(&put.key, &[])]),
+            path::DELETE_RANGE => {
+                decode(message.clone()).map(|delete: DeleteRangeRequest| vec![Keys::of(&delete.key, &delete.range_end)])
+            }
+            path::TXN => decode(message.clone()).map(|txn| keys_of(&txn)),
+            path::COMPACT
+            | path::LEASE_REVOKE
+            | path::LOCK
+            | path::UNLOCK
+            | path::ELECTION_CAMPAIGN
+            | path::ELECTION_PROCLAIM
+            | path::ELECTION_RESIGN => Ok(vec![Keys::All]),
+            _ => return None,
+        };
+        Some(Writing { cache: self, keys: keys.unwrap_or_else(|_| vec![Keys::All]) })
+    }
+
+    fn entries(&self) -> MutexGuard<'_, Entries> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The keys that a txn may write, and those that it compares. A failed comparison suggests that the caller has read an
+/// old value.
+fn keys_of(txn: &TxnRequest) -> Vec<Keys> {
+    let mut keys: Vec<Keys> = txn.compare.iter().map(|compare| Keys::of(&compare.key, &compare.range_end)).collect();
+    for operation in txn.success.iter().chain(&txn.failure) {
+        match &operation.request {
+            Some(Request::RequestPut(put)) => keys.push(Keys::of(&put.key, &[])),
+            Some(Request::RequestDeleteRange(delete)) => keys.push(Keys::of(&delete.key, &delete.range_end)),
+            Some(Request::RequestTxn(nested)) => keys.extend(keys_of(nested)),
+            Some(Request::RequestRange(_)) | None => {}
+        }
+    }
+    keys
+}
+
+/// A write in flight. A call that fails or is cancelled may still have taken effect.
+pub(crate) struct Writing<'a> {
+    cache: &'a Cache,
+    keys: Vec<Keys>,
+}
+
+impl Drop for Writing<'_> {
+    fn drop(&mut self) {
+        let mut entries = self.cache.entries();
+        self.keys.drain(..).for_each(|keys| entries.written(keys));
+    }
+}

@@ -1,0 +1,123 @@
+//! The connections to the members, and the calls on them.
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use client::relay::Call;
+use client::{Client, Error};
+use grpc::{Code, Metadata, Status};
+use prost::Message;
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{MemberListRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse};
+use proto::methods::path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The timeout of the proxy's own calls.
+pub(crate) const OWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The error of a call that requires a leader while there is none.
+pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
+
+/// The calls that may be sent to another member after `Unavailable`.
+const REPEATABLE: [&str; 8] = [
+    path::RANGE,
+    path::LEASE_TIME_TO_LIVE,
+    path::LEASE_LEASES,
+    path::MEMBER_LIST,
+    path::STATUS,
+    path::HASH_KV,
+    path::AUTHENTICATE,
+    path::ELECTION_LEADER,
+];
+
+pub(crate) struct Upstream(ArcSwap<Client>);
+
+impl Upstream {
+    pub fn new(client: Client) -> Upstream {
+        Upstream(ArcSwap::from_pointee(client))
+    }
+
+    /// The client of the current endpoints.
+    pub fn client(&self) -> Arc<Client> {
+        self.0.load_full()
+    }
+
+    /// The same, for calls without a caller.
+    pub fn own_client(&self) -> Client {
+        Client::clone(&self.0.load()).with_timeout(Some(OWN_TIMEOUT))
+    }
+
+    /// Relays a unary call.
+    pub async fn unary(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Bytes, Status> {
+        self.client().relay(&call(path, metadata), message).await.map_err(status)
+    }
+
+    /// Asks a member whether the caller may read a range. Returns the member's revision.
+    ///
+    /// The range is in the branch of a txn that is never executed, so the member reads no key.
+    pub async fn check_read(&self, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<i64, Status> {
+        let range = RangeRequest { key, range_end, serializable: true, ..RangeRequest::default() };
+        let failure = vec![RequestOp { request: Some(Request::RequestRange(range)) }];
+        let call = Call { is_repeatable: true, ..call(path::TXN, metadata) };
+        let response = self.client().relay(&call, encode(&TxnRequest { failure, ..TxnRequest::default() })).await;
+        Ok(decode::<TxnResponse>(response.map_err(status)?)?.header.unwrap_or_default().revision)
+    }
+
+    /// Replaces the endpoints by the client URLs of the voters, at each interval. Never returns.
+    pub async fn follow_members(&self, interval: Option<Duration>) {
+        let Some(interval) = interval else { return std::future::pending().await };
+        loop {
+            tokio::time::sleep(interval).await;
+            if let Err(error) = self.sync().await {
+                tracing::info!(%error, "Auto sync endpoints failed.");
+            }
+        }
+    }
+
+    async fn sync(&self) -> Result<(), Error> {
+        let members = self.own_client().member_list(MemberListRequest { linearizable: true }).await?.members;
+        let voters = members.into_iter().filter(|member| !member.name.is_empty() && !member.is_learner);
+        let mut endpoints: Vec<String> = voters.flat_map(|member| member.client_urls).collect();
+        endpoints.sort();
+        if endpoints != self.client().endpoints() {
+            self.0.store(Arc::new(self.client().to(&endpoints)?));
+            tracing::info!(?endpoints, "set etcd endpoints by autoSync");
+        }
+        Ok(())
+    }
+}
+
+/// The call that relays one with this metadata.
+pub(crate) fn call(path: &'static str, metadata: &Metadata) -> Call {
+    let fields = [
+        ("token", metadata.token.clone()),
+        ("hasleader", metadata.require_leader.then(|| Bytes::from_static(b"true"))),
+        ("client-api-version", metadata.client_api_version.clone()),
+    ];
+    let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+    Call { path, metadata: fields, deadline: metadata.deadline, is_repeatable: REPEATABLE.contains(&path) }
+}
+
+/// The status that the caller receives for a failed call.
+pub(crate) fn status(error: Error) -> Status {
+    match error {
+        Error::Status(status) if status.code != client::Code::Ok => {
+            Status::new(Code::from_number(status.code as u8), status.message)
+        }
+        Error::Deadline { .. } => Status::deadline_exceeded(),
+        other => Status::new(Code::Unavailable, other.to_string()),
+    }
+}
+
+/// Whether a stream that ended with this status may succeed at another member, or later.
+pub(crate) fn is_transient(status: &Status) -> bool {
+    matches!(status.code(), Code::Unavailable | Code::Canceled)
+}
+
+pub(crate) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
+    M::decode(message)
+        .map_err(|error| Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}")))
+}
+
+pub(crate) fn encode(message: &impl Message) -> Bytes {
+    message.encode_to_vec().into()
+}

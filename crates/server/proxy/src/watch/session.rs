@@ -1,0 +1,211 @@
+//! Runs a table: keeps its stream to a member open, and passes on requests and responses.
+//!
+//! The session never waits for a client, so it reads every response at once.
+
+use super::queue::Queue;
+use super::table::{StaleToken, StreamId, Table};
+use crate::namespace::Namespace;
+use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient, status};
+use bytes::Bytes;
+use client::relay::{Requests, Responses};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use grpc::{Code, Metadata, Status};
+use proto::etcdserverpb::{WatchRequest, WatchResponse};
+use proto::methods::path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+
+/// The interval of [`Table::tick`].
+const TICK: Duration = Duration::from_millis(100);
+/// The pause after a failure grows by this much, up to a limit.
+const PAUSE_STEP: Duration = Duration::from_millis(25);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// How long other members are tried before a lasting error, or the lack of a leader, ends the clients' streams.
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The responses that are read before the queues are flushed, if they have arrived.
+const RESPONSES_PER_FLUSH_MAX: usize = 16;
+
+pub(super) enum Command {
+    Open(StreamId, Queue),
+    /// A request, and the token with which it was made.
+    Request(StreamId, Box<WatchRequest>, Option<Bytes>),
+    Resume(StreamId),
+    Close(StreamId),
+}
+
+/// The stream to a member.
+enum Link {
+    Closed,
+    Opening(BoxFuture<'static, client::Result<(Option<Requests>, Responses)>>),
+    Open(Requests, Box<Responses>),
+}
+
+enum Event {
+    Writable,
+    Response(Bytes),
+    Failed(Status),
+}
+
+impl Link {
+    /// Cancel safe.
+    async fn next(&mut self, has_requests: bool) -> Event {
+        if let Link::Opening(opening) = self {
+            match opening.await {
+                Ok((requests, responses)) => {
+                    *self = Link::Open(requests.expect("the stream has more requests"), Box::new(responses));
+                }
+                Err(error) => return Event::Failed(status(error)),
+            }
+        }
+        let Link::Open(requests, responses) = self else { return std::future::pending().await };
+        tokio::select! {
+            biased;
+            () = requests.ready(), if has_requests => Event::Writable,
+            response = responses.next() => match response {
+                Ok(Some(response)) => Event::Response(response),
+                Ok(None) => Event::Failed(Status::new(Code::Unavailable, "the member has ended the stream")),
+                Err(error) => Event::Failed(status(error)),
+            },
+        }
+    }
+}
+
+pub(super) struct Session {
+    upstream: Arc<Upstream>,
+    namespace: Namespace,
+    /// With the token of the latest request.
+    metadata: Metadata,
+    table: Table,
+    link: Link,
+    /// The token with which the link was opened.
+    link_token: Option<Bytes>,
+    /// Since when the link has had no response, its failures in that time, and the last of them.
+    silent_since: Option<Instant>,
+    failures: u32,
+    failure: Option<Status>,
+}
+
+impl Session {
+    pub fn new(upstream: Arc<Upstream>, namespace: Namespace, first: &Metadata) -> Session {
+        let client_api_version = first.client_api_version.clone().filter(|version| version.is_ascii());
+        let metadata = Metadata { require_leader: first.require_leader, client_api_version, ..Metadata::default() };
+        Session {
+            upstream,
+            namespace,
+            metadata,
+            table: Table::default(),
+            link: Link::Closed,
+            link_token: None,
+            silent_since: None,
+            failures: 0,
+            failure: None,
+        }
+    }
+
+    /// Runs until the last stream has closed.
+    pub async fn run(mut self, mut commands: UnboundedReceiver<Command>) {
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            self.connect();
+            tokio::select! {
+                command = commands.recv() => match command {
+                    Some(command) => self.on_command(command),
+                    None => return,
+                },
+                event = self.link.next(self.table.has_requests()) => {
+                    self.on_event(event);
+                    for _ in 1..RESPONSES_PER_FLUSH_MAX {
+                        let Some(event) = self.link.next(self.table.has_requests()).now_or_never() else { break };
+                        self.on_event(event);
+                    }
+                }
+                _ = ticks.tick() => self.on_tick(),
+            }
+            self.table.flush();
+            // A response that has arrived is read without a wait. The streams on this thread must run too.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Begins to open the link if it is needed. A member sends its headers only with a response, so the first request
+    /// is part of the attempt.
+    fn connect(&mut self) {
+        if !matches!(self.link, Link::Closed) {
+            return;
+        }
+        let Some(first) = self.table.restart() else {
+            (self.silent_since, self.failures, self.failure) = (None, 0, None);
+            return;
+        };
+        let (upstream, call) = (self.upstream.clone(), call(path::WATCH, &self.metadata));
+        let pause = (PAUSE_STEP * self.failures.saturating_sub(1)).min(PAUSE_MAX);
+        self.link = Link::Opening(Box::pin(async move {
+            if !pause.is_zero() {
+                sleep(pause).await;
+            }
+            upstream.client().relay_stream(&call, encode(&first), true).await
+        }));
+        self.link_token = self.metadata.token.clone();
+        self.silent_since.get_or_insert_with(Instant::now);
+    }
+
+    fn on_command(&mut self, command: Command) {
+        match command {
+            Command::Open(stream, queue) => self.table.open(stream, queue),
+            Command::Request(stream, request, token) => {
+                // Only the token of a new watch has been checked.
+                if self.table.request(stream, *request) {
+                    self.metadata.token = token;
+                }
+            }
+            Command::Resume(stream) => self.table.resume(stream),
+            Command::Close(stream) => self.table.close(stream),
+        }
+    }
+
+    fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Writable => {
+                if let (Link::Open(requests, _), Some(request)) = (&mut self.link, self.table.next_request()) {
+                    requests.send(encode(&request));
+                }
+            }
+            Event::Response(response) => match decode(response) {
+                Ok(response) => self.on_response(response),
+                Err(status) => self.on_event(Event::Failed(status)),
+            },
+            Event::Failed(status) => {
+                tracing::debug!(error = %status, "the watch stream to a member has ended");
+                (self.link, self.failure) = (Link::Closed, Some(status));
+                self.failures = self.failures.saturating_add(1);
+            }
+        }
+    }
+
+    fn on_response(&mut self, mut response: WatchResponse) {
+        (self.silent_since, self.failures, self.failure) = (None, 0, None);
+        let kvs = response.events.iter_mut().flat_map(|event| event.kv.iter_mut().chain(&mut event.prev_kv));
+        self.namespace.strip(kvs);
+        if let Err(StaleToken) = self.table.receive(response, self.link_token != self.metadata.token) {
+            self.link = Link::Closed;
+        }
+    }
+
+    fn on_tick(&mut self) {
+        self.table.tick();
+        if self.silent_since.is_none_or(|since| since.elapsed() < FAILURE_TIMEOUT) {
+            return;
+        }
+        let status = match self.failure.take() {
+            Some(status) if !is_transient(&status) && status.code() != Code::Internal => status,
+            _ if self.metadata.require_leader => Status::new(Code::Unavailable, NO_LEADER),
+            _ => return,
+        };
+        self.table.end_all(&status);
+        self.link = Link::Closed;
+    }
+}

@@ -1,0 +1,117 @@
+//! Neither the cache nor a shared watch gives a caller what a member would refuse.
+
+use super::*;
+use proto::authpb::Permission;
+use proto::etcdserverpb::{self as pb, RangeResponse};
+use tonic::Code;
+
+async fn call<M: prost::Message + 'static, R: prost::Message + Default + 'static>(
+    to: &Member,
+    token: &str,
+    path: &'static str,
+    message: M,
+) -> Result<R, Status> {
+    let mut request = tonic::Request::new(message);
+    if !token.is_empty() {
+        request.metadata_mut().insert("token", token.parse().expect("ASCII"));
+    }
+    grpc::request(&grpc::channel(to), path, request).await
+}
+
+async fn manage(to: &Member, token: &str, path: &'static str, message: impl prost::Message + 'static) {
+    call::<_, ()>(to, token, path, message).await.expect(path);
+}
+
+async fn log_in(to: &Member, name: &str) -> String {
+    let request = pb::AuthenticateRequest { name: name.into(), password: "p".into() };
+    call::<_, pb::AuthenticateResponse>(to, "", path::AUTHENTICATE, request).await.expect("a login").token
+}
+
+/// All changes of permissions bypass the proxy.
+async fn check(program: PathBuf) {
+    let mut cluster = Cluster::plan_of("proxy-permissions", vec![program.clone()], &["--bcrypt-cost=4"]);
+    cluster.start_all();
+    cluster.leader().await;
+    let (proxy, member) = (grpc_proxy(&cluster, &[]).await, &cluster.members[0]);
+    for name in ["root", "reader", "other"] {
+        manage(
+            member,
+            "",
+            path::USER_ADD,
+            pb::AuthUserAddRequest { name: name.into(), password: "p".into(), ..Default::default() },
+        )
+        .await;
+        manage(member, "", path::ROLE_ADD, pb::AuthRoleAddRequest { name: name.into() }).await;
+        manage(
+            member,
+            "",
+            path::USER_GRANT_ROLE,
+            pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() },
+        )
+        .await;
+    }
+    let perm = Some(Permission { key: "k".into(), ..Permission::default() });
+    manage(member, "", path::ROLE_GRANT_PERMISSION, pb::AuthRoleGrantPermissionRequest { name: "reader".into(), perm })
+        .await;
+    put(&cluster.client(), "k", "secret").await;
+    let read = async |token: &str| {
+        let response = call::<_, RangeResponse>(&proxy, token, path::RANGE, serializable("k")).await;
+        response.map(|response| response.kvs.len()).map_err(|status| status.code())
+    };
+    assert_eq!(read("").await, Ok(1));
+
+    manage(member, "", path::AUTH_ENABLE, pb::AuthEnableRequest {}).await;
+    let (root, other) = (log_in(member, "root").await, log_in(&proxy, "other").await);
+    let (first, second) = (log_in(&proxy, "reader").await, log_in(&proxy, "reader").await);
+    assert_eq!(read("").await, Err(Code::InvalidArgument));
+    assert_eq!(read(&first).await, Ok(1));
+    assert_eq!(read(&other).await, Err(Code::PermissionDenied));
+    assert_eq!(metric(&proxy, "/proxy/metrics", "etcd_grpc_proxy_cache_hits_total").await, 1);
+    assert_eq!(http1::get(proxy.client_port, "/health").await.status, 200);
+
+    // Two logins of one user share a watch.
+    let (mut one, _) = watch(&proxy, &[("token", &first)], create("k")).await;
+    let (mut two, _) = watch(&proxy, &[("token", &second)], create("k")).await;
+    assert_eq!(metric(&proxy, "/proxy/metrics", "etcd_grpc_proxy_watchers_coalescing_total").await, 1);
+    let refusal = async |metadata: &[(&'static str, &str)]| watch(&proxy, metadata, create("k")).await.1.cancel_reason;
+    assert!(refusal(&[("token", &other)]).await.ends_with("permission denied"));
+    assert!(refusal(&[]).await.starts_with("rpc error: "));
+
+    // A new password ends the old tokens. Their watches continue, as at a member.
+    let change =
+        pb::AuthUserChangePasswordRequest { name: "reader".into(), password: "p".into(), ..Default::default() };
+    manage(member, &root, path::USER_CHANGE_PASSWORD, change).await;
+    let third = log_in(&proxy, "reader").await;
+    let (mut three, created) = watch(&proxy, &[("token", &third)], create("k")).await;
+    assert!(!created.canceled, "{created:?}");
+    assert!(refusal(&[("token", &first)]).await.ends_with("invalid auth token"));
+    assert_eq!(read(&first).await, Err(Code::Unauthenticated));
+    manage(member, &root, path::PUT, PutRequest { key: "k".into(), ..PutRequest::default() }).await;
+    for stream in [&mut one, &mut two, &mut three] {
+        assert_eq!(revisions_until(stream, 3).await, [3]);
+    }
+
+    assert_eq!(read(&third).await, Ok(1));
+    let revoke = pb::AuthUserRevokeRoleRequest { name: "reader".into(), role: "reader".into() };
+    manage(member, &root, path::USER_REVOKE_ROLE, revoke).await;
+    assert_eq!(read(&third).await, Err(Code::PermissionDenied));
+    assert!(refusal(&[("token", &third)]).await.ends_with("permission denied"));
+    // A member of etcd checks a watch only when it is created.
+    if program == testkit::our_program() {
+        for stream in [&mut one, &mut two, &mut three] {
+            assert!(stream.next().await.cancel_reason.ends_with("permission denied"));
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_caller_is_checked_by_a_member() {
+    check(testkit::our_program()).await;
+}
+
+mod with_etcd {
+    #[tokio::test]
+    async fn every_caller_is_checked_by_a_member_of_etcd() {
+        super::check(testkit::etcd_3_7("etcd")).await;
+    }
+}
