@@ -67,6 +67,10 @@ impl Connection {
 }
 
 impl Service for Connection {
+    fn reads_trace_context(&self) -> bool {
+        true
+    }
+
     fn find(&self, path: &str) -> Result<Method, Status> {
         // Inspect would show keys outside the namespace.
         let is_hidden = !self.proxy.namespace.is_empty() && path.starts_with("/quoratepb.");

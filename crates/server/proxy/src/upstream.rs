@@ -88,10 +88,13 @@ impl Upstream {
 
 /// The call that relays one with this metadata.
 pub(crate) fn call(path: &'static str, metadata: &Metadata) -> Call {
+    let trace = metadata.trace_context.as_deref();
     let fields = [
         ("token", metadata.token.clone()),
         ("hasleader", metadata.require_leader.then(|| Bytes::from_static(b"true"))),
         ("client-api-version", metadata.client_api_version.clone()),
+        ("traceparent", trace.map(|trace| trace.traceparent.clone().into())),
+        ("tracestate", trace.filter(|trace| !trace.tracestate.is_empty()).map(|trace| trace.tracestate.clone().into())),
     ];
     let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
     Call { path, metadata: fields, deadline: metadata.deadline, is_repeatable: REPEATABLE.contains(&path) }

@@ -39,7 +39,10 @@ const LAYERS: [(&str, &str); 40] = [
     ("client", "os proto tls"),
     ("proxy", "client grpc net telemetry os tls proto"),
     ("etcdctl", "inspect client offline v2keys syntax proto tls srv"),
-    ("etcd", "api v2 config node peer traces net telemetry etcdctl offline os syntax tls member store disk proto client srv proxy grpc"),
+    (
+        "etcd",
+        "api v2 config node peer traces net telemetry etcdctl offline os syntax tls member store disk proto client srv proxy grpc",
+    ),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
     ("e2e", ""),

@@ -396,7 +396,9 @@ impl Table {
             let cursor = subscriber.cursor.max(next);
             self.feeds.subscribe(target, (stream, watch_id), Subscriber { cursor, ..subscriber });
             let watcher = self.streams.get_mut(&stream).and_then(|stream| stream.watchers.get_mut(&watch_id));
-            watcher.expect("a subscriber is a watcher").place = Place::Feed(target);
+            // The watchers of a feed share one copy of its keys.
+            let range = self.feeds.get(target).range.clone();
+            *watcher.expect("a subscriber is a watcher") = Watcher { range, place: Place::Feed(target) };
         }
     }
 
