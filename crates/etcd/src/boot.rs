@@ -4,6 +4,7 @@
 //! the data.
 
 mod data_dir;
+mod discovery;
 mod errors;
 mod identity;
 mod ignored;
@@ -16,8 +17,9 @@ pub mod v2_keys;
 mod wal_dir;
 mod writable;
 
+pub use discovery::{Discovered, discover};
 pub use errors::lost_data_message;
-pub use identity::{Plan, plan};
+pub use identity::{Plan, pending_discovery, plan};
 pub use refusals::check_directory;
 
 use config::Config;

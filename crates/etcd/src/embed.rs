@@ -35,7 +35,7 @@ impl Embedded {
     pub fn start(config: &Config) -> Result<Embedded, String> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
-        let plan = runtime.block_on(boot::plan(config, &Dialer::default()))?;
+        let plan = runtime.block_on(boot::plan(config, &Dialer::default(), None))?;
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
         let listener = listener.map_err(|error| format!("cannot listen on loopback: {error}"))?;
         let address = listener.local_addr().map_err(|error| format!("cannot read the listener's address: {error}"))?;

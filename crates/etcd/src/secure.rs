@@ -30,11 +30,11 @@ pub struct TlsContext {
 
 impl TlsContext {
     /// Reads the certificate files for the URLs that use TLS. Generates certificates for `--auto-tls` and
-    /// `--peer-auto-tls`.
+    /// `--peer-auto-tls`. With `peer_name`, the certificates of peers must have that name in place of their hosts.
     ///
     /// # Errors
     /// One line that names the flag, the file and the cause.
-    pub fn open(config: &Config) -> Result<TlsContext, String> {
+    pub fn open(config: &Config, peer_name: Option<String>) -> Result<TlsContext, String> {
         let security = &config.security;
         let client_urls = || config.listen_client_urls.iter().chain(&config.listen_client_http_urls);
         let clients = client_urls().find(|url| url.is_secure());
@@ -75,7 +75,8 @@ impl TlsContext {
         let (clients, metrics, peers) = (clients.transpose()?, metrics.transpose()?, peers.transpose()?);
         let is_configured = peer_pair.is_some() || security.peers.authorities.is_some();
         let owned = security.clone();
-        let dialer = Dialer::new(move || client(&owned, peer_pair.clone())).from(config.local_address);
+        let dialer =
+            Dialer::new(move || client(&owned, peer_pair.clone(), peer_name.clone())).from(config.local_address);
         if is_configured {
             dialer.prepare()?;
         }
@@ -166,7 +167,7 @@ fn flag_of(side: &Side, reason: &str) -> String {
     named.map_or_else(|| format!("--{prefix}cert-file and others"), |(_, flag)| format!("--{flag}"))
 }
 
-fn client(security: &Security, listener_pair: Option<Pair>) -> Result<Client, String> {
+fn client(security: &Security, listener_pair: Option<Pair>, server_name: Option<String>) -> Result<Client, String> {
     let side = &security.peers;
     let names = [format!("{}client-cert-file", side.prefix), format!("{}client-key-file", side.prefix)];
     let own = pair(&names, side.client_certificate.as_deref(), side.client_key.as_deref())?;
@@ -174,7 +175,7 @@ fn client(security: &Security, listener_pair: Option<Pair>) -> Result<Client, St
         pair: own.or(listener_pair),
         // Generated certificates are self-signed, so peers cannot verify them.
         servers: (!side.generates()).then(|| servers(side)).transpose()?,
-        server_name: None,
+        server_name,
         protocol: protocol(security)?,
         alpn_protocols: Vec::new(),
     };

@@ -1,13 +1,13 @@
 //! The lifecycle of a server process: boot, run, publish, serve, stop.
 
-use crate::boot::{self, Booted};
+use crate::boot::{self, Booted, Discovered};
 use crate::secure::{TlsContext, expiry};
 use crate::seed::seed;
 use crate::signals::Signals;
 use crate::{limits, notify, options};
 use api::Protocols;
 use bind::Bound;
-use config::Config;
+use config::{Config, Discovery, InitialCluster};
 use disk::OsDisk;
 use net::{Edge, TlsAcceptor, descriptors};
 use node::{Handle, Running, exit_by_signal, tasks};
@@ -98,8 +98,8 @@ async fn run_member(
     let mut signals = Signals::listen()?;
     // Check the data directory first, because certificates may be generated in it.
     boot::check_directory(config)?;
-    let secure = TlsContext::open(config)?;
-    let plan = boot::plan(config, &secure.dialer).await?;
+    let (secure, discovered) = discover(config).await?;
+    let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
     // Bind before opening the data, so that a port conflict leaves no files behind.
     let mut files = bind::Files::default();
     lifecycle_log::peer_tls(config);
@@ -127,7 +127,7 @@ async fn run_member(
         tracing::warn!("the index file was damaged or outdated; all segments were read instead, and no data is lost");
     }
     signals.enable_graceful_shutdown();
-    lifecycle_log::starting(config, commit, &settings, is_initialized);
+    lifecycle_log::starting(config, commit, &settings, is_initialized, discovered.as_ref());
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);
     let running =
         node::start(disk.clone(), opened, options::run_options(config, settings, secure.dialer.clone()), runtime);
@@ -209,6 +209,22 @@ async fn run_member(
     drop(files);
     drop(lock);
     failure.map_or(Ok(ended), Err)
+}
+
+/// Opens the TLS files, and finds the initial members if the member needs discovery.
+async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>), String> {
+    let Some(discovery) = boot::pending_discovery(config)? else { return Ok((TlsContext::open(config, None)?, None)) };
+    let mut opened = None;
+    // A registration takes a place in the cluster, so the peer ports and certificates are checked before it.
+    if matches!(discovery, Discovery::Service(_)) {
+        bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
+        // Generated certificates would stay in the data directory if discovery fails.
+        if !config.security.clients.generates() && !config.security.peers.generates() {
+            opened = Some(TlsContext::open(config, None)?);
+        }
+    }
+    let Discovered { cluster, server_name } = boot::discover(config, discovery).await?;
+    Ok((opened.map_or_else(|| TlsContext::open(config, server_name), Ok)?, Some(cluster)))
 }
 
 /// Resolves with an error message if this member started without data and a peer reports that it has run before.

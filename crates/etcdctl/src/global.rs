@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use client::{Client, Config, Credentials};
 
+use crate::discovery::DiscoveryFlags;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind, trimmed};
 use crate::print::{Format, Style};
@@ -125,13 +126,13 @@ pub struct Session {
 impl Session {
     /// Creates a session from the flags and the environment. The only request is the login, if a user is given.
     pub async fn open(matches: &ArgMatches) -> Result<Self> {
-        let session = Self::without_login(matches, &[])?;
+        let session = Self::without_login(matches, &[]).await?;
         session.log_in(&session.client).await?;
         Ok(session)
     }
 
     /// Creates a session without any request. `shared` are the flags that the command inherits from its group.
-    pub fn without_login(matches: &ArgMatches, shared: &[Flag]) -> Result<Self> {
+    pub async fn without_login(matches: &ArgMatches, shared: &[Flag]) -> Result<Self> {
         let environment = environment(matches, shared)?;
         let values = Values { matches, environment: &environment };
         if values.is_on(&DEBUG)? {
@@ -151,11 +152,13 @@ impl Session {
             insecure_transport: values.is_on(&INSECURE_TRANSPORT)?,
             skip_verification: values.is_on(&INSECURE_SKIP_TLS_VERIFY)?,
         };
-        if !values.text(&DISCOVERY_SRV).is_empty() {
-            let text = "DNS discovery is not supported yet";
-            return Err(Failure::new(Exit::BadFeature, text));
-        }
-        let mut config = Config::to(values.texts(&ENDPOINTS)?);
+        let discovery = DiscoveryFlags {
+            domain: values.text(&DISCOVERY_SRV),
+            name: values.text(&DISCOVERY_SRV_NAME),
+            is_insecure: values.is_on(&INSECURE_DISCOVERY)?,
+        };
+        let discovered = discovery.endpoints().await?;
+        let mut config = Config::to(if discovered.is_empty() { values.texts(&ENDPOINTS)? } else { discovered });
         let dial_timeout = Some(values.duration(&DIAL_TIMEOUT)?).filter(|timeout| !timeout.is_zero());
         config.connect_timeout = dial_timeout.unwrap_or(UNLIMITED_DIAL);
         config.keep_alive_time = values.duration(&KEEPALIVE_TIME)?;
@@ -174,7 +177,7 @@ impl Session {
         let style =
             Style { format: Format::parse(&values.text(&WRITE_OUT))?, hex: values.is_on(&HEX)?, value_only: false };
         let command_timeout = values.duration(&COMMAND_TIMEOUT)?;
-        config.tls = secure.tls()?;
+        config.tls = discovery.secure(secure.tls()?);
         let bad_connection = |error| match error {
             client::Error::Tls(text) => Failure::arguments(text),
             error => Failure::from(error).exiting(Exit::BadConnection),

@@ -14,6 +14,7 @@
 mod cli;
 mod cmd;
 pub mod commands;
+mod discovery;
 mod dispatch;
 mod fail;
 mod flag;

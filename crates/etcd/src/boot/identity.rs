@@ -6,12 +6,15 @@ use super::errors::{unreadable, with_cluster_hint};
 use super::learners::refuse_many_learners;
 use super::old_etcd::refuse_old_etcd;
 use super::refusals::{PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost};
+use super::tuning::store_settings;
 use super::{data_dir, import, wal_dir};
-use config::{ClusterState, Config, InitialCluster};
+use config::{ClusterState, Config, Discovery, InitialCluster};
+use disk::Overlay;
 use futures_util::future::{join_all, try_join, try_join_all};
 use member::boot::Start;
 use member::log::Identity;
 use net::Dialer;
+use node::first_start;
 use prost::Message;
 use proto::raftpb;
 use std::collections::BTreeMap;
@@ -29,14 +32,36 @@ pub struct Plan {
     pub(super) join_members: Vec<Member>,
 }
 
+/// The discovery that must precede [`plan`], if any. A member with data needs neither DNS nor the discovery service.
+///
+/// # Errors
+/// If the data directory cannot be read.
+pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, String> {
+    let Some(discovery) = &config.discovery else { return Ok(None) };
+    let Some(identity) = stored_identity(config)? else { return Ok(Some(discovery)) };
+    // See `restart_mode`.
+    if config.initial_cluster_state == ClusterState::New && first_start::is_marked(&config.data_dir) {
+        let _lock = data_dir::lock(config)?;
+        let roster = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
+        if roster.is_ok_and(|roster| roster.members().len() == 0) {
+            return Ok(Some(discovery));
+        }
+    }
+    if matches!(discovery, Discovery::Service(_)) {
+        tracing::warn!("discovery token is ignored since cluster already initialized; valid logs are found");
+    }
+    Ok(None)
+}
+
 /// Determines the member's identity from its data directory, its flags and its peers. Writes nothing.
+/// `discovered` takes the place of `--initial-cluster`.
 ///
 /// Call this before binding the ports. A peer that starts at the same time and queries this member then gets
 /// "connection refused", instead of waiting on a port that is not served yet.
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
+pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, String> {
     check_directory(config)?;
     match stored_identity(config)? {
         Some(identity) if config.force_new_cluster => {
@@ -47,11 +72,12 @@ pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
         }
         Some(identity) => {
             refuse_exchanged(config, dialer, identity).await?;
-            Ok(Plan { identity, start: restart_mode(config, identity), is_initialized: true, join_members: Vec::new() })
+            let start = restart_mode(config, identity, discovered);
+            Ok(Plan { identity, start, is_initialized: true, join_members: Vec::new() })
         }
         None => match config.initial_cluster_state {
-            ClusterState::New => plan_new(config, dialer).await,
-            ClusterState::Existing => plan_join(config, dialer).await,
+            ClusterState::New => plan_new(config, dialer, discovered).await,
+            ClusterState::Existing => plan_join(config, dialer, discovered).await,
         },
     }
 }
@@ -60,12 +86,12 @@ pub async fn plan(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
 ///
 /// A first start may have crashed after creating the log but before writing its first entries. If the flags still
 /// describe that new cluster, it is bootstrapped now. This has no effect on a log with entries.
-fn restart_mode(config: &Config, identity: Identity) -> Start {
-    let Ok(cluster) = config.join_cluster() else { return Start::Join };
+fn restart_mode(config: &Config, identity: Identity, discovered: Option<InitialCluster>) -> Start {
+    let Ok(cluster) = discovered.map_or_else(|| config.join_cluster(), Ok) else { return Start::Join };
     let (cluster_id, members) = members_of(&cluster, &config.initial_cluster_token);
     let is_same = cluster_id == identity.cluster_id && members.contains_key(&identity.member_id);
     if is_same && config.initial_cluster_state == ClusterState::New {
-        Start::New(members.values().map(bootstrap_change).collect())
+        Start::New(members.values().map(|member| bootstrap_change(config, member)).collect())
     } else {
         Start::Join
     }
@@ -99,8 +125,9 @@ fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Memb
     (roster::identity::cluster_id(&ids), members)
 }
 
-async fn plan_new(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
-    let cluster = config.new_cluster(&resolve).map_err(|reason| with_cluster_hint(config, reason))?;
+async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, String> {
+    let cluster = discovered.map_or_else(|| config.new_cluster(&resolve), Ok);
+    let cluster = cluster.map_err(|reason| with_cluster_hint(config, reason))?;
     if let Some(record) = cluster.warning() {
         telemetry::logging::emit(&record);
     }
@@ -114,23 +141,32 @@ async fn plan_new(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     let versions = refuse_old_etcd(dialer, others.clone().flat_map(|member| &member.peer_urls).collect());
     try_join(versions, try_join_all(others.map(|member| refuse_bootstrapped(config, dialer, member, identity))))
         .await?;
-    let changes = members.values().map(bootstrap_change).collect();
+    let changes = members.values().map(|member| bootstrap_change(config, member)).collect();
     Ok(Plan { identity, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
 }
 
 /// The entry that adds an initial member, encoded as in etcd.
-fn bootstrap_change(member: &Member) -> bytes::Bytes {
+///
+/// With SRV records each member knows only its own name. All must write the same entries, or their hash chains would
+/// differ. The names therefore stay empty until the members publish them.
+fn bootstrap_change(config: &Config, member: &Member) -> bytes::Bytes {
+    let name = if uses_srv(config) { String::new() } else { member.name.clone() };
     let change = raftpb::ConfChange {
         r#type: raftpb::ConfChangeType::ConfChangeAddNode.into(),
         node_id: member.id,
-        context: roster::member_to_json(member).into(),
+        context: roster::member_to_json(&Member { name, ..member.clone() }).into(),
         ..raftpb::ConfChange::default()
     };
     change.encode_to_vec().into()
 }
 
-async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
-    let cluster = config.join_cluster().map_err(|reason| with_cluster_hint(config, reason))?;
+fn uses_srv(config: &Config) -> bool {
+    matches!(config.discovery, Some(Discovery::Srv { .. }))
+}
+
+async fn plan_join(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, String> {
+    let cluster = discovered.map_or_else(|| config.join_cluster(), Ok);
+    let cluster = cluster.map_err(|reason| with_cluster_hint(config, reason))?;
     let others: Vec<String> = cluster
         .members
         .iter()
@@ -161,9 +197,15 @@ async fn plan_join(config: &Config, dialer: &Dialer) -> Result<Plan, String> {
     }
     Err(format!(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs \
-         (--initial-cluster, --initial-cluster-state existing): {}",
+         ({}, --initial-cluster-state existing): {}",
+        source_flag(config),
         if reasons.is_empty() { "no other member is named".to_owned() } else { reasons.join("; ") }
     ))
+}
+
+/// The flag from which a joining member knows the others.
+fn source_flag(config: &Config) -> &'static str {
+    if uses_srv(config) { "--discovery-srv" } else { "--initial-cluster" }
 }
 
 fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) -> Result<Plan, String> {
@@ -172,7 +214,8 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
     wanted.sort();
     if cluster.members.len() != remote.members.len() {
         return Err(format!(
-            "error validating peerURLs: member count is unequal: --initial-cluster names {}, the cluster has {}",
+            "error validating peerURLs: member count is unequal: {} names {}, the cluster has {}",
+            source_flag(config),
             cluster.members.len(),
             remote.members.len()
         ));
@@ -180,13 +223,15 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
     let me = remote.members.iter().find(|member| {
         let mut urls = member.peer_urls.clone();
         urls.sort();
-        urls == wanted
+        // A record has a host name, but the member may have been added with its address.
+        urls == wanted || (uses_srv(config) && config.is_advertised(&urls, &resolve))
     });
     let me = me.ok_or_else(|| {
         format!(
-            "error validating peerURLs: the cluster has no member with the peer URLs {} of --initial-cluster; \
+            "error validating peerURLs: the cluster has no member with the peer URLs {} of {}; \
              add it first (etcdctl member add)",
-            wanted.join(",")
+            wanted.join(","),
+            source_flag(config)
         )
     })?;
     refuse_many_learners(config, remote.members.iter())?;

@@ -39,7 +39,7 @@ pub fn records(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'
         records.push(record(Level::Warn, config, "initial-advertise-peer-urls", &urls).with("reason", reason));
     }
     // Membership changes routinely outdate this flag, so this is not a warning.
-    if is_given("initial-cluster") && !is_same(&config.initial_cluster, members) {
+    if is_given("initial-cluster") && config.discovery.is_none() && !is_same(&config.initial_cluster, members) {
         let present: Vec<String> = members.iter().flat_map(|member| pairs(member)).collect();
         let record = record(Level::Info, config, "initial-cluster", &config.initial_cluster);
         records.push(record.with("reason", "the cluster has different members").with("members", present.join(",")));

@@ -2,14 +2,20 @@
 
 use super::bind::Bound;
 use api::Protocols;
-use config::{Config, Side};
+use config::{Config, InitialCluster, Side};
 use node::{Handle, Settings};
 use std::path::PathBuf;
 use syntax::{Url, url, version};
 use telemetry::logging;
 
 /// Logs the member's configuration and identity.
-pub(super) fn starting(config: &Config, commit: &str, settings: &Settings, is_initialized: bool) {
+pub(super) fn starting(
+    config: &Config,
+    commit: &str,
+    settings: &Settings,
+    is_initialized: bool,
+    discovered: Option<&InitialCluster>,
+) {
     let data_dir = config.data_dir.display();
     if is_initialized {
         tracing::info!(%data_dir, dir_type = "member", "server has already been initialized");
@@ -21,7 +27,12 @@ pub(super) fn starting(config: &Config, commit: &str, settings: &Settings, is_in
             tracing::warn!(other_data_dir = %other.display(), "starting empty, although a subdirectory has a member's data");
         }
     }
-    logging::emit(&config.start_record(commit, is_initialized));
+    let mut record = config.start_record(commit, is_initialized);
+    let field = record.fields.iter_mut().find(|(name, _)| *name == "initial-cluster");
+    if let Some(((_, value), cluster)) = field.zip(discovered) {
+        *value = cluster.to_string().into();
+    }
+    logging::emit(&record);
     tracing::info!(
         local_member_id = format!("{:x}", settings.member_id),
         cluster_id = format!("{:x}", settings.cluster_id),

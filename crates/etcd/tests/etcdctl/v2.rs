@@ -99,8 +99,6 @@ fn an_unreachable_cluster_has_the_exit_codes_of_etcdctl() {
 
 #[test]
 fn what_is_not_kept_says_what_to_use() {
-    for (line, exit, text) in [("backup --data-dir d", 1, "snapshot save"), ("-D localhost ls", 4, "DNS discovery")] {
-        let outcome = run(&closed(), line);
-        assert!(outcome.0 == exit && outcome.2.contains(text), "{line}: {outcome:?}");
-    }
+    let outcome = run(&closed(), "backup --data-dir d");
+    assert!(outcome.0 == 1 && outcome.2.contains("snapshot save"), "{outcome:?}");
 }

@@ -34,7 +34,7 @@ The exit code is 1 if a finding is critical, or no member answers.
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
-    let session = Session::without_login(matches, &[])?;
+    let session = Session::without_login(matches, &[]).await?;
     let format = session.style.format;
     format.require_text_or_json()?;
     let progress = Progress::new("asking the members");

@@ -56,7 +56,7 @@ The items in the lists are endpoint, ID, version, storage version, db size, in u
 
 /// `endpoint health`
 pub async fn health(matches: &ArgMatches) -> Result<()> {
-    let session = Arc::new(Session::without_login(matches, &[CLUSTER])?);
+    let session = Arc::new(Session::without_login(matches, &[CLUSTER]).await?);
     let mut checks = Vec::new();
     for endpoint in endpoints(&session, matches).await? {
         let session = session.clone();
@@ -180,7 +180,7 @@ pub async fn hash_kv(matches: &ArgMatches) -> Result<()> {
 
 /// Opens a session. With `--cluster` the login is left to [`endpoints`], where a failure has another exit code.
 pub async fn open(matches: &ArgMatches, shared: &[Flag]) -> Result<Session> {
-    let session = Session::without_login(matches, shared)?;
+    let session = Session::without_login(matches, shared).await?;
     if !session.is_on(&CLUSTER, matches)? {
         session.log_in(&session.client).await?;
     }

@@ -47,7 +47,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let depth = u32::try_from(DEPTH.number(matches)).ok().filter(|depth| *depth > 0);
     let depth = depth.ok_or_else(|| Failure::arguments("--depth must be 1 or more"))?;
     let count = u64::try_from(COUNT.number(matches)).map_err(|_| Failure::arguments("--count must not be negative"))?;
-    let session = Session::without_login(matches, &[])?;
+    let session = Session::without_login(matches, &[]).await?;
     let format = session.style.format;
     format.require_text_or_json()?;
     let mut surveyor = doctor::begin(&session).await?;

@@ -7,8 +7,8 @@ pub const DEBUG: Flag = Flag::switch("debug", "print each request as a cURL comm
 pub const NO_SYNC: Flag = Flag::switch("no-sync", "use the given endpoints, not the client URLs of the members");
 pub const OUTPUT: Flag = Flag::text("output", "simple", "the output format: simple, extended or json").short('o');
 pub const DISCOVERY_SRV: Flag =
-    Flag::text("discovery-srv", "", "domain whose SRV records name the endpoints (not supported yet)").short('D');
-const INSECURE_DISCOVERY: Flag = Flag::switch("insecure-discovery", "accept SRV records of endpoints without TLS");
+    Flag::text("discovery-srv", "", "domain whose SRV records name the endpoints").short('D');
+pub const INSECURE_DISCOVERY: Flag = Flag::switch("insecure-discovery", "accept SRV records of endpoints without TLS");
 pub const PEERS: Flag = Flag::text("peers", "", "deprecated name of --endpoints").short('C');
 pub const ENDPOINT: Flag = Flag::text("endpoint", "", "deprecated name of --endpoints");
 pub const ENDPOINTS: Flag =

@@ -18,7 +18,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs the command.
 pub async fn run(line: &Line) -> Result<()> {
-    let mut cluster = settings::cluster(line, variables::get, true)?;
+    let mut cluster = settings::cluster(line, variables::get, true).await?;
     settings::debug_endpoints(&cluster);
     let members = match cluster.members().await {
         Ok(members) => members,

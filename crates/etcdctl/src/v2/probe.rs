@@ -36,9 +36,10 @@ enum Support {
 /// Why the line must run as version 3. `None` if it runs as version 2, which also reports unreachable endpoints.
 pub async fn why_unavailable(line: &Line) -> Option<String> {
     // Version 3 ignores the TLS files of version 2, so they must not hide a server that has only version 3.
-    let environments = [variables::get, variables::get_without_files];
-    let mut clusters: Vec<Cluster> =
-        environments.into_iter().flat_map(|get| settings::cluster(line, get, false)).collect();
+    let mut clusters: Vec<Cluster> = Vec::new();
+    for environment in [variables::get, variables::get_without_files] {
+        clusters.extend(settings::cluster(line, environment, false).await);
+    }
     clusters.dedup_by(|a, b| a.tls == b.tls);
     clusters.iter_mut().for_each(|cluster| cluster.is_debug = false);
     let Some(first) = clusters.first() else { return Some("version 2 cannot use the connection settings".to_owned()) };

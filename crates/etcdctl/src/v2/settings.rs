@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::commands::{
-    CA_FILE, CERT_FILE, DEBUG, DISCOVERY_SRV, ENDPOINT, ENDPOINTS, KEY_FILE, NO_SYNC, PEERS, TIMEOUT, TOTAL_TIMEOUT,
-    USERNAME,
+    CA_FILE, CERT_FILE, DEBUG, DISCOVERY_SRV, ENDPOINT, ENDPOINTS, INSECURE_DISCOVERY, KEY_FILE, NO_SYNC, PEERS,
+    TIMEOUT, TOTAL_TIMEOUT, USERNAME,
 };
 use super::error::{Error, SERVER_ERROR, failure};
 use super::line::Line;
 use super::variables;
+use crate::discovery::DiscoveryFlags;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::secure::TlsFlags;
@@ -33,12 +34,17 @@ fn setting(line: &Line, environment: Environment, flags: &[&Flag]) -> Option<Str
     values.into_iter().find(|value| !value.is_empty())
 }
 
-/// The cluster at the given endpoints. Makes no request. Without `may_prompt`, a user without a password is ignored.
-pub fn cluster(line: &Line, environment: Environment, may_prompt: bool) -> Result<Cluster> {
+/// The cluster at the given or discovered endpoints. Sends nothing to them. Without `may_prompt`, a user without a
+/// password is ignored.
+pub async fn cluster(line: &Line, environment: Environment, may_prompt: bool) -> Result<Cluster> {
     let setting = |flags: &[&Flag]| setting(line, environment, flags);
-    if setting(&[&DISCOVERY_SRV]).is_some() {
-        return Err(Failure::new(Exit::BadFeature, "DNS discovery is not supported yet"));
-    }
+    let discovery = DiscoveryFlags {
+        domain: setting(&[&DISCOVERY_SRV]).unwrap_or_default(),
+        name: environment("ETCDCTL_DISCOVERY_SRV_NAME"),
+        // As in etcdctl, any value of the variable counts as true.
+        is_insecure: line.is_on(&INSECURE_DISCOVERY) || !environment("ETCDCTL_INSECURE_DISCOVERY").is_empty(),
+    };
+    let discovered = discovery.endpoints().await?;
     let switch = |name| go::number::parse_bool(environment(name).trim()).ok();
     let (cert, key) = match (setting(&[&CERT_FILE]), setting(&[&KEY_FILE])) {
         (None, None) => (environment("ETCDCTL_CERT"), environment("ETCDCTL_KEY")),
@@ -54,7 +60,7 @@ pub fn cluster(line: &Line, environment: Environment, may_prompt: bool) -> Resul
     let total_timeout = line.duration(&TOTAL_TIMEOUT);
     let mut cluster = Cluster {
         endpoints: Vec::new(),
-        tls: secure.tls().map_err(|failure| failure.exiting(Exit::Error))?,
+        tls: discovery.secure(secure.tls().map_err(|failure| failure.exiting(Exit::Error))?),
         credentials: None,
         dial_timeout: total_timeout.min(DIAL_TIMEOUT_MAX),
         header_timeout: Some(line.duration(&TIMEOUT)).filter(|timeout| !timeout.is_zero()),
@@ -62,7 +68,7 @@ pub fn cluster(line: &Line, environment: Environment, may_prompt: bool) -> Resul
         is_debug: line.is_on(&DEBUG),
     };
     let urls = setting(&[&ENDPOINTS, &ENDPOINT, &PEERS]).unwrap_or_else(|| ENDPOINTS.default.to_owned());
-    for url in with_schemes(&urls) {
+    for url in if discovered.is_empty() { with_schemes(&urls) } else { discovered } {
         cluster.endpoints.push(cluster.endpoint(&url).map_err(|error| Failure::new(Exit::Error, error))?);
     }
     if cluster.endpoints.is_empty() {
@@ -90,7 +96,7 @@ fn with_schemes(list: &str) -> Vec<String> {
 
 /// The cluster for a command. Unless `--no-sync` is given, the client URLs of the members become its endpoints.
 pub async fn connect(line: &Line) -> Result<Cluster> {
-    let mut cluster = cluster(line, variables::get, true)?;
+    let mut cluster = cluster(line, variables::get, true).await?;
     if !line.is_on(&NO_SYNC) {
         debug(&cluster, format!("start to sync cluster using endpoints({})", cluster.urls().join(",")));
         sync(&mut cluster).await?;
@@ -144,15 +150,15 @@ mod tests {
     use super::*;
     use crate::v2::line::{Parsed, parse};
 
-    fn cluster_of(line: &str, environment: Environment) -> Cluster {
+    async fn cluster_of(line: &str, environment: Environment) -> Cluster {
         let Parsed::Run(line) = parse(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()) else {
             panic!("{line}")
         };
-        cluster(&line, environment, false).unwrap()
+        cluster(&line, environment, false).await.unwrap()
     }
 
-    #[test]
-    fn flags_override_variables_and_version_2_overrides_version_3() {
+    #[tokio::test]
+    async fn flags_override_variables_and_version_2_overrides_version_3() {
         let environment: Environment = |name| match name {
             "ETCDCTL_ENDPOINT" => "http://a:1, b:2".to_owned(),
             "ETCDCTL_USER" | "ETCDCTL_PASSWORD" => "three".to_owned(),
@@ -163,7 +169,7 @@ mod tests {
             ("-C c:3 -u two:secret ls", "http://a:1,http://b:2", "two"),
             ("--endpoints c:3 ls", "http://c:3", "three"),
         ] {
-            let cluster = cluster_of(line, environment);
+            let cluster = cluster_of(line, environment).await;
             assert_eq!(cluster.urls().join(","), urls, "{line}");
             assert!(matches!(cluster.credentials, Some(Credentials::User { name, .. }) if name == user), "{line}");
         }

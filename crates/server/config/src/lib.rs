@@ -15,4 +15,6 @@ pub use banner::banner;
 pub use flags::file::read;
 pub use flags::help::{FlagHelp, flag_help};
 pub use parse::{Action, Exit, parse, parse_with};
-pub use settings::{ClusterState, Config, InitialCluster, Resolve, Retention, Security, Side};
+pub use settings::{
+    ClusterState, Config, Discovery, DiscoveryService, InitialCluster, Login, Resolve, Retention, Security, Side,
+};

@@ -7,6 +7,7 @@
 mod auth;
 mod cluster;
 mod compaction;
+mod discovery;
 mod from_flags;
 pub(crate) mod host;
 mod log;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 pub use cluster::{InitialCluster, Resolve};
 pub use compaction::Retention;
+pub use discovery::{Discovery, DiscoveryService, Login};
 pub use security::{Security, Side};
 
 use crate::gates;
@@ -79,6 +81,8 @@ pub struct Config {
     pub advertise_client_urls: Vec<Url>,
     /// Text of `--initial-cluster`; see [`Config::new_cluster`] and [`Config::join_cluster`].
     pub initial_cluster: String,
+    /// Where a member without data finds the initial members, in place of `--initial-cluster`.
+    pub discovery: Option<Discovery>,
     /// New or existing. Ignored once the member has data.
     pub initial_cluster_state: ClusterState,
     /// An input to the ids of a new cluster and its members.

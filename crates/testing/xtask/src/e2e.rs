@@ -35,8 +35,9 @@ pub fn with_tools() -> Result<()> {
     module(WITH_TOOLS)
 }
 
-/// The tests that need root, namespaces or raised limits.
+/// The tests that need root, namespaces or raised limits. Some also use the real etcd.
 pub fn privileged() -> Result<()> {
+    real_etcd::both()?;
     module(PRIVILEGED)
 }
 

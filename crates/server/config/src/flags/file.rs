@@ -10,7 +10,7 @@ mod scalar;
 mod spacing;
 mod yaml;
 
-use super::table::{FLAGS, Flag, keys};
+use super::table::{FILE_ONLY, FLAGS, Flag, keys};
 use super::value::{Kind, Value};
 use super::{Values, hint};
 pub use read::{Read, read};
@@ -19,14 +19,7 @@ use telemetry::logging::{Level, Record};
 use yaml::{Document, Entry, Node, Value as Tree};
 
 /// Keys that etcd reads but that have no effect here.
-const WITHOUT_FLAG: [&str; 6] = [
-    "discovery-fallback",
-    "grpc-additional-server-options",
-    "discovery-config.client.max-request-bytes",
-    "discovery-config.client.max-recv-bytes",
-    "discovery-config.client.secure.server-name",
-    "discovery-config.client.auth.token",
-];
+const WITHOUT_FLAG: [&str; 2] = ["discovery-fallback", "grpc-additional-server-options"];
 /// A duration without a unit is in nanoseconds. A value below this was probably meant as seconds or milliseconds.
 const NANOSECONDS_PLAUSIBLE: i64 = 1_000_000;
 /// The maximum number of warnings about a file.
@@ -108,7 +101,7 @@ impl Settings {
                 }
                 continue;
             }
-            match FLAGS.iter().find(|flag| keys(flag).any(|known| known.eq_ignore_ascii_case(&key))) {
+            match FLAGS.iter().chain(FILE_ONLY).find(|flag| keys(flag).any(|known| known.eq_ignore_ascii_case(&key))) {
                 Some(flag) => self.set(flag, key, entry)?,
                 None => {
                     if let ("proxy", Tree::Scalar { text, .. }) = (key.as_str(), &entry.node.value)

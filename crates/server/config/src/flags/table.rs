@@ -111,7 +111,7 @@ impl Flag {
 
     /// Whether its value may contain a password.
     pub fn is_secret(&self) -> bool {
-        matches!(self.name, "discovery-password" | "discovery-user")
+        matches!(self.name, "discovery-password" | "discovery-user" | "discovery-auth-token")
     }
 
     /// Hides the value if the flag is secret.
@@ -220,12 +220,20 @@ const fn ignored(
     row(Status::Ignored(reason), group, name, kind, default, doc)
 }
 
+/// Settings that only the configuration file has. Their names are internal.
+#[rustfmt::skip]
+pub const FILE_ONLY: &[Flag] = &[
+    works(Clustering, "discovery-max-request-bytes", Int, "0", "V3 discovery: the largest request.").key("discovery-config.client.max-request-bytes"),
+    works(Clustering, "discovery-max-recv-bytes", Int, "0", "V3 discovery: the largest response.").key("discovery-config.client.max-recv-bytes"),
+    works(Clustering, "discovery-server-name", Text, "", "V3 discovery: the name in the certificate of the service.").key("discovery-config.client.secure.server-name"),
+    works(Clustering, "discovery-auth-token", Text, "", "V3 discovery: an auth token, in place of a user.").key("discovery-config.client.auth.token"),
+];
+
 const NO_BBOLT: &str = "data is not kept in bbolt";
 const NO_FILES: &str = "old log segments and snapshots are removed as soon as nothing needs them";
 const NO_DEFRAG: &str = "space is reclaimed automatically, while requests are served";
 const NO_V2: &str = "there is no separate v2 store";
 const COMPARED: &str = "members are always compared";
-const WITH_DISCOVERY: &str = "it only applies with --discovery-endpoints";
 const NO_SELF_CONNECTION: &str = "a member does not connect to its own client port";
 
 /// Every flag, in the order of the help text.
@@ -271,22 +279,22 @@ pub const FLAGS: &[Flag] = &[
     works(Clustering, "initial-cluster-state", OneOf(&["new", "existing"]), "new", "Initial cluster state ('new' when bootstrapping a new cluster or 'existing' when adding new members to an existing cluster). Ignored once the member has data."),
     works(Clustering, "initial-cluster-token", Text, "etcd-cluster", "Initial cluster token for the etcd cluster during bootstrap. Specifying this can protect you from unintended cross-cluster interaction when running multiple clusters."),
     works(Clustering, "advertise-client-urls", Urls, "http://localhost:2379", "List of this member's client URLs to advertise to the public. They should be accessible to machines that talk to the cluster."),
-    unsupported(Clustering, "discovery-token", Text, "", "V3 discovery: discovery token for the etcd cluster to be bootstrapped.").key("discovery-config.token"),
-    unsupported(Clustering, "discovery-endpoints", List, "", "V3 discovery: list of gRPC endpoints of the discovery service.").key("discovery-config.client.endpoints"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-dial-timeout", Duration, "2s", "V3 discovery: dial timeout for client connections.").key("discovery-config.client.dial-timeout"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-request-timeout", Duration, "5s", "V3 discovery: timeout for discovery requests (excluding dial timeout).").key("discovery-config.client.request-timeout"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-keepalive-time", Duration, "2s", "V3 discovery: keepalive time for client connections.").key("discovery-config.client.keepalive-time"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-keepalive-timeout", Duration, "6s", "V3 discovery: keepalive timeout for client connections.").key("discovery-config.client.keepalive-timeout"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-insecure-transport", Bool, "true", "V3 discovery: disable transport security for client connections.").key("discovery-config.client.secure.insecure-transport"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-insecure-skip-tls-verify", Bool, "false", "V3 discovery: skip server certificate verification.").key("discovery-config.client.secure.insecure-skip-tls-verify"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-cert", Text, "", "V3 discovery: identify secure client using this TLS certificate file.").key("discovery-config.client.secure.cert"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-key", Text, "", "V3 discovery: identify secure client using this TLS key file.").key("discovery-config.client.secure.key"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-cacert", Text, "", "V3 discovery: verify certificates of TLS-enabled secure servers using this CA bundle.").key("discovery-config.client.secure.cacert"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-user", Text, "", "V3 discovery: username[:password] for authentication.").key("discovery-config.client.auth.username"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-password", Text, "", "V3 discovery: password for authentication (if this option is used, --discovery-user should not include a password).").key("discovery-config.client.auth.password"),
-    ignored(WITH_DISCOVERY, Clustering, "discovery-fallback", OneOf(&["exit", "proxy"]), "exit", "Expected behavior ('exit') when discovery services fails.").flag_only(),
-    unsupported(Clustering, "discovery-srv", Text, "", "DNS srv domain used to bootstrap the cluster."),
-    unsupported(Clustering, "discovery-srv-name", Text, "", "Suffix to the dns srv name queried when bootstrapping."),
+    works(Clustering, "discovery-token", Text, "", "V3 discovery: discovery token for the etcd cluster to be bootstrapped.").key("discovery-config.token"),
+    works(Clustering, "discovery-endpoints", List, "", "V3 discovery: list of gRPC endpoints of the discovery service.").key("discovery-config.client.endpoints"),
+    works(Clustering, "discovery-dial-timeout", Duration, "2s", "V3 discovery: dial timeout for client connections.").key("discovery-config.client.dial-timeout"),
+    works(Clustering, "discovery-request-timeout", Duration, "5s", "V3 discovery: timeout for discovery requests (excluding dial timeout).").key("discovery-config.client.request-timeout"),
+    works(Clustering, "discovery-keepalive-time", Duration, "2s", "V3 discovery: keepalive time for client connections.").key("discovery-config.client.keepalive-time"),
+    works(Clustering, "discovery-keepalive-timeout", Duration, "6s", "V3 discovery: keepalive timeout for client connections.").key("discovery-config.client.keepalive-timeout"),
+    works(Clustering, "discovery-insecure-transport", Bool, "true", "V3 discovery: disable transport security for client connections.").key("discovery-config.client.secure.insecure-transport"),
+    works(Clustering, "discovery-insecure-skip-tls-verify", Bool, "false", "V3 discovery: skip server certificate verification.").key("discovery-config.client.secure.insecure-skip-tls-verify"),
+    works(Clustering, "discovery-cert", Text, "", "V3 discovery: identify secure client using this TLS certificate file.").key("discovery-config.client.secure.cert"),
+    works(Clustering, "discovery-key", Text, "", "V3 discovery: identify secure client using this TLS key file.").key("discovery-config.client.secure.key"),
+    works(Clustering, "discovery-cacert", Text, "", "V3 discovery: verify certificates of TLS-enabled secure servers using this CA bundle.").key("discovery-config.client.secure.cacert"),
+    works(Clustering, "discovery-user", Text, "", "V3 discovery: username[:password] for authentication.").key("discovery-config.client.auth.username"),
+    works(Clustering, "discovery-password", Text, "", "V3 discovery: password for authentication (if this option is used, --discovery-user should not include a password).").key("discovery-config.client.auth.password"),
+    works(Clustering, "discovery-fallback", OneOf(&["exit", "proxy"]), "exit", "Expected behavior ('exit') when discovery services fails.").flag_only(),
+    works(Clustering, "discovery-srv", Text, "", "DNS srv domain used to bootstrap the cluster."),
+    works(Clustering, "discovery-srv-name", Text, "", "Suffix to the dns srv name queried when bootstrapping."),
     works(Clustering, "strict-reconfig-check", Bool, "true", "Reject reconfiguration requests that would cause quorum loss."),
     works(Clustering, "pre-vote", Bool, "true", "Enable to run an additional Raft election phase."),
     works(Clustering, "auto-compaction-retention", Text, "0", "Auto compaction retention length. 0 means disable auto compaction."),

@@ -37,7 +37,7 @@ impl Values {
         if let Some(value) = self.given.get(name) {
             return value.clone();
         }
-        let flag = table::find(name);
+        let flag = table::find(name).or_else(|| table::FILE_ONLY.iter().find(|flag| flag.name == name));
         assert!(flag.is_some(), "no row in the flag table for {name}");
         flag.map(Flag::default_value).unwrap_or(Value::Text(String::new()))
     }

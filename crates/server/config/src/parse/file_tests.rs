@@ -356,9 +356,10 @@ const INVALID: [(&str, &str); 39] = [
         "listen-client-urls: http://m1.example:2379",
         ": expected IP in URL for binding (http://m1.example:2379) (--listen-client-urls) (listen-client-urls in line 1)",
     ),
-    // Not supported yet.
-    ("discovery-srv: example.com", ": --discovery-srv is not supported yet (discovery-srv in line 1)"),
-    ("discovery-config:\n  token: x\n", ": --discovery-token is not supported yet (discovery-config.token in line 2)"),
+    (
+        "discovery-config:\n  token: x\n",
+        ": both --discovery-token and --discovery-endpoints must be set (discovery-config.token in line 2)",
+    ),
     // Secrets stay out of messages.
     (
         "discovery-config: {client: {auth: {password: [hunter2]}}}",

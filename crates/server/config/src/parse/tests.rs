@@ -152,11 +152,7 @@ fn help_and_version() {
         let Ok(Action::Help { usage, flags }) = run(line) else { panic!("{line} asks for help") };
         assert!(usage.starts_with("Usage:\n"));
         assert!(flags.contains("\nMember:\n  --name 'default'\n    Human-readable name for this member.\n"), "{flags}");
-        assert!(
-            flags.contains(
-                "  --discovery-srv ''\n    DNS srv domain used to bootstrap the cluster. (not supported yet)\n"
-            )
-        );
+        assert!(flags.contains("  --discovery-srv ''\n    DNS srv domain used to bootstrap the cluster.\n"));
     }
     assert!(matches!(run("--name x --version"), Ok(Action::Version)));
     assert_eq!(exit("--version foo").code, 1, "positional arguments are checked first, as in etcd");
@@ -220,11 +216,6 @@ fn no_member_starts_in_place_of_a_v2_proxy() {
 
 #[test]
 fn unsupported_flags_accept_only_their_default() {
-    for line in ["--discovery-token /x", "--discovery-srv=example.com"] {
-        let exit = exit(line);
-        let name = line.split([' ', '=']).next().unwrap();
-        assert_eq!((exit.code, exit.message), (1, format!("{name} is not supported yet")));
-    }
     let same = "--wal-dir= --auto-compaction-retention 0 --auth-token simple --cors * --grpc-keepalive-interval 120m";
     assert_eq!(config(same).name, "default");
 }

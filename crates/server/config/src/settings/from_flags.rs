@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{
-    ClusterState, Config, DEFAULT_NAME, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, LEASE_CHECKPOINT_INTERVAL,
+    ClusterState, Config, DEFAULT_NAME, Discovery, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, LEASE_CHECKPOINT_INTERVAL,
     QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, start_record,
     tracing, unused,
 };
@@ -35,6 +35,7 @@ impl Config {
         let initial_advertise_peer_urls =
             host::advertised(values, "initial-advertise-peer-urls", "listen-peer-urls", records);
         unused::check(values)?;
+        let discovery = Discovery::new(values, records)?;
         let security = Security::new(values)?;
         let (gates, feature_gates) = gates(values)?;
         let data_dir = PathBuf::from(data_dir(values, &name));
@@ -49,7 +50,7 @@ impl Config {
             hash_check_log_interval: hash_check_log_interval(values, &feature_gates)?,
             feature_gates,
             advertise_client_urls: host::advertised(values, "advertise-client-urls", "listen-client-urls", records),
-            initial_cluster: initial_cluster(values, &name, &initial_advertise_peer_urls),
+            initial_cluster: initial_cluster(values, discovery.as_ref(), &name, &initial_advertise_peer_urls),
             local_address: gates.set_member_local_addr.then(|| local_address(&initial_advertise_peer_urls)).flatten(),
             initial_advertise_peer_urls,
             initial_cluster_state: match values.text("initial-cluster-state").as_str() {
@@ -57,7 +58,11 @@ impl Config {
                 "existing" => ClusterState::Existing,
                 other => return Err(format!("unexpected clusterState {other:?}")),
             },
-            initial_cluster_token: values.text("initial-cluster-token"),
+            initial_cluster_token: match &discovery {
+                Some(Discovery::Service(service)) => service.token.clone(),
+                _ => values.text("initial-cluster-token"),
+            },
+            discovery,
             given_for_first_start: FOR_FIRST_START.into_iter().filter(|name| values.is_given(name)).collect(),
             heartbeat_interval: Duration::from_millis(values.uint("heartbeat-interval")),
             election_timeout: Duration::from_millis(values.uint("election-timeout")),
@@ -218,12 +223,14 @@ fn data_dir(values: &Values, name: &str) -> String {
     if values.is_given("data-dir") && !given.is_empty() { given } else { format!("{name}.etcd") }
 }
 
-/// The flag's value. Defaults to this member with its advertised URLs.
-fn initial_cluster(values: &Values, name: &str, advertised: &[Url]) -> String {
-    if values.is_given("initial-cluster") {
-        return values.text("initial-cluster");
+/// The flag's value. Defaults to this member with its advertised URLs, which is also what it registers at a discovery
+/// service.
+fn initial_cluster(values: &Values, discovery: Option<&Discovery>, name: &str, advertised: &[Url]) -> String {
+    match discovery {
+        Some(Discovery::Srv { .. }) => String::new(),
+        None if values.is_given("initial-cluster") => values.text("initial-cluster"),
+        _ => advertised.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(","),
     }
-    advertised.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
 }
 
 /// The first advertised IP address that is neither loopback nor a wildcard, as in etcd.

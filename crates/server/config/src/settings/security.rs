@@ -125,7 +125,7 @@ impl Security {
 }
 
 /// Returns `None` for an empty string.
-fn path(values: &Values, name: &str) -> Option<PathBuf> {
+pub(super) fn path(values: &Values, name: &str) -> Option<PathBuf> {
     Some(values.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 

@@ -8,6 +8,7 @@ mod records;
 mod catch_up;
 mod corruption;
 mod damage;
+mod discovery;
 mod first_quorum;
 mod full_disk;
 mod invalid_peers;

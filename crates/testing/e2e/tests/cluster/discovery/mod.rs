@@ -1,0 +1,54 @@
+//! A cluster forms from DNS SRV records or through a discovery service. A failed discovery leaves no data directory.
+
+mod privileged;
+mod service;
+mod with_etcd;
+
+use proto::etcdserverpb::{MemberListRequest, PutRequest};
+use std::path::PathBuf;
+use testkit::{Cluster, Member, until};
+
+/// Members without `--initial-cluster`.
+fn plan(title: &str, programs: Vec<PathBuf>, flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::plan_of(title, programs, flags);
+    for member in &mut cluster.members {
+        let at = member.arguments.iter().position(|argument| argument == "--initial-cluster").unwrap();
+        member.arguments.drain(at..at + 2);
+    }
+    cluster
+}
+
+async fn put(member: &Member, key: &str, value: &str) {
+    let request = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
+    member.client().put(request).await.unwrap();
+}
+
+/// Checks that the members are one cluster, which knows their names and has no alarm.
+async fn assert_formed(cluster: &Cluster) {
+    cluster.leader().await;
+    let expected: Vec<&str> = cluster.members.iter().map(|member| member.name.as_str()).collect();
+    for member in &cluster.members {
+        put(member, "key", "value").await;
+        let listed = member.client().member_list(MemberListRequest { linearizable: true }).await.unwrap();
+        let mut names: Vec<String> = listed.members.into_iter().map(|member| member.name).collect();
+        names.sort();
+        assert_eq!(names, expected);
+    }
+    assert_eq!(cluster.members[0].client().alarm_list().await.unwrap().alarms, []);
+}
+
+/// Starts a member with further flags. It must exit with this cause, and create no data directory.
+async fn assert_refused(member: &mut Member, flags: &[&str], cause: &str) {
+    let (arguments, logged) = (member.arguments.len(), member.output().len());
+    member.flags(flags);
+    member.start();
+    let code = member.ended().await.code();
+    member.arguments.truncate(arguments);
+    let output = member.output().split_off(logged);
+    assert!(code == Some(1) && output.lines().last().unwrap().contains(cause), "{code:?}, not {cause:?}: {output}");
+    assert!(!member.data.exists(), "{cause}");
+}
+
+async fn await_log(member: &Member, text: &str) {
+    until(&format!("{} logs {text:?}", member.name), async || member.output().contains(text).then_some(())).await;
+}
