@@ -1,8 +1,7 @@
 //! The flags and their sources: arguments and the configuration file.
 //!
 //! [`table::FLAGS`] has one row per flag: name, kind, default, help group and text, key in the configuration file, and
-//! support status. Parsing, help, environment variable names and the rejection of unsupported flags all use this table,
-//! so each flag is declared once.
+//! status. Parsing, help, environment variable names and warnings all use this table, so each flag is declared once.
 //!
 //! The syntax is that of Go's `flag` package, which etcd uses: `-x v`, `--x v`, `-x=v`, `--x=v`. A boolean takes its
 //! value only after `=`. The rules fit in one small function ([`args::split`]). A general argument parser would need a

@@ -96,7 +96,7 @@ pub fn parse_with(arguments: &[String], environment: &[(String, String)], read: 
 
 /// Builds and validates the configuration from values of any source.
 fn configure(mut values: Values, read: Read<'_>, records: &mut Vec<Record>) -> Result<Config, String> {
-    check_supported(&values, records)?;
+    warn_about_flags(&values, records);
     if host::is_needed(&values) {
         values.host = os::default_address(|path| read(path).ok());
     }
@@ -212,15 +212,12 @@ fn read_environment(environment: &[(String, String)], values: &mut Values) -> Re
     }
 }
 
-/// Rejects unsupported flags, and warns about ignored and deprecated ones.
-fn check_supported(values: &Values, records: &mut Vec<Record>) -> Result<(), String> {
+/// Warns about ignored and deprecated flags.
+fn warn_about_flags(values: &Values, records: &mut Vec<Record>) {
     for flag in FLAGS {
         let Some(value) = values.given.get(flag.name) else { continue };
         if !flag.deprecated.is_empty() {
             records.push(Record::new(Level::Warn, flag.deprecated));
-        }
-        if !flag.supports(value) {
-            return Err(format!("--{} is not supported yet", flag.name));
         }
         if let Status::Ignored(reason) = flag.status
             && *value != flag.default_value()
@@ -230,7 +227,6 @@ fn check_supported(values: &Values, records: &mut Vec<Record>) -> Result<(), Str
             records.push(record.with("flag", flag.name).with("value", flag.redact(&value)).with("reason", reason));
         }
     }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -8,8 +8,6 @@ use std::path::Path;
 
 const TABLE: &str = "docs/rules.md";
 const SCRIPTS: &str = "crates/testing/e2e/testdata";
-/// The placeholder for a rule that is not implemented.
-const NOT_IMPLEMENTED: &str = "not there yet";
 
 /// Adds each problem to `problems`.
 pub fn check(problems: &mut Vec<String>) -> Result<()> {
@@ -39,10 +37,8 @@ fn check_table(
         let Some(tests) = tests_of(line) else { continue };
         let location = format!("{TABLE}:{}", number + 1);
         let named: Vec<&str> = tests.split('`').skip(1).step_by(2).collect();
-        if named.is_empty() && tests.trim() != NOT_IMPLEMENTED {
-            problems.push(format!(
-                "{location}: the rule names no test; write \"{NOT_IMPLEMENTED}\" if it is not implemented"
-            ));
+        if named.is_empty() {
+            problems.push(format!("{location}: the rule names no test"));
         }
         for name in named {
             unnamed.remove(name);
@@ -81,8 +77,7 @@ mod tests {
 
     #[test]
     fn a_valid_table_passes() {
-        let text =
-            "| rule | test |\n|---|---|\n| one \\| two | `listed.txt` `a/tests/b.rs::there` |\n| no | not there yet |";
+        let text = "| rule | test |\n|---|---|\n| one \\| two | `listed.txt` `a/tests/b.rs::there` |";
         assert_eq!(problems(text), [""; 0]);
     }
 
@@ -95,7 +90,7 @@ mod tests {
                 "docs/rules.md:1: there is no test a/tests/b.rs::gone",
                 "docs/rules.md:2: there is no test a/tests/c.rs::there",
                 "docs/rules.md:3: there is no test gone.txt",
-                "docs/rules.md:4: the rule names no test; write \"not there yet\" if it is not implemented",
+                "docs/rules.md:4: the rule names no test",
                 "docs/rules.md: the script listed.txt belongs to no rule",
             ]
         );

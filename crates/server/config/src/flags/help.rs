@@ -66,7 +66,6 @@ pub(crate) fn flags() -> String {
 fn line(flag: &Flag) -> String {
     match flag.status {
         Status::Works => flag.doc.to_owned(),
-        Status::Unsupported => format!("{} (not supported yet)", flag.doc),
         Status::Always(what) => format!("{} (accepted, no effect: {what})", flag.doc),
         Status::Ignored(reason) => format!("{} (accepted, no effect: {reason})", flag.doc),
     }

@@ -73,13 +73,11 @@ pub enum Key {
     Absent,
 }
 
-/// The support status of a flag.
+/// The effect of a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
     /// Behaves as in etcd.
     Works,
-    /// Not implemented yet. Only the default value is accepted.
-    Unsupported,
     /// The feature is always enabled. Any value is accepted.
     Always(&'static str),
     /// Any value is accepted and has no effect. The reason is logged.
@@ -92,11 +90,6 @@ impl Flag {
         let value = self.kind.parse(self.default);
         assert!(value.is_ok(), "default of --{} is not a value of its kind: {value:?}", self.name);
         value.unwrap_or(Value::Text(String::new()))
-    }
-
-    /// Whether this value is supported.
-    pub fn supports(&self, value: &Value) -> bool {
-        self.status != Status::Unsupported || *value == self.default_value()
     }
 
     /// Whether this environment variable sets this flag.
@@ -192,10 +185,6 @@ const fn row(
 
 const fn works(group: Group, name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Flag {
     row(Status::Works, group, name, kind, default, doc)
-}
-
-const fn unsupported(group: Group, name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Flag {
-    row(Status::Unsupported, group, name, kind, default, doc)
 }
 
 const fn always(

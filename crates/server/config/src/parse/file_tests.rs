@@ -1,5 +1,5 @@
 use super::{Action, parse_with};
-use crate::flags::table::{FLAGS, Flag, Status, keys, variable_of};
+use crate::flags::table::{FLAGS, Flag, keys, variable_of};
 use crate::flags::value::Kind;
 use crate::{Config, Retention};
 use std::time::Duration;
@@ -265,7 +265,7 @@ fn a_file_overrides_flags_and_variables() {
 }
 
 /// Invalid file contents, each with the error message that follows the path.
-const INVALID: [(&str, &str); 39] = [
+const INVALID: [(&str, &str); 38] = [
     // Not YAML.
     ("name: m1\n\tdata-dir: d", ":2: the line is indented with a tab; YAML takes only spaces"),
     ("peer-transport-security:\n\tcert-file: a", ":2: the line is indented with a tab; YAML takes only spaces"),
@@ -495,7 +495,7 @@ fn each_flag_means_the_same_on_the_command_line_in_the_environment_and_in_the_fi
         other => panic!("{arguments:?} {variables:?} {text}: {other:?}"),
     };
     let mut count = 0;
-    for flag in FLAGS.iter().filter(|flag| flag.status != Status::Unsupported) {
+    for flag in FLAGS {
         let Some(key) = keys(flag).next() else { continue };
         let settings = || base.into_iter().chain([(flag.name, sample(flag))]);
         let arguments: Vec<String> = settings().map(|(name, value)| format!("--{name}={value}")).collect();

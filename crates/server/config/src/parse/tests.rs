@@ -215,7 +215,7 @@ fn no_member_starts_in_place_of_a_v2_proxy() {
 }
 
 #[test]
-fn unsupported_flags_accept_only_their_default() {
+fn flags_accept_other_spellings_of_their_default() {
     let same = "--wal-dir= --auto-compaction-retention 0 --auth-token simple --cors * --grpc-keepalive-interval 120m";
     assert_eq!(config(same).name, "default");
 }

@@ -3,6 +3,7 @@
 mod calls;
 mod gateway;
 mod permissions;
+mod privileged;
 mod start;
 mod watches;
 
