@@ -113,7 +113,7 @@ pub async fn forms_with_tls_and_a_user(service: PathBuf, members: Vec<PathBuf>) 
         member.flags(&["--discovery-cacert", &ca, "--discovery-cert", &certificate, "--discovery-key", &key]);
         member.flags(&["--discovery-dial-timeout=30s", "--log-level=debug"]);
     }
-    assert_refused(&mut cluster.members[0], &[], "permission denied; --discovery-user").await;
+    assert_refused(&mut cluster.members[0], &[], "user name is empty; --discovery-user").await;
     assert_refused(&mut cluster.members[0], &["--discovery-user=joiner:hunter2x"], "authentication failed").await;
     for member in &mut cluster.members {
         member.flags(&["--discovery-user=joiner", "--discovery-password=hunter2"]);
