@@ -42,25 +42,34 @@ pub struct ChainDriver {
     me: MemberId,
     /// The number of consecutive undecided comparisons.
     undecided: u32,
+    /// An index since which all members have published their names. Until then, each member has the names from its own
+    /// flags or SRV records, so the hashes of the rosters may differ.
+    published_at: Index,
     effects: VecDeque<Effect>,
 }
 
 impl ChainDriver {
     /// Creates the driver of member `me`.
     pub fn new(me: MemberId) -> ChainDriver {
-        ChainDriver { me, undecided: 0, effects: VecDeque::new() }
+        ChainDriver { me, undecided: 0, published_at: Index::MAX, effects: VecDeque::new() }
     }
 
     /// Compares the chain of `view` with the `reports` of the peers. Does nothing if no peer has responded.
     pub fn compare<D: Disk>(&mut self, view: &View<D>, leader: MemberId, mut reports: BTreeMap<MemberId, Report>) {
         if !reports.is_empty() {
-            reports.insert(self.me, view.chain());
+            let (mine, mut members) = (view.chain(), view.roster().members());
+            let has_all_names = members.len() > 0 && members.all(|member| !member.client_urls.is_empty());
+            if let Some((index, _)) = mine.links.first().filter(|_| has_all_names) {
+                self.published_at = self.published_at.min(*index);
+            }
+            reports.insert(self.me, mine);
             self.decide(leader, view.roster().members().len(), &reports);
         }
     }
 
     fn decide(&mut self, leader: MemberId, members: usize, reports: &BTreeMap<MemberId, Report>) {
-        let verdict = evaluate(Comparison { me: self.me, leader, members, reports, undecided: self.undecided });
+        let (undecided, rest_from) = (self.undecided, self.published_at);
+        let verdict = evaluate(Comparison { me: self.me, leader, members, reports, undecided, rest_from });
         self.undecided = if verdict.undecided { self.undecided + 1 } else { 0 };
         if self.undecided == 1 {
             self.effects.push_back(Effect::Undecided(verdict.index));

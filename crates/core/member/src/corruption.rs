@@ -46,6 +46,8 @@ pub struct Comparison<'a> {
     pub reports: &'a BTreeMap<MemberId, Report>,
     /// The number of consecutive [`Verdict::undecided`] comparisons before this one.
     pub undecided: u32,
+    /// Below this index only the hashes of keys are compared.
+    pub rest_from: Index,
 }
 
 /// A peer's chain to continue from.
@@ -85,6 +87,7 @@ pub fn evaluate(input: Comparison<'_>) -> Verdict {
     let mut groups: Vec<(Link, BTreeSet<MemberId>)> = Vec::new();
     for (&id, report) in same_base() {
         let Some(link) = report.at(index) else { continue };
+        let link = if index < input.rest_from { Link { rest: 0, ..link } } else { link };
         match groups.iter_mut().find(|(other, _)| *other == link) {
             Some((_, group)) => {
                 group.insert(id);
@@ -145,7 +148,14 @@ mod tests {
     }
 
     fn verdict(me: MemberId, leader: MemberId, members: usize, reports: &[(MemberId, Report)]) -> Verdict {
-        evaluate(Comparison { me, leader, members, reports: &reports.iter().cloned().collect(), undecided: 0 })
+        evaluate(Comparison {
+            me,
+            leader,
+            members,
+            reports: &reports.iter().cloned().collect(),
+            undecided: 0,
+            rest_from: 0,
+        })
     }
 
     #[test]
@@ -182,13 +192,24 @@ mod tests {
     #[test]
     fn missing_reports_that_could_complete_a_quorum_delay_the_alarm() {
         let reports = BTreeMap::from([(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)]))]);
-        let evaluated =
-            |members, undecided| evaluate(Comparison { me: 2, leader: 2, members, reports: &reports, undecided });
+        let evaluated = |members, undecided| {
+            evaluate(Comparison { me: 2, leader: 2, members, reports: &reports, undecided, rest_from: 0 })
+        };
         let early = evaluated(3, UNDECIDED_COMPARISONS_MAX - 1);
         assert_eq!((early.corrupt, early.undecided), (vec![], true));
         let late = evaluated(3, UNDECIDED_COMPARISONS_MAX);
         assert_eq!((late.corrupt, late.raises_alarm), (vec![UNKNOWN_MEMBER], true));
         assert!(evaluated(4, 0).undecided, "the two others may agree with one of them");
+    }
+
+    #[test]
+    fn only_keys_are_compared_before_all_names_are_published() {
+        let corrupt = |keys, rest_from| {
+            let other = Report { base: 0, links: vec![(9, Link { keys, rest: 2 })] };
+            let reports = BTreeMap::from([(1, report(0, &[(9, 5)])), (2, other)]);
+            evaluate(Comparison { me: 1, leader: 1, members: 2, reports: &reports, undecided: 0, rest_from }).corrupt
+        };
+        assert_eq!([corrupt(5, 10), corrupt(6, 10), corrupt(5, 9)].map(|members| members.len()), [0, 1, 1]);
     }
 
     #[test]
