@@ -191,6 +191,8 @@ pub struct Status {
     pub leader: MemberId,
     /// The leader is known, but has sent nothing for longer than any voter's election timeout.
     pub leader_is_silent: bool,
+    /// No leader is known, and the last one was reported down less than an election timeout ago.
+    pub is_replacing_leader: bool,
     /// The raft role of this member.
     pub role: Role,
     /// Whether this member is a learner.
@@ -419,6 +421,7 @@ impl Core {
             id,
             leader: self.raft.leader_id(),
             leader_is_silent: self.raft.leader_is_silent(),
+            is_replacing_leader: self.raft.is_replacing_leader(),
             role: self.raft.role(),
             is_learner: self.conf_state.learners.contains(&id),
             term: self.raft.term(),

@@ -26,6 +26,7 @@ impl Raft {
     /// Advances the logical clock by one tick. The driver defines the length of a tick.
     pub fn tick(&mut self) {
         self.election_elapsed = self.election_elapsed.saturating_add(1);
+        self.reported_down_ticks = self.reported_down_ticks.saturating_sub(1);
         if matches!(self.state, State::Leader(_)) {
             self.tick_retained();
             self.tick_leader();

@@ -26,8 +26,14 @@ impl Raft {
             return;
         }
         self.forget_leader();
+        self.reported_down_ticks = self.config.election_ticks;
         let remaining = self.config.election_ticks.saturating_mul(SUBTICKS_PER_TICK);
         self.fast_election = Some(FastElection { delay: self.draw_stagger(), remaining });
+    }
+
+    /// Whether this member has no leader, but would still have one without [`Raft::report_down`].
+    pub fn is_replacing_leader(&self) -> bool {
+        self.reported_down_ticks > 0 && self.leader_id() == NO_MEMBER
     }
 
     /// Whether a fast election is in progress, so that the driver must call [`Raft::subtick`].

@@ -183,6 +183,8 @@ pub struct Raft {
     election_elapsed: u32,
     election_limit: u32,
     fast_election: Option<FastElection>,
+    /// The ticks that remain of the election timeout since the leader was reported down.
+    reported_down_ticks: u32,
     contexts: Contexts,
     messages: Vec<Message>,
     reads: Vec<ReadReady>,
@@ -224,6 +226,7 @@ impl Raft {
             election_elapsed: 0,
             election_limit: 0,
             fast_election: None,
+            reported_down_ticks: 0,
             contexts: Contexts::default(),
             messages: Vec::new(),
             reads: Vec::new(),

@@ -79,7 +79,8 @@ fn check_status(core_status: &CoreStatus, require_leader: bool, allowed_on_learn
     if core_status.is_learner && !allowed_on_learner {
         return Err(Status::new(Code::FailedPrecondition, "etcdserver: rpc not supported for learner"));
     }
-    if require_leader && core_status.leader == 0 {
+    // Clients of a leader that has exited reconnect at once, and give up their watches after this error.
+    if require_leader && core_status.leader == 0 && !core_status.is_replacing_leader {
         return Err(status_of(&Unavailable::NoLeader.into()));
     }
     Ok(())
@@ -101,6 +102,7 @@ mod tests {
             leader_changes: 0,
             lost_rounds: 0,
             leader_is_silent: false,
+            is_replacing_leader: false,
             held: 0,
             held_bytes: 0,
         }

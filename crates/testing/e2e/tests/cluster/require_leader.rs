@@ -35,7 +35,7 @@ async fn refuse_without_a_leader() -> Duration {
 
     cluster.members[1].kill();
     cluster.members[2].kill();
-    let gone = async || (cluster.members[0].status().await?.leader == 0).then_some(());
+    let gone = async || served().await.is_none().then_some(());
     testkit::until("the remaining member has no leader", gone).await;
     let begun = Instant::now();
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch())) };
@@ -106,6 +106,25 @@ async fn shutdown_does_not_end_watches_with_no_leader() {
         }
         cluster.members[chosen].ended().await;
     }
+}
+
+/// Clients resume their watches as soon as the leader's connections close, which is during the election.
+#[tokio::test]
+async fn a_watch_is_accepted_while_a_killed_leader_is_replaced() {
+    let mut cluster = Cluster::start("require-leader-kill", 3, &["--election-timeout=3000"]).await;
+    let leader = cluster.leader().await;
+    let [remaining, paused] = cluster.others(leader)[..] else { unreachable!() };
+    let channel = grpc::channel(&cluster.members[remaining]);
+    cluster.members[remaining].client().put(put("before")).await.expect("a put");
+    // The election cannot end without this member.
+    cluster.members[paused].signal(Signal::STOP);
+    cluster.members[leader].kill();
+    let gone = async || (cluster.members[remaining].status().await?.leader == 0).then_some(());
+    testkit::until("the member has no leader", gone).await;
+    let mut watching = watch_requiring_leader(&channel).await;
+    cluster.members[paused].signal(Signal::CONT);
+    let created = testkit::in_time("a response", watching.message()).await;
+    assert!(created.expect("the stream is open").expect("the stream is open").created);
 }
 
 mod timed {
