@@ -1,7 +1,9 @@
 //! Calls on behalf of another client, for a proxy. Messages and metadata pass unchanged.
 //!
-//! The client's own credentials and timeout do not apply. A deadline that passes does not release the connection,
-//! because other callers share it.
+//! The client's own credentials and timeout do not apply. A short deadline that passes does not release the
+//! connection, because other callers share it.
+
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::{DecodeContext, WireType, skip_field};
@@ -21,6 +23,8 @@ use crate::error::{Error, Result, Status};
 
 /// The capacity of a stream's request queue.
 const QUEUED_REQUESTS_MAX: usize = 16;
+/// If a caller gives up after waiting this long, the endpoint is dialled again. A silent member then gets no calls.
+const SILENCE_MIN: Duration = Duration::from_secs(1);
 
 /// A call without its messages.
 #[derive(Clone)]
@@ -92,7 +96,13 @@ impl Client {
         loop {
             let (connection, channel) = self.pick_for(call).await?;
             let request = call.request(message.clone())?;
-            match send_unary::<_, Encoded>(self.grpc(channel), call.path, request, call.deadline).await {
+            // Calls of other services may wait by design, as for a lock.
+            let mut wait = Wait { connection, since: call.path.starts_with("/etcdserverpb.KV/").then(Instant::now) };
+            let outcome = send_unary::<_, Encoded>(self.grpc(channel), call.path, request, call.deadline).await;
+            if outcome.is_ok() || !is_past(call.deadline) {
+                wait.since = None;
+            }
+            match outcome {
                 Ok(response) => return Ok(response.0),
                 Err(failed) => self.prepare_attempt(call, connection, &failed, &mut attempts).await?,
             }
@@ -156,6 +166,20 @@ impl Client {
         }
         back_off_after_loss(*attempts, endpoints).await;
         Ok(())
+    }
+}
+
+/// A call that has no response. It is dropped when its caller gives up.
+struct Wait<'a> {
+    connection: ConnectionRef<'a>,
+    since: Option<Instant>,
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        if self.since.is_some_and(|since| since.elapsed() >= SILENCE_MIN) {
+            self.connection.timed_out();
+        }
     }
 }
 

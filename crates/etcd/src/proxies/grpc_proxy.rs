@@ -29,7 +29,7 @@ const SYNC_INTERVAL: Flag = duration(
     "interval for taking the endpoints from the member list; 0 disables it",
 );
 const DIAL_KEEPALIVE_TIME: Flag =
-    duration("dial-keepalive-time", "0s", "interval of pings to the members, at least 10s; 0 disables them");
+    duration("dial-keepalive-time", "0s", "interval of pings to the members, raised to 10s; 0 disables them");
 const DIAL_KEEPALIVE_TIMEOUT: Flag = duration("dial-keepalive-timeout", "20s", "timeout of a ping to a member");
 const PERMIT_WITHOUT_STREAM: Flag =
     Flag::switch("permit-without-stream", "accepted, no effect: members refuse pings on idle connections");
@@ -125,7 +125,14 @@ pub async fn run(matches: &ArgMatches, mut signals: Signals) -> Result<SignalKin
     let metrics = metrics_endpoint(matches, acceptor.as_ref()).await?;
     let clients = Endpoint { listener, tls_mode: acceptor.map_or(TlsMode::Plain, TlsMode::Tls) };
     let address = LISTEN_ADDR.value(matches);
-    tracing::info!(address, "listening for gRPC proxy client requests");
+    tracing::info!(address, endpoints = ?client.endpoints(), "listening for gRPC proxy client requests");
+    if !ADVERTISE_CLIENT_URL.is_given(matches) && settings.registration.address != address {
+        let advertised = &settings.registration.address;
+        tracing::warn!(
+            advertised,
+            "the member list has another address than --listen-addr; set --advertise-client-url"
+        );
+    }
 
     let edge = Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?;
     tokio::spawn(descriptors::divide());

@@ -27,7 +27,7 @@ const STALE_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Cache {
     entries: Mutex<Entries>,
     /// By token, `hasleader` and request.
-    flights: Flights<(Option<Bytes>, bool, Bytes), Read>,
+    flights: Flights<(Option<Bytes>, bool, Bytes), (Bytes, bool)>,
 }
 
 /// The outcome of a read, and whether it came from an entry.
@@ -48,10 +48,10 @@ impl Cache {
             return upstream.unary(path::RANGE, metadata, message).await;
         }
         let key = (metadata.token.clone(), metadata.require_leader, message.clone());
-        let (read, is_shared) = self.flights.run(key, self.read(upstream, metadata, request, message)).await;
-        let is_hit = read.as_ref().is_ok_and(|(_, is_cached)| *is_cached || is_shared);
+        let read = self.flights.run(key, self.read(upstream, metadata, request, message)).await;
+        let is_hit = read.as_ref().is_ok_and(|((_, is_cached), is_shared)| *is_cached || *is_shared);
         if is_hit { &METRICS.cache_hits } else { &METRICS.cache_misses }.inc();
-        read.map(|(response, _)| response)
+        read.map(|((response, _), _)| response)
     }
 
     async fn read(&self, upstream: &Upstream, metadata: &Metadata, request: RangeRequest, message: Bytes) -> Read {
@@ -64,11 +64,18 @@ impl Cache {
                 return Ok((entry.response, true));
             }
         }
-        let (writes, requested_at) = (self.entries().writes(), Instant::now());
+        let requested_at = Instant::now();
+        let (writes, written_revision) = {
+            let entries = self.entries();
+            (entries.writes(), entries.written_revision())
+        };
         let response = upstream.unary(path::RANGE, metadata, message.clone()).await?;
-        let revision = decode::<Headed>(response.clone())?.header.unwrap_or_default().revision;
-        let entry = Entry { response: response.clone(), revision, requested_at };
-        self.entries().insert(&message, Keys::of(&request.key, &request.range_end), entry, writes);
+        let revision = revision_of(&response);
+        // A member that lags must not hide a completed write from later callers.
+        if revision >= written_revision {
+            let entry = Entry { response: response.clone(), revision, requested_at };
+            self.entries().insert(&message, Keys::of(&request.key, &request.range_end), entry, writes);
+        }
         Ok((response, false))
     }
 
@@ -89,12 +96,16 @@ impl Cache {
             | path::ELECTION_RESIGN => Ok(vec![Keys::All]),
             _ => return None,
         };
-        Some(Writing { cache: self, keys: keys.unwrap_or_else(|_| vec![Keys::All]) })
+        Some(Writing { cache: self, keys: keys.unwrap_or_else(|_| vec![Keys::All]), revision: 0 })
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn revision_of(response: &Bytes) -> i64 {
+    decode::<Headed>(response.clone()).ok().and_then(|headed| headed.header).map_or(0, |header| header.revision)
 }
 
 /// The keys that a txn may write, and those that it compares. A failed comparison suggests that the caller has read an
@@ -116,11 +127,19 @@ fn keys_of(txn: &TxnRequest) -> Vec<Keys> {
 pub(crate) struct Writing<'a> {
     cache: &'a Cache,
     keys: Vec<Keys>,
+    revision: i64,
+}
+
+impl Writing<'_> {
+    pub fn complete(mut self, response: &Bytes) {
+        self.revision = revision_of(response);
+    }
 }
 
 impl Drop for Writing<'_> {
     fn drop(&mut self) {
         let mut entries = self.cache.entries();
         self.keys.drain(..).for_each(|keys| entries.written(keys));
+        entries.completed(self.revision);
     }
 }

@@ -33,6 +33,9 @@ impl Registration {
             loop {
                 match self.register(upstream, namespace, (prefix, *ttl), &mut lease).await {
                     Ok(()) => tracing::warn!("session expired; possible network partition or server restart"),
+                    Err(error) if error.has_message("etcdserver: user name is empty") => {
+                        tracing::warn!(%error, "failed to create a session; with authentication, omit --resolver-prefix");
+                    }
                     Err(error) => tracing::warn!(%error, "failed to create a session"),
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;

@@ -3,10 +3,12 @@
 use crate::state::Proxy;
 use crate::streams::{self, CONNECTION_DOWNLOADS_MAX, Messages};
 use crate::unread::{Overflow, hold};
-use crate::upstream::encode;
+use crate::upstream::{decode, encode};
 use crate::{pages, renewals};
 use bytes::Bytes;
 use grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
+use proto::etcdserverpb::TxnRequest;
+use proto::etcdserverpb::request_op::Request;
 use proto::methods::{self, METHODS, path};
 use std::sync::Arc;
 use telemetry::calls::CallMetrics;
@@ -26,23 +28,27 @@ impl Connection {
     async fn serve_unary(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         let Proxy { settings, namespace, upstream, cache, watches } = &*self.proxy;
         let message = namespace.request(path, message)?;
-        match path {
-            path::RANGE => {
-                let read =
-                    || async { namespace.response(path, cache.range(upstream, metadata, message.clone()).await?) };
-                self.overflow.read(read).await
+        let relay = || async {
+            let writing = cache.writing(path, &message);
+            let response = match path {
+                path::RANGE => cache.range(upstream, metadata, message.clone()).await?,
+                _ => upstream.unary(path, metadata, message.clone()).await?,
+            };
+            if let Some(writing) = writing {
+                writing.complete(&response);
+            } else if path == path::AUTHENTICATE {
+                watches.logged_in(message.clone(), response.clone())?;
             }
+            namespace.response(path, response)
+        };
+        match path {
             path::MEMBER_LIST if !settings.registration.address.is_empty() => {
                 Ok(encode(&Box::pin(settings.registration.members(upstream, namespace)).await).into())
             }
-            _ => {
-                let _writing = cache.writing(path, &message);
-                let response = upstream.unary(path, metadata, message.clone()).await?;
-                if path == path::AUTHENTICATE {
-                    watches.logged_in(message, response.clone())?;
-                }
-                Ok(hold(namespace.response(path, response)?, None))
-            }
+            path::RANGE | path::LEASE_LEASES | path::LEASE_TIME_TO_LIVE => self.overflow.read(relay).await,
+            path::TXN if decode(message.clone()).is_ok_and(|txn| only_reads(&txn)) => self.overflow.read(relay).await,
+            path::TXN | path::DELETE_RANGE | path::PUT => self.overflow.write(relay()).await,
+            _ => Ok(hold(relay().await?, None)),
         }
     }
 
@@ -64,6 +70,13 @@ impl Connection {
             _ => Box::pin(streams::relay(upstream, method, metadata, messages)).await,
         }
     }
+}
+
+fn only_reads(txn: &TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).all(|operation| match &operation.request {
+        Some(Request::RequestTxn(nested)) => only_reads(nested),
+        other => matches!(other, Some(Request::RequestRange(_))),
+    })
 }
 
 impl Service for Connection {

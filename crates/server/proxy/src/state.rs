@@ -50,6 +50,7 @@ impl Proxy {
         tokio::select! {
             () = self.settings.registration.keep(&self.upstream, &self.namespace, stopped) => {}
             () = self.upstream.follow_members(self.settings.sync_interval) => {}
+            () = self.upstream.log_failures() => {}
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Bounds the memory of long unary responses that clients have not read yet.
 //!
 //! The response of a member is always read at once, because it would otherwise block a connection that all clients
-//! share. Above the limit, each client connection may therefore hold one long range. Its other ranges are dropped, and
-//! requested again one at a time.
+//! share. Above the limit, each client connection may therefore hold one long response. Its other reads are dropped, and
+//! requested again one at a time. A write cannot be repeated, so it waits before it is sent.
 
 use bytes::Bytes;
 use grpc::{Answer, LongMessage, Piece, Status};
@@ -40,6 +40,14 @@ impl Overflow {
         drop(response);
         let permit = self.0.clone().acquire_owned().await.expect("the semaphore is never closed");
         Ok(hold(read().await?, Some(permit)))
+    }
+
+    /// Answers with the result of `write`, which begins when the connection is within its limit.
+    pub async fn write(&self, write: impl Future<Output = Result<Bytes, Status>>) -> Result<Answer, Status> {
+        drop(self.0.acquire().await);
+        let response = write.await?;
+        let fits = response.len() <= SHORT_BYTES_MAX || UNREAD.share().set(response.len());
+        Ok(hold(response, if fits { None } else { self.0.clone().try_acquire_owned().ok() }))
     }
 }
 

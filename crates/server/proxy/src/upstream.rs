@@ -3,7 +3,7 @@
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use client::relay::Call;
-use client::{Client, Error};
+use client::{Client, Error, Trouble};
 use grpc::{Code, Metadata, Status};
 use prost::Message;
 use proto::etcdserverpb::request_op::Request;
@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// The timeout of the proxy's own calls.
 pub(crate) const OWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often the connections are checked for failures to log.
+const LOG_INTERVAL: Duration = Duration::from_millis(500);
 /// The error of a call that requires a leader while there is none.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
 
@@ -70,6 +72,20 @@ impl Upstream {
             if let Err(error) = self.sync().await {
                 tracing::info!(%error, "Auto sync endpoints failed.");
             }
+        }
+    }
+
+    /// Logs why members cannot be reached, whenever the reason changes. Never returns.
+    pub async fn log_failures(&self) {
+        let mut logged = Vec::new();
+        loop {
+            tokio::time::sleep(LOG_INTERVAL).await;
+            let mut troubles = self.client().troubles();
+            troubles.retain(|trouble| !trouble.answered);
+            for Trouble { endpoint, reason, .. } in troubles.iter().filter(|trouble| !logged.contains(*trouble)) {
+                tracing::warn!(endpoint, reason, "cannot reach a member");
+            }
+            logged = troubles;
         }
     }
 

@@ -29,7 +29,7 @@ use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use table::{StreamId, refusal};
+use table::{StreamId, expired_token, refusal};
 use tokio::sync::mpsc::{self, UnboundedSender, WeakUnboundedSender};
 
 /// The number of tokens whose user is remembered.
@@ -133,7 +133,12 @@ impl Watches {
                                 responses.ready().await?;
                             }
                             Item::Done => is_waiting = false,
-                            Item::Parked => membership.send(Command::Resume(membership.stream)),
+                            Item::Parked => {
+                                if shares_token {
+                                    Box::pin(self.check_token(metadata)).await?;
+                                }
+                                membership.send(Command::Resume(membership.stream));
+                            }
                             Item::End(status) => return Err(*status),
                         }
                     }
@@ -155,6 +160,15 @@ impl Watches {
             commands
         });
         Membership { stream: self.next_stream.fetch_add(1, Ordering::Relaxed), commands }
+    }
+
+    /// A member cannot end parked watchers. Their user may have been deleted, and the name given to another.
+    async fn check_token(&self, metadata: &Metadata) -> Result<(), Status> {
+        match self.upstream.check_read(metadata, client::range::FROM_KEY, Bytes::new()).await {
+            Err(status) if is_transient(&status) => Err(status),
+            Err(status) if status.code() != Code::PermissionDenied => Err(expired_token()),
+            _ => Ok(()),
+        }
     }
 
     /// Translates a request for the session, or returns the reason for refusing a watch. The session may use another

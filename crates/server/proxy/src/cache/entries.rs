@@ -3,6 +3,7 @@
 //! A write is only recorded. An entry is compared with the writes since its last use when it is read, which also
 //! covers a write that completes while the entry's request is in flight.
 
+use super::STALE_MAX;
 use crate::metrics::METRICS;
 use bytes::Bytes;
 use lru::LruCache;
@@ -64,11 +65,13 @@ pub(super) struct Entries {
     bytes: usize,
     recent: VecDeque<Keys>,
     writes: u64,
+    /// The highest revision of a write, and when it completed.
+    latest: Option<(i64, Instant)>,
 }
 
 impl Default for Entries {
     fn default() -> Entries {
-        Entries { stored: LruCache::unbounded(), bytes: 0, recent: VecDeque::new(), writes: 0 }
+        Entries { stored: LruCache::unbounded(), bytes: 0, recent: VecDeque::new(), writes: 0, latest: None }
     }
 }
 
@@ -76,6 +79,17 @@ impl Entries {
     /// The number of writes so far.
     pub fn writes(&self) -> u64 {
         self.writes
+    }
+
+    /// The highest revision of the recent writes, or 0. Older ones do not count, because a restore lowers the revision.
+    pub fn written_revision(&self) -> i64 {
+        self.latest.filter(|(_, at)| at.elapsed() < STALE_MAX).map_or(0, |(revision, _)| revision)
+    }
+
+    pub fn completed(&mut self, revision: i64) {
+        if revision > self.written_revision() {
+            self.latest = Some((revision, Instant::now()));
+        }
     }
 
     pub fn written(&mut self, keys: Keys) {

@@ -4,6 +4,11 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a caller waits for the requests of others, which may have gone to a silent member.
+const WAIT_MAX: Duration = Duration::from_millis(200);
 
 pub(super) struct Flights<K, V>(Mutex<HashMap<K, Arc<Flight<V>>>>);
 
@@ -21,21 +26,21 @@ impl<K, V> Default for Flights<K, V> {
 }
 
 impl<K: Clone + Eq + Hash, V: Clone> Flights<K, V> {
-    /// Runs `request`, unless that of another caller with the same key begins first. Returns the result, and whether it
-    /// is another caller's.
-    pub async fn run(&self, key: K, request: impl Future<Output = V>) -> (V, bool) {
+    /// Runs `request`, unless that of another caller with the same key begins first and succeeds. Returns the result,
+    /// and whether it is another caller's.
+    pub async fn run<E>(&self, key: K, request: impl Future<Output = Result<V, E>>) -> Result<(V, bool), E> {
         let _leave = Leave { flights: self, key: &key };
         let new = || Arc::new(Flight { begun: AtomicU64::new(0), latest: tokio::sync::Mutex::new(None) });
         let flight = self.all().entry(key.clone()).or_insert_with(new).clone();
         let earlier = flight.begun.load(Ordering::SeqCst);
-        let mut latest = flight.latest.lock().await;
+        let Ok(mut latest) = timeout(WAIT_MAX, flight.latest.lock()).await else { return Ok((request.await?, false)) };
         if let Some((_, result)) = latest.as_ref().filter(|(number, _)| *number > earlier) {
-            return (result.clone(), true);
+            return Ok((result.clone(), true));
         }
         let number = flight.begun.fetch_add(1, Ordering::SeqCst) + 1;
-        let result = request.await;
+        let result = request.await?;
         *latest = Some((number, result.clone()));
-        (result, false)
+        Ok((result, false))
     }
 
     fn all(&self) -> MutexGuard<'_, HashMap<K, Arc<Flight<V>>>> {
@@ -64,16 +69,26 @@ mod tests {
     use tokio::task::yield_now;
 
     #[tokio::test]
-    async fn a_caller_never_gets_the_result_of_an_earlier_request() {
+    async fn a_caller_never_gets_the_result_of_an_earlier_or_failed_request() {
         let flights = Flights::default();
         let run = |key, value| {
             flights.run(key, async move {
                 yield_now().await;
-                value
+                if value > 0 { Ok(value) } else { Err(()) }
             })
         };
-        let results = tokio::join!(biased; run('a', 1), run('a', 2), run('a', 3), run('b', 4));
-        assert_eq!(results, ((1, false), (2, false), (2, true), (4, false)));
+        let results = tokio::join!(biased; run('a', 1), run('a', 0), run('a', 2), run('a', 3), run('b', 4));
+        assert_eq!(results, (Ok((1, false)), Err(()), Ok((2, false)), Ok((2, true)), Ok((4, false))));
         assert!(flights.all().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_request_that_hangs_blocks_no_other() {
+        let flights = Flights::default();
+        tokio::select! {
+            biased;
+            _ = flights.run('a', std::future::pending::<Result<u8, ()>>()) => unreachable!(),
+            result = flights.run('a', async { Ok::<_, ()>(1) }) => assert_eq!(result, Ok((1, false))),
+        }
     }
 }

@@ -2,8 +2,10 @@
 
 use bytes::Bytes;
 use net::{Allowance, Share};
+use prost::Message;
 use prost::encoding::{bool, int64, message};
 use proto::etcdserverpb::WatchResponse;
+use proto::mvccpb::Event;
 
 /// The fields of `WatchResponse`.
 const HEADER: u32 = 1;
@@ -14,6 +16,8 @@ const EVENTS: u32 = 11;
 const WATCH_ID_BYTES_MAX: usize = 11;
 /// Longer events are shared among the responses instead of being copied.
 const COPIED_BYTES_MAX: usize = 2048;
+/// The size after which a response is cut, at the next revision.
+const CUT_BYTES: usize = 4 << 20;
 
 /// The memory of all batches and queues, and the amount above which queues must be short.
 pub(super) const QUEUED_BYTES_MAX: usize = 64 << 20;
@@ -34,9 +38,11 @@ struct Part {
 }
 
 impl Batch {
-    /// `responses` are the fragments of one response, and have at least one event.
-    pub fn new(responses: &[WatchResponse]) -> Batch {
-        let parts: Vec<Part> = responses.iter().map(Part::new).collect();
+    /// Encodes and removes the fragments of one response, which has an event. One response of etcd can have a thousand
+    /// revisions of any size, so only its beginning is taken while the queues are above their limit.
+    pub fn take(responses: &mut Vec<WatchResponse>) -> Batch {
+        let rest = if QUEUED.used_bytes() > QUEUED_BYTES_MAX { split_off(responses, CUT_BYTES) } else { Vec::new() };
+        let parts: Vec<Part> = std::mem::replace(responses, rest).iter().map(Part::new).collect();
         let mut share = QUEUED.share();
         share.set(parts.iter().map(|part| size_of::<Part>() + part.body.len() + size_of_val(&part.events[..])).sum());
         Batch { parts, share }
@@ -73,6 +79,29 @@ impl Batch {
     }
 }
 
+fn revision(event: &Event) -> i64 {
+    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
+}
+
+/// Removes and returns the revisions that begin after `bytes_max`. Both halves are complete responses.
+fn split_off(fragments: &mut Vec<WatchResponse>, bytes_max: usize) -> Vec<WatchResponse> {
+    let (mut bytes, mut previous) = (0, 0);
+    let mut is_cut = |event: &Event| {
+        let is_cut = bytes > bytes_max && revision(event) != previous;
+        (bytes, previous) = (bytes + event.encoded_len(), revision(event));
+        is_cut
+    };
+    let cut = fragments.iter().enumerate().find_map(|(at, one)| Some((at, one.events.iter().position(&mut is_cut)?)));
+    let Some((at, event)) = cut else { return Vec::new() };
+    let mut rest = fragments.split_off(at);
+    if event > 0 {
+        let events = rest[0].events.drain(..event).collect();
+        fragments.push(WatchResponse { header: rest[0].header, events, ..WatchResponse::default() });
+    }
+    fragments.last_mut().expect("an event precedes the cut").fragment = false;
+    rest
+}
+
 impl Part {
     fn new(response: &WatchResponse) -> Part {
         let mut header = Vec::new();
@@ -81,12 +110,41 @@ impl Part {
         let mut body = Vec::with_capacity(message::encoded_len_repeated(EVENTS, &response.events) + flag_bytes);
         let mut events = Vec::with_capacity(response.events.len());
         for event in &response.events {
-            events.push((event.kv.as_ref().map_or(0, |kv| kv.mod_revision), body.len()));
+            events.push((revision(event), body.len()));
             message::encode(EVENTS, event, &mut body);
         }
         if response.fragment {
             bool::encode(FRAGMENT, &true, &mut body);
         }
         Part { header, body: body.into(), events }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::mvccpb::KeyValue;
+
+    /// Each event has four bytes.
+    fn response(fragments: &[&[i64]]) -> Vec<WatchResponse> {
+        let kv = |mod_revision| KeyValue { mod_revision, ..KeyValue::default() };
+        let fragment = |(revisions, number): (&&[i64], usize)| WatchResponse {
+            events: revisions.iter().map(|revision| Event { kv: Some(kv(*revision)), ..Event::default() }).collect(),
+            fragment: number < fragments.len(),
+            ..WatchResponse::default()
+        };
+        fragments.iter().zip(1..).map(fragment).collect()
+    }
+
+    #[test]
+    fn a_response_is_cut_between_revisions() {
+        let cut = |bytes_max| {
+            let mut first = response(&[&[2, 2], &[2, 3], &[4, 4]]);
+            let rest = split_off(&mut first, bytes_max);
+            (first, rest)
+        };
+        assert_eq!(cut(0), (response(&[&[2, 2], &[2]]), response(&[&[3], &[4, 4]])));
+        assert_eq!(cut(12), (response(&[&[2, 2], &[2, 3]]), response(&[&[4, 4]])));
+        assert_eq!(cut(16).1, []);
     }
 }

@@ -96,6 +96,11 @@ pub(super) fn refusal(header: ResponseHeader, cancel_reason: String) -> WatchRes
     WatchResponse { header, watch_id, created: true, canceled: true, cancel_reason, ..WatchResponse::default() }
 }
 
+/// Clients resume a stream after this code, and log in again.
+pub(super) fn expired_token() -> Status {
+    Status::new(Code::Unavailable, "grpc-proxy: the token has expired; watch again")
+}
+
 impl Table {
     pub fn open(&mut self, id: StreamId, queue: Queue) {
         let (watchers, share) = (BTreeMap::new(), WATCHERS.share());
@@ -129,7 +134,8 @@ impl Table {
         self.close(id);
     }
 
-    /// Handles a client's request, which ends with the item `Done`. Returns true if it creates a watch.
+    /// Handles a client's request, which ends with the item `Done`. Returns true if it asks a member for a watch
+    /// with a valid start.
     pub fn request(&mut self, id: StreamId, request: WatchRequest) -> bool {
         let Some(stream) = self.streams.get_mut(&id) else { return false };
         match request.request_union {
@@ -141,7 +147,7 @@ impl Table {
                     let feed = self.feeds.add(Arc::new(range), start_revision);
                     self.feeds.get(feed).creator = Some((id, watch_id, progress_notify));
                     stream.creating = Some(feed);
-                    return true;
+                    return start_revision >= 0;
                 }
                 stream.share.set(before);
                 self.respond(id, &refusal(self.header, TOO_MANY.to_owned()));
@@ -235,11 +241,12 @@ impl Table {
     }
 
     fn on_created(&mut self, id: FeedId, header: ResponseHeader) {
-        let (feed, current) = (self.feeds.get(id), header.revision + 1);
-        feed.created_in = Some(self.progress.round());
+        let feed = self.feeds.get(id);
+        let starts_later = feed.next > header.revision;
         if feed.next == 0 {
-            feed.advance(current);
+            feed.advance(header.revision + 1);
         }
+        feed.creation = Some(self.progress.creation(header.revision, feed.next));
         let (range, cursor, creator) = (feed.range.clone(), feed.next, feed.creator.take());
         if let Some((stream, requested_id, wants_progress)) = creator {
             let Some(watch_id) = self.add_watcher(stream, requested_id, &range, id, header) else {
@@ -247,13 +254,13 @@ impl Table {
                 return;
             };
             self.feeds.subscribe(id, (stream, watch_id), Subscriber { cursor, wants_progress });
-            if cursor > current {
-                // The member answers no progress request while one of its watchers starts in the future.
-                let target = self.feeds.synced(&range, current).unwrap_or_else(|| self.feeds.add(range, current));
-                return self.merge(id, target);
-            }
         }
-        if cursor >= current {
+        if starts_later {
+            // etcd answers no progress request while the requested start of a watcher is above its revision.
+            let target = self.feeds.synced(&range, cursor).unwrap_or_else(|| self.feeds.add(range, header.revision));
+            self.merge(id, target);
+            self.on_synced(target);
+        } else if cursor > header.revision {
             self.on_synced(id);
         }
     }
@@ -305,8 +312,7 @@ impl Table {
                 self.feeds.subscribe(feed, (stream_id, watch_id), subscriber);
                 watcher.place = Place::Feed(feed);
             } else if is_stale {
-                // Clients resume a stream after this code, and log in again.
-                self.end(stream_id, &Status::new(Code::Unavailable, "grpc-proxy: the token has expired; watch again"));
+                self.end(stream_id, &expired_token());
             } else {
                 watcher.place = Place::Compacted;
                 if compacted == 0 {
@@ -336,8 +342,14 @@ impl Table {
         if !is_complete {
             return;
         }
-        let batch = Arc::new(Batch::new(&std::mem::take(&mut feed.fragments)));
-        let (first, last) = batch.revisions();
+        let mut responses = std::mem::take(&mut feed.fragments);
+        while !responses.is_empty() && self.feeds.contains(id) {
+            self.deliver(id, &Arc::new(Batch::take(&mut responses)));
+        }
+    }
+
+    fn deliver(&mut self, id: FeedId, batch: &Arc<Batch>) {
+        let (feed, (first, last)) = (self.feeds.get(id), batch.revisions());
         feed.advance(last + 1);
         let (mut parked, mut receivers) = (Vec::new(), 0_usize);
         // The watchers of one stream are adjacent. All of them get the batch, or none.
@@ -404,11 +416,11 @@ impl Table {
 
     /// The member has sent all events up to the header's revision, to the feeds that preceded the request.
     fn on_progress(&mut self, header: ResponseHeader) {
-        let Some(answer) = self.progress.answered() else { return };
-        for id in self.feeds.confirm(answer.round, answer.is_periodic.then_some(header.revision)) {
+        let Some(answer) = self.progress.answered(header.revision) else { return };
+        for id in self.feeds.confirm(&answer) {
             self.on_synced(id);
         }
-        for id in answer.streams {
+        for &id in &answer.streams {
             let stream = self.streams.get_mut(&id).expect("a closed stream does not wait");
             // As at a member, a request is dropped if a watcher is compacted or starts in the future.
             let (mut is_dropped, mut is_behind) = (stream.watchers.is_empty(), false);
@@ -418,8 +430,9 @@ impl Table {
                     Place::Parked(_) => is_behind = true,
                     Place::Feed(feed) => {
                         let feed = self.feeds.get(feed);
-                        is_behind |= !feed.precedes(answer.round);
-                        is_dropped |= feed.subscribers[&(id, watch_id)].cursor > header.revision + 1;
+                        let is_covered = feed.is_covered_by(&answer);
+                        is_behind |= !is_covered;
+                        is_dropped |= is_covered && feed.subscribers[&(id, watch_id)].cursor > header.revision + 1;
                     }
                 }
             }
@@ -434,7 +447,7 @@ impl Table {
                 );
             }
         }
-        if answer.has_later_streams {
+        if answer.has_later_streams || self.feeds.doubt(&answer) {
             self.progress.ask(&mut self.feeds);
         }
     }

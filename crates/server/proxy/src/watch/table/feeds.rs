@@ -1,5 +1,6 @@
 //! The feeds of a session, and the requests that create and cancel them at the member.
 
+use super::progress::{Answer, Creation};
 use crate::metrics::METRICS;
 use bytes::Bytes;
 use proto::etcdserverpb::watch_create_request::FilterType;
@@ -55,8 +56,8 @@ pub(super) struct Feed {
     pub subscribers: BTreeMap<Key, Subscriber>,
     /// The stream that waits for its creation, with `watch_id` and `progress_notify` of the request.
     pub creator: Option<(u64, i64, bool)>,
-    /// The round of progress requests in which the member created it.
-    pub created_in: Option<u64>,
+    /// `None` until the member has created it.
+    pub creation: Option<Creation>,
     /// The fragments of an incomplete response.
     pub fragments: Vec<WatchResponse>,
 }
@@ -66,9 +67,8 @@ impl Feed {
         (self.next, self.resume, self.reported) = (next, next, next);
     }
 
-    /// Whether the member had created it before the progress request of this round.
-    pub fn precedes(&self, round: u64) -> bool {
-        self.created_in.is_some_and(|created| created < round)
+    pub fn is_covered_by(&self, answer: &Answer) -> bool {
+        self.creation.is_some_and(|creation| answer.covers(creation))
     }
 }
 
@@ -102,7 +102,7 @@ impl Feeds {
     pub fn add(&mut self, range: Arc<Range>, next: i64) -> FeedId {
         let (subscribers, fragments) = (BTreeMap::new(), Vec::new());
         let feed =
-            Feed { range, next, resume: next, reported: next, subscribers, creator: None, created_in: None, fragments };
+            Feed { range, next, resume: next, reported: next, subscribers, creator: None, creation: None, fragments };
         self.last_id += 1;
         self.all.insert(self.last_id, feed);
         self.to_create.insert(self.last_id);
@@ -149,18 +149,22 @@ impl Feeds {
     pub fn mark_synced(&mut self, id: FeedId) -> Option<(FeedId, FeedId)> {
         let feed = &self.all[&id];
         match self.synced(&feed.range, feed.next) {
-            Some(other) => Some((id, other)),
+            Some(other) => (other != id).then_some((id, other)),
             None => self.synced.insert(feed.range.clone(), id).map(|other| (other, id)),
         }
     }
 
-    /// Records a response to the progress request of `round`, with its revision if the request was periodic. Returns the
-    /// feeds that are synced now, in the order of `next`.
-    pub fn confirm(&mut self, round: u64, revision: Option<i64>) -> Vec<FeedId> {
+    /// Whether the answer may predate a feed that the member has created.
+    pub fn doubt(&self, answer: &Answer) -> bool {
+        self.all.values().any(|feed| feed.creation.is_some() && !feed.is_covered_by(answer))
+    }
+
+    /// Records the answer to a progress request. Returns the feeds that are synced now, in the order of `next`.
+    pub fn confirm(&mut self, answer: &Answer) -> Vec<FeedId> {
         let mut newly_synced = Vec::new();
-        for (&id, feed) in self.all.iter_mut().filter(|(_, feed)| feed.precedes(round)) {
-            if let Some(revision) = revision {
-                (feed.resume, feed.reported) = (feed.reported, feed.reported.max(revision + 1));
+        for (&id, feed) in self.all.iter_mut().filter(|(_, feed)| feed.is_covered_by(answer)) {
+            if answer.is_periodic {
+                (feed.resume, feed.reported) = (feed.reported, feed.reported.max(answer.revision + 1));
             }
             if self.synced.get(&feed.range) != Some(&id) {
                 newly_synced.push((feed.next, id));
@@ -174,7 +178,7 @@ impl Feeds {
     pub fn restart(&mut self) {
         for feed in self.all.values_mut() {
             feed.advance(feed.resume);
-            feed.created_in = None;
+            feed.creation = None;
             feed.fragments.clear();
         }
         let (all, last_id) = (std::mem::take(&mut self.all), self.last_id);

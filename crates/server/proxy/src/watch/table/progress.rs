@@ -2,6 +2,9 @@
 //!
 //! One request is outstanding at a time, and each begins a *round*. A member drops the request while one of its watchers
 //! reads history, so it is repeated. Periodic requests find the feeds that have caught up.
+//!
+//! A request that seemed to be dropped may still be answered, and at etcd the creation of a later feed may overtake that
+//! answer. A [`Creation`] therefore records how many answers may still predate its feed.
 
 use super::feeds::Feeds;
 use std::collections::BTreeMap;
@@ -10,10 +13,15 @@ use std::collections::BTreeMap;
 const DROPPED_TICKS: u32 = 3;
 /// The ticks between periodic requests.
 pub(super) const PERIOD_TICKS: u32 = 10;
+/// The length of etcd's queue of events and answers, which `created` responses overtake.
+const OVERTAKEN_MAX: u64 = 128;
 
 #[derive(Default)]
 pub(super) struct Progress {
     round: u64,
+    /// The number of answers, and of requests to this member that have none.
+    answers: u64,
+    unanswered: u64,
     /// The age of the outstanding request.
     outstanding: Option<u32>,
     /// The ticks since the last response to a periodic request.
@@ -22,17 +30,35 @@ pub(super) struct Progress {
     waiting: BTreeMap<u64, u64>,
 }
 
+/// When the member created a feed.
+#[derive(Clone, Copy)]
+pub(super) struct Creation {
+    revision: i64,
+    /// The number of the last answer that may have been requested earlier.
+    last_doubtful: u64,
+}
+
 pub(super) struct Answer {
-    pub round: u64,
+    number: u64,
+    pub revision: i64,
     pub is_periodic: bool,
     /// The streams that asked before the round. They wait until they are forgotten.
     pub streams: Vec<u64>,
     pub has_later_streams: bool,
 }
 
+impl Answer {
+    /// Whether the feed has received all its events up to the answer's revision.
+    pub fn covers(&self, feed: Creation) -> bool {
+        (self.revision, self.number) > (feed.revision, feed.last_doubtful)
+    }
+}
+
 impl Progress {
-    pub fn round(&self) -> u64 {
-        self.round
+    /// Describes a feed from `start` on, which the member has just created at `revision`.
+    pub fn creation(&self, revision: i64, start: i64) -> Creation {
+        let doubtful = if start > revision { 0 } else { self.unanswered.min(OVERTAKEN_MAX) };
+        Creation { revision, last_doubtful: self.answers + doubtful }
     }
 
     pub fn wait(&mut self, stream: u64, feeds: &mut Feeds) {
@@ -54,12 +80,13 @@ impl Progress {
     pub fn ask(&mut self, feeds: &mut Feeds) {
         if self.outstanding.is_none() && !feeds.is_empty() {
             (self.round, self.outstanding) = (self.round + 1, Some(0));
+            self.unanswered += 1;
             feeds.asks_for_progress = true;
         }
     }
 
     pub fn restart(&mut self) {
-        self.outstanding = None;
+        (self.outstanding, self.unanswered) = (None, 0);
     }
 
     pub fn tick(&mut self, feeds: &mut Feeds) {
@@ -71,7 +98,8 @@ impl Progress {
     }
 
     /// Ends the round. Returns `None` if no request is outstanding.
-    pub fn answered(&mut self) -> Option<Answer> {
+    pub fn answered(&mut self, revision: i64) -> Option<Answer> {
+        (self.answers, self.unanswered) = (self.answers + 1, self.unanswered.saturating_sub(1));
         self.outstanding.take()?;
         let is_periodic = self.period_ticks >= PERIOD_TICKS;
         if is_periodic {
@@ -79,6 +107,7 @@ impl Progress {
         }
         let earlier = self.waiting.iter().filter(|(_, round)| **round < self.round);
         let streams: Vec<u64> = earlier.map(|(stream, _)| *stream).collect();
-        Some(Answer { round: self.round, is_periodic, has_later_streams: streams.len() < self.waiting.len(), streams })
+        let has_later_streams = streams.len() < self.waiting.len();
+        Some(Answer { number: self.answers, revision, is_periodic, has_later_streams, streams })
     }
 }

@@ -39,7 +39,10 @@ impl Member {
 
     fn respond(&mut self, watch_id: i64, response: WatchResponse) {
         let header = Some(ResponseHeader { revision: self.revision(), ..ResponseHeader::default() });
-        self.responses.push_back(WatchResponse { header, watch_id, ..response });
+        // As at etcd, a creation overtakes events and progress.
+        let last_created = self.responses.iter().rposition(|earlier| earlier.created);
+        let at = if response.created { last_created.map_or(0, |at| at + 1) } else { self.responses.len() };
+        self.responses.insert(at, WatchResponse { header, watch_id, ..response });
     }
 
     fn request(&mut self, request: WatchRequest) {
@@ -52,7 +55,7 @@ impl Member {
             }
             RequestUnion::CancelRequest(cancel) => drop(self.watchers.remove(&cancel.watch_id)),
             RequestUnion::ProgressRequest(_) => {
-                if self.watchers.values().all(|(_, cursor)| *cursor == next) {
+                if self.watchers.values().all(|(create, cursor)| *cursor == next && create.start_revision < next) {
                     self.respond(NO_WATCHER, WatchResponse::default());
                 }
             }
@@ -305,13 +308,36 @@ fn a_quiet_watcher_survives_a_compaction_and_the_loss_of_its_member() {
 
 #[test]
 fn a_watcher_in_the_future_blocks_only_the_progress_of_its_own_stream() {
+    let mut world = World::new(3);
+    for (id, (key, start_revision)) in [("a", 100), ("b", 0), ("c", 2)].into_iter().enumerate() {
+        world.request(id, watch(key, start_revision));
+    }
+    for responses in 2..4 {
+        world.settle(0..3);
+        (0..3).for_each(|id| world.request(id, RequestUnion::ProgressRequest(WatchProgressRequest {})));
+        world.settle(0..3);
+        assert_eq!([0, 1, 2].map(|id| world.clients[id].others.len()), [1, responses, responses]);
+        world.reconnect();
+    }
+}
+
+#[test]
+fn a_late_answer_does_not_cover_a_later_feed() {
     let mut world = World::new(2);
-    world.request(0, watch("a", 100));
-    world.request(1, watch("b", 0));
+    world.member.write("b", 1, &Bytes::new());
+    world.request(0, watch("a", 0));
+    world.settle(0..1);
+    // The answers to these requests stay in the member's queue.
+    for _ in 0..2 * PERIOD_TICKS {
+        world.table.tick();
+        world.pass_request();
+    }
+    world.request(1, watch("b", 2));
+    assert!(world.pass_request() && world.pass_response() && world.read(1));
+    world.request(1, RequestUnion::ProgressRequest(WatchProgressRequest {}));
     world.settle(0..2);
-    (0..2).for_each(|id| world.request(id, RequestUnion::ProgressRequest(WatchProgressRequest {})));
-    world.settle(0..2);
-    assert_eq!([0, 1].map(|id| world.clients[id].others.len()), [1, 2]);
+    world.assert_complete(1);
+    assert_eq!(world.clients[1].others.last().map(|last| last.watch_id), Some(NO_WATCHER));
 }
 
 #[test]

@@ -18,6 +18,32 @@ async fn client_urls(proxy: &Member) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn a_silent_member_is_logged_and_gets_no_further_calls() {
+    let cluster = Cluster::start("proxy-silent", 3, &[]).await;
+    let follower = &cluster.members[cluster.others(cluster.leader().await)[0]];
+    let proxy = grpc_proxy(&cluster, &[]).await;
+    let (client, mut reached) = (proxy.client(), std::collections::BTreeSet::new());
+    until("the proxy uses all members", async || {
+        let response = client.range(RangeRequest { key: "k".into(), ..RangeRequest::default() }).await.ok()?;
+        reached.insert(response.header?.member_id);
+        (reached.len() == 3).then_some(())
+    })
+    .await;
+    follower.signal(rustix::process::Signal::STOP);
+    let impatient = client.clone().with_timeout(Some(std::time::Duration::from_millis(1500)));
+    let request = PutRequest { key: "k".into(), ..PutRequest::default() };
+    until("the member is logged", async || {
+        let _ = impatient.put(request.clone()).await;
+        let is_report = |line: &str| line.contains("cannot reach a member") && line.contains(&follower.endpoint());
+        proxy.output().lines().any(is_report).then_some(())
+    })
+    .await;
+    for _ in 0..6 {
+        put(&client, "k", "v").await;
+    }
+}
+
+#[tokio::test]
 async fn serializable_ranges_are_cached_until_their_keys_change() {
     let cluster = Cluster::start("proxy-cache", 1, &[]).await;
     let proxy = grpc_proxy(&cluster, &[]).await;

@@ -104,6 +104,42 @@ async fn check(program: PathBuf) {
     }
 }
 
+async fn add_administrator(to: &Member, token: &str, name: &str) {
+    let user = pb::AuthUserAddRequest { name: name.into(), password: "p".into(), ..Default::default() };
+    manage(to, token, path::USER_ADD, user).await;
+    let role = pb::AuthUserGrantRoleRequest { user: name.into(), role: "root".into() };
+    manage(to, token, path::USER_GRANT_ROLE, role).await;
+}
+
+#[tokio::test]
+async fn a_slow_stream_of_a_deleted_user_does_not_continue_as_a_new_user_of_that_name() {
+    const VALUES: i64 = 48;
+    let cluster = Cluster::start("proxy-deleted", 1, &["--bcrypt-cost=4"]).await;
+    let (proxy, member) = (grpc_proxy(&cluster, &[]).await, &cluster.members[0]);
+    add_administrator(member, "", "root").await;
+    add_administrator(member, "", "app").await;
+    manage(member, "", path::AUTH_ENABLE, pb::AuthEnableRequest {}).await;
+    let (root, old) = (log_in(member, "root").await, log_in(&proxy, "app").await);
+    let (mut slow, _) = watch(&proxy, &[("token", &old)], create("k")).await;
+    let (mut fast, _) = watch(&proxy, &[("token", &old)], create("k")).await;
+    let value = PutRequest { key: "k".into(), value: vec![0; 512 << 10].into(), ..PutRequest::default() };
+    for revision in 2..VALUES + 2 {
+        manage(member, &root, path::PUT, value.clone()).await;
+        revisions_until(&mut fast, revision).await;
+    }
+    manage(member, &root, path::USER_DELETE, pb::AuthUserDeleteRequest { name: "app".into() }).await;
+    add_administrator(member, &root, "app").await;
+    let _new = watch(&proxy, &[("token", &log_in(&proxy, "app").await)], create("k")).await;
+    manage(member, &root, path::PUT, value).await;
+    let status = loop {
+        match slow.try_next().await {
+            Ok(response) => assert!(response.events.iter().all(|event| event.kv.as_ref().unwrap().version <= VALUES)),
+            Err(status) => break status,
+        }
+    };
+    assert_eq!(status.message(), "grpc-proxy: the token has expired; watch again");
+}
+
 #[tokio::test]
 async fn every_caller_is_checked_by_a_member() {
     check(testkit::our_program()).await;

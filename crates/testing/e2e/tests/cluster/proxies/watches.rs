@@ -44,16 +44,19 @@ async fn kill_each_member(mut cluster: Cluster) {
         Stream::open(&proxy, path::LEASE_KEEP_ALIVE, &[], LeaseKeepAliveRequest { id }).await;
     let start_revision = put(&cluster.client(), "k", "").await;
     let mut streams = Vec::new();
+    // A put in flight fails with its member. At etcd it may then take seconds to time out.
+    let try_put =
+        async || Some(client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.ok()?.header?.revision);
     let puts = async {
         loop {
-            // A put in flight fails with its member.
-            let _ = client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await;
+            try_put().await;
         }
     };
     let kills = async {
         for number in 0..3 {
             streams.push(watch(&proxy, &[], WatchCreateRequest { start_revision, ..create("k") }).await.0);
             assert_eq!(renewals.next().await.ttl, 600);
+            until("a put succeeds", try_put).await;
             cluster.members[number].kill();
             cluster.leader().await;
             renewals.send(LeaseKeepAliveRequest { id });
@@ -66,10 +69,7 @@ async fn kill_each_member(mut cluster: Cluster) {
         () = kills => {}
     }
     assert_eq!(renewals.next().await.ttl, 600);
-    let last = until("a put succeeds", async || {
-        Some(client.put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.ok()?.header?.revision)
-    })
-    .await;
+    let last = until("a put succeeds", try_put).await;
     assert!(last > start_revision + 3);
     for stream in &mut streams {
         let revisions = revisions_until(stream, last).await;
