@@ -11,6 +11,7 @@ use config::{Config, Discovery, InitialCluster};
 use disk::OsDisk;
 use net::{Edge, TlsAcceptor, descriptors};
 use node::{Handle, Running, exit_by_signal, tasks};
+use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 use store::roster::Member;
@@ -98,8 +99,14 @@ async fn run_member(
     let mut signals = Signals::listen()?;
     // Check the data directory first, because certificates may be generated in it.
     boot::check_directory(config)?;
+    let had_directory = config.data_dir.exists();
     let (secure, discovered) = discover(config).await?;
-    let plan = boot::plan(config, &secure.dialer, discovered.clone()).await?;
+    let plan = boot::plan(config, &secure.dialer, discovered.clone()).await;
+    if plan.is_err() && !had_directory {
+        // Only generated certificates have been written. The reason for the refusal matters more than an error here.
+        let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
+    }
+    let plan = plan?;
     // Bind before opening the data, so that a port conflict leaves no files behind.
     let mut files = bind::Files::default();
     lifecycle_log::peer_tls(config);

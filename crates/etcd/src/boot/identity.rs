@@ -91,7 +91,7 @@ fn restart_mode(config: &Config, identity: Identity, discovered: Option<InitialC
     let (cluster_id, members) = members_of(&cluster, &config.initial_cluster_token);
     let is_same = cluster_id == identity.cluster_id && members.contains_key(&identity.member_id);
     if is_same && config.initial_cluster_state == ClusterState::New {
-        Start::New(members.values().map(|member| bootstrap_change(config, member)).collect())
+        Start::New(members.values().map(bootstrap_change).collect())
     } else {
         Start::Join
     }
@@ -141,20 +141,16 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     let versions = refuse_old_etcd(dialer, others.clone().flat_map(|member| &member.peer_urls).collect());
     try_join(versions, try_join_all(others.map(|member| refuse_bootstrapped(config, dialer, member, identity))))
         .await?;
-    let changes = members.values().map(|member| bootstrap_change(config, member)).collect();
+    let changes = members.values().map(bootstrap_change).collect();
     Ok(Plan { identity, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
 }
 
 /// The entry that adds an initial member, encoded as in etcd.
-///
-/// With SRV records each member knows only its own name. All must write the same entries, or their hash chains would
-/// differ. The names therefore stay empty until the members publish them.
-fn bootstrap_change(config: &Config, member: &Member) -> bytes::Bytes {
-    let name = if uses_srv(config) { String::new() } else { member.name.clone() };
+fn bootstrap_change(member: &Member) -> bytes::Bytes {
     let change = raftpb::ConfChange {
         r#type: raftpb::ConfChangeType::ConfChangeAddNode.into(),
         node_id: member.id,
-        context: roster::member_to_json(&Member { name, ..member.clone() }).into(),
+        context: roster::member_to_json(member).into(),
         ..raftpb::ConfChange::default()
     };
     change.encode_to_vec().into()

@@ -4,8 +4,11 @@
 
 use config::{Config, InitialCluster};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use syntax::{Url, url};
+
+/// Parts of the resolver's messages for a name without an address. The standard library does not pass on their codes.
+const NO_SUCH_HOST: [&str; 3] = ["not known", "No address associated", "does not resolve"];
 
 /// Looks up the records of `domain`. As in etcd, a record whose target has no address is skipped.
 pub async fn cluster(config: &Config, domain: &str, name: &str) -> Result<InitialCluster, String> {
@@ -14,21 +17,26 @@ pub async fn cluster(config: &Config, domain: &str, name: &str) -> Result<Initia
     }
     let endpoints = srv::peer_endpoints(domain, name).await.map_err(|error| {
         format!(
-            "error querying DNS SRV records for --discovery-srv {domain}: {error}; publish a record for each member"
+            "error querying DNS SRV records for --discovery-srv {domain}: {error}; DNS must answer with a record for each member"
         )
     })?;
     let mut records = Vec::new();
     for endpoint in endpoints {
         let url = Url::parse(&endpoint.url)?;
-        match address(&url).await {
+        match address(&url, &absolute(&url)).await {
             Ok(address) => records.push((url, address)),
-            Err(error) => tracing::warn!(error, "failed to resolve during SRV discovery; the record is skipped"),
+            Err(error) if NO_SUCH_HOST.iter().any(|text| error.contains(text)) => {
+                tracing::warn!(error, "failed to resolve during SRV discovery; the record is skipped");
+            }
+            // Without this record, the member would form a cluster of its own.
+            Err(error) => return Err(format!("{error}; start this member again when DNS answers")),
         }
     }
     let mut own = Vec::new();
     for advertised in &config.initial_advertise_peer_urls {
-        let address =
-            address(advertised).await.map_err(|reason| format!("{reason} (--initial-advertise-peer-urls)"))?;
+        let address = address(advertised, advertised.authority())
+            .await
+            .map_err(|reason| format!("{reason} (--initial-advertise-peer-urls)"))?;
         own.push(own_record(&config.name, advertised, address, &records)?);
     }
     let cluster = group(&config.name, own, records.into_iter().map(|(url, _)| url));
@@ -40,9 +48,17 @@ pub async fn cluster(config: &Config, domain: &str, name: &str) -> Result<Initia
     Ok(cluster)
 }
 
-/// The address of a URL. IPv4 is preferred, as in Go.
-async fn address(url: &Url) -> Result<SocketAddr, String> {
-    let addresses = net::resolve(url.authority()).await.map_err(|error| format!("cannot resolve {url}: {error}"))?;
+/// The host and port of a record, with a final dot, so that no search domain applies. The resolver would not find such a
+/// name in `/etc/hosts`.
+fn absolute(url: &Url) -> String {
+    let is_local = url.host().parse::<IpAddr>().is_ok()
+        || os::hosts().iter().any(|(_, name)| name.eq_ignore_ascii_case(url.host()));
+    format!("{}{}:{}", url.host(), if is_local { "" } else { "." }, url.port())
+}
+
+/// The address of a URL's `authority`. IPv4 is preferred, as in Go.
+async fn address(url: &Url, authority: &str) -> Result<SocketAddr, String> {
+    let addresses = net::resolve(authority).await.map_err(|error| format!("cannot resolve {url}: {error}"))?;
     addresses.into_iter().min_by_key(|address| (address.is_ipv6(), *address)).ok_or(format!("{url} has no address"))
 }
 

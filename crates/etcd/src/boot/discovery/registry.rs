@@ -15,6 +15,8 @@ pub struct Registry {
     pub size_key: String,
     pub members_prefix: String,
     pub own: Registration,
+    /// Whether this process has written it.
+    pub has_registered: bool,
 }
 
 /// The key of a member, and its value.
@@ -40,7 +42,7 @@ impl Registry {
             String::from_utf8_lossy(&path).into_owned()
         };
         let own = Registration { key: key(&format!("members/{id:x}")), value: own.to_string() };
-        Registry { size_key: key("_config/size"), members_prefix: key("members"), own }
+        Registry { size_key: key("_config/size"), members_prefix: key("members"), own, has_registered: false }
     }
 
     /// Parses the size key.
@@ -54,6 +56,13 @@ impl Registry {
 
     /// Decides the next step from the result of [`registrations`].
     pub fn step(&self, size: usize, all: &[Registration]) -> Result<Step, String> {
+        let is_rival = |other: &&Registration| other.key == self.own.key && **other != self.own;
+        if let Some(rival) = all.iter().find(is_rival).filter(|_| self.has_registered) {
+            return Err(format!(
+                "discovery: {} has the same name or URL as {}; give each member its own --initial-advertise-peer-urls",
+                self.own.value, rival.value
+            ));
+        }
         let mut members = all[..size.min(all.len())].to_vec();
         let is_registered = members.contains(&self.own);
         if !is_registered {
@@ -131,6 +140,14 @@ mod tests {
         assert_eq!(step(2, &[a, "d junk"]), Ok(Step::Wait));
         assert_eq!(step(2, &[b, a, c]), Ok(Step::Start(InitialCluster::parse("a=http://a:1,b=http://b:1").unwrap())));
         assert!(step(2, &[b, c, a]).unwrap_err().starts_with("discovery: cluster is full"));
+    }
+
+    #[test]
+    fn two_members_with_one_url_do_not_overwrite_each_other_forever() {
+        let registry = Registry::new("t", 0xa, &InitialCluster::parse("a=http://a:1").unwrap());
+        let rival = Registration { value: "b=http://a:1".to_owned(), ..registry.own.clone() };
+        let refusal = Registry { has_registered: true, ..registry }.step(3, &[rival]).unwrap_err();
+        assert!(refusal.contains("same name or URL as b=http://a:1"), "{refusal}");
     }
 
     #[test]

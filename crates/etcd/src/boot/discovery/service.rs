@@ -25,7 +25,7 @@ enum Failure {
 pub async fn join(config: &Config, settings: &DiscoveryService) -> Result<InitialCluster, String> {
     let own = config.join_cluster()?;
     let urls = url::to_strings(&config.initial_advertise_peer_urls);
-    let registry =
+    let mut registry =
         Registry::new(&settings.token, store::roster::identity::member_id(&urls, &settings.token, None), &own);
     let client = Client::new(client_config(settings)).map_err(|error| match error {
         Error::Tls(_) => format!("{error}; check --discovery-cacert, --discovery-cert and --discovery-key"),
@@ -33,7 +33,7 @@ pub async fn join(config: &Config, settings: &DiscoveryService) -> Result<Initia
     })?;
     let (mut backoff, mut known) = (BACKOFF_MIN, Vec::new());
     loop {
-        match round(&client, &registry, &mut known).await {
+        match round(&client, &mut registry, &mut known).await {
             Ok(Some(cluster)) => return Ok(cluster),
             Ok(None) => backoff = BACKOFF_MIN,
             Err(Failure::Registry(reason)) => return Err(reason),
@@ -58,7 +58,7 @@ pub async fn join(config: &Config, settings: &DiscoveryService) -> Result<Initia
 /// Reads the registry and takes one step. `known` are the registrations that have been logged.
 async fn round(
     client: &Client,
-    registry: &Registry,
+    registry: &mut Registry,
     known: &mut Vec<Registration>,
 ) -> Result<Option<InitialCluster>, Failure> {
     let size = RangeRequest { key: registry.size_key.clone().into(), ..RangeRequest::default() };
@@ -79,6 +79,7 @@ async fn round(
             let put = PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() };
             client.put(put).await.map_err(Failure::Request)?;
             tracing::info!(memberKey = key, memberInfo = value, "register member itself successfully");
+            registry.has_registered = true;
         }
         Step::Wait => {
             tracing::info!(clusterSize = size, found_peers = known.len(), "waiting for peers from discovery service");

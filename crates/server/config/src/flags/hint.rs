@@ -56,6 +56,7 @@ fn removed(name: &str) -> &'static str {
     match name {
         "proxy" => "was removed from etcd, and the v2 proxy with it; omit it, and give clients the URLs of the members",
         "experimental-enable-v2v3" => "was removed from etcd; omit it, and use --enable-v2",
+        "discovery" => "was removed from etcd; use --discovery-token and --discovery-endpoints, or --discovery-srv",
         _ => "was removed from etcd; omit it",
     }
 }

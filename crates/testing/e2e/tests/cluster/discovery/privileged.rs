@@ -1,7 +1,6 @@
 //! SRV records, served by dnsmasq in a network namespace.
 
 use super::{assert_formed, assert_refused, await_log, plan};
-use proto::etcdserverpb::MemberListRequest;
 use std::path::{Path, PathBuf};
 use testkit::certificates::{authority, flags, sign};
 use testkit::dns::{DOMAIN, Dns, host, service};
@@ -33,7 +32,7 @@ async fn a_mixed_cluster_forms_and_restarts_without_srv_records() {
     assert_formed(&cluster).await;
 }
 
-/// The hash chains cover the member list, so it must not depend on which member has read the records.
+/// Each member gives the absent one another name, which the hash chains cover.
 #[tokio::test]
 async fn members_agree_on_one_that_has_not_started() {
     let (mut cluster, mut dns) = members(vec![our_program(); 3]);
@@ -41,11 +40,19 @@ async fn members_agree_on_one_that_has_not_started() {
     cluster.members[0].start();
     cluster.members[2].start();
     cluster.leader().await;
-    let list = async |at: usize| {
-        let request = MemberListRequest { linearizable: true };
-        cluster.members[at].client().member_list(request).await.unwrap().members
-    };
-    assert_eq!(list(0).await, list(2).await);
+    // Chains are compared twice a second, and only a mismatch leaves a trace.
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    assert!(cluster.members.iter().all(|member| !member.output().contains("hash chains differ")));
+    cluster.start_all();
+    assert_formed(&cluster).await;
+}
+
+#[tokio::test]
+async fn search_domains_do_not_apply_to_targets() {
+    let (mut cluster, mut dns) = members(vec![our_program()]);
+    let stale = [service("etcd-server", "gone", 1), host(&format!("gone.{DOMAIN}"))];
+    dns.serve(&[&records("etcd-server", &cluster.members)[..], &stale].concat());
+    dns.configure_resolver(&format!("nameserver 127.0.0.1\nsearch {DOMAIN}\n"));
     cluster.start_all();
     assert_formed(&cluster).await;
 }
@@ -83,6 +90,8 @@ async fn errors_name_their_cause() {
     assert_refused(member, &[], "lookup _etcd-server._tcp.example.test on 127.0.0.1:53: no such host").await;
     dns.serve(&all[2..]);
     assert_refused(member, &[], "cannot find local etcd member \"m1\" in SRV records").await;
+    dns.serve(&[&all[..3], &[service("etcd-server", "silent", 1), format!("--server=/silent.{DOMAIN}/#")]].concat());
+    assert_refused(member, &[], "start this member again when DNS answers").await;
     dns.serve(&secure);
     assert_refused(member, &[], "has scheme mismatch with expected peer").await;
     dns.serve(&[all, secure].concat());

@@ -69,7 +69,12 @@ async fn errors_name_their_cause() {
     assert_refused(&mut cluster.members[2], &[], "cluster is full: --discovery-token was already used").await;
     cluster.members[1].kill();
     std::fs::remove_dir_all(&cluster.members[1].data).unwrap();
-    assert_refused(&mut cluster.members[1], &[], "has already been bootstrapped").await;
+    assert_refused(
+        &mut cluster.members[1],
+        &["--auto-tls", "--listen-client-urls=https://127.0.0.1:0"],
+        "has already been bootstrapped",
+    )
+    .await;
 }
 
 #[tokio::test]
