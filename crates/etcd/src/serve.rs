@@ -102,7 +102,7 @@ async fn run_member(
     let had_directory = config.data_dir.exists();
     let (secure, discovered) = discover(config).await?;
     let plan = boot::plan(config, &secure.dialer, discovered.clone()).await;
-    if plan.is_err() && !had_directory {
+    if plan.is_err() && !had_directory && fs::read_dir(&config.data_dir).is_ok_and(|entries| entries.count() == 1) {
         // Only generated certificates have been written. The reason for the refusal matters more than an error here.
         let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
     }

@@ -11,17 +11,14 @@ mod flights;
 use crate::metrics::METRICS;
 use crate::upstream::{Upstream, decode};
 use bytes::Bytes;
-use entries::{Entries, Entry, Keys};
+use entries::{Entries, Entry, Keys, STALE_MAX};
 use flights::Flights;
 use grpc::{Metadata, Status};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest};
 use proto::methods::path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
-
-/// How long an entry is served although the cluster has a newer revision.
-const STALE_MAX: Duration = Duration::from_secs(1);
+use std::time::Instant;
 
 #[derive(Default)]
 pub(crate) struct Cache {

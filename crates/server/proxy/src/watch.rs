@@ -17,7 +17,7 @@ mod table;
 
 use crate::namespace::Namespace;
 use crate::streams::{Messages, Responses};
-use crate::upstream::{Upstream, decode, encode, is_transient};
+use crate::upstream::{OWN_TIMEOUT, Upstream, decode, encode, is_transient};
 use bytes::Bytes;
 use grpc::{Code, Metadata, Status};
 use lru::LruCache;
@@ -162,9 +162,15 @@ impl Watches {
         Membership { stream: self.next_stream.fetch_add(1, Ordering::Relaxed), commands }
     }
 
+    /// A stream has no deadline, so a silent member would block it forever.
+    async fn check_read(&self, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<i64, Status> {
+        let checked = tokio::time::timeout(OWN_TIMEOUT, self.upstream.check_read(metadata, key, range_end)).await;
+        checked.unwrap_or_else(|_| Err(Status::new(Code::Unavailable, "etcdserver: request timed out")))
+    }
+
     /// A member cannot end parked watchers. Their user may have been deleted, and the name given to another.
     async fn check_token(&self, metadata: &Metadata) -> Result<(), Status> {
-        match self.upstream.check_read(metadata, client::range::FROM_KEY, Bytes::new()).await {
+        match self.check_read(metadata, client::range::FROM_KEY, Bytes::new()).await {
             Err(status) if is_transient(&status) => Err(status),
             Err(status) if status.code() != Code::PermissionDenied => Err(expired_token()),
             _ => Ok(()),
@@ -187,7 +193,7 @@ impl Watches {
         }
         if shares_token && create.start_revision >= 0 {
             let key = if create.key.is_empty() { client::range::FROM_KEY } else { create.key.clone() };
-            match self.upstream.check_read(metadata, key, create.range_end.clone()).await {
+            match self.check_read(metadata, key, create.range_end.clone()).await {
                 Ok(_) => {}
                 Err(status) if is_transient(&status) => return Err(status),
                 Err(status) => return Ok(Err(status.to_string())),

@@ -3,13 +3,14 @@
 //! A write is only recorded. An entry is compared with the writes since its last use when it is read, which also
 //! covers a write that completes while the entry's request is in flight.
 
-use super::STALE_MAX;
 use crate::metrics::METRICS;
 use bytes::Bytes;
 use lru::LruCache;
 use std::collections::VecDeque;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+/// How long an entry is served although the cluster has a newer revision.
+pub(super) const STALE_MAX: Duration = Duration::from_secs(1);
 /// The number of entries, as in etcd.
 const ENTRIES_MAX: usize = 2048;
 /// The size of all entries, and of one.

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
     use tokio::task::yield_now;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_caller_never_gets_the_result_of_an_earlier_or_failed_request() {
         let flights = Flights::default();
         let run = |key, value| {
@@ -82,7 +82,7 @@ mod tests {
         assert!(flights.all().is_empty());
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_request_that_hangs_blocks_no_other() {
         let flights = Flights::default();
         tokio::select! {

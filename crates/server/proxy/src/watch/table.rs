@@ -10,6 +10,7 @@
 //! The watchers of a stream whose queue is full are *parked*: they leave their feeds and keep only their cursors. When
 //! the client has read the queue, they get new feeds, which read the member's history.
 
+mod answer;
 mod feeds;
 mod progress;
 #[cfg(test)]
@@ -255,12 +256,22 @@ impl Table {
             };
             self.feeds.subscribe(id, (stream, watch_id), Subscriber { cursor, wants_progress });
         }
+        if let Some(source) = self.feeds.get(id).replaces.take() {
+            if !self.feeds.contains(source) || self.feeds.get(source).next < cursor {
+                self.feeds.remove(id);
+                return;
+            }
+            self.merge(source, id);
+        }
         if starts_later {
             // etcd answers no progress request while the requested start of a watcher is above its revision.
-            let target = self.feeds.synced(&range, cursor).unwrap_or_else(|| self.feeds.add(range, header.revision));
-            self.merge(id, target);
-            self.on_synced(target);
-        } else if cursor > header.revision {
+            if let Some(target) = self.feeds.synced(&range, cursor) {
+                return self.merge(id, target);
+            }
+            let replacement = self.feeds.add(range, 0);
+            self.feeds.get(replacement).replaces = Some(id);
+        }
+        if cursor == header.revision + 1 {
             self.on_synced(id);
         }
     }

@@ -1,6 +1,6 @@
 //! The feeds of a session, and the requests that create and cancel them at the member.
 
-use super::progress::{Answer, Creation};
+use super::answer::{Answer, Creation};
 use crate::metrics::METRICS;
 use bytes::Bytes;
 use proto::etcdserverpb::watch_create_request::FilterType;
@@ -56,6 +56,8 @@ pub(super) struct Feed {
     pub subscribers: BTreeMap<Key, Subscriber>,
     /// The stream that waits for its creation, with `watch_id` and `progress_notify` of the request.
     pub creator: Option<(u64, i64, bool)>,
+    /// The feed whose watchers it takes over at its creation, unless it has passed that one.
+    pub replaces: Option<FeedId>,
     /// `None` until the member has created it.
     pub creation: Option<Creation>,
     /// The fragments of an incomplete response.
@@ -101,8 +103,17 @@ impl Feeds {
     /// Adds a feed that starts at `next`.
     pub fn add(&mut self, range: Arc<Range>, next: i64) -> FeedId {
         let (subscribers, fragments) = (BTreeMap::new(), Vec::new());
-        let feed =
-            Feed { range, next, resume: next, reported: next, subscribers, creator: None, creation: None, fragments };
+        let feed = Feed {
+            range,
+            next,
+            resume: next,
+            reported: next,
+            subscribers,
+            creator: None,
+            replaces: None,
+            creation: None,
+            fragments,
+        };
         self.last_id += 1;
         self.all.insert(self.last_id, feed);
         self.to_create.insert(self.last_id);
@@ -149,7 +160,7 @@ impl Feeds {
     pub fn mark_synced(&mut self, id: FeedId) -> Option<(FeedId, FeedId)> {
         let feed = &self.all[&id];
         match self.synced(&feed.range, feed.next) {
-            Some(other) => (other != id).then_some((id, other)),
+            Some(other) => Some((id, other)),
             None => self.synced.insert(feed.range.clone(), id).map(|other| (other, id)),
         }
     }

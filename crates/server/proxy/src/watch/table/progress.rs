@@ -2,10 +2,8 @@
 //!
 //! One request is outstanding at a time, and each begins a *round*. A member drops the request while one of its watchers
 //! reads history, so it is repeated. Periodic requests find the feeds that have caught up.
-//!
-//! A request that seemed to be dropped may still be answered, and at etcd the creation of a later feed may overtake that
-//! answer. A [`Creation`] therefore records how many answers may still predate its feed.
 
+use super::answer::{Answer, Creation};
 use super::feeds::Feeds;
 use std::collections::BTreeMap;
 
@@ -28,30 +26,6 @@ pub(super) struct Progress {
     period_ticks: u32,
     /// The streams that have asked, each with the round that its answer must follow.
     waiting: BTreeMap<u64, u64>,
-}
-
-/// When the member created a feed.
-#[derive(Clone, Copy)]
-pub(super) struct Creation {
-    revision: i64,
-    /// The number of the last answer that may have been requested earlier.
-    last_doubtful: u64,
-}
-
-pub(super) struct Answer {
-    number: u64,
-    pub revision: i64,
-    pub is_periodic: bool,
-    /// The streams that asked before the round. They wait until they are forgotten.
-    pub streams: Vec<u64>,
-    pub has_later_streams: bool,
-}
-
-impl Answer {
-    /// Whether the feed has received all its events up to the answer's revision.
-    pub fn covers(&self, feed: Creation) -> bool {
-        (self.revision, self.number) > (feed.revision, feed.last_doubtful)
-    }
 }
 
 impl Progress {

@@ -322,6 +322,18 @@ fn a_watcher_in_the_future_blocks_only_the_progress_of_its_own_stream() {
 }
 
 #[test]
+fn a_watcher_of_the_next_revision_needs_no_history() {
+    let mut world = World::new(1);
+    world.request(0, watch("a", 2));
+    while world.pass_request() || world.pass_response() {}
+    world.member.write("a", 1, &Bytes::new());
+    world.member.compacted = 2;
+    assert!(world.member.watchers.values().all(|(_, cursor)| *cursor == 2));
+    world.settle(0..1);
+    assert_eq!(world.clients[0].watchers[&0].received, [(2, 0)]);
+}
+
+#[test]
 fn a_late_answer_does_not_cover_a_later_feed() {
     let mut world = World::new(2);
     world.member.write("b", 1, &Bytes::new());
