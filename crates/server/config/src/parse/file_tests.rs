@@ -483,6 +483,17 @@ fn sample(flag: &Flag) -> &'static str {
     }
 }
 
+/// The flags without which this one is refused or has no effect.
+fn companions(flag: &Flag) -> &'static [&'static str] {
+    match flag.name {
+        "discovery-srv" | "discovery-srv-name" => &["discovery-srv"],
+        name if name.starts_with("discovery-") => {
+            &["discovery-token", "discovery-endpoints", "discovery-cert", "discovery-key"]
+        }
+        _ => &[],
+    }
+}
+
 #[test]
 fn each_flag_means_the_same_on_the_command_line_in_the_environment_and_in_the_file() {
     let base = [("name", "m1"), ("data-dir", "d"), ("advertise-client-urls", "http://localhost:2379")];
@@ -496,17 +507,23 @@ fn each_flag_means_the_same_on_the_command_line_in_the_environment_and_in_the_fi
     };
     let mut count = 0;
     for flag in FLAGS {
-        let Some(key) = keys(flag).next() else { continue };
-        let settings = || base.into_iter().chain([(flag.name, sample(flag))]);
+        if keys(flag).next().is_none() {
+            continue;
+        }
+        let needed = FLAGS.iter().filter(|other| companions(flag).contains(&other.name));
+        let flags: Vec<&Flag> = needed.chain([flag]).collect();
+        let settings = || base.into_iter().chain(flags.iter().map(|flag| (flag.name, sample(flag))));
         let arguments: Vec<String> = settings().map(|(name, value)| format!("--{name}={value}")).collect();
         let variables: Vec<(String, String)> =
             settings().map(|(name, value)| (variable_of(name), value.to_owned())).collect();
-        let depth = key.matches('.').count();
-        let pairs = format!("{}: '{}'{}", key.replace('.', ": {"), sample(flag), "}".repeat(depth));
-        let text: String = base.iter().map(|(name, value)| format!("{name}: {value}\n")).collect();
+        let mut file: serde_json::Value = base.into_iter().collect();
+        for flag in &flags {
+            let key = keys(flag).next().unwrap();
+            *key.split('.').fold(&mut file, |map, part| &mut map[part]) = sample(flag).into();
+        }
         let expected = run(&arguments, &[], "");
         assert_eq!(run(&[], &variables, ""), expected, "--{}", flag.name);
-        assert_eq!(run(&["--config-file=etcd.yml".to_owned()], &[], &(text + &pairs)), expected, "--{}", flag.name);
+        assert_eq!(run(&["--config-file=etcd.yml".to_owned()], &[], &file.to_string()), expected, "--{}", flag.name);
         count += 1;
     }
     assert!(count > 100, "{count} flags");
