@@ -257,7 +257,8 @@ async fn large_txns_at_the_gateway_stay_within_the_budget() {
 async fn the_keys_of_a_lease_are_listed_within_the_budget() {
     let cluster = loaded("scale-lease-keys", KEYS, 500, 0).await;
     let member = &cluster.members[0];
-    let check = measure(member, "50 lists of 10 MB of a lease's keys", 224 * MIB);
+    // Beside the budget of 128 MiB, the allocator keeps a varying number of freed responses. All would take over 500.
+    let check = measure(member, "50 lists of 10 MB of a lease's keys", 288 * MIB);
     let list = async |_| {
         let mut client = slow::connect(member, 64 << 10).await;
         let request = LeaseTimeToLiveRequest { id: LEASE, keys: true };
