@@ -270,26 +270,8 @@ async fn serve_clients(
 
 /// Transfers leadership before shutdown, so that the cluster need not wait for an election timeout.
 async fn transfer_leadership(handle: &Handle) {
-    let status = handle.status();
-    if status.leader != status.id {
-        return;
-    }
-    let view = handle.view();
-    let transferee = view
-        .conf_state()
-        .voters
-        .iter()
-        .copied()
-        .filter(|&id| id != status.id)
-        .max_by_key(|&id| handle.peers().active_since(id).map(|since| since.elapsed()));
-    if let Some(transferee) = transferee
-        && handle.peers().active_since(transferee).is_some()
-        && let Err(error) = tokio::time::timeout(handle.settings().election_timeout, handle.move_leader(transferee))
-            .await
-            .map_err(|_| "timed out".to_owned())
-            .and_then(|moved| moved.map_err(|error| error.to_string()))
-    {
-        tracing::warn!(error, "failed to transfer leadership before shutdown");
+    if let Err(error) = handle.resign().await {
+        tracing::warn!(%error, "failed to transfer leadership before shutdown");
     }
 }
 

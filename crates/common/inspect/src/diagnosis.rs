@@ -43,7 +43,9 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
     // Without its leader's id, which only the status has, a follower still shows that there is one.
     let has_leader = (running >= quorum || !has_list)
         && members.iter().any(|it| matches!(it.state(), State::Leader | State::Follower));
-    let cut_off = if has_leader { voters().filter(|member| member.state() == State::NoLeader).count() } else { 0 };
+    let is_stalled = |member: &MemberSurvey| member.observation.as_ref().is_some_and(|it| !it.stall.is_empty());
+    let is_cut_off = |member: &&MemberSurvey| member.state() == State::NoLeader || is_stalled(member);
+    let cut_off = if has_leader { voters().filter(is_cut_off).count() } else { 0 };
     let leader = members.iter().find(|member| has_leader && member.state() == State::Leader);
     let mut diagnosis = Diagnosis {
         leader: leader.map(|member| member.name.clone()).unwrap_or_default(),

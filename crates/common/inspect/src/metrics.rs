@@ -69,6 +69,7 @@ fn read_state(observation: &mut Observation, sample: &Sample<'_>) {
             observation.program = crate::QUORATE.to_owned();
             observation.version = sample.label("version");
         }
+        "quorate_member_stalled" if value > 0.0 => observation.stall = sample.label("cause"),
         "etcd_server_has_leader" => observation.has_leader = value > 0.0,
         "etcd_server_is_leader" => observation.is_leader = value > 0.0,
         "etcd_server_proposals_committed_total" => observation.committed = value as u64,
@@ -104,6 +105,9 @@ fn read_counter(counters: &mut Counters, sample: &Sample<'_>) {
         ("process_start_time_seconds", _) => counters.started = value,
         ("etcd_debugging_mvcc_events_total", _) => counters.events = value,
         ("etcd_server_leader_changes_seen_total", _) => counters.leader_changes = value,
+        ("quorate_leader_transfers_total", _) if value > 0.0 => {
+            _ = counters.transfers.insert(sample.label("reason"), value)
+        }
         ("etcd_network_peer_received_bytes_total", _) => _ = counters.received.insert(sample.id("From"), value),
         ("grpc_server_started_total", _) => match sample.label("grpc_method").as_str() {
             "Range" | "RangeStream" => counters.reads += value,

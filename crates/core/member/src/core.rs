@@ -1,6 +1,6 @@
 //! Core runs raft, queues the proposals and reads that wait for it, and decides which entries Store may apply.
 //!
-//! Core takes [`Input`]s and produces [`Outputs`]. It never decodes a command, accesses a disk or reads a clock; a tick
+//! Core takes [`Input`]s and produces [`Outputs`]. It never executes a command, accesses a disk or reads a clock; a tick
 //! is one heartbeat interval. Store receives no entry beyond min(commit, durable), so a member never acknowledges a
 //! write that is not on its own disk (etcd #14370).
 
@@ -10,13 +10,18 @@ mod compaction;
 mod config;
 mod dispatch;
 pub(crate) mod entry;
+mod exits;
 mod forwarded;
+mod health;
+mod leases;
 mod proposals;
 mod reads;
 mod rejection;
 mod sent;
+mod status;
 
 use crate::ids::{IdGenerator, Index, MemberId, ReadId, RequestId, Term};
+use crate::keeper::driver::Notice;
 use crate::limits;
 use crate::log::Release;
 use bytes::Bytes;
@@ -31,13 +36,11 @@ pub use dispatch::Executor;
 pub use entry::check_supported;
 pub use proposals::Proposal;
 pub use rejection::Rejection;
+pub use status::{Stall, Status, Transfer, TransferReason};
 
 /// The ticks, including the current one, in which a new leader is expected to announce that it binds proposals to their
 /// term.
 const TERM_BINDING_TICKS: u64 = 2;
-
-/// A leader's disk counts as stalled if its log makes no progress for an election timeout divided by this.
-const STALL_DIVISOR: u64 = 5;
 
 /// An input to Core.
 #[derive(Debug)]
@@ -57,8 +60,9 @@ pub enum Input {
     Promote(Promotion),
     /// A linearizable read.
     Read(ReadId),
-    /// A linearizable read that is rejected as soon as this member is not the leader.
-    ReadAsLeader(ReadId),
+    /// A round that confirms this member as the leader, and is rejected as soon as it is not. It does not wait for
+    /// Store. Instead, Keeper is first notified of the committed changes of leases.
+    ConfirmLeader(ReadId),
     /// Log is durable up to this mark.
     Appended(AppendMark),
     /// The result of a fetch: its first entries, or none if they cannot be read.
@@ -71,10 +75,18 @@ pub enum Input {
     Unreachable(MemberId),
     /// This member's process seems to have exited. The report may be false.
     Down(MemberId),
+    /// A stream from this member is open, and whether it comes from the same process as the previous one.
+    Up(MemberId, bool),
+    /// A part of an append has arrived.
+    Receiving,
+    /// Lease requests that were forwarded to this member get no response.
+    CannotForward(MemberId),
     /// A snapshot to this member has been sent, or has failed.
     SnapshotSent(MemberId, bool),
     /// Transfer leadership to this member.
     Transfer(MemberId),
+    /// The member is about to shut down. A leader hands over.
+    Resign,
     /// Become leader if possible.
     Campaign,
     /// The member is idle: send the deferred commit index to the followers.
@@ -133,6 +145,8 @@ pub struct Outputs {
     pub appends: Vec<raft::Append>,
     /// Jobs for Store, in order.
     pub applies: Vec<Apply>,
+    /// Input for Keeper, in order.
+    pub notices: Vec<Notice>,
     /// Reads that may be answered from the current View.
     pub reads: Vec<ReadId>,
     /// Reads that failed.
@@ -159,6 +173,7 @@ impl Outputs {
             messages,
             appends,
             applies,
+            notices,
             reads,
             failed_reads,
             rejected,
@@ -171,6 +186,7 @@ impl Outputs {
         messages.is_empty()
             && appends.is_empty()
             && applies.is_empty()
+            && notices.is_empty()
             && reads.is_empty()
             && failed_reads.is_empty()
             && rejected.is_empty()
@@ -179,44 +195,6 @@ impl Outputs {
             && release.is_none()
             && invalid_messages.is_empty()
             && unwanted_snapshots.is_empty()
-    }
-}
-
-/// A copy of Core's state for other components.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Status {
-    /// This member.
-    pub id: MemberId,
-    /// The leader, or 0 if none is known.
-    pub leader: MemberId,
-    /// The leader is known, but has sent nothing for longer than any voter's election timeout.
-    pub leader_is_silent: bool,
-    /// No leader is known, and the last one was reported down less than an election timeout ago.
-    pub is_replacing_leader: bool,
-    /// The raft role of this member.
-    pub role: Role,
-    /// Whether this member is a learner.
-    pub is_learner: bool,
-    /// The current term.
-    pub term: Term,
-    /// Highest committed index.
-    pub commit: Index,
-    /// Highest applied index.
-    pub applied: Index,
-    /// The number of leader changes seen.
-    pub leader_changes: u64,
-    /// Read rounds that a leader change aborted.
-    pub lost_rounds: u64,
-    /// Proposals waiting for a leader.
-    pub held: usize,
-    /// The size of those proposals.
-    pub held_bytes: usize,
-}
-
-impl Status {
-    /// The current term, if this member is the leader. The lease driver must be notified when this changes.
-    pub fn leader_term(&self) -> Option<Term> {
-        (self.role == Role::Leader).then_some(self.term)
     }
 }
 
@@ -232,6 +210,8 @@ pub struct Core {
     /// The last term with a known leader, and the tick at which that leader became known.
     led_since: (Term, u64),
     leader_changes: u64,
+    /// Whether the last leader was reported down, and none is known since.
+    is_replacing: bool,
     applied: Index,
     dispatched: Index,
     proposals: proposals::ProposalQueue,
@@ -253,10 +233,9 @@ pub struct Core {
     deferred: Option<raft::Append>,
     /// Whether there was a tick since the last [`Core::take`].
     ticked: bool,
-    /// The log's durable index, and the tick since which it has not advanced.
-    stalled: (Index, u64),
-    /// The tick of the last leadership transfer that a stalled disk caused.
-    last_transfer: u64,
+    health: health::Health,
+    exits: exits::Exits,
+    leases: leases::Leases,
 }
 
 impl Core {
@@ -280,6 +259,7 @@ impl Core {
             leader: 0,
             led_since: (0, 0),
             leader_changes: 0,
+            is_replacing: false,
             applied,
             dispatched: applied,
             compaction,
@@ -293,8 +273,9 @@ impl Core {
             unwanted_snapshots: Vec::new(),
             deferred: None,
             ticked: false,
-            stalled: (0, 0),
-            last_transfer: 0,
+            health: health::Health::new(&config),
+            exits: exits::Exits::default(),
+            leases: leases::Leases::default(),
             ticks: 0,
             raft,
             config,
@@ -318,8 +299,11 @@ impl Core {
                 }
             }
             Input::Read(id) => self.reads.push(id, self.ticks),
-            Input::ReadAsLeader(id) => self.reads.push_as_leader(id, self.ticks),
-            Input::Appended(mark) => self.raft.appended(mark),
+            Input::ConfirmLeader(id) => self.reads.push_as_leader(id, self.ticks),
+            Input::Appended(mark) => {
+                self.health.appended(mark);
+                self.raft.appended(mark);
+            }
             Input::Fetched(fetch, entries) => self.raft.fetched(fetch, entries),
             Input::Applied(applied) => self.applied(applied),
             Input::Synced(index) => {
@@ -327,9 +311,14 @@ impl Core {
                 self.synced = index;
             }
             Input::Unreachable(id) => self.raft.report_unreachable(id),
-            Input::Down(id) => self.raft.report_down(id),
+            Input::Down(id) => self.exits.down(&mut self.raft, id, &self.conf_state.voters, self.ticks, &self.config),
+            Input::Up(id, is_same) => self.exits.up(&self.raft, id, is_same, self.ticks, &self.config),
+            Input::Receiving => self.health.receiving(),
+            Input::CannotForward(id) if id == self.leader => self.health.cannot_forward(),
+            Input::CannotForward(_) => {}
             Input::SnapshotSent(id, ok) => self.raft.report_snapshot(id, ok),
-            Input::Transfer(to) => self.raft.transfer_leader(to),
+            Input::Transfer(to) => self.health.start_transfer(&mut self.raft, to, TransferReason::Requested),
+            Input::Resign => self.health.resign(&mut self.raft, |id| self.exits.is_down(id)),
             Input::Campaign => self.raft.campaign(),
             Input::SendCommits => self.raft.flush_commits(),
         }
@@ -338,6 +327,9 @@ impl Core {
     /// Handles a message from a peer. Raft rejects messages that are malformed, contradictory or misaddressed, so a
     /// peer cannot crash this member with them.
     fn receive(&mut self, message: Message) {
+        if !self.health.receive(&message, &self.raft, &self.conf_state.voters) {
+            return;
+        }
         let has_entries = matches!(message.kind, MessageKind::App | MessageKind::Prop) && !message.entries.is_empty();
         if has_entries && self.is_behind() {
             // Drop the message as if the network had lost it. A leader resends entries, and a forwarded proposal times
@@ -378,15 +370,24 @@ impl Core {
         self.raft.take(&mut self.output);
         let raft::Output { messages, appends, committed, restore, reads, fetches, .. } = &mut self.output;
         outputs.fetches.append(fetches);
+        self.health.send(messages);
+        self.health.appending(appends);
         outputs.messages.append(messages);
         defer_commits(&mut self.deferred, appends, &mut outputs.appends);
         if std::mem::take(&mut self.ticked) {
             outputs.appends.extend(self.deferred.take());
             self.compaction.tick();
         }
+        let before = outputs.reads.len();
         for ready in reads.drain(..) {
-            self.reads.confirmed(&ready.context, ready.index);
+            self.reads.confirmed(&ready.context, ready.index, &mut outputs.reads);
         }
+        // A leader that lags must not revoke a lease that has been revoked and granted again.
+        if self.raft.role() == Role::Leader && (outputs.reads.len() > before || self.health.is_lagging()) {
+            self.leases.examine(&self.raft, self.applied);
+        }
+        self.leases.set_pace(self.health.pace);
+        outputs.notices.append(&mut self.leases.notices);
         if let Some(snapshot) = restore.take() {
             let meta = snapshot.meta;
             assert!(
@@ -431,12 +432,16 @@ impl Core {
             lost_rounds: self.reads.lost,
             held: self.proposals.waiting(),
             held_bytes: self.proposals.waiting_bytes(),
+            is_lagging: self.health.is_lagging(),
+            stall: self.health.stall,
+            transfer: self.health.transfer,
+            lease_extension: self.leases.extension,
         }
     }
 
-    /// Whether confirmed reads or superseded proposals wait only for Store to apply entries.
+    /// Whether confirmed reads, renewals or superseded proposals wait only for Store to apply entries.
     pub fn waits_for_applied(&self) -> bool {
-        self.reads.wait_for_applied() || self.sent.wait_for_applied()
+        self.reads.wait_for_applied() || self.sent.wait_for_applied() || self.leases.wait_for_applied()
     }
 
     /// Whether some followers have not been sent the commit index. The driver must then step [`Input::SendCommits`]
@@ -468,7 +473,9 @@ impl Core {
     fn tick(&mut self) {
         self.ticks += 1;
         self.raft.tick();
-        self.transfer_if_stalled();
+        self.update_leader();
+        self.health.tick(&mut self.raft, &self.conf_state.voters, self.applied, self.dispatched);
+        self.exits.tick(self.ticks, &self.config);
         self.proposals.expire(self.ticks, self.config.hold_ticks);
         self.sent.expire(self.ticks, self.config.hold_ticks);
         self.forwarded.expire(self.ticks, self.config.hold_ticks);
@@ -477,36 +484,6 @@ impl Core {
         }
         self.reads.tick(self.ticks, self.config.hold_ticks);
         self.ticked = true;
-    }
-
-    /// A leader with a stalled disk cannot respond to requests, and accumulates them. After an election timeout it
-    /// transfers leadership to the most up-to-date voter.
-    fn transfer_if_stalled(&mut self) {
-        if self.raft.role() != Role::Leader {
-            self.stalled = (0, self.ticks);
-            return;
-        }
-        let status = self.raft.status();
-        if status.durable == status.last || status.durable != self.stalled.0 {
-            self.stalled = (status.durable, self.ticks);
-            return;
-        }
-        if self.ticks - self.stalled.1.max(self.last_transfer) < u64::from(self.config.raft.election_ticks) {
-            return;
-        }
-        // Raft resets `recent_active` once per election timeout. If no peer is active, retry at the next tick, because
-        // waiting a full timeout would coincide with the next reset.
-        let target = status.peers.iter().filter(|(id, peer)| **id != status.id && !peer.learner && peer.recent_active);
-        if let Some((&target, _)) = target.max_by_key(|(_, peer)| peer.matched) {
-            self.raft.transfer_leader(target);
-            self.last_transfer = self.ticks;
-        }
-    }
-
-    /// Whether this leader's disk has stalled, so that it cannot respond to requests.
-    fn is_stalled(&self) -> bool {
-        let timeout = u64::from(self.config.raft.election_ticks) / STALL_DIVISOR;
-        self.ticks - self.stalled.1 >= timeout.max(2)
     }
 
     /// Only the leader knows a learner's progress. As in etcd, a learner is ready when it has 90 % of the leader's log.
@@ -572,6 +549,7 @@ impl Core {
             self.conf_state = self.raft.apply_change(change);
         }
         self.raft.applied(applied.index);
+        self.leases.applied(applied.index);
         self.sent.applied(applied.index, &mut self.superseded);
     }
 
@@ -604,9 +582,7 @@ impl Core {
             self.proposals.hold(self.config.bounds.held, self.config.bounds.held_bytes);
             return;
         }
-        // A leader that cannot answer renewals must not revoke leases.
-        let may_revoke = self.raft.role() == Role::Leader && !self.is_stalled();
-        let leads = may_revoke.then_some(self.raft.term());
+        let leads = (self.raft.role() == Role::Leader).then_some(self.raft.term());
         // Split the proposals into messages within the peers' size limit.
         while self.proposals.take_batch(leads, self.config.raft.message_bytes_max, &mut self.batch) {
             if self.raft.propose(std::mem::take(&mut self.batch)).is_err() {
@@ -633,14 +609,18 @@ impl Core {
         let leader = self.raft.leader_id();
         if leader != self.leader {
             if leader != 0 {
-                self.leader_changes += 1;
+                // A leader that was falsely reported down has not changed.
+                self.leader_changes += u64::from(!self.is_replacing || self.led_since.0 != self.raft.term());
                 self.reads.leader_changed();
             }
             self.leader = leader;
         }
         if leader != 0 && self.led_since.0 != self.raft.term() {
             self.led_since = (self.raft.term(), self.ticks);
+            self.health.begin_term(self.raft.term());
         }
+        self.is_replacing = self.raft.is_replacing_leader();
+        self.leases.track_leader(&self.raft, self.conf_state.voters.len(), self.ticks, &self.config);
     }
 
     /// Whether proposals can be appended or forwarded now. A new leader's first entries may arrive before the heartbeat
@@ -665,6 +645,7 @@ impl Core {
             self.sent.dispatched(entry.index, entry.term);
             let size = entry.data.len() as u64;
             self.compaction.push(size);
+            self.health.committed(size);
             self.backlog.push_back((entry.index, size));
             self.backlog_bytes += size;
             bytes += entry.data.len();

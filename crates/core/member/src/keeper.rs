@@ -17,8 +17,9 @@
 //!
 //! A confirmed renewal is therefore reliable: no later leader can see a checkpoint with less time. A checkpoint in
 //! flight counts too, because it may be applied after the renewal (etcd considers only applied ones). Checkpoints of
-//! earlier leaders are applied before a renewal, because each renewal follows a read round.
+//! earlier leaders are applied before a renewal, because it waits for the committed changes of its lease.
 
+pub mod clock;
 pub mod driver;
 
 use crate::ids::Term;
@@ -26,7 +27,7 @@ use crate::limits;
 use std::collections::{BTreeMap, BTreeSet};
 use store::LeaseId;
 
-/// Monotonic time in milliseconds. Only differences are meaningful.
+/// Time in milliseconds. Only differences are meaningful.
 pub type Millis = u64;
 
 /// The lease deadlines of a member.
@@ -232,6 +233,18 @@ impl Keeper {
         Ok(Renewal::Renewed(self.renew(id, now)))
     }
 
+    /// Keeps a lease from expiring while its renewal waits. Has no effect if it has expired already.
+    pub fn hold(&mut self, id: LeaseId, now: Millis) {
+        if let Ok(Some(Remaining { granted_seconds, .. })) = self.remaining(id, now) {
+            self.prolong(id, now.saturating_add(millis(granted_seconds)));
+        }
+    }
+
+    /// Whether this member is the leader.
+    pub fn leads(&self) -> bool {
+        self.leads.is_some()
+    }
+
     /// Completes a renewal whose checkpoint of 0 was applied. A lease does not expire while such a renewal waits.
     ///
     /// # Errors
@@ -302,8 +315,8 @@ impl Keeper {
     }
 
     /// Returns the current term and the expired leases to revoke in it. Each lease is returned only once until
-    /// [`Keeper::retry`].
-    pub fn expired(&mut self, now: Millis) -> Option<(Term, Vec<LeaseId>)> {
+    /// [`Keeper::retry`], and not while it `is_changing`.
+    pub fn expired(&mut self, now: Millis, is_changing: impl Fn(LeaseId) -> bool) -> Option<(Term, Vec<LeaseId>)> {
         let term = self.leads?.term;
         let capacity = limits::REVOKES_IN_FLIGHT_MAX.saturating_sub(self.revoking.len());
         let ended: Vec<LeaseId> = self
@@ -311,7 +324,7 @@ impl Keeper {
             .iter()
             .take_while(|&&(deadline, _)| is_over(deadline, now))
             .map(|&(_, id)| id)
-            .filter(|id| !self.revoking.contains(id) && !self.leases[id].clearing)
+            .filter(|id| !self.revoking.contains(id) && !self.leases[id].clearing && !is_changing(*id))
             .take(capacity.min(limits::EXPIRED_LEASES_PER_POLL))
             .collect();
         self.revoking.extend(&ended);

@@ -144,6 +144,9 @@ pub const UNCOMMITTED_BYTES_MAX: usize = 256 << 20;
 /// The time after which an unconfirmed read round is retried (etcd: 500 ms).
 pub const READ_RETRY_MS: u32 = 500;
 
+/// The interval at which the transport dials a peer again, and repeats its reports about it.
+pub const REPORT_INTERVAL_MS: u64 = 100;
+
 /// Bytes that one step of a sweep reads. This takes a few milliseconds.
 pub const SWEEP_BYTES: u64 = 512 << 10;
 

@@ -30,10 +30,17 @@ impl Raft {
         if matches!(self.state, State::Leader(_)) {
             self.tick_retained();
             self.tick_leader();
-        } else if self.election_elapsed >= self.election_limit && self.is_promotable() {
+        } else if self.election_elapsed >= self.election_limit.saturating_add(self.campaign_delay)
+            && self.is_promotable()
+        {
             self.election_elapsed = 0;
             self.campaign();
         }
+    }
+
+    /// Adds ticks to the election timeout after which this member campaigns. It votes as before.
+    pub fn set_campaign_delay(&mut self, ticks: u32) {
+        self.campaign_delay = ticks;
     }
 
     /// Tries to become leader now. Nothing happens when this member already leads, may not vote, or has not applied a
@@ -73,7 +80,12 @@ impl Raft {
     }
 
     fn request_pre_votes(&mut self) {
-        self.state = State::PreCandidate { votes: Votes::new() };
+        let timed_out = match &mut self.state {
+            State::Candidate { votes } => Some(std::mem::take(votes)),
+            State::PreCandidate { timed_out, .. } => timed_out.take(),
+            State::Follower { .. } | State::Leader(_) => None,
+        };
+        self.state = State::PreCandidate { votes: Votes::new(), timed_out };
         self.send_vote_requests(MessageKind::PreVote, self.term + 1, Bytes::new());
         // A pre-vote is not binding, so nothing needs to be durable.
         self.record_vote(self.config.id, true);
@@ -129,6 +141,14 @@ impl Raft {
 
     /// Handles a vote response. Only responses of the current campaign's kind count.
     pub(crate) fn count_vote(&mut self, message: &Message) {
+        // A voter's sync may outlast the election timeout. The term has not changed since, so the campaign resumes.
+        if message.kind == MessageKind::VoteResp
+            && !message.reject
+            && let State::PreCandidate { timed_out, .. } = &mut self.state
+            && let Some(votes) = timed_out.take()
+        {
+            self.state = State::Candidate { votes };
+        }
         let expected = match &self.state {
             State::PreCandidate { .. } => MessageKind::PreVoteResp,
             State::Candidate { .. } => MessageKind::VoteResp,
@@ -148,7 +168,7 @@ impl Raft {
 
     fn record_vote(&mut self, from: MemberId, granted: bool) {
         let (votes, pre) = match &mut self.state {
-            State::PreCandidate { votes } => (votes, true),
+            State::PreCandidate { votes, .. } => (votes, true),
             State::Candidate { votes } => (votes, false),
             State::Follower { .. } | State::Leader(_) => unreachable!("only campaigns count votes"),
         };

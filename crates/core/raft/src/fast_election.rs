@@ -31,6 +31,13 @@ impl Raft {
         self.fast_election = Some(FastElection { delay: self.draw_stagger(), remaining });
     }
 
+    /// Ends a fast election and follows `leader` again. It must be the leader of the current term.
+    pub fn withdraw_report(&mut self, leader: MemberId) {
+        if self.fast_election.take().is_some() {
+            self.state = State::Follower { leader };
+        }
+    }
+
     /// Whether this member has no leader, but would still have one without [`Raft::report_down`].
     pub fn is_replacing_leader(&self) -> bool {
         self.reported_down_ticks > 0 && self.leader_id() == NO_MEMBER

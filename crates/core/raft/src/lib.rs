@@ -182,6 +182,8 @@ pub struct Raft {
     binding_announced_in: Term,
     election_elapsed: u32,
     election_limit: u32,
+    /// See [`Raft::set_campaign_delay`].
+    campaign_delay: u32,
     fast_election: Option<FastElection>,
     /// The ticks that remain of the election timeout since the leader was reported down.
     reported_down_ticks: u32,
@@ -225,6 +227,7 @@ impl Raft {
             binding_announced_in: 0,
             election_elapsed: 0,
             election_limit: 0,
+            campaign_delay: 0,
             fast_election: None,
             reported_down_ticks: 0,
             contexts: Contexts::default(),
@@ -355,6 +358,11 @@ impl Raft {
     /// The term at `index`, if that entry is in memory or is the last compacted one.
     pub fn term_of(&self, index: Index) -> Option<Term> {
         self.tail.term(index)
+    }
+
+    /// The committed entries after `index`, durable or not. They must be in memory, as a leader's unapplied ones are.
+    pub fn committed_after(&self, index: Index) -> impl Iterator<Item = &Entry> {
+        self.tail.range(index + 1..=self.commit)
     }
 
     fn soft_state(&self) -> SoftState {

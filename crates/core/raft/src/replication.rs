@@ -392,6 +392,14 @@ impl Raft {
         }
     }
 
+    /// Tells the target of the transfer in progress to campaign, even if it lacks entries. It then needs a quorum of
+    /// voters that lack them too, so no committed entry is lost.
+    pub fn force_transfer(&mut self) {
+        if let Some(to) = self.transferee() {
+            self.send(Message::new(MessageKind::TimeoutNow, to));
+        }
+    }
+
     /// The driver could not reach a peer. Messages in flight are probably lost.
     pub fn report_unreachable(&mut self, id: MemberId) {
         if let State::Leader(leader) = &mut self.state

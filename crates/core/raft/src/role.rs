@@ -28,8 +28,10 @@ pub(crate) enum State {
     Follower {
         leader: MemberId,
     },
+    /// `timed_out` has the votes of this member's campaign in the current term, if there was one.
     PreCandidate {
         votes: Votes,
+        timed_out: Option<Votes>,
     },
     Candidate {
         votes: Votes,

@@ -127,7 +127,13 @@ impl Raft {
 
     /// Whether this member is transferring its leadership. It accepts no proposals meanwhile.
     pub fn is_transferring(&self) -> bool {
-        matches!(&self.state, State::Leader(leader) if leader.transferee != NO_MEMBER)
+        self.transferee().is_some()
+    }
+
+    /// The target of this leader's transfer, if one is in progress.
+    pub fn transferee(&self) -> Option<MemberId> {
+        let State::Leader(leader) = &self.state else { return None };
+        (leader.transferee != NO_MEMBER).then_some(leader.transferee)
     }
 
     /// This member's role.

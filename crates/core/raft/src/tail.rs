@@ -150,14 +150,19 @@ impl Tail {
 
     /// A copy of every entry in the range, which must be held.
     pub(crate) fn slice(&self, range: RangeInclusive<Index>) -> Vec<Entry> {
+        self.range(range).cloned().collect()
+    }
+
+    /// The same without copies.
+    pub(crate) fn range(&self, range: RangeInclusive<Index>) -> impl Iterator<Item = &Entry> {
         if range.is_empty() {
-            return Vec::new();
+            return self.entries.range(..0);
         }
         assert!(*range.start() >= self.first(), "entry {} is compacted", range.start());
         assert!(*range.end() <= self.last_index(), "entry {} does not exist", range.end());
         let start = (range.start() - self.first()) as usize;
         let end = (range.end() - self.first()) as usize;
-        self.entries.range(start..=end).cloned().collect()
+        self.entries.range(start..=end)
     }
 
     /// Whether some entries have not been passed to the Log yet.

@@ -79,6 +79,8 @@ const DOWNGRADE_VERSION_TEST: u32 = 9900;
 const PUT: u32 = 4;
 const PUT_KEY: u32 = 1;
 const PUT_LEASE: u32 = 3;
+/// The field numbers of a grant, a revocation and a checkpoint.
+const LEASE_CHANGES: [u32; 3] = [8, 9, 11];
 
 /// Decodes a non-empty normal entry into its request id, caller and command. The error describes the problem.
 pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command), String> {
@@ -111,6 +113,27 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command)
     let Some((field, body)) = request else { return Err("no request".into()) };
     let id = if id == 0 { legacy_id } else { id };
     Ok((id, caller, command(field, body)?))
+}
+
+/// The leases that a normal entry grants, revokes or checkpoints, unless it is refused. Other requests are not decoded.
+pub fn leases_changed_by(data: &Bytes) -> Vec<LeaseId> {
+    let mut rest = &data[..];
+    while !rest.is_empty()
+        && let Ok((field, wire_type)) = decode_key(&mut rest)
+    {
+        if LEASE_CHANGES.contains(&field) {
+            return match decode(data) {
+                Ok((.., Command::LeaseGrant(request))) => vec![request.id],
+                Ok((.., Command::LeaseRevoke(request))) => vec![request.id],
+                Ok((.., Command::LeaseCheckpoint(request))) => request.checkpoints.iter().map(|it| it.id).collect(),
+                _ => Vec::new(),
+            };
+        }
+        if skip_field(wire_type, field, &mut rest, Default::default()).is_err() {
+            break;
+        }
+    }
+    Vec::new()
 }
 
 /// The limits of a cheap batch, in entries and in bytes.

@@ -16,6 +16,7 @@ pub fn core_config(config: &Config, identity: Identity, request_timeout: Duratio
     let (incarnation, catch_up_entries) = (crate::seed::seed(), config.snapshot_catchup_entries);
     let mut core = member::core::Config::new(identity.member_id, seed, incarnation, timing, catch_up_entries);
     core.raft.pre_vote = config.pre_vote;
+    core.priority = config.leader_priority;
     core.checks_changes = config.strict_reconfig_check;
     core
 }

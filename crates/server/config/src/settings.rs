@@ -149,6 +149,8 @@ pub struct Config {
     pub memory_mlock: bool,
     /// Run raft's pre-vote phase before an election.
     pub pre_vote: bool,
+    /// Leadership moves to the healthy voter with the highest value.
+    pub leader_priority: u32,
     /// Shorten the first election when starting.
     pub initial_election_tick_advance: bool,
     /// The interval between progress notifications to an idle watch.

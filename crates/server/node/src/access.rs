@@ -35,6 +35,8 @@ pub enum Freshness {
     Rechecked,
     /// No later check would notice that this member lags. A read round comes first.
     Confirmed,
+    /// The same, but the request must not wait for a slow disk. If this member lags, only a refusal needs the round.
+    Prompt,
 }
 
 /// The credentials of a request at this member.
@@ -52,7 +54,7 @@ impl Access<'_> {
     /// Once the user root exists, the entry that enables authentication may be committed and not applied here yet.
     pub fn is_unrestricted(self, freshness: Freshness) -> bool {
         self.handle.with_auth(|auth| match freshness {
-            Freshness::Confirmed => !auth.is_enabled() && auth.user(ROOT).is_none(),
+            Freshness::Confirmed | Freshness::Prompt => !auth.is_enabled() && auth.user(ROOT).is_none(),
             Freshness::Local | Freshness::Rechecked => !auth.is_enabled(),
         })
     }
@@ -62,16 +64,31 @@ impl Access<'_> {
     /// # Errors
     /// If the token is invalid, the operation is not allowed, or a required read round fails.
     pub async fn authorize(self, operation: Operation<'_>, freshness: Freshness) -> Result<(Caller, View), Error> {
-        if (freshness != Freshness::Confirmed || self.is_unrestricted(freshness))
-            && let Ok(allowed) = self.decide(operation).await
-        {
+        let may_decide = match freshness {
+            Freshness::Local | Freshness::Rechecked => true,
+            Freshness::Confirmed => self.is_unrestricted(freshness),
+            Freshness::Prompt => self.is_unrestricted(freshness) || Box::pin(self.catch_up_unless_slow()).await?,
+        };
+        if may_decide && let Ok(allowed) = self.decide(operation).await {
             return Ok(allowed);
         }
         match freshness {
             Freshness::Local => _ = self.catch_up().await,
-            Freshness::Rechecked | Freshness::Confirmed => self.handle.linearizable().await?,
+            Freshness::Rechecked | Freshness::Confirmed | Freshness::Prompt => self.handle.linearizable().await?,
         }
         Ok(self.decide(operation).await?)
+    }
+
+    /// Waits for a read round, unless this member turns out to lag. Returns false if it is stalled: its users and roles
+    /// may then be arbitrarily old, and another member can serve the request.
+    async fn catch_up_unless_slow(self) -> Result<bool, Error> {
+        let mut round = std::pin::pin!(self.handle.linearizable());
+        while !self.handle.status().is_lagging {
+            if let Ok(outcome) = tokio::time::timeout(self.handle.settings().heartbeat_interval, &mut round).await {
+                return outcome.map(|()| true);
+            }
+        }
+        Ok(self.handle.status().stall.is_none())
     }
 
     /// Tries to apply all committed entries, for at most the request timeout. Without a leader, only a token from a

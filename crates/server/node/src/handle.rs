@@ -389,11 +389,11 @@ impl Handle {
         self.read_round(false).await
     }
 
-    /// Like [`Handle::linearizable`], and also confirms that this member is the leader.
+    /// Confirms with a quorum that this member is the leader. Does not wait for entries to be applied.
     ///
     /// # Errors
-    /// Also fails as soon as this member is not the leader.
-    pub(crate) async fn linearizable_as_leader(&self) -> Result<(), Error> {
+    /// As [`Handle::linearizable`], and as soon as this member is not the leader.
+    pub(crate) async fn confirm_leader(&self) -> Result<(), Error> {
         self.read_round(true).await
     }
 
@@ -403,7 +403,7 @@ impl Handle {
         let reads = &self.0.waiters.reads;
         let (group, new_id) = reads.join(as_leader, || self.next_id());
         if let Some(id) = new_id
-            && self.0.inbox.request(if as_leader { Input::ReadAsLeader(id) } else { Input::Read(id) }) == Err(Full)
+            && self.0.inbox.request(if as_leader { Input::ConfirmLeader(id) } else { Input::Read(id) }) == Err(Full)
         {
             reads.seal();
             reads.answer(id, Err(Rejection::TooMany));
@@ -456,6 +456,22 @@ impl Handle {
             Ok(false) => Err(Unavailable::Stopped.into()),
             Err(_) => Err(Unavailable::TransferTimeout.into()),
         }
+    }
+
+    /// Prepares for shutdown. A leader hands over, so that the cluster need not wait for an election timeout.
+    ///
+    /// # Errors
+    /// If no other member leads within an election timeout.
+    pub async fn resign(&self) -> Result<(), Error> {
+        let (me, leads) = (self.0.settings.member_id, self.leads());
+        self.0.inbox.report(Input::Resign);
+        if !leads || self.view().conf_state().voters.iter().all(|id| self.0.peers.active_since(*id).is_none()) {
+            return Ok(());
+        }
+        let mut changes = self.status_changes();
+        let moved = changes.wait_for(|status| ![0, me].contains(&status.leader));
+        let moved = tokio::time::timeout(self.0.settings.election_timeout, moved).await;
+        moved.map(drop).map_err(|_| Unavailable::TransferTimeout.into())
     }
 
     /// Runs `work`, then runs Core on all input that it has submitted, as one batch.

@@ -4,7 +4,7 @@
 //! refused peer retries ten times a second, so the log lines with its id, address and the reason are rate-limited.
 
 use super::frame::StreamKind;
-use super::headers::{BOUND_TERM_HEADER, header, lacks_auth, set, set_versions};
+use super::headers::{BOUND_TERM_HEADER, PROCESS_HEADER, header, lacks_auth, set, set_versions};
 use super::outbox::StreamBody;
 use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
@@ -90,6 +90,7 @@ pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<I
             let others = remotes.members.keys().filter_map(|&id| Some((id, remotes.version_of(id)?)));
             let own = Version::parse(version::SERVER).map(|version| (transport.identity.member_id, version));
             set_versions(response.headers_mut(), others.chain(own));
+            set(response.headers_mut(), PROCESS_HEADER, &transport.process.to_string());
             response
         }
         Err(refusal) => refused(transport, request, refusal),

@@ -288,6 +288,11 @@ impl Decoder {
         self.chunks.push(chunk);
     }
 
+    /// Whether a part of a frame has been decoded.
+    pub fn is_within_frame(&self) -> bool {
+        !matches!(self.state, State::Idle)
+    }
+
     /// The bytes received after the last decoded message.
     pub fn rest(mut self) -> Vec<Bytes> {
         self.chunks.drain().collect()

@@ -14,6 +14,9 @@ pub(super) const AUTH_HEADER: &str = "x-quorate-auth";
 /// that restarts learns from it what an unreachable member last ran.
 const VERSIONS_HEADER: &str = "x-quorate-versions";
 
+/// In the response that opens a stream: a number that differs at each start of the sender.
+pub(super) const PROCESS_HEADER: &str = "x-quorate-process";
+
 /// Sets [`VERSIONS_HEADER`].
 pub(super) fn set_versions(headers: &mut HeaderMap, versions: impl Iterator<Item = (u64, Version)>) {
     let pairs: Vec<String> = versions.map(|(id, version)| format!("{id:x}={version}")).collect();

@@ -1,5 +1,7 @@
 //! Forwards lease requests from a follower to the leader, which tracks the deadlines.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use prost::Message as _;
@@ -73,7 +75,7 @@ pub(super) async fn time_to_live(
 async fn post(transport: &Transport, leader: u64, path: &str, body: Bytes) -> Result<Option<Bytes>, ForwardError> {
     let remote = transport.member(leader).ok_or(ForwardError::NotPrimary)?;
     let timeout = transport.timeouts.dial + transport.timeouts.read;
-    let attempt = attempt(transport, &remote, path, body);
+    let attempt = monitored(transport, &remote, attempt(transport, &remote, path, body));
     let (status, text) = tokio::time::timeout(timeout, attempt).await.map_err(|_| ForwardError::Timeout)??;
     match status {
         StatusCode::OK => Ok(Some(text)),
@@ -86,6 +88,29 @@ async fn post(transport: &Transport, leader: u64, path: &str, body: Bytes) -> Re
             } else {
                 Err(ForwardError::Unexpected(text))
             }
+        }
+    }
+}
+
+/// Awaits a request, and reports the peer while it answers no lease request at all.
+async fn monitored<T, E>(
+    transport: &Transport,
+    remote: &Remote,
+    request: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    let (mut request, mut pause) = (std::pin::pin!(request), transport.timeouts.forward);
+    loop {
+        let before = remote.lease_responses.load(Ordering::Relaxed);
+        let outcome = tokio::time::timeout(pause, &mut request).await;
+        pause = transport.timeouts.forward;
+        if matches!(outcome, Ok(Ok(_))) {
+            remote.lease_responses.fetch_add(1, Ordering::Relaxed);
+        } else if remote.lease_responses.load(Ordering::Relaxed) == before {
+            transport.local.cannot_forward(remote.id);
+            pause = transport.timeouts.redial;
+        }
+        if let Ok(outcome) = outcome {
+            return outcome;
         }
     }
 }

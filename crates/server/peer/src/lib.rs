@@ -95,6 +95,7 @@ impl Peers {
     ) -> Peers {
         let transport = Transport {
             identity,
+            process: std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ()),
             timeouts: timeouts.into(),
             local,
             runtimes: runtimes.into(),

@@ -27,6 +27,13 @@ pub trait Local: Send + Sync + 'static {
     /// Reports that the process of member `id` seems to have exited: its streams in both directions have closed, and it
     /// accepts no new one. The report is repeated after each further attempt. Must not block.
     fn down(&self, _id: u64) {}
+    /// Reports that a stream from member `id` is open, and whether it comes from the same process as the previous one.
+    /// Must not block.
+    fn up(&self, _id: u64, _is_same_process: bool) {}
+    /// Reports that a long append is arriving. The report is repeated while data flows. Must not block.
+    fn receiving(&self) {}
+    /// Reports that no lease request to member `id` gets a response. The report is repeated. Must not block.
+    fn cannot_forward(&self, _id: u64) {}
     /// Reports the result of sending a snapshot. Must not block.
     fn snapshot_sent(&self, id: u64, ok: bool);
     /// The peer `by` reports that this member was removed.

@@ -117,6 +117,8 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
     match response.status() {
         StatusCode::OK => {
             remote.set_reported_versions(headers::versions(response.headers()));
+            let process = headers::header(response.headers(), headers::PROCESS_HEADER);
+            remote.report_up(&*transport.local, process.and_then(|it| it.parse().ok()));
             Ok(response.into_body())
         }
         // A proxy or another server at the peer's URL may use this status too.
@@ -137,6 +139,7 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
 /// Reads the stream until it ends or fails.
 async fn read(transport: &Transport, remote: &Remote, kind: StreamKind, mut body: Incoming) -> StreamError {
     let mut decoder = Decoder::new(kind, transport.identity.member_id, remote.id);
+    let mut reported = Instant::now();
     loop {
         let chunk = match tokio::time::timeout(transport.timeouts.read, body.frame()).await {
             Err(_) => return StreamError::Timeout(transport.timeouts.read),
@@ -154,6 +157,10 @@ async fn read(transport: &Transport, remote: &Remote, kind: StreamKind, mut body
         }
         if let Err(error) = read {
             return error.into();
+        }
+        if kind == StreamKind::MsgApp && decoder.is_within_frame() && reported.elapsed() >= transport.timeouts.redial {
+            reported = Instant::now();
+            transport.local.receiving();
         }
     }
 }

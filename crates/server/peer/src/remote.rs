@@ -75,6 +75,10 @@ pub(super) struct Remote {
     pub counters: Counters,
     /// The peer has closed a stream, and the last attempt to open another has failed without a timeout.
     is_refusing: AtomicBool,
+    /// The process at the other end of the last stream, or 0 if it is unknown.
+    process: AtomicU64,
+    /// Counts the responses to forwarded lease requests.
+    pub lease_responses: AtomicU64,
     lacks_auth: AtomicBool,
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
@@ -124,6 +128,8 @@ impl Remote {
             idle_connections: Mutex::new(Vec::new()),
             counters: Counters::default(),
             is_refusing: AtomicBool::new(false),
+            process: AtomicU64::new(0),
+            lease_responses: AtomicU64::new(0),
             lacks_auth: AtomicBool::new(false),
             version: Mutex::default(),
             reported_versions: Mutex::default(),
@@ -254,6 +260,14 @@ impl Remote {
         if self.is_refusing.load(Ordering::SeqCst) && !StreamKind::ALL.into_iter().any(|kind| self.has_stream(kind)) {
             local.down(self.id);
         }
+    }
+
+    /// Reports that a stream from `process` is open.
+    pub fn report_up(&self, local: &dyn Local, process: Option<u64>) {
+        let previous = self.process.load(Ordering::SeqCst);
+        // The report comes first. Otherwise that of the other stream could overtake it, and claim the same process.
+        local.up(self.id, process == Some(previous));
+        self.process.store(process.unwrap_or(0), Ordering::SeqCst);
     }
 
     fn slot(&self, kind: StreamKind) -> &Mutex<Option<Outbox>> {

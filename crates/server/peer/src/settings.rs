@@ -24,6 +24,8 @@ pub struct Timeouts {
     pub read: Duration,
     /// A connection is closed if a write stalls for this long.
     pub write: Duration,
+    /// A peer is reported if it answers no forwarded lease request for this long.
+    pub forward: Duration,
     /// The interval between probes.
     pub probe: Duration,
     /// The timeout for a stalled snapshot transfer, and for the response to a small one. It is long because both ends
@@ -39,9 +41,10 @@ impl Timeouts {
     pub fn new(election_timeout: Duration) -> Timeouts {
         Timeouts {
             dial: Duration::from_secs(1) + election_timeout,
-            redial: Duration::from_millis(100),
+            redial: Duration::from_millis(member::limits::REPORT_INTERVAL_MS),
             read: IO_TIMEOUT,
             write: IO_TIMEOUT,
+            forward: election_timeout / 2,
             probe: Duration::from_secs(4),
             snapshot: Duration::from_secs(120),
         }

@@ -19,6 +19,8 @@ use telemetry::logging::throttle::Throttle;
 /// The state behind `Peers`.
 pub(super) struct Transport {
     pub identity: Identity,
+    /// Identifies this start of the member.
+    pub process: u64,
     pub timeouts: Timeouts,
     pub local: Arc<dyn Local>,
     pub runtimes: Runtimes,

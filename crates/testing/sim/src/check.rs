@@ -2,6 +2,7 @@
 
 pub mod agree;
 pub mod auth;
+pub mod availability;
 pub mod chain;
 pub mod lease;
 pub mod once;

@@ -20,7 +20,7 @@ pub enum Detector {
 }
 
 /// Each mutant, the run that must detect it, and the number of seeds that this may take.
-pub const ALL: [(Mutant, Detector, u64); 82] = [
+pub const ALL: [(Mutant, Detector, u64); 92] = [
     (Mutant::AcknowledgesBeforeWriting, Detector::World, 12),
     (Mutant::SkipsSync, Detector::World, 8),
     (Mutant::OmitsVotes, Detector::Scenario(scenario::power_loss_after_vote::run), 12),
@@ -103,6 +103,16 @@ pub const ALL: [(Mutant, Detector, u64); 82] = [
     (Mutant::RetainsNothing, Detector::WorldWithSlowLinks, 24),
     (Mutant::RetainsWithoutLimit, Detector::Scenario(scenario::follower_lost_in_catch_up::run), 6),
     (Mutant::RetainsWithoutProgress, Detector::Scenario(scenario::follower_lost_in_catch_up::run), 6),
+    (Mutant::IgnoresStore, Detector::Scenario(scenario::degraded_minority::run), 1),
+    (Mutant::IgnoresSlowSyncs, Detector::Scenario(scenario::degraded_minority::run), 2),
+    (Mutant::IgnoresCommits, Detector::Scenario(scenario::degraded_minority::run), 3),
+    (Mutant::HidesStalls, Detector::Scenario(scenario::degraded_minority::run), 1),
+    (Mutant::TransfersBlindly, Detector::Scenario(scenario::slow_majority::run), 2),
+    (Mutant::LeaseTimeNeverStops, Detector::Scenario(scenario::slow_majority::run), 8),
+    (Mutant::RenewalIgnoresCommitted, Detector::Scenario(scenario::renewals_on_a_slow_store::run), 8),
+    (Mutant::TrustsDeposedLeaders, Detector::Scenario(scenario::renewals_at_deposed_etcd::run), 10),
+    (Mutant::TrustsEveryReport, Detector::Scenario(scenario::restarting_proxies::run), 4),
+    (Mutant::ForgetsFalseReports, Detector::Scenario(scenario::restarting_proxies::run), 2),
 ];
 
 /// The result of running a mutant. All but `Escaped` have the seed that panicked.

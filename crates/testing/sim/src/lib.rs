@@ -22,6 +22,7 @@
 //! under load. Then the load ends, and the cluster must quiesce and converge. Finally, the record is checked.
 
 pub mod check;
+pub mod defect;
 pub mod detection;
 pub mod failure;
 pub mod faults;

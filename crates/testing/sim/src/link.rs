@@ -104,6 +104,11 @@ impl Link {
         completed
     }
 
+    /// Whether the last packet has ended within an append.
+    pub fn is_within_append(&self) -> bool {
+        self.queues[self.turn].front().is_some_and(|(transfer, _)| transfer.message.kind == MessageKind::App)
+    }
+
     /// Returns the time at which a message of the last packet arrives: after `delay`, and not before its predecessor.
     pub fn arrival(&mut self, delay: Micros) -> Micros {
         let arrival = &mut self.arrivals[self.turn];

@@ -47,6 +47,8 @@ pub struct Member {
     pub log_jobs: Vec<Append>,
     /// The log is writing.
     pub log_busy: bool,
+    /// The number of appends in a slow write. A fast one also takes those that arrive meanwhile.
+    pub log_batch: Option<usize>,
     /// The queue of Store.
     pub store_jobs: VecDeque<Job>,
     /// The store is applying.
@@ -104,6 +106,8 @@ pub struct Startup {
     pub now: Micros,
     /// A random number from which ids are derived.
     pub id_seed: u64,
+    /// `--leader-priority`
+    pub priority: u32,
 }
 
 /// A snapshot in flight.
@@ -143,7 +147,7 @@ impl Member {
         startup: Startup,
         tuning: Tuning,
     ) -> Result<Member, Fault> {
-        let Startup { now, mut id_seed } = startup;
+        let Startup { now, mut id_seed, priority } = startup;
         if tuning.mutant == Some(Mutant::ReusesIncarnation) {
             id_seed = 1;
         }
@@ -161,6 +165,7 @@ impl Member {
             Some(Mutant::RetainsWithoutProgress) => u32::MAX,
             _ => tuning.retain_ticks.unwrap_or(core.raft.retain_ticks),
         };
+        core.priority = priority;
         core.checks_changes = false;
         core.backlog_bytes_max = match tuning.mutant {
             Some(Mutant::StoreUnbounded) => u64::MAX,
@@ -205,6 +210,7 @@ impl Member {
             disk,
             log_jobs: Vec::new(),
             log_busy: false,
+            log_batch: None,
             store_jobs: VecDeque::new(),
             store_busy: false,
             syncs: VecDeque::new(),
@@ -326,9 +332,10 @@ impl Member {
         self.tuning.mutant == Some(rule)
     }
 
-    /// Writes all queued appends as one batch.
+    /// Writes the queued appends as one batch.
     pub fn write_log(&mut self, record: &mut Record) -> Result<(), Fault> {
-        let mut batch = std::mem::take(&mut self.log_jobs);
+        let count = self.log_batch.take().unwrap_or(self.log_jobs.len());
+        let mut batch: Vec<Append> = self.log_jobs.drain(..count).collect();
         let id = self.log.identity().member_id;
         if self.has_mutant(Mutant::AcknowledgesBeforeWriting) {
             let mark = batch.last().map(|last| last.mark);
@@ -391,12 +398,13 @@ impl Member {
 
     /// Passes a leadership change to Keeper. Returns the term if this member has just become the leader.
     pub fn update_leadership(&mut self, now: Micros) -> Option<u64> {
-        let leads = self.core.status().leader_term();
+        let status = self.core.status();
+        let leads = status.leader_term();
         if leads == self.leads {
             return None;
         }
         self.leads = leads;
-        self.leases.leads(leads, &self.store.store().view(), now);
+        self.leases.leads(leads, status.lease_extension, &self.store.store().view(), now);
         leads
     }
 
@@ -419,7 +427,7 @@ impl Member {
     /// Starts a read round for a renewal.
     pub fn confirm_leadership(&mut self, id: u64) {
         let waits_on = self.has_mutant(Mutant::RenewalWaitsForDisk);
-        self.core.step(if waits_on { Input::Read(id) } else { Input::ReadAsLeader(id) });
+        self.core.step(if waits_on { Input::Read(id) } else { Input::ConfirmLeader(id) });
     }
 
     /// Proposes a request.

@@ -121,7 +121,7 @@ pub enum Mutant {
     AcceptsOldReadRounds,
     /// A lease is reported as expired without a second read round.
     ReportsExpiryAtOnce,
-    /// A renewal waits for the disk of a deposed leader.
+    /// A renewal waits until all committed entries are applied.
     RenewalWaitsForDisk,
     /// Watch filters are ignored.
     IgnoresFilters,
@@ -171,4 +171,24 @@ pub enum Mutant {
     RetainsWithoutLimit,
     /// A leader retains its log for a member that makes no progress.
     RetainsWithoutProgress,
+    /// A leader whose Store makes no progress does not hand over.
+    IgnoresStore,
+    /// A leader whose syncs are slow, but complete, does not hand over.
+    IgnoresSlowSyncs,
+    /// A leader whose entries reach no follower does not hand over.
+    IgnoresCommits,
+    /// A member never learns that the others make progress without it.
+    HidesStalls,
+    /// A slow leader hands over to a member that is just as slow.
+    TransfersBlindly,
+    /// Time in which no renewal can be answered counts against leases.
+    LeaseTimeNeverStops,
+    /// A renewal disregards the changes of its lease that are committed but not applied.
+    RenewalIgnoresCommitted,
+    /// A new leader assumes that its predecessor confirms no more renewals.
+    TrustsDeposedLeaders,
+    /// A follower gives up its leader although it has lost all other members too.
+    TrustsEveryReport,
+    /// A false report that has caused an election does not delay the next one.
+    ForgetsFalseReports,
 }

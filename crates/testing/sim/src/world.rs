@@ -8,6 +8,7 @@ mod changes;
 mod client_state;
 mod clients;
 mod components;
+mod degraded;
 mod disk_faults;
 mod event;
 mod failover;
@@ -32,6 +33,7 @@ pub use variant::Variant;
 use crate::check;
 use crate::check::queues::QueueSizes;
 use crate::check::record::{Counts, Record};
+use crate::defect::Connections;
 use crate::faults::Plan;
 use crate::ledger::{Condition, FaultId, FaultStats, Ledger};
 use crate::link::Link;
@@ -146,6 +148,7 @@ pub struct World {
     net: Net,
     /// The links of limited bandwidth, by sender and receiver.
     links: BTreeMap<(usize, usize), Link>,
+    connections: Connections,
     plan: Plan,
     tuning: Tuning,
     mix: Mix,
@@ -219,6 +222,9 @@ impl World {
             false => Plan::draw(&mut rngs.faults),
         };
         let mut world = World::with(settings, rngs, count, profile, plan);
+        if settings.seed % 7 == 5 {
+            (0..count).for_each(|slot| world.set_priority(slot, slot as u32 % 3));
+        }
         if settings.slow_links && !settings.unlimited_faults {
             world.draw_speeds();
         }
@@ -240,6 +246,7 @@ impl World {
             queue: Queue::default(),
             net: Net::new(profile),
             links: BTreeMap::new(),
+            connections: Connections::default(),
             plan,
             tuning: Tuning::draw(&mut rngs.faults, settings.mutant).with_drawn_retention(&mut rngs.catch_up),
             mix: Mix::default(),

@@ -1,8 +1,8 @@
 //! Findings about the quorum and the replication.
 
-use proto::quoratepb::finding::Severity::{self, Critical, Warning};
+use proto::quoratepb::finding::Severity::{self, Critical, Note, Warning};
 use proto::quoratepb::member_survey::State;
-use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
+use proto::quoratepb::{Counters, Diagnosis, Finding, MemberSurvey, Observation};
 
 use super::cluster::{Cluster, STATUS, argument, finding, is_new, shell_word};
 use crate::rates::readings;
@@ -14,6 +14,9 @@ const LAG_SECONDS_MIN: f64 = 0.5;
 const LEADER_CHANGES_MIN: f64 = 4.0;
 
 const READ_LOG: &str = "journalctl -u etcd -n 50";
+const CHECK_DISK: (&str, &str) = ("Check the free space and the latency of its disks, on its machine", "iostat -x 1");
+const CHECK_NETWORK: (&str, &str) =
+    ("Check its links to the other members for delay, packet loss and a wrong MTU. On its machine", "ip -s link");
 
 pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
     let Diagnosis { available, voters, quorum, .. } = cluster.diagnosis;
@@ -166,4 +169,44 @@ pub(super) fn leader_changes(cluster: &Cluster<'_>) -> Vec<Finding> {
     let advice = "Unless members were restarted, look for slow disks, slow links and busy processors, or raise \
                   --election-timeout";
     vec![finding("leader-changes", Warning, "the leader changes often".to_owned(), evidence, (advice, STATUS))]
+}
+
+pub(super) fn stalled_members(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let of = |(member, it): (&MemberSurvey, &Observation)| {
+        let (evidence, next) = match it.stall.as_str() {
+            "" => return None,
+            "log" => ("writes to its write-ahead log do not complete", CHECK_DISK),
+            "store" => ("its store applies no entries, or is installing a snapshot", CHECK_DISK),
+            _ => ("it exchanges no entries with the leader, or is receiving a snapshot", CHECK_NETWORK),
+        };
+        let summary = format!("{} is stalled, and cannot serve clients", member.name);
+        Some(finding("member-stalled", severity_of_loss(cluster, member), summary, evidence.to_owned(), next))
+    };
+    cluster.observed().filter_map(of).collect()
+}
+
+pub(super) fn transfers(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let intended = ("No action is needed. To see the current leader", STATUS);
+    let reasons = [
+        ("slow-log", Warning, "its write-ahead log was slow, full or hung", CHECK_DISK),
+        ("slow-store", Warning, "its store was slow, full or hung", CHECK_DISK),
+        ("no-commits", Warning, "its heartbeats arrived, but its entries did not", CHECK_NETWORK),
+        ("slow-network", Warning, "the followers reached each other better than the leader", CHECK_NETWORK),
+        ("priority", Note, "another member has a higher --leader-priority", intended),
+        ("requested", Note, "a client requested it", intended),
+    ];
+    let mut found = Vec::new();
+    for (member, period) in cluster.periods() {
+        for (reason, severity, cause, next) in reasons {
+            let total = |counters: &Counters| counters.transfers.get(reason).map_or(0, |it| *it as u64);
+            let times = total(period.now).saturating_sub(period.earlier.map_or(0, total));
+            if times > 0 {
+                let summary = format!("{} handed over the leadership: {cause}", member.name);
+                let evidence =
+                    format!("it started {} with the reason {reason} {}", count(times, "transfer"), period.text());
+                found.push(finding("leader-transfer", severity, summary, evidence, next));
+            }
+        }
+    }
+    found
 }

@@ -10,6 +10,10 @@ use std::time::Duration;
 pub struct Config {
     /// raft's own settings.
     pub raft: raft::Config,
+    /// The length of a tick in milliseconds.
+    pub tick_ms: u64,
+    /// `--leader-priority`: leadership moves to the healthy voter with the highest value.
+    pub priority: u32,
     /// Applied entries that stay in memory for lagging members.
     pub catch_up_entries: u64,
     /// Ticks after which an unconfirmed read round is retried.
@@ -56,6 +60,8 @@ impl Config {
         };
         Config {
             raft,
+            tick_ms: tick_ms.into(),
+            priority: 0,
             catch_up_entries,
             read_retry_ticks: (limits::READ_RETRY_MS / tick_ms).max(1),
             hold_ticks: (timing.request_timeout.as_millis() as u32).div_ceil(tick_ms),
@@ -64,6 +70,11 @@ impl Config {
             bounds: Bounds::default(),
             incarnation,
         }
+    }
+
+    /// The ticks for which a report of the transport counts. It is repeated within this time if it still holds.
+    pub(super) fn report_ticks(&self) -> u64 {
+        (2 * limits::REPORT_INTERVAL_MS).div_ceil(self.tick_ms)
     }
 
     /// The ticks for which a leader with this much data retains entries for a member that acknowledges none.

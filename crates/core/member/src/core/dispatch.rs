@@ -1,7 +1,7 @@
 //! The order in which Core's outputs are dispatched.
 //!
 //! ```text
-//! send (to peers) ─▶ append ─▶ send (the rest) ─▶ apply ─▶ files ─▶ responses
+//! send (to peers) ─▶ append ─▶ send (the rest) ─▶ apply ─▶ files ─▶ Keeper ─▶ responses
 //! ```
 //!
 //! Messages come first, because replication takes longer than the local write, and the log thread may take the CPU once
@@ -10,6 +10,7 @@
 
 use super::{Apply, InvalidMessage, Outputs, Rejection};
 use crate::ids::{Index, ReadId, RequestId};
+use crate::keeper::driver::Notice;
 use crate::log::Release;
 use raft::{Append, Fetch, Message};
 use std::vec::Drain;
@@ -28,6 +29,8 @@ pub trait Executor {
     fn fetch(&mut self, fetch: Fetch);
     /// Lets the write-ahead log release entries.
     fn release(&mut self, release: Release);
+    /// Passes a notice to the lease driver.
+    fn notify(&mut self, notice: Notice);
     /// Completes a read, which can now be served or has failed.
     fn read(&mut self, id: ReadId, ended: Result<(), Rejection>);
     /// Reports that a proposal was not appended to the log.
@@ -46,6 +49,7 @@ impl Outputs {
             messages,
             appends,
             applies,
+            notices,
             reads,
             failed_reads,
             rejected,
@@ -68,6 +72,7 @@ impl Outputs {
         if let Some(release) = release.take() {
             to.release(release);
         }
+        notices.drain(..).for_each(|notice| to.notify(notice));
         reads.drain(..).for_each(|id| to.read(id, Ok(())));
         failed_reads.drain(..).for_each(|(id, why)| to.read(id, Err(why)));
         rejected.drain(..).for_each(|(id, why)| to.rejected(id, why));

@@ -18,7 +18,7 @@ struct Waiting {
     id: ReadId,
     /// The tick at which the read arrived.
     since: u64,
-    /// The read needs this member to be the leader.
+    /// The read only confirms that this member is the leader.
     as_leader: bool,
 }
 
@@ -67,8 +67,7 @@ impl Reads {
         self.any_as_leader = true;
     }
 
-    /// Rejects the reads that need this member to be the leader, so that their clients retry at the new one. Here they
-    /// could wait for a stalled disk.
+    /// Rejects the reads that need this member to be the leader, so that their clients retry at the new one.
     pub fn follow(&mut self) {
         if !std::mem::take(&mut self.any_as_leader) {
             return;
@@ -79,8 +78,6 @@ impl Reads {
         };
         reject(&mut self.waiting);
         self.rounds.values_mut().for_each(|round| reject(&mut round.reads));
-        self.confirmed.values_mut().for_each(reject);
-        self.confirmed.retain(|_, reads| !reads.is_empty());
     }
 
     /// Aborts overdue rounds, so that their reads join a round with a new number. Rejects the reads that have timed
@@ -130,9 +127,12 @@ impl Reads {
         self.rounds.insert(number, Round { reads: std::mem::take(&mut self.waiting), started: now_ticks });
     }
 
-    pub fn confirmed(&mut self, context: &[u8], index: Index) {
+    /// Completes a round. The reads that only confirm the leader move to `ready`; the others wait for `index`.
+    pub fn confirmed(&mut self, context: &[u8], index: Index, ready: &mut Vec<ReadId>) {
         let Ok(bytes) = <[u8; 8]>::try_from(context) else { return };
-        if let Some(round) = self.rounds.remove(&u64::from_be_bytes(bytes)) {
+        let Some(mut round) = self.rounds.remove(&u64::from_be_bytes(bytes)) else { return };
+        ready.extend(round.reads.extract_if(.., |read| read.as_leader).map(|read| read.id));
+        if !round.reads.is_empty() {
             self.confirmed.entry(index).or_default().extend(round.reads);
         }
     }

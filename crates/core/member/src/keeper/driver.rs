@@ -1,15 +1,39 @@
 //! The lease driver: a [`Keeper`], its proposals in flight, and the renewals that wait for them.
 //!
 //! The driver turns inputs into an ordered list of effects ([`LeaseDriver::next_effect`]). The threads of crate `node`
-//! and the loop of crate `sim` execute them.
+//! and the loop of crate `sim` execute them. All times are [lease time](super::clock).
 
+use super::clock::Pace;
 use super::{Granted, Keeper, Millis, NotLeading, Remaining, Renewal, Stats};
-use crate::ids::{RequestId, Term};
+use crate::ids::{Index, RequestId, Term};
 use crate::limits;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseRevokeRequest};
 use std::collections::{BTreeMap, VecDeque};
 use store::auth::Caller;
 use store::{LeaseChange, LeaseId, View};
+
+/// A renewal that waits longer than this reduces the pace of lease time.
+const WAIT_MAX: Millis = 100;
+
+/// What Core tells the driver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// The entry at this index is committed and not applied. It may change these leases.
+    Committed(Index, Vec<LeaseId>),
+    /// The driver has received the changes of all entries up to this index.
+    Applied(Index),
+    /// Whether renewals arrive, and their rounds complete.
+    Pace(Pace),
+}
+
+/// A renewal that waits for a committed change of its lease.
+#[derive(Debug)]
+struct Deferred<A> {
+    lease: LeaseId,
+    index: Index,
+    since: Millis,
+    waiter: A,
+}
 
 /// What a proposal is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +62,7 @@ pub enum Effect<A> {
 #[derive(Debug)]
 pub struct LeaseDriver<A> {
     keeper: Keeper,
-    /// An election timeout.
+    /// The time that leases get in addition to their TTL at the start of the term.
     extend: Millis,
     /// The time after which a proposal without an outcome is retried.
     retry: Millis,
@@ -49,20 +73,31 @@ pub struct LeaseDriver<A> {
     may_revoke_more: bool,
     /// Renewals that wait for a checkpoint to be cleared.
     renewals: BTreeMap<LeaseId, Vec<A>>,
+    /// For each lease with unapplied changes, the index of the last one.
+    unapplied: BTreeMap<LeaseId, Index>,
+    /// Oldest first.
+    deferred: VecDeque<Deferred<A>>,
+    /// Whether the last poll has found a renewal that waits for long.
+    has_late_renewals: bool,
+    pace: Pace,
     effects: VecDeque<Effect<A>>,
 }
 
 impl<A> LeaseDriver<A> {
     /// Creates the driver of a follower without leases. [`LeaseDriver::reset`] loads them.
-    pub fn new(checkpoint_interval: Option<Millis>, extend: Millis, retry: Millis) -> LeaseDriver<A> {
+    pub fn new(checkpoint_interval: Option<Millis>, retry: Millis) -> LeaseDriver<A> {
         LeaseDriver {
             keeper: Keeper::new(checkpoint_interval),
-            extend,
+            extend: 0,
             retry,
             proposed: BTreeMap::new(),
             revocations: BTreeMap::new(),
             may_revoke_more: false,
             renewals: BTreeMap::new(),
+            unapplied: BTreeMap::new(),
+            deferred: VecDeque::new(),
+            has_late_renewals: false,
+            pace: Pace::Full,
             effects: VecDeque::new(),
         }
     }
@@ -72,8 +107,10 @@ impl<A> LeaseDriver<A> {
         self.effects.pop_front()
     }
 
-    /// Sets the term in which this member is the leader, or `None` if it is not.
-    pub fn set_leader_term(&mut self, term: Option<Term>, now: Millis) {
+    /// Sets the term in which this member is the leader, or `None` if it is not. Leases get `extend` in addition to
+    /// their TTL.
+    pub fn set_leader_term(&mut self, term: Option<Term>, extend: Millis, now: Millis) {
+        self.extend = extend;
         match term {
             Some(term) => self.keeper.lead(term, now, self.extend),
             None => self.keeper.follow(),
@@ -92,6 +129,7 @@ impl<A> LeaseDriver<A> {
         self.proposed.clear();
         self.revocations.clear();
         let waiting = std::mem::take(&mut self.renewals).into_values().flatten();
+        let waiting = waiting.chain(self.deferred.drain(..).map(|renewal| renewal.waiter));
         self.effects.extend(waiting.map(|waiter| Effect::Answer(waiter, Err(NotLeading))));
     }
 
@@ -117,8 +155,40 @@ impl<A> LeaseDriver<A> {
         }
     }
 
-    /// A client renews a lease.
-    pub fn keep_alive(&mut self, id: LeaseId, waiter: A, now: Millis) {
+    /// Handles a notice of Core.
+    pub fn notify(&mut self, notice: Notice, now: Millis) {
+        match notice {
+            Notice::Committed(index, leases) => self.unapplied.extend(leases.into_iter().map(|id| (id, index))),
+            Notice::Applied(applied) => {
+                self.unapplied.retain(|_, index| *index > applied);
+                for renewal in std::mem::take(&mut self.deferred) {
+                    match renewal.index <= applied {
+                        true => self.renew(renewal.lease, renewal.waiter, now),
+                        false => self.deferred.push_back(renewal),
+                    }
+                }
+            }
+            Notice::Pace(pace) => self.pace = pace,
+        }
+    }
+
+    /// How fast lease time passes until the next input.
+    pub fn pace(&self) -> Pace {
+        if self.has_late_renewals { self.pace.min(Pace::Reduced) } else { self.pace }
+    }
+
+    /// A client renews a lease. A round has confirmed this member as the leader since the request arrived.
+    pub fn keep_alive(&mut self, lease: LeaseId, waiter: A, now: Millis) {
+        match self.unapplied.get(&lease) {
+            Some(&index) if self.keeper.leads() => {
+                self.keeper.hold(lease, now);
+                self.deferred.push_back(Deferred { lease, index, since: now, waiter });
+            }
+            _ => self.renew(lease, waiter, now),
+        }
+    }
+
+    fn renew(&mut self, id: LeaseId, waiter: A, now: Millis) {
         match self.keeper.keep_alive(id, now) {
             Ok(Renewal::Waits(term)) => {
                 self.renewals.entry(id).or_default().push(waiter);
@@ -143,7 +213,8 @@ impl<A> LeaseDriver<A> {
                 Some((what, _)) => self.failed(what),
             }
         }
-        if let Some((term, ended)) = self.keeper.expired(now) {
+        self.poll_renewals(now);
+        if let Some((term, ended)) = self.keeper.expired(now, |id| self.unapplied.contains_key(&id)) {
             let revoke = |id| Effect::Propose(Proposed::Revocation(id), revoke(id), term);
             self.effects.extend(ended.into_iter().map(revoke));
         }
@@ -153,6 +224,19 @@ impl<A> LeaseDriver<A> {
             self.effects.push_back(Effect::Propose(Proposed::Checkpoints(leases), checkpoint(&due), term));
         }
         late.len()
+    }
+
+    /// Fails the deferred renewals that have timed out, and keeps the leases of all waiting renewals alive.
+    fn poll_renewals(&mut self, now: Millis) {
+        let age = |since: Millis| now.saturating_sub(since);
+        while let Some(late) = self.deferred.pop_front_if(|renewal| age(renewal.since) > self.retry) {
+            self.effects.push_back(Effect::Answer(late.waiter, Err(NotLeading)));
+        }
+        let leases = self.deferred.iter().map(|renewal| renewal.lease).chain(self.renewals.keys().copied());
+        leases.for_each(|lease| self.keeper.hold(lease, now));
+        let is_awaited = |what: &Proposed| matches!(what, Proposed::Clearing(id) if self.renewals.contains_key(id));
+        self.has_late_renewals = self.deferred.front().is_some_and(|renewal| age(renewal.since) > WAIT_MAX)
+            || self.proposed.values().any(|(what, since)| is_awaited(what) && age(*since) > WAIT_MAX);
     }
 
     /// Whether more leases can be revoked now, before the next periodic poll.
@@ -257,8 +341,8 @@ mod tests {
 
     /// A leader with one lease of 10 seconds and a checkpoint interval of 2 seconds.
     fn driver() -> LeaseDriver<u32> {
-        let mut driver = LeaseDriver::new(Some(2_000), EXTEND, RETRY);
-        driver.set_leader_term(Some(3), 0);
+        let mut driver = LeaseDriver::new(Some(2_000), RETRY);
+        driver.set_leader_term(Some(3), EXTEND, 0);
         driver.changed(LeaseChange::Granted { id: 7, ttl_seconds: 10 }, 0);
         driver
     }
@@ -283,6 +367,39 @@ mod tests {
         assert_eq!(effects(&mut driver), ["propose Clearing(7) in 3"]);
         driver.changed(LeaseChange::Checkpointed { id: 7, remaining_seconds: 0 }, 2_400);
         assert_eq!(effects(&mut driver), ["answer 2 Ok(Some(10))", "answer 3 Ok(Some(10))"]);
+    }
+
+    #[test]
+    fn a_renewal_waits_only_for_committed_changes_of_its_own_lease() {
+        let mut driver = driver();
+        driver.notify(Notice::Committed(20, vec![8]), 0);
+        driver.keep_alive(8, 1, 0);
+        driver.keep_alive(7, 2, 0);
+        assert_eq!(effects(&mut driver), ["answer 2 Ok(Some(10))"]);
+        driver.notify(Notice::Committed(21, vec![7]), 0);
+        driver.keep_alive(7, 3, 0);
+        driver.poll(200);
+        assert_eq!(driver.pace(), Pace::Reduced);
+
+        driver.changed(LeaseChange::Granted { id: 8, ttl_seconds: 5 }, 200);
+        driver.notify(Notice::Applied(20), 200);
+        assert_eq!(effects(&mut driver), ["answer 1 Ok(Some(5))"]);
+        driver.changed(LeaseChange::Revoked { id: 7 }, 200);
+        driver.notify(Notice::Applied(21), 200);
+        assert_eq!(effects(&mut driver), ["answer 3 Ok(None)"]);
+        driver.poll(400);
+        assert_eq!(driver.pace(), Pace::Full);
+    }
+
+    #[test]
+    fn a_lease_with_an_unapplied_change_is_not_revoked() {
+        let mut driver = driver();
+        driver.notify(Notice::Committed(20, vec![7]), 0);
+        driver.poll(10_001);
+        assert!(effects(&mut driver).is_empty(), "the id may belong to a new lease");
+        driver.notify(Notice::Applied(20), 10_001);
+        driver.poll(10_002);
+        assert_eq!(effects(&mut driver), ["propose Revocation(7) in 3"]);
     }
 
     #[test]
@@ -317,7 +434,7 @@ mod tests {
         driver.poll(2_200);
         driver.keep_alive(7, 1, 2_300);
         effects(&mut driver);
-        driver.set_leader_term(None, 2_400);
+        driver.set_leader_term(None, EXTEND, 2_400);
         assert_eq!(effects(&mut driver), ["answer 1 Err(NotLeading)"]);
     }
 }

@@ -15,7 +15,7 @@ fn keeper(leases: &[(LeaseId, i64)]) -> Keeper {
 #[test]
 fn only_a_leader_tracks_deadlines() {
     let mut keeper = keeper(&[(7, 2)]);
-    assert_eq!(keeper.expired(1_000_000), None);
+    assert_eq!(keeper.expired(1_000_000, |_| false), None);
     assert_eq!(keeper.keep_alive(7, 5), Err(NotLeading));
     assert_eq!(keeper.leases(), vec![7]);
 }
@@ -24,13 +24,13 @@ fn only_a_leader_tracks_deadlines() {
 fn a_new_leader_gives_the_full_ttl_plus_an_election_timeout() {
     let mut keeper = keeper(&[(7, 2)]);
     keeper.lead(3, 10_000, 1_000);
-    assert_eq!(keeper.expired(13_000), None);
-    assert_eq!(keeper.expired(13_001), Some((3, vec![7])));
-    assert_eq!(keeper.expired(13_002), None, "returned only once");
+    assert_eq!(keeper.expired(13_000, |_| false), None);
+    assert_eq!(keeper.expired(13_001, |_| false), Some((3, vec![7])));
+    assert_eq!(keeper.expired(13_002, |_| false), None, "returned only once");
     keeper.retry(7);
-    assert_eq!(keeper.expired(13_002), Some((3, vec![7])));
+    assert_eq!(keeper.expired(13_002, |_| false), Some((3, vec![7])));
     keeper.revoked(7);
-    assert_eq!(keeper.expired(20_000), None);
+    assert_eq!(keeper.expired(20_000, |_| false), None);
 }
 
 /// A leader since time 0, with one lease of 100 s and a checkpoint interval of 10 s.
@@ -76,11 +76,11 @@ fn a_renewal_waits_until_the_checkpoint_is_cleared() {
     assert_eq!(keeper.keep_alive(7, 15_000), Ok(Renewal::Waits(Some(1))));
     assert_eq!(keeper.keep_alive(7, 15_001), Ok(Renewal::Waits(None)), "one proposal is enough");
     assert_eq!(keeper.due_checkpoints(21_000), None, "no checkpoint is proposed meanwhile");
-    assert_eq!(keeper.expired(100_000), None, "a lease does not expire while its renewal waits");
+    assert_eq!(keeper.expired(100_000, |_| false), None, "a lease does not expire while its renewal waits");
     keeper.checkpointed(7, 0, 100_001);
     assert_eq!(keeper.cleared(7, 100_001), Ok(Renewal::Renewed(100)));
     assert_eq!(keeper.keep_alive(7, 100_002), Ok(Renewal::Renewed(100)), "no checkpoint is left to clear");
-    assert_eq!(keeper.expired(200_003), Some((1, vec![7])));
+    assert_eq!(keeper.expired(200_003, |_| false), Some((1, vec![7])));
 }
 
 /// A lease in its last interval has no checkpoint scheduled until it is renewed.
@@ -109,7 +109,7 @@ fn a_renewal_waits_for_a_checkpoint_in_flight() {
     keeper.checkpointed(7, 90, 10_100);
     keeper.checkpointed(7, 0, 10_200);
     assert_eq!(keeper.cleared(7, 10_200), Ok(Renewal::Renewed(100)));
-    assert_eq!(keeper.expired(110_200), None);
+    assert_eq!(keeper.expired(110_200, |_| false), None);
 
     // A rejected checkpoint does not delay renewals.
     keeper.due_checkpoints(30_000).expect("a checkpoint is due");
@@ -148,9 +148,9 @@ fn a_lease_can_be_renewed_until_it_expires() {
     keeper.lead(1, 0, 0);
     keeper.granted(9, 2, 0);
     assert_eq!(keeper.keep_alive(9, 1_900), Ok(Renewal::Renewed(2)));
-    assert_eq!(keeper.expired(3_900), None, "still within the deadline's millisecond");
+    assert_eq!(keeper.expired(3_900, |_| false), None, "still within the deadline's millisecond");
     assert_eq!(keeper.keep_alive(9, 3_901), Ok(Renewal::Ended), "expired, although not polled yet");
-    assert_eq!(keeper.expired(3_901), Some((1, vec![9])));
+    assert_eq!(keeper.expired(3_901, |_| false), Some((1, vec![9])));
     assert_eq!(keeper.keep_alive(9, 3_901), Ok(Renewal::Ended), "about to be revoked");
     assert_eq!(keeper.keep_alive(10, 0), Ok(Renewal::Ended), "unknown");
 }
@@ -160,7 +160,7 @@ fn a_deposed_leader_expires_no_leases() {
     let mut keeper = keeper(&[(1, 1)]);
     keeper.lead(1, 0, 0);
     keeper.follow();
-    assert_eq!(keeper.expired(u64::MAX), None);
+    assert_eq!(keeper.expired(u64::MAX, |_| false), None);
     assert_eq!(keeper.remaining(1, 0), Err(NotLeading));
 }
 
@@ -169,19 +169,19 @@ fn a_renewal_keeps_the_extension_of_a_new_leader() {
     let mut keeper = keeper(&[(7, 2)]);
     keeper.lead(3, 0, 1_000);
     assert_eq!(keeper.keep_alive(7, 10), Ok(Renewal::Renewed(2)));
-    assert_eq!(keeper.expired(3_000), None, "2 s and the extension of 1 s");
-    assert_eq!(keeper.expired(3_001), Some((3, vec![7])));
+    assert_eq!(keeper.expired(3_000, |_| false), None, "2 s and the extension of 1 s");
+    assert_eq!(keeper.expired(3_001, |_| false), Some((3, vec![7])));
 }
 
 #[test]
 fn a_snapshot_replaces_the_leases_and_resets_their_deadlines() {
     let mut keeper = keeper(&[(1, 1), (2, 5)]);
     keeper.lead(4, 0, 0);
-    assert_eq!(keeper.expired(1_001), Some((4, vec![1])));
+    assert_eq!(keeper.expired(1_001, |_| false), Some((4, vec![1])));
     keeper.reset([(2, 5), (3, 1)].into_iter().map(granted), 2_000, 500);
     assert_eq!(keeper.keep_alive(1, 2_000), Ok(Renewal::Ended), "gone");
-    assert_eq!(keeper.expired(3_500), None);
-    assert_eq!(keeper.expired(3_501), Some((4, vec![3])));
+    assert_eq!(keeper.expired(3_500, |_| false), None);
+    assert_eq!(keeper.expired(3_501, |_| false), Some((4, vec![3])));
     keeper.revoked(99);
     assert_eq!(keeper.leases(), vec![3, 2], "ordered by deadline");
 }
@@ -192,13 +192,13 @@ fn revocations_in_flight_are_bounded_and_the_rest_follow() {
     let mut keeper = keeper(&many);
     keeper.lead(1, 0, 0);
     let mut proposed = Vec::new();
-    while let Some((_, ended)) = keeper.expired(5_000) {
+    while let Some((_, ended)) = keeper.expired(5_000, |_| false) {
         assert!(ended.len() <= limits::EXPIRED_LEASES_PER_POLL);
         proposed.extend(ended);
     }
     assert_eq!(proposed.len(), limits::REVOKES_IN_FLIGHT_MAX);
     proposed.iter().for_each(|&id| keeper.revoked(id));
-    let (_, rest) = keeper.expired(5_000).expect("the limit is no longer exceeded");
+    let (_, rest) = keeper.expired(5_000, |_| false).expect("the limit is no longer exceeded");
     assert_eq!(rest.len(), 40);
 }
 
@@ -206,17 +206,17 @@ fn revocations_in_flight_are_bounded_and_the_rest_follow() {
 fn a_new_term_proposes_unfinished_revocations_again() {
     let mut keeper = keeper(&[(7, 1)]);
     keeper.lead(1, 0, 0);
-    assert_eq!(keeper.expired(1_001), Some((1, vec![7])));
+    assert_eq!(keeper.expired(1_001, |_| false), Some((1, vec![7])));
     keeper.follow();
     keeper.lead(2, 1_500, 0);
-    assert_eq!(keeper.expired(2_500), None, "the lease has its full TTL again");
-    assert_eq!(keeper.expired(2_501), Some((2, vec![7])));
+    assert_eq!(keeper.expired(2_500, |_| false), None, "the lease has its full TTL again");
+    assert_eq!(keeper.expired(2_501, |_| false), Some((2, vec![7])));
 }
 
 #[test]
 fn the_longest_lease_does_not_overflow() {
     let mut keeper = keeper(&[(7, i64::MAX)]);
     keeper.lead(1, u64::MAX - 5, 1_000);
-    assert_eq!(keeper.expired(u64::MAX - 1), None);
+    assert_eq!(keeper.expired(u64::MAX - 1, |_| false), None);
     assert_eq!(keeper.keep_alive(7, 5), Ok(Renewal::Renewed(i64::MAX)));
 }

@@ -21,6 +21,8 @@ fn disk() -> SimDisk {
 
 fn config() -> Config {
     Config {
+        tick_ms: 100,
+        priority: 0,
         raft: raft::Config::new(IDENTITY.member_id, 3),
         catch_up_entries: 10,
         read_retry_ticks: 5,

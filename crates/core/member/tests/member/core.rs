@@ -1,6 +1,7 @@
 //! Tests of Core without disks or a Store: which outputs it produces, and when.
 
 mod harness;
+mod health;
 mod lost_leaders;
 
 use bytes::Bytes;
@@ -654,62 +655,6 @@ fn a_contradictory_message_is_reported_and_harmless() {
     cluster.deliver();
     cluster.ticks(1);
     assert!(cluster.nodes.values().all(|node| node.commands() == ["proposal 1"]));
-}
-
-/// Their clients then retry at the new leader, because this member's disk may stall for a long time.
-#[test]
-fn leader_only_reads_are_rejected_when_leadership_is_lost() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.at(2).step(Input::ReadAsLeader(1));
-    assert_eq!(cluster.at(2).failed_reads, [(1, Rejection::NotLeader)], "a follower does not ask the leader");
-    cluster.at(1).hold_log = true;
-    cluster.at(1).propose(1);
-    cluster.deliver();
-    cluster.at(1).step(Input::ReadAsLeader(2));
-    cluster.at(1).read(3);
-    cluster.deliver();
-    assert!(cluster.at(1).core.waits_for_applied());
-    cluster.at(1).step(Input::Transfer(2));
-    cluster.deliver();
-    assert_eq!(cluster.at(2).role(), Role::Leader);
-    assert_eq!(cluster.at(1).failed_reads, [(2, Rejection::NotLeader)], "any other read waits for its index");
-    cluster.at(1).hold_log = false;
-    cluster.at(1).settle();
-    assert_eq!(cluster.at(1).reads, [3]);
-}
-
-/// Raft resets the activity of peers once per election timeout. That reset must not prevent the transfer repeatedly.
-#[test]
-fn a_leader_with_a_stalled_disk_transfers_leadership_at_any_tick() {
-    for phase in 0..10 {
-        let mut cluster = Cluster::with_leader(3);
-        cluster.ticks(10 + phase);
-        cluster.at(1).hold_log = true;
-        cluster.at(1).propose(1);
-        cluster.deliver();
-        cluster.ticks(13);
-        assert_eq!(cluster.at(1).role(), Role::Follower, "it began {phase} ticks after a timeout");
-    }
-}
-
-#[test]
-fn a_leader_with_a_stalled_disk_revokes_no_lease() {
-    let mut cluster = Cluster::with_leader(3);
-    let term = cluster.at(1).term();
-    let bound_to_term = |id| Input::Propose(Proposal { only_in: Some(term), ..proposal(id) });
-    cluster.at(1).hold_log = true;
-    cluster.at(1).propose(1);
-    cluster.deliver();
-    cluster.ticks(3);
-    cluster.at(1).step(bound_to_term(2));
-    assert_eq!(cluster.at(1).rejected, [(2, Rejection::NotLeader)]);
-    cluster.at(1).propose(3);
-    cluster.at(1).hold_log = false;
-    cluster.at(1).settle();
-    cluster.ticks(1);
-    cluster.at(1).step(bound_to_term(4));
-    cluster.deliver();
-    assert_eq!(cluster.at(1).commands(), ["proposal 1", "proposal 3", "proposal 4"]);
 }
 
 /// As in etcd, 90 % of the leader's log is enough.

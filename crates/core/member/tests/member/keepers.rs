@@ -222,7 +222,7 @@ impl Cluster {
             }
             _ => {
                 let keeper = &mut self.keepers[self.leader];
-                if let Some((term, ended)) = keeper.expired(self.now) {
+                if let Some((term, ended)) = keeper.expired(self.now, |_| false) {
                     assert_eq!(term, self.term);
                     self.proposed.extend(ended.into_iter().map(Entry::Revoke));
                 }

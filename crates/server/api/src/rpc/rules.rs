@@ -11,7 +11,7 @@ use super::queue::Queue;
 use super::range_stream::check_stream;
 use grpc::Status;
 use node::Settings;
-use node::access::Freshness::{self, Confirmed, Local, Rechecked};
+use node::access::Freshness::{self, Confirmed, Local, Prompt, Rechecked};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::{etcdserverpb as pb, quoratepb, v3electionpb, v3lockpb};
@@ -93,7 +93,7 @@ pub(super) fn watch(request: &pb::WatchRequest) -> Need<'_> {
 
 /// The leader does not check a forwarded renewal, so this member must know all keys of the lease.
 pub(super) fn keep_alive(request: &pb::LeaseKeepAliveRequest) -> Need<'_> {
-    Need::new(Operation::WriteLease(request.id), Confirmed)
+    Need::new(Operation::WriteLease(request.id), Prompt)
 }
 
 pub(super) fn revoke<'r>(request: &'r pb::LeaseRevokeRequest, _: &Settings) -> Result<Need<'r>, Status> {

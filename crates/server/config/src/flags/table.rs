@@ -286,6 +286,7 @@ pub const FLAGS: &[Flag] = &[
     works(Clustering, "discovery-srv-name", Text, "", "Suffix to the dns srv name queried when bootstrapping."),
     works(Clustering, "strict-reconfig-check", Bool, "true", "Reject reconfiguration requests that would cause quorum loss."),
     works(Clustering, "pre-vote", Bool, "true", "Enable to run an additional Raft election phase."),
+    works(Clustering, "leader-priority", Int, "0", "Leadership moves to the healthy voting member with the highest value. Every voting member can still lead."),
     works(Clustering, "auto-compaction-retention", Text, "0", "Auto compaction retention length. 0 means disable auto compaction."),
     works(Clustering, "auto-compaction-mode", OneOf(&["periodic", "revision"]), "periodic", "Interpret 'auto-compaction-retention' one of: periodic|revision."),
     works(Clustering, "enable-v2", Bool, "false", "Accept requests of API version 2. Its keys are stored below the prefix /quorate/v2/."),

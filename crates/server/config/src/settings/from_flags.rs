@@ -97,6 +97,8 @@ impl Config {
                 values.duration("raft-write-timeout").max(RAFT_TIMEOUT_MIN),
             ),
             memory_mlock: values.boolean("memory-mlock"),
+            leader_priority: u32::try_from(values.int("leader-priority"))
+                .map_err(|_| format!("--leader-priority must be between 0 and {}", u32::MAX))?,
             pre_vote: values.boolean("pre-vote"),
             initial_election_tick_advance: values.boolean("initial-election-tick-advance"),
             watch_progress_notify_interval: progress_interval(values)?,

@@ -4,7 +4,8 @@ use super::{Error, Handle, Unavailable};
 use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use member::keeper::{NotLeading, Remaining};
+use member::keeper::clock::reported_ttl;
+use member::keeper::{Millis, NotLeading, Remaining};
 use net::ELEMENTS_INLINE_MAX;
 use net::descriptors::FORWARDS;
 use std::time::{Duration, Instant};
@@ -49,9 +50,9 @@ impl Handle {
                     renewed.and_then(|(sent, ttl)| Some((sent, ttl.ok()?))).ok_or(())
                 };
                 if let Ok(renewed) = try_join_all(ids.iter().copied().map(renew)).await
-                    && renewed.iter().all(|(sent, _)| self.is_fresh(*sent))
+                    && let Some(ttls) = self.reported(renewed.into_iter())
                 {
-                    return Ok(renewed.into_iter().map(|(_, ttl)| ttl).collect());
+                    return Ok(ttls);
                 }
             }
             self.wait_before_retry(leader, deadline).await?;
@@ -66,29 +67,32 @@ impl Handle {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let (started, term) = (Instant::now(), self.status().term);
-            // The read round, shared with concurrent reads, confirms that this member is still the leader and has
-            // applied all committed entries. A stalled disk blocks it only until another leader is elected; the caller
-            // then retries there.
-            self.linearizable_as_leader().await?;
+            // The round is shared with concurrent reads. Keeper then knows which leases have committed changes.
+            self.confirm_leader().await?;
             let (reply, receiver) = oneshot::channel();
             self.send_to_keeper(KeeperInput::KeepAlive(ids.to_vec(), reply))?;
-            let renewed = receiver.await.map_err(|_| Unavailable::Stopped)?;
-            if renewed.contains(&Ok(None)) {
+            let renewed = tokio::time::timeout_at(deadline.into(), receiver).await;
+            let renewed = renewed.map_err(|_| Unavailable::TimeoutWaitApplied)?.map_err(|_| Unavailable::Stopped)?;
+            let renewed: Result<Vec<_>, _> = renewed.into_iter().collect();
+            let renewed = renewed.map_err(|NotLeading| Unavailable::NotLeader)?;
+            if renewed.contains(&None) {
                 // Another leader may have been elected since the round, and may have renewed the lease.
-                self.linearizable_as_leader().await?;
+                self.confirm_leader().await?;
             }
-            if self.is_fresh(started) && self.status().term == term {
-                let ttls: Result<_, _> = renewed.into_iter().map(|ttl| Ok(ttl?.unwrap_or(0))).collect();
-                return ttls.map_err(|NotLeading| Unavailable::NotLeader.into());
+            if self.status().term == term
+                && let Some(ttls) = self.reported(renewed.into_iter().map(|ttl| (started, ttl.unwrap_or(0))))
+            {
+                return Ok(ttls);
             }
             self.wait_before_retry(self.0.settings.member_id, deadline).await?;
         }
     }
 
-    /// Whether the result of a renewal may still be returned. It is valid for one election timeout. After that, this
-    /// process may have been paused, and another leader may be expiring leases (`docs/decisions/007-renewals.md`).
-    fn is_fresh(&self, started: Instant) -> bool {
-        started.elapsed() <= self.0.settings.election_timeout
+    /// The TTLs to report for renewals that began at these times, or `None` if they must be repeated. This process may
+    /// have been paused since, and another leader may be expiring leases (`docs/decisions/007-renewals.md`).
+    fn reported(&self, renewed: impl Iterator<Item = (Instant, i64)>) -> Option<Vec<i64>> {
+        let (now, timeout) = (Instant::now(), self.0.settings.election_timeout.as_millis() as Millis);
+        renewed.map(|(started, ttl)| reported_ttl(ttl, (now - started).as_millis() as Millis, timeout)).collect()
     }
 
     /// The remaining time of a lease.
@@ -149,14 +153,15 @@ impl Handle {
         self.0.keeper.send(input).map_err(|_| Unavailable::Stopped.into())
     }
 
-    /// Waits until this member has applied all currently committed entries.
+    /// Waits until this member has applied all currently committed entries. Stops waiting if it is not the leader.
     pub(super) async fn wait_applied(&self) -> Result<(), Error> {
         if self.view().applied() >= self.status().commit {
             return Ok(());
         }
         // A read round completes when all committed entries are applied.
-        match tokio::time::timeout(APPLY_TIMEOUT, self.linearizable_as_leader()).await {
-            Ok(applied) => applied,
+        let applied = self.unless_leader_changes(self.0.settings.member_id, self.linearizable());
+        match tokio::time::timeout(APPLY_TIMEOUT, applied).await {
+            Ok(applied) => applied.unwrap_or(Err(Unavailable::NotLeader.into())),
             Err(_) => Err(Unavailable::TimeoutWaitApplied.into()),
         }
     }

@@ -89,6 +89,11 @@ pub(crate) fn reads_failed(reads: &[(ReadId, Rejection)]) {
     }
 }
 
+/// Counts the start of a transfer of leadership.
+pub(crate) fn transferring(reason: member::core::TransferReason) {
+    TABLE.transfers.with_label_values(&[reason.label()]).inc();
+}
+
 /// Records the result of a learner promotion on the leader.
 pub(crate) fn promoted(error: Option<String>) {
     match error {

@@ -3,7 +3,7 @@
 use super::table::TABLE;
 use crate::settings::Settings;
 use disk::OsDisk;
-use member::core::Status;
+use member::core::{Stall, Status, TransferReason};
 use prometheus::IntGaugeVec;
 use store::View;
 use syntax::{hex, version};
@@ -18,6 +18,11 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings)
     table.is_leader.set(i64::from(status.leader == status.id));
     table.is_learner.set(i64::from(status.is_learner));
     raise(&table.leader_changes, status.leader_changes);
+    // A counter that appears with its first increase is missed by `increase()`.
+    TransferReason::ALL.into_iter().for_each(|reason| drop(table.transfers.with_label_values(&[reason.label()])));
+    for stall in [Stall::Log, Stall::Store, Stall::Replication] {
+        table.stalled.with_label_values(&[stall.label()]).set(i64::from(status.stall == Some(stall)));
+    }
     raise(&table.reads_failed, status.lost_rounds);
     table.proposals_applied.set(saturating_i64(status.applied));
     table.proposals_committed.set(saturating_i64(status.commit));

@@ -1,4 +1,5 @@
-//! The metrics that have no module of their own. Names, types, labels and buckets are etcd's.
+//! The metrics that have no module of their own. Unless a name begins with `quorate`, its type, labels and buckets are
+//! etcd's.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::sync::{Arc, LazyLock};
@@ -15,6 +16,8 @@ pub(super) struct Table {
     pub(super) is_learner: IntGauge,
     pub(super) auth_revision: IntGauge,
     pub(super) leader_changes: IntCounter,
+    pub(super) transfers: IntCounterVec,
+    pub(super) stalled: IntGaugeVec,
     pub(super) promoted: IntCounter,
     pub(super) not_promoted: IntCounterVec,
     pub(super) snapshot_applying: IntGauge,
@@ -65,6 +68,16 @@ impl Table {
             20,
         );
         Table {
+            transfers: registry.counters(
+                "quorate_leader_transfers_total",
+                "The transfers of leadership that this member has started, by their reason.",
+                &["reason"],
+            ),
+            stalled: registry.gauges(
+                "quorate_member_stalled",
+                "1 while this member makes no progress for this cause, although a majority does.",
+                &["cause"],
+            ),
             cluster_version: registry.gauges(
                 "etcd_cluster_version",
                 "Which version is running. 1 for 'cluster_version' label with current cluster version",

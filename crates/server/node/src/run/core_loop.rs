@@ -12,6 +12,7 @@ use super::waiters::AllWaiters;
 use arc_swap::ArcSwap;
 use member::core::{Apply, Core, Executor, Input, InvalidMessage, Outputs, Rejection, Status};
 use member::ids::{Index, ReadId, RequestId};
+use member::keeper::driver::Notice;
 use member::log::Release;
 use peer::Peers;
 use raft::{Append, Fetch, Message};
@@ -33,8 +34,8 @@ pub struct Downstream {
     pub deferred_commits: Arc<DeferredCommits>,
     /// Updated on every change of Core's status.
     pub latest_status: Arc<ArcSwap<Status>>,
-    /// Updated only when the leader, its liveness, the role or the term changes, because each update wakes all
-    /// receivers.
+    /// Updated only when the leader, its liveness, the role, the term or the stall changes, because each update wakes
+    /// all receivers.
     pub status: watch::Sender<Arc<Status>>,
 }
 
@@ -90,9 +91,10 @@ impl Driver {
         }
         if status.leader_term() != self.published.leader_term() {
             // Keeper expires leases only while this member is the leader.
-            let _ = self.downstream.keeper.send(KeeperInput::Leads(status.leader_term()));
+            let _ = self.downstream.keeper.send(KeeperInput::Leads(status.leader_term(), status.lease_extension));
         }
-        let leadership = |status: &Status| (status.leader, status.leader_is_silent, status.term, status.role);
+        let leadership =
+            |status: &Status| (status.leader, status.leader_is_silent, status.term, status.role, status.stall);
         let leadership_changed = leadership(&status) != leadership(&self.published);
         let before = std::mem::replace(&mut self.published, Arc::new(status));
         self.downstream.latest_status.store(self.published.clone());
@@ -100,6 +102,13 @@ impl Driver {
             self.downstream.status.send_replace(self.published.clone());
         }
         // Logging comes last because it may be slow.
+        if let Some(transfer) = self.published.transfer.filter(|it| Some(*it) != before.transfer) {
+            crate::metrics::transferring(transfer.reason);
+            raft_log::on_transfer(transfer);
+        }
+        if before.stall != self.published.stall {
+            raft_log::on_stall(self.published.stall);
+        }
         raft_log::on_leader(before.leader, &self.published);
     }
 }
@@ -172,6 +181,10 @@ impl Executor for Dispatcher<'_> {
 
     fn release(&mut self, release: Release) {
         self.is_running &= self.downstream.log.put(LogJob::Release(release)).is_ok();
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        let _ = self.downstream.keeper.send(KeeperInput::Notice(notice));
     }
 
     fn read(&mut self, id: ReadId, result: Result<(), Rejection>) {

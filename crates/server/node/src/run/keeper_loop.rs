@@ -4,7 +4,8 @@
 use super::inbox::Inbox;
 use member::core::Proposal;
 use member::ids::{RequestId, Term};
-use member::keeper::driver::{Effect, LeaseDriver, Renewed, leases_of};
+use member::keeper::clock::Clock;
+use member::keeper::driver::{Effect, LeaseDriver, Notice, Renewed, leases_of};
 use member::keeper::{Millis, NotLeading, Remaining};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,8 +19,10 @@ type View = store::View<disk::OsDisk>;
 
 /// An input for the lease driver.
 pub enum KeeperInput {
-    /// The term in which this member is the leader, or `None` if it is not the leader.
-    Leads(Option<Term>),
+    /// The term in which this member is the leader, or `None` if it is not, and the extension of all leases.
+    Leads(Option<Term>, Millis),
+    /// A notice of Core.
+    Notice(Notice),
     /// Lease changes that Store has applied.
     Leases(Vec<LeaseChange>),
     /// A snapshot has replaced Store's state.
@@ -47,7 +50,6 @@ type Waiter = (Rc<Renewals>, usize);
 pub struct Context {
     pub inbox: Arc<Inbox>,
     pub next_id: Arc<dyn Fn() -> RequestId + Send + Sync>,
-    pub election_timeout: Duration,
     /// A proposal without an outcome is retried after this time.
     pub retry: Duration,
     /// The interval between checkpoints of a lease. `None` disables checkpoints.
@@ -60,18 +62,15 @@ const SCAN_INTERVAL: Duration = Duration::from_millis(200);
 /// Runs until all senders of `inputs` are dropped.
 pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
     let started = Instant::now();
-    let mut driver = LeaseDriver::new(
-        context.checkpoint_interval.map(millis),
-        millis(context.election_timeout),
-        millis(context.retry),
-    );
+    let mut driver = LeaseDriver::new(context.checkpoint_interval.map(millis), millis(context.retry));
     driver.reset(leases_of(&view), 0);
     drop(view);
+    let mut clock = Clock::new(0);
     let mut next_scan = started + SCAN_INTERVAL;
     loop {
         let received = inputs.recv_timeout(next_scan.saturating_duration_since(Instant::now()));
         let now = Instant::now();
-        let now_ms = millis(now.duration_since(started));
+        let now_ms = clock.read(millis(now.duration_since(started)), driver.pace());
         match received {
             Ok(input) => process(&mut driver, input, now_ms),
             Err(RecvTimeoutError::Timeout) => {}
@@ -88,7 +87,8 @@ pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
 
 fn process(driver: &mut LeaseDriver<Waiter>, input: KeeperInput, now: Millis) {
     match input {
-        KeeperInput::Leads(term) => driver.set_leader_term(term, now),
+        KeeperInput::Leads(term, extend) => driver.set_leader_term(term, extend, now),
+        KeeperInput::Notice(notice) => driver.notify(notice, now),
         KeeperInput::Leases(changes) => changes.into_iter().for_each(|change| driver.changed(change, now)),
         KeeperInput::Reset(view) => driver.reset(leases_of(&view), now),
         KeeperInput::Rejected(id) => drop(driver.rejected(id)),

@@ -1,9 +1,9 @@
-//! Log lines about raft: leader changes and invalid messages.
+//! Log lines about raft: leader changes, transfers, stalls and invalid messages.
 //!
 //! A faulty peer may send thousands of invalid messages. They are logged once per second, with a count of the
 //! suppressed lines.
 
-use member::core::{InvalidMessage, Status};
+use member::core::{InvalidMessage, Stall, Status, Transfer, TransferReason};
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
 
@@ -41,6 +41,32 @@ pub fn on_leader(before: u64, status: &Status) {
     match status.leader {
         0 => tracing::warn!(logger = "raft", "{message}"),
         _ => tracing::info!(logger = "raft", "{message}"),
+    }
+}
+
+/// Logs the start of a transfer.
+pub fn on_transfer(Transfer { to, reason, .. }: Transfer) {
+    let cause = match reason {
+        TransferReason::SlowLog => "the write-ahead log of this member is slow, full or hung",
+        TransferReason::SlowStore => "the store of this member is slow, full or hung",
+        TransferReason::NoCommits => "the followers receive this member's heartbeats, but not its entries",
+        TransferReason::SlowNetwork => "the followers reach each other better than this member",
+        TransferReason::Priority => "a healthy member has a higher --leader-priority",
+        TransferReason::Requested => "a client has requested it",
+        TransferReason::Shutdown => "this member is shutting down",
+    };
+    let (to, label) = (syntax::hex(to), reason.label());
+    match reason.is_fault() {
+        true => tracing::warn!("transferee-member-id" = to, reason = label, "transferring leadership: {cause}"),
+        false => tracing::info!("transferee-member-id" = to, reason = label, "transferring leadership: {cause}"),
+    }
+}
+
+/// Logs the start or the end of a stall.
+pub fn on_stall(stall: Option<Stall>) {
+    match stall {
+        Some(stall) => tracing::warn!(cause = stall.label(), "this member is stalled: {stall}"),
+        None => tracing::info!("this member no longer reports a stall"),
     }
 }
 

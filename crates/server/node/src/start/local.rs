@@ -67,6 +67,19 @@ impl Local for LocalMember {
         let _ = self.inbox.request(Input::Down(id));
     }
 
+    fn up(&self, id: u64, is_same_process: bool) {
+        // It stays in order with the reports of `down`, which also expire by themselves.
+        let _ = self.inbox.request(Input::Up(id, is_same_process));
+    }
+
+    fn receiving(&self) {
+        self.inbox.report(Input::Receiving);
+    }
+
+    fn cannot_forward(&self, id: u64) {
+        self.inbox.report(Input::CannotForward(id));
+    }
+
     fn snapshot_sent(&self, id: u64, ok: bool) {
         self.inbox.report(Input::SnapshotSent(id, ok));
     }

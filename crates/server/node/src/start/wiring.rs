@@ -120,7 +120,6 @@ impl Wiring {
         let context = keeper_loop::Context {
             inbox: self.inbox.clone(),
             next_id: Arc::new(move || ids.lock().expect("the id lock is not poisoned").next_id()),
-            election_timeout: self.options.settings.election_timeout,
             retry: self.options.settings.request_timeout,
             checkpoint_interval: self.options.lease_checkpoint_interval,
         };

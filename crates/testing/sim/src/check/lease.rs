@@ -12,8 +12,10 @@ use store::LeaseChange;
 pub fn renewed(record: &mut Record, then: Micros, id: i64, ttl_seconds: i64, had_ended: bool) {
     assert!(!had_ended, "lease {id} was renewed for {ttl_seconds} s after its revocation");
     record.counts.renewals += 1;
-    let (since, ttl) = record.leases.entry(id).or_insert((then, ttl_seconds));
-    (*since, *ttl) = ((*since).max(then), ttl_seconds);
+    // A late renewal reports a shorter TTL.
+    let promises = record.leases.get(&id).copied().into_iter().chain([(then, ttl_seconds)]);
+    let longest = promises.max_by_key(|&(since, ttl)| since + min_lifetime(record, ttl));
+    record.leases.extend(longest.map(|longest| (id, longest)));
 }
 
 /// Whether no member has applied the revocation of a lease, and its TTL has not passed since the last grant or renewal.

@@ -4,7 +4,8 @@ use crate::mutant::Mutant;
 use crate::time::{ELECTION_TIMEOUT, Micros, REQUEST_TIMEOUT};
 use disk::SimDisk;
 use member::ids::Term;
-use member::keeper::driver::{Effect, LeaseDriver, Proposed, leases_of};
+use member::keeper::clock::Clock;
+use member::keeper::driver::{Effect, LeaseDriver, Notice, Proposed, leases_of};
 use member::keeper::{Granted, Millis};
 use proto::etcdserverpb::InternalRaftRequest;
 use store::{LeaseChange, LeaseId, View};
@@ -18,6 +19,7 @@ type Waiter = (u64, LeaseId);
 /// A lease driver and its completed renewals.
 pub struct Leases {
     driver: LeaseDriver<Waiter>,
+    clock: Clock,
     /// Completed renewals: the request, the lease, and its TTL unless it has expired.
     pub renewed: Vec<(u64, LeaseId, Option<i64>)>,
     /// Renewals that must be retried at the leader.
@@ -28,37 +30,55 @@ pub struct Leases {
 impl Leases {
     /// Creates the driver of a member that has just started.
     pub fn new(view: &View<SimDisk>, now: Micros, checkpoint_ms: Option<Millis>, mutant: Option<Mutant>) -> Leases {
-        let mut driver = LeaseDriver::new(checkpoint_ms, ELECTION_TIMEOUT / 1_000, REQUEST_TIMEOUT / 1_000);
+        let mut driver = LeaseDriver::new(checkpoint_ms, REQUEST_TIMEOUT / 1_000);
         driver.reset(leases_of(view), now / 1_000);
-        Leases { driver, renewed: Vec::new(), rejected: Vec::new(), mutant }
+        Leases { driver, clock: Clock::new(now / 1_000), renewed: Vec::new(), rejected: Vec::new(), mutant }
+    }
+
+    /// Converts monotonic time to lease time.
+    fn time(&mut self, now: Micros) -> Millis {
+        let time = self.clock.read(now / 1_000, self.driver.pace());
+        if self.mutant == Some(Mutant::LeaseTimeNeverStops) { now / 1_000 } else { time }
+    }
+
+    /// Handles a notice of Core.
+    pub fn notify(&mut self, notice: Notice, now: Micros) {
+        let now = self.time(now);
+        if !matches!((self.mutant, &notice), (Some(Mutant::RenewalIgnoresCommitted), Notice::Committed(..))) {
+            self.driver.notify(notice, now);
+        }
     }
 
     /// Resets the driver after Store was replaced.
     pub fn reset(&mut self, view: &View<SimDisk>, now: Micros) {
-        self.driver.reset(leases_of(view), now / 1_000);
+        let now = self.time(now);
+        self.driver.reset(leases_of(view), now);
     }
 
     /// Sets the term in which this member is the leader, or `None` if it is not.
-    pub fn leads(&mut self, term: Option<Term>, view: &View<SimDisk>, now: Micros) {
+    pub fn leads(&mut self, term: Option<Term>, mut extend: Millis, view: &View<SimDisk>, now: Micros) {
+        let now = self.time(now);
         match self.mutant {
             Some(Mutant::DeposedLeaderRevokes) if term.is_none() => return,
             Some(Mutant::ShortensTtls) if term.is_some() => {
                 let forgotten = leases_of(view).map(|lease| Granted { remaining_seconds: 1, ..lease });
-                self.driver.reset(forgotten, now / 1_000);
+                self.driver.reset(forgotten, now);
             }
+            Some(Mutant::TrustsDeposedLeaders) => extend = ELECTION_TIMEOUT / 1_000,
             _ => {}
         }
-        self.driver.set_leader_term(term, now / 1_000);
+        self.driver.set_leader_term(term, extend, now);
     }
 
     /// Handles a lease change that Store has applied.
     pub fn changed(&mut self, change: LeaseChange, now: Micros) {
-        self.driver.changed(change, now / 1_000);
+        let now = self.time(now);
+        self.driver.changed(change, now);
     }
 
     /// Handles a client's renewal request.
     pub fn keep_alive(&mut self, request: u64, lease: LeaseId, now: Micros) {
-        let now_ms = now / 1_000;
+        let now_ms = self.time(now);
         if self.mutant == Some(Mutant::RenewalKeepsDeadline) {
             let remaining = self.driver.remaining(lease, now_ms).ok().flatten();
             self.renewed.push((request, lease, remaining.map(|left| left.granted_seconds)));
@@ -78,7 +98,8 @@ impl Leases {
             Some(Mutant::RoundsDeadlineDown) => 1,
             _ => 0,
         };
-        self.driver.poll(now / 1_000 + early);
+        let now = self.time(now);
+        self.driver.poll(now + early);
     }
 
     /// The number of leases that the driver tracks.
@@ -128,7 +149,8 @@ impl Leases {
     /// Records the id of a proposal that is about to be submitted.
     pub fn proposed(&mut self, request: u64, what: Proposed, now: Micros) {
         let is_end = matches!(what, Proposed::Revocation(_));
-        self.driver.proposed(request, what, now / 1_000);
+        let now = self.time(now);
+        self.driver.proposed(request, what, now);
         if is_end && self.mutant == Some(Mutant::RevokesTwice) {
             // The driver immediately loses track of the proposal.
             self.driver.rejected(request);

@@ -123,6 +123,14 @@ impl Member {
         }
     }
 
+    /// Makes a leader that lags hand over to any other voter.
+    pub fn transfer_blindly(&mut self) {
+        if self.has_mutant(Mutant::TransfersBlindly) && self.leads() && self.core.status().is_lagging {
+            let other = self.core.conf_state().voters.iter().copied().find(|id| *id != self.core.status().id);
+            other.into_iter().for_each(|to| self.core.step(Input::Transfer(to)));
+        }
+    }
+
     /// Mutates a request to create a watch.
     pub fn mutate_watch(&self, request: &mut WatchCreateRequest, current: i64, resumes: bool) {
         match self.tuning.mutant {

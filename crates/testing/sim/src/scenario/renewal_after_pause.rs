@@ -1,7 +1,7 @@
 //! A leader can be suspended between its read round and its response to a renewal (seed 2007214). If it responds
 //! seconds later, as etcd does, the new leader is already timing the lease from the start of its own term.
 //!
-//! Quorate responds only if the read round is at most an election timeout old.
+//! Quorate deducts the age of the read round beyond an election timeout from the TTL.
 
 use super::{Fault, Mix, Outcome, SECOND, Variant, await_leader, busy};
 use crate::net::NetProfile;

@@ -1,7 +1,6 @@
 //! Leases that clients keep renewing must not expire when the leader's file system freezes.
 //!
-//! A leader with a stalled disk applies nothing, and so confirms no renewal. It transfers leadership, and waiting
-//! clients retry at the new leader immediately.
+//! A leader with a stalled disk applies nothing. It confirms renewals until it has transferred its leadership.
 
 use super::{Fault, Mix, Outcome, SECOND, Variant, World, await_leader, guarantee};
 use crate::time::REQUEST_TIMEOUT;

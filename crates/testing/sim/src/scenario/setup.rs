@@ -56,6 +56,23 @@ pub(super) fn busy_with_catch_up(
     (world, leader)
 }
 
+/// A lease that no client renews.
+pub(super) const ABANDONED: i64 = 1_000_000;
+
+/// A cluster with a leader, the limits of production and a light load. Calls `first` before the members start.
+pub(super) fn calm(variant: Variant, members: usize, first: impl FnOnce(&mut World)) -> (World, usize) {
+    let mut world = World::scripted(variant, members);
+    first(&mut world);
+    let production = world.tuning().with_production_limits();
+    let sizes = Tuning { sync_every: 64, catch_up_entries: 5_000, log_segment_bytes: 64 << 10, ..production };
+    world.set_tuning(Tuning { checkpoint_ms: None, ..sizes });
+    world.set_load(Mix { grants: 0, ..Mix::default() }, SECOND / 3, None);
+    await_leader(&mut world);
+    world.run_for(SECOND);
+    let leader = await_leader(&mut world);
+    (world, leader)
+}
+
 /// Three members that have taken steady writes and keep few entries in memory. `tune` changes their tuning.
 pub(super) fn steady(variant: Variant, tune: impl FnOnce(&mut Tuning)) -> (World, usize) {
     let mut world = World::scripted(variant, 3);

@@ -58,7 +58,8 @@ impl World {
         self.crash(slot, false);
         let target = &mut self.slots[slot];
         let identity = Identity { member_id: target.id, cluster_id: CLUSTER };
-        let startup = Startup { now: target.monotonic(self.now), id_seed: self.rngs.members.u64(..) };
+        let startup =
+            Startup { now: target.monotonic(self.now), id_seed: self.rngs.members.u64(..), priority: target.priority };
         let seed = self.rngs.members.u64(..);
         let opened = Member::open(target.disk.clone(), identity, Start::ForceNewCluster, seed, startup, self.tuning);
         opened.expect("the disk is healthy");

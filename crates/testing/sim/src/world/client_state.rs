@@ -1,5 +1,6 @@
 //! The state of a simulated client.
 
+use crate::check::availability::Probe;
 use crate::time::{Micros, SECOND};
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
 use store::auth::Caller;
@@ -9,6 +10,8 @@ use store::auth::Caller;
 pub(super) struct Client {
     /// The pending request.
     pub open: Option<InFlight>,
+    /// Set if the client repeats one request.
+    pub probe: Option<Probe>,
 }
 
 /// A request in flight.

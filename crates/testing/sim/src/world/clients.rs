@@ -17,7 +17,8 @@ impl World {
             return;
         }
         let anyone = self.rngs.load.usize(..self.slots.len());
-        let slot = self.clients_at.unwrap_or(anyone);
+        let (probed, repeated) = self.clients[client].probe.map(|probe| self.request_of(probe)).unzip();
+        let slot = probed.or(self.clients_at).unwrap_or(anyone);
         let again = self.now + 1 + self.rngs.load.u64(..self.think_time);
         let machine = &self.slots[slot];
         if machine.clients_cut.record_effect(&mut self.ledger, self.now) || machine.paused.is_active(self.now) {
@@ -41,7 +42,8 @@ impl World {
             return self.at(again, Event::Request(client));
         }
         let revision = view.revision().max(revision.min(1));
-        let mut asked = load::ask(&mut self.rngs.load, &self.mix, number, revision, &leases);
+        let mut asked =
+            repeated.unwrap_or_else(|| load::ask(&mut self.rngs.load, &self.mix, number, revision, &leases));
         let caller = self.draw_caller(&view, &mut asked, &leases);
         if let Request::KeepAlive(lease) = asked
             && !self.permits(&view, &caller, LocalRequest::Renew(lease))
@@ -49,6 +51,7 @@ impl World {
             self.record.counts.answered += 1;
             return self.at(again, Event::Request(client));
         }
+        let imitates_etcd = self.slots[slot].imitates_etcd;
         let member = self.slots[slot].alive.as_mut().expect("the member is running");
         let id = member.ids.next_id();
         let skips_round = self.tuning.mutant == Some(Mutant::ReadsWithoutRound);
@@ -76,7 +79,9 @@ impl World {
                     return self.at(again, Event::Request(client));
                 }
                 // A read round confirms that this member is still the leader.
-                member.confirm_leadership(id);
+                if !imitates_etcd {
+                    member.confirm_leadership(id);
+                }
                 let had_ended = self.record.ended.contains(&lease);
                 renewal = Some(Renewing { lease, had_ended, asked: (self.now, monotonic), expired: None });
                 None
@@ -86,7 +91,7 @@ impl World {
         self.clients[client].open = Some(InFlight { number, id, caller, write, known_before, read, renewal });
         self.pending.insert((slot, id), client);
         self.at(self.now + self.client_timeout, Event::Timeout(client, number));
-        if at_once {
+        if at_once || (renewal.is_some() && imitates_etcd) {
             self.answered_read(slot, id);
         }
         self.dispatch(slot);
@@ -225,6 +230,7 @@ impl World {
         }
         self.pending.remove(&(slot, id));
         let open = self.clients[client].open.take()?;
+        self.clients[client].probe.iter_mut().for_each(|probe| probe.served_at = self.now);
         self.record.counts.answered += 1;
         let again = self.now + 1 + self.rngs.load.u64(..self.think_time);
         self.at(again, Event::Request(client));

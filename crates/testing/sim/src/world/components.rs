@@ -9,6 +9,7 @@ use crate::mutant::Mutant;
 use crate::random::between;
 use crate::time::Micros;
 use member::core::{Apply, Executor, Input, InvalidMessage, Outputs, Rejection};
+use member::keeper::driver::Notice;
 use member::store_driver::Effect;
 use proto::etcdserverpb::InternalRaftRequest;
 use raft::{Append, Message, MessageKind};
@@ -38,6 +39,7 @@ impl World {
             member.core.step(Input::SnapshotSent(to, false));
         }
         member.core.step(Input::Tick);
+        member.transfer_blindly();
         if !member.store_busy
             && let Err(fault) = member.flush_if_due(monotonic)
         {
@@ -230,7 +232,7 @@ impl World {
     }
 
     /// Proposes a request without a waiting client, if the member is running. Returns the request id.
-    pub(super) fn propose(&mut self, slot: usize, request: InternalRaftRequest) -> Option<u64> {
+    pub fn propose(&mut self, slot: usize, request: InternalRaftRequest) -> Option<u64> {
         let member = self.slots[slot].alive.as_mut()?;
         let id = member.ids.next_id();
         member.propose(id, request, None);
@@ -241,14 +243,17 @@ impl World {
     /// Schedules the queued log writes, Store jobs and syncs.
     fn begin_work(&mut self, slot: usize) {
         let machine = &mut self.slots[slot];
+        let (sync_delay, store_delay) = machine.defect(self.now).map_or((0, 0), |(defect, left)| defect.delays(left));
         let Some(member) = machine.alive.as_mut() else { return };
         let mut begin = Vec::new();
         if !member.log_jobs.is_empty() && !member.log_busy {
             member.log_busy = true;
+            member.log_batch = (sync_delay > 0).then_some(member.log_jobs.len());
             let mut slow = if machine.slow.record_effect(&mut self.ledger, self.now) { 400_000 } else { 0 };
             slow += if machine.full.is_active(self.now) { 50_000 } else { 0 };
             machine.stalled.record_blocking(&mut self.ledger, self.now);
             slow += machine.stalled.until.saturating_sub(self.now);
+            slow += if member.log_jobs.iter().any(|append| append.must_sync) { sync_delay } else { 0 };
             begin.push((between(&mut self.rngs.disk, 50, 3_000) + slow, Event::Log(slot, machine.incarnation)));
         }
         if !member.store_jobs.is_empty() && !member.store_busy {
@@ -259,14 +264,20 @@ impl World {
             slow += if machine.full.is_active(self.now) { 50_000 } else { 0 };
             machine.stalled.record_blocking(&mut self.ledger, self.now);
             slow += machine.stalled.until.saturating_sub(self.now);
-            begin.push((between(&mut self.rngs.disk, 10, 500) + slow, Event::Store(slot, machine.incarnation)));
+            begin.push((
+                between(&mut self.rngs.disk, 10, 500) + slow + store_delay,
+                Event::Store(slot, machine.incarnation),
+            ));
         }
         if member.has_syncs() && !member.sync_busy {
             member.sync_busy = true;
             let mut slow = if machine.slow.record_effect(&mut self.ledger, self.now) { 400_000 } else { 0 };
             machine.stalled.record_blocking(&mut self.ledger, self.now);
             slow += machine.stalled.until.saturating_sub(self.now);
-            begin.push((between(&mut self.rngs.disk, 50, 20_000) + slow, Event::Sync(slot, machine.incarnation)));
+            begin.push((
+                between(&mut self.rngs.disk, 50, 20_000) + slow + sync_delay,
+                Event::Sync(slot, machine.incarnation),
+            ));
         }
         for (wait, event) in begin {
             self.at(self.now + wait, event);
@@ -339,6 +350,11 @@ impl Executor for Dispatcher<'_> {
         if let Some(Err(fault)) = self.member().map(|member| member.release_log(release)) {
             self.world.failed(self.slot, &fault.to_string());
         }
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        let monotonic = self.world.slots[self.slot].monotonic(self.world.now);
+        self.member().into_iter().for_each(|member| member.leases.notify(notice.clone(), monotonic));
     }
 
     fn read(&mut self, id: u64, ended: Result<(), Rejection>) {

@@ -2,7 +2,9 @@
 //! (`docs/decisions/017-fast-failover.md`).
 
 use super::{Event, World};
+use crate::faults::Fault;
 use crate::ledger::FaultId;
+use crate::mutant::Mutant;
 use crate::time::Micros;
 use member::core::Input;
 
@@ -35,8 +37,31 @@ impl World {
         }
     }
 
+    /// Breaks all connections of these members for 0.3 s. Both ends of each report the other as down.
+    pub fn restart_proxies(&mut self, slots: &[usize]) {
+        let count = self.slots.len();
+        let pairs = (0..count).flat_map(|one| (0..count).map(move |other| (one, other)));
+        let broken: Vec<_> = pairs.filter(|(a, b)| a != b && (slots.contains(a) || slots.contains(b))).collect();
+        slots.iter().for_each(|slot| self.inject(Fault::Isolate(*slot)));
+        for _ in 0..3 {
+            for &(slot, other) in &broken {
+                let at = self.now + self.rngs.net.u64(1_000..4_000);
+                self.at(at, Event::Down(slot, self.slots[slot].incarnation, self.slots[other].id));
+            }
+            self.run_for(REDIAL);
+        }
+        self.inject(Fault::Heal);
+        for (slot, other) in broken {
+            let (id, is_same) = (self.slots[other].id, self.tuning.mutant != Some(Mutant::ForgetsFalseReports));
+            self.slots[slot].alive.iter_mut().for_each(|member| member.core.step(Input::Up(id, is_same)));
+        }
+    }
+
     pub(super) fn down(&mut self, slot: usize, incarnation: u32, id: u64) {
         let Some(member) = self.running(slot, incarnation) else { return };
+        if member.has_mutant(Mutant::TrustsEveryReport) && id != member.core.status().leader {
+            return;
+        }
         member.core.step(Input::Down(id));
         self.trace.record(self.now, [30, slot as u64, id], || format!("m{slot} is told that {id:x} is down"));
         self.dispatch(slot);

@@ -94,7 +94,8 @@ impl World {
             machine.disk.ignore_dir_syncs(member::boot::dirs::LOG);
         }
         let seed = self.rngs.members.u64(..);
-        let startup = Startup { now: machine.monotonic(self.now), id_seed: seed.rotate_left(32) };
+        let startup =
+            Startup { now: machine.monotonic(self.now), id_seed: seed.rotate_left(32), priority: machine.priority };
         match Member::open(machine.disk.clone(), identity, start, seed, startup, self.tuning) {
             Ok(member) => {
                 // Only now, so that the first file of the revision log is durable.

@@ -5,9 +5,10 @@ use crate::check;
 use crate::faults::TICK_MAX;
 use crate::mutant::Mutant;
 use crate::time::{ELECTION_TICKS, ELECTION_TIMEOUT, Micros};
+use member::keeper::clock::reported_ttl;
 use member::keeper::driver::Proposed;
 
-/// An election timeout on the slowest clock. A renewal with an older read round must not be confirmed.
+/// An election timeout on the slowest clock. A reported TTL must hold from this long before the response.
 const READ_ROUND_AGE_MAX: Micros = ELECTION_TICKS as Micros * TICK_MAX;
 
 impl World {
@@ -53,7 +54,9 @@ impl World {
             let is_early = check::lease::is_alive(&self.record, now, lease);
             let Some(renewing) = self.renewing(slot, request) else { continue };
             // The process may have been suspended since the read round (`docs/decisions/007-renewals.md`).
-            let is_old = monotonic - renewing.asked.1 > ELECTION_TIMEOUT && !counts_old_proofs;
+            let elapsed = if counts_old_proofs { 0 } else { (monotonic - renewing.asked.1).div_ceil(1_000) };
+            let reported = seconds.and_then(|ttl| reported_ttl(ttl, elapsed, ELECTION_TIMEOUT / 1_000));
+            let is_old = seconds.is_some() && reported.is_none();
             // Another leader may have been elected since the round, and may have renewed the lease.
             let is_unconfirmed = seconds.is_none() && renewing.expired.is_none_or(|(found_in, _)| found_in != term);
             if is_old {
@@ -71,7 +74,7 @@ impl World {
             let by_clock =
                 if self.slots[slot].was_frozen_since(renewing.asked.0) { 0 } else { now - READ_ROUND_AGE_MAX.min(now) };
             let since = renewing.asked.0.max(by_clock);
-            match seconds {
+            match reported {
                 Some(ttl) => check::lease::renewed(&mut self.record, since, lease, ttl, renewing.had_ended),
                 None => check::lease::reported_expired(lease, renewing.expired.is_some_and(|(_, is_early)| is_early)),
             }

@@ -60,6 +60,9 @@ impl World {
                 delays.map(|(copy, delay)| if copy == 0 { link.arrival(delay) } else { link.free_at + delay });
             self.arrive(to, transfer, arrivals.collect());
         }
+        if link.is_within_append() && !self.net.is_cut(from, to) {
+            self.slots[to].alive.iter_mut().for_each(|member| member.core.step(Input::Receiving));
+        }
         link.is_scheduled = !link.is_empty();
         if link.is_scheduled {
             self.at(link.free_at, Event::Packet(from, to));
@@ -73,6 +76,11 @@ impl World {
         if transfer.message.kind == MessageKind::Prop {
             // Streams deliver at most once, and proposals are never resent. A duplicate would be applied twice.
             delays.truncate(1);
+        }
+        let ends = [from, to].map(|slot| self.slots[slot].defect(self.now).map(|(defect, _)| defect));
+        match self.connections.delay(&mut self.rngs.net, self.now, ends, &transfer.message) {
+            Some(more) => delays.iter_mut().for_each(|delay| *delay += more),
+            None => delays.clear(),
         }
         delays
     }

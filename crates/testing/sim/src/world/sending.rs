@@ -15,7 +15,7 @@ impl World {
         check::raft::sends(&self.record.raft, self.slots[from].id, &message);
         self.slots[from].alive.iter_mut().for_each(|member| member.forwards(&message));
         let Some(to) = self.slots.iter().position(|slot| slot.id == message.to) else { return };
-        if message.kind == MessageKind::TimeoutNow && self.tuning.mutant == Some(Mutant::StalledLeaderStays) {
+        if !self.alter_signals(from, &mut message) {
             return;
         }
         if message.kind == MessageKind::Prop && self.tuning.mutant == Some(Mutant::ProposalIgnoresTerm) {

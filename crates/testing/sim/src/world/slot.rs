@@ -1,6 +1,7 @@
 //! A slot is the machine of a member. It outlives the member's processes.
 
 use super::disk_faults::{DiskFault, DiskFaults};
+use crate::defect::Defect;
 use crate::ledger::{Condition, FaultId, Ledger};
 use crate::link::Speed;
 use crate::member::Member;
@@ -48,6 +49,10 @@ pub(super) struct Slot {
     pub tick_by: Option<FaultId>,
     /// A reading of the monotonic clock, and the simulated time of that reading.
     clock: (Micros, Micros),
+    /// A lasting defect, and its end.
+    pub defect: Option<(Defect, Micros)>,
+    pub imitates_etcd: bool,
+    pub priority: u32,
     /// The active disk faults.
     pub disk_faults: DiskFaults,
 }
@@ -81,6 +86,9 @@ impl Slot {
             tick: TICK - 4_000 + members.u64(0..8_000),
             tick_by: None,
             clock: (0, 0),
+            defect: None,
+            imitates_etcd: false,
+            priority: 0,
             disk_faults: DiskFaults::default(),
         }
     }
@@ -97,6 +105,11 @@ impl Slot {
         if stalled.until > self.stalled.until {
             self.stalled = stalled;
         }
+    }
+
+    /// The current defect, and the time that it still lasts.
+    pub fn defect(&self, now: Micros) -> Option<(Defect, Micros)> {
+        self.defect.and_then(|(defect, until)| Some((defect, until.checked_sub(now)?)))
     }
 
     /// Reads the monotonic clock, which times leases.

@@ -85,6 +85,13 @@ tests! {
     fn missing_entries_cross_a_slow_link_without_many_copies() => backlog_on_slow_link, 2;
     fn a_follower_catches_up_although_the_leader_changes() => leader_lost_in_catch_up, 4;
     fn the_log_is_bounded_if_a_follower_stops_while_it_catches_up() => follower_lost_in_catch_up, 6;
+    fn a_healthy_majority_serves_its_clients_and_keeps_their_leases() => degraded_minority, 36;
+    fn a_slow_majority_is_slow_but_works() => slow_majority, 16;
+    fn a_healthy_cluster_under_full_load_transfers_nothing() => healthy_under_load, 2;
+    fn the_preferred_member_leads_while_it_is_healthy() => preferred_leader, 2;
+    fn restarting_proxies_cause_no_repeated_elections() => restarting_proxies, 4;
+    fn a_lease_outlasts_the_renewals_of_a_deposed_etcd_leader() => renewals_at_deposed_etcd, 10;
+    fn renewals_reflect_committed_grants_and_revocations() => renewals_on_a_slow_store, 2;
 }
 
 #[test]

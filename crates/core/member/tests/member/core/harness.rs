@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use member::core::{Applied, Apply, Config, Core, Input, InvalidMessage, Outputs, Proposal, Rejection};
+use member::keeper::driver::Notice;
 use raft::{Append, ConfChange, ConfState, Message, Restored, Role, SnapshotMeta};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,6 +14,8 @@ pub const BACKLOG_BYTES: u64 = 1 << 20;
 pub fn config(id: u64) -> Config {
     Config {
         raft: raft::Config { retain_ticks: 100, ..raft::Config::new(id, id * 7_919) },
+        tick_ms: 100,
+        priority: 0,
         catch_up_entries: CATCH_UP,
         read_retry_ticks: RETRY_TICKS,
         hold_ticks: HOLD_TICKS,
@@ -36,6 +39,7 @@ pub struct Node {
     pub applies: VecDeque<Apply>,
     /// The applied entries: index and command.
     pub applied: Vec<(u64, String)>,
+    pub notices: Vec<Notice>,
     pub reads: Vec<u64>,
     pub failed_reads: Vec<(u64, Rejection)>,
     pub rejected: Vec<(u64, Rejection)>,
@@ -69,6 +73,7 @@ impl Node {
             appends: VecDeque::new(),
             applies: VecDeque::new(),
             applied: Vec::new(),
+            notices: Vec::new(),
             reads: Vec::new(),
             failed_reads: Vec::new(),
             rejected: Vec::new(),
@@ -111,6 +116,7 @@ impl Node {
                 messages,
                 appends,
                 applies,
+                notices,
                 reads,
                 failed_reads,
                 rejected,
@@ -128,6 +134,7 @@ impl Node {
                 self.check_bounds(apply);
             }
             self.applies.extend(applies);
+            self.notices.extend(notices);
             self.reads.extend(reads);
             self.failed_reads.extend(failed_reads);
             self.rejected.extend(rejected);

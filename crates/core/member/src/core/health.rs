@@ -1,0 +1,298 @@
+//! Measures the progress of this member and its peers, and acts on it (`docs/decisions/019-hand-over.md`).
+//!
+//! The measurements decide about transfers of leadership, the delay of campaigns, the pace of lease time, and whether
+//! this member reports a stall. They affect only availability: wrong or forged ones cannot violate raft's guarantees.
+
+mod gauge;
+mod handover;
+mod peer;
+mod signal;
+
+use super::config::Config;
+use super::status::{Stall, Transfer, TransferReason};
+use crate::ids::{Index, MemberId, Term};
+use crate::keeper::clock::Pace;
+use gauge::{Gauge, Scale, Ticks, is_better, of_quorum};
+use handover::{Handover, Leader};
+use peer::Peer;
+use raft::{Append, AppendMark, Message, MessageKind, Raft, Role};
+use signal::{Assessment, Report, Signal};
+use std::collections::BTreeMap;
+
+/// The election timeouts without progress after which a member reports a stall.
+const STALL_TIMEOUTS: Ticks = 2;
+/// Traffic is heavy from this many committed bytes in about two election timeouts.
+const HEAVY_TRAFFIC_BYTES: u64 = 512 << 10;
+/// The syncs in an election: the candidate's, one that a voter has in progress, and that of its vote.
+const ELECTION_SYNCS: Ticks = 3;
+/// The time for the entries in flight, before the target of a transfer is told to campaign without the remaining ones.
+const FORCE_TICKS: Ticks = 2;
+
+/// The last heartbeat of a leader.
+#[derive(Clone, Copy, Debug)]
+struct Heartbeat {
+    assessment: Assessment,
+    /// By the leader's ticks.
+    sent_at: Ticks,
+    received_at: Ticks,
+}
+
+#[derive(Debug)]
+pub(super) struct Health {
+    scale: Scale,
+    priority: u32,
+    /// How long a report of the transport counts.
+    report_ticks: Ticks,
+    now: Ticks,
+    log: Gauge,
+    store: Gauge,
+    /// The numbers of the last append that is complete, and of the last one that needs a sync.
+    appends: (u64, u64),
+    /// The committed bytes, with exponential decay.
+    traffic: u64,
+    /// The last term with a known leader.
+    led_term: Term,
+
+    heartbeat: Option<Heartbeat>,
+    /// The time for which the leader has missed this member's responses or acknowledgements.
+    left_behind: Ticks,
+    receives_until: Ticks,
+    cannot_forward_until: Ticks,
+    /// For each voter, the tick of the newest ping that it has answered.
+    pongs: BTreeMap<MemberId, Ticks>,
+    pings: Vec<Message>,
+    report: Report,
+    is_stopping: bool,
+
+    peers: BTreeMap<MemberId, Peer>,
+    assessment: Assessment,
+    handover: Handover,
+    transferred_at: Ticks,
+
+    pub transfer: Option<Transfer>,
+    pub stall: Option<Stall>,
+    pub pace: Pace,
+}
+
+impl Health {
+    pub fn new(config: &Config) -> Health {
+        Health {
+            scale: Scale::new(config.raft.election_ticks),
+            priority: config.priority,
+            report_ticks: config.report_ticks(),
+            now: 0,
+            log: Gauge::default(),
+            store: Gauge::default(),
+            appends: (0, 0),
+            traffic: 0,
+            led_term: 0,
+            heartbeat: None,
+            left_behind: 0,
+            receives_until: 0,
+            cannot_forward_until: 0,
+            pongs: BTreeMap::new(),
+            pings: Vec::new(),
+            report: Report { round_trip: Ticks::MAX, priority: config.priority, ..Report::default() },
+            is_stopping: false,
+            peers: BTreeMap::new(),
+            assessment: Assessment::default(),
+            handover: Handover::default(),
+            transferred_at: 0,
+            transfer: None,
+            stall: None,
+            pace: Pace::Full,
+        }
+    }
+
+    /// Forgets what belongs to the previous leader.
+    pub fn begin_term(&mut self, term: Term) {
+        (self.led_term, self.assessment, self.pace) = (term, Assessment::default(), Pace::Full);
+        (self.left_behind, self.cannot_forward_until, self.report.cannot_forward) = (0, 0, false);
+        self.peers.clear();
+        self.handover.begin_term();
+    }
+
+    pub fn appending(&mut self, appends: &[Append]) {
+        self.appends.1 = appends.iter().rfind(|it| it.must_sync).map_or(self.appends.1, |it| it.mark.sequence);
+    }
+
+    pub fn appended(&mut self, mark: AppendMark) {
+        self.appends.0 = self.appends.0.max(mark.sequence.min(self.appends.1));
+    }
+
+    pub fn committed(&mut self, bytes: u64) {
+        self.traffic += bytes;
+    }
+
+    pub fn receiving(&mut self) {
+        self.receives_until = self.now + self.report_ticks;
+    }
+
+    pub fn cannot_forward(&mut self) {
+        self.cannot_forward_until = self.now + self.report_ticks;
+    }
+
+    /// Whether this member applies committed entries with a noticeable delay.
+    pub fn is_lagging(&self) -> bool {
+        self.log.delay().max(self.store.delay()).max(self.left_behind) >= self.scale.slow - 1
+    }
+
+    /// Reads the signal of a heartbeat or its response. Returns false if the message is not meant for raft.
+    pub fn receive(&mut self, message: &Message, raft: &Raft, voters: &[MemberId]) -> bool {
+        let (from, tick, now) = (message.from, message.index, self.now);
+        let signal = Signal::read(message);
+        match (message.kind, signal) {
+            (_, Some(Signal::Ping | Signal::Pong)) if from == raft.id() || !voters.contains(&from) => {}
+            (_, Some(Signal::Ping)) => self.ping(raft, from, Signal::Pong, tick),
+            (_, Some(Signal::Pong)) => _ = self.pongs.insert(from, tick.min(now)),
+            (MessageKind::Heartbeat, _) if message.term >= raft.term() => {
+                let assessment = if let Some(Signal::Assessment(it)) = signal { it } else { Assessment::default() };
+                self.heartbeat = Some(Heartbeat { assessment, sent_at: tick, received_at: now });
+            }
+            (MessageKind::HeartbeatResp, _) if message.term == raft.term() => {
+                let report = if let Some(Signal::Report(it)) = signal { Some(it) } else { None };
+                self.peers.entry(from).and_modify(|peer| peer.responded(report, tick, now));
+            }
+            _ => {}
+        }
+        !matches!(signal, Some(Signal::Ping | Signal::Pong))
+    }
+
+    /// Adds signals to raft's outgoing messages, and appends the pings.
+    pub fn send(&mut self, messages: &mut Vec<Message>) {
+        for message in messages.iter_mut() {
+            match (message.kind, self.heartbeat) {
+                (MessageKind::Heartbeat, _) => {
+                    let peer = self.peers.entry(message.to).or_insert_with(|| Peer::new(self.now));
+                    let is_left_behind = peer.acknowledgements.stalled.max(peer.silence) >= self.scale.slow;
+                    Signal::Assessment(Assessment { is_left_behind, ..self.assessment }).write(self.now, message);
+                }
+                (MessageKind::HeartbeatResp, Some(it)) => Signal::Report(self.report).write(it.sent_at, message),
+                _ => {}
+            }
+        }
+        messages.append(&mut self.pings);
+    }
+
+    /// Takes the samples of a tick. Store has applied `applied` of the `dispatched` entries.
+    pub fn tick(&mut self, raft: &mut Raft, voters: &[MemberId], applied: Index, dispatched: Index) {
+        self.now += 1;
+        self.traffic -= self.traffic / (2 * self.scale.election);
+        self.log.sample(self.appends.0, self.appends.1, self.scale);
+        self.store.sample(applied, dispatched, self.scale);
+        self.handover.tick(self.scale);
+        let quorum_delay = if raft.role() == Role::Leader { self.lead(raft) } else { self.follow(raft, voters) };
+        self.report = Report {
+            is_receiving: self.now <= self.receives_until,
+            cannot_forward: self.now <= self.cannot_forward_until,
+            log_delay: self.log.delay(),
+            store_delay: if self.is_stopping { Ticks::MAX } else { self.store.delay() },
+            strikes: self.handover.strikes(),
+            ..self.report
+        };
+        let limit = STALL_TIMEOUTS * self.scale.election;
+        let stages = [
+            (self.log.stalled, Stall::Log),
+            (self.store.stalled, Stall::Store),
+            (self.left_behind, Stall::Replication),
+        ];
+        let is_stalled = |ticks| ticks >= limit && quorum_delay < limit && is_better(quorum_delay, ticks);
+        self.stall = stages.into_iter().find(|(ticks, _)| is_stalled(*ticks)).map(|(_, stall)| stall);
+        raft.set_campaign_delay(self.campaign_delay(raft).try_into().unwrap_or(u32::MAX));
+    }
+
+    /// An election in progress gets the time for its syncs. Otherwise healthy members get a head start.
+    fn campaign_delay(&self, raft: &Raft) -> Ticks {
+        let election = self.scale.election;
+        let has_just_failed =
+            self.transfer.is_some_and(|it| it.reason.is_fault()) && self.now - self.transferred_at < 3 * election;
+        let is_unfit = has_just_failed || self.log.stalled.max(self.store.stalled) >= self.scale.slow;
+        let syncs = if raft.term() == self.led_term { 0 } else { ELECTION_SYNCS * self.log.delay() };
+        syncs.max(if is_unfit { election } else { 0 })
+    }
+
+    /// The tick of a member that is not the leader. Returns the delay of a quorum.
+    fn follow(&mut self, raft: &Raft, voters: &[MemberId]) -> Ticks {
+        let Some(Heartbeat { assessment, received_at, .. }) = self.heartbeat else { return Ticks::MAX };
+        let (now, silence) = (self.now, self.now - received_at - 1);
+        let is_led = silence < self.scale.election;
+        let is_left_behind = is_led && assessment.is_left_behind && now > self.receives_until;
+        self.left_behind = if is_left_behind { self.left_behind + 1 } else { 0 };
+
+        let is_other = |id: &MemberId| *id != raft.id() && *id != raft.leader_id();
+        self.pongs.retain(|id, _| is_other(id) && voters.contains(id));
+        self.report.round_trip = of_quorum(voters.len(), self.pongs.values().map(|sent| now - sent - 1).chain([0]));
+        if is_led && assessment.wants_pings && raft.leader_id() != 0 && voters.contains(&raft.id()) {
+            voters.iter().copied().filter(is_other).for_each(|to| self.ping(raft, to, Signal::Ping, now));
+        }
+        assessment.quorum_delay.saturating_add(silence)
+    }
+
+    fn ping(&mut self, raft: &Raft, to: MemberId, signal: Signal, tick: Ticks) {
+        let mut message =
+            Message { from: raft.id(), term: raft.term(), ..Message::new(MessageKind::HeartbeatResp, to) };
+        signal.write(tick, &mut message);
+        self.pings.push(message);
+    }
+
+    /// The tick of a leader. Returns the delay of a quorum.
+    fn lead(&mut self, raft: &mut Raft) -> Ticks {
+        self.sample_peers(raft);
+        let mut handover = std::mem::take(&mut self.handover);
+        let leader = self.leader();
+        let quorum_delay = leader.quorum(leader.disk_delay(), Peer::delay);
+        let assessment = Assessment { wants_pings: leader.wants_pings(), is_left_behind: false, quorum_delay };
+        // A round needs a quorum, and an entry of this term that is committed.
+        let has_rounds =
+            leader.quorum(0, |peer| peer.silence) < self.scale.slow && raft.term_of(raft.commit()) == Some(raft.term());
+        let pace = match has_rounds {
+            true if leader.misses_renewals() => Pace::Reduced,
+            true => Pace::Full,
+            false => Pace::Stopped,
+        };
+        let decision = if raft.is_transferring() { None } else { handover.decide(&leader) };
+        (self.handover, self.assessment, self.pace) = (handover, assessment, pace);
+        if let Some((to, reason)) = decision {
+            self.start_transfer(raft, to, reason);
+        }
+        let is_network = |it: Transfer| matches!(it.reason, TransferReason::NoCommits | TransferReason::SlowNetwork);
+        if self.transfer.is_some_and(is_network) && self.now - self.transferred_at >= FORCE_TICKS {
+            raft.force_transfer();
+        }
+        quorum_delay
+    }
+
+    fn sample_peers(&mut self, raft: &Raft) {
+        let status = raft.status();
+        self.peers.retain(|id, _| status.peers.contains_key(id));
+        for (id, progress) in status.peers.iter().filter(|(id, _)| **id != status.id) {
+            let peer = self.peers.entry(*id).or_insert_with(|| Peer::new(self.now));
+            peer.sample(progress, status.last, self.now, self.scale);
+        }
+    }
+
+    fn leader(&self) -> Leader<'_> {
+        let &Health { scale, log, store, priority, ref peers, traffic, .. } = self;
+        Leader { scale, log, store, peers, priority, has_heavy_traffic: traffic >= HEAVY_TRAFFIC_BYTES }
+    }
+
+    /// Prepares for shutdown. A leader hands over to the best voter that is not known to be down.
+    pub fn resign(&mut self, raft: &mut Raft, is_down: impl Fn(MemberId) -> bool) {
+        self.is_stopping = true;
+        self.sample_peers(raft);
+        let leader = self.leader();
+        let targets = self.peers.iter().filter(|(id, peer)| peer.is_voter && !is_down(**id));
+        if let Some((&to, _)) = targets.max_by_key(|(_, peer)| leader.rank(peer)) {
+            self.start_transfer(raft, to, TransferReason::Shutdown);
+        }
+    }
+
+    pub fn start_transfer(&mut self, raft: &mut Raft, to: MemberId, reason: TransferReason) {
+        let before = raft.transferee();
+        raft.transfer_leader(to);
+        if raft.transferee() == Some(to) && before != Some(to) {
+            self.transfer = Some(Transfer { number: self.transfer.map_or(1, |it| it.number + 1), to, reason });
+            self.transferred_at = self.now;
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! What Core publishes about itself.
+
+use crate::ids::{Index, MemberId, Term};
+use crate::keeper::Millis;
+use raft::Role;
+use std::fmt;
+
+/// A copy of Core's state for other components.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// This member.
+    pub id: MemberId,
+    /// The leader, or 0 if none is known.
+    pub leader: MemberId,
+    /// The leader is known, but has sent nothing for longer than any voter's election timeout.
+    pub leader_is_silent: bool,
+    /// No leader is known, and the last one was reported down less than an election timeout ago.
+    pub is_replacing_leader: bool,
+    /// The raft role of this member.
+    pub role: Role,
+    /// Whether this member is a learner.
+    pub is_learner: bool,
+    /// The current term.
+    pub term: Term,
+    /// Highest committed index.
+    pub commit: Index,
+    /// Highest applied index.
+    pub applied: Index,
+    /// The number of leader changes seen.
+    pub leader_changes: u64,
+    /// Read rounds that a leader change aborted.
+    pub lost_rounds: u64,
+    /// Proposals waiting for a leader.
+    pub held: usize,
+    /// The size of those proposals.
+    pub held_bytes: usize,
+    /// This member applies committed entries with a noticeable delay.
+    pub is_lagging: bool,
+    /// This member has made no progress for two election timeouts, while a majority does.
+    pub stall: Option<Stall>,
+    /// The last transfer of leadership that this member has started.
+    pub transfer: Option<Transfer>,
+    /// The time that leases get in addition to their TTL at the start of this leader's term.
+    pub lease_extension: Millis,
+}
+
+impl Status {
+    /// The current term, if this member is the leader. The lease driver must be notified when this changes.
+    pub fn leader_term(&self) -> Option<Term> {
+        (self.role == Role::Leader).then_some(self.term)
+    }
+}
+
+/// Why a member cannot serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stall {
+    /// Writes to the write-ahead log do not complete.
+    Log,
+    /// Committed entries are not applied.
+    Store,
+    /// The leader's heartbeats arrive, but its entries or the responses do not.
+    Replication,
+}
+
+impl Stall {
+    /// The name in metrics and in the log.
+    pub fn label(self) -> &'static str {
+        match self {
+            Stall::Log => "log",
+            Stall::Store => "store",
+            Stall::Replication => "replication",
+        }
+    }
+}
+
+impl fmt::Display for Stall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Stall::Log => "its write-ahead log makes no progress",
+            Stall::Store => "its store makes no progress",
+            Stall::Replication => "its replication from the leader makes no progress",
+        })
+    }
+}
+
+/// A transfer of leadership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Transfer {
+    /// Counts this member's transfers since its start, from 1.
+    pub number: u64,
+    /// The target.
+    pub to: MemberId,
+    /// The reason.
+    pub reason: TransferReason,
+}
+
+/// Why a leader hands over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransferReason {
+    /// Its write-ahead log is slow, full or hung.
+    SlowLog,
+    /// Its Store is slow, full or hung.
+    SlowStore,
+    /// Healthy followers receive its heartbeats, but not its entries.
+    NoCommits,
+    /// The followers reach each other much faster than they reach it.
+    SlowNetwork,
+    /// A healthy voter has a higher priority.
+    Priority,
+    /// A client has called `MoveLeader`.
+    Requested,
+    /// It shuts down.
+    Shutdown,
+}
+
+impl TransferReason {
+    /// All reasons.
+    pub const ALL: [TransferReason; 7] = {
+        use TransferReason::*;
+        [SlowLog, SlowStore, NoCommits, SlowNetwork, Priority, Requested, Shutdown]
+    };
+
+    /// Whether the reason is the health of the leader.
+    pub fn is_fault(self) -> bool {
+        !matches!(self, TransferReason::Priority | TransferReason::Requested | TransferReason::Shutdown)
+    }
+
+    /// The name in metrics and in the log.
+    pub fn label(self) -> &'static str {
+        match self {
+            TransferReason::SlowLog => "slow-log",
+            TransferReason::SlowStore => "slow-store",
+            TransferReason::NoCommits => "no-commits",
+            TransferReason::SlowNetwork => "slow-network",
+            TransferReason::Priority => "priority",
+            TransferReason::Requested => "requested",
+            TransferReason::Shutdown => "shutdown",
+        }
+    }
+}
