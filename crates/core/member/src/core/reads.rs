@@ -1,15 +1,16 @@
 //! Linearizable reads: many reads share one round of heartbeats.
 //!
 //! A round's number is never reused: not by a retry, after a restart or by another member. A delayed response can
-//! therefore only confirm its own round (etcd #20418). A read is ready when this member has applied the round's index.
+//! therefore only confirm reads that arrived before its round began (etcd #20418). It does confirm those, because on a
+//! slow network every response is late. A read is ready when this member has applied the round's index.
 
 use super::Rejection;
 use crate::ids::{IdGenerator, Index, ReadId};
 use bytes::Bytes;
 use raft::Raft;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
-/// The maximum number of concurrent rounds.
+/// The maximum number of concurrent rounds, without the overdue ones.
 const ROUNDS_MAX: usize = 4;
 
 /// A pending read.
@@ -29,7 +30,8 @@ pub(super) struct Reads {
     waiting: Vec<Waiting>,
     /// Whether any pending read may need this member to be the leader.
     any_as_leader: bool,
-    rounds: BTreeMap<u64, Round>,
+    /// Oldest first.
+    rounds: VecDeque<Round>,
     /// Index that must be applied → reads.
     confirmed: BTreeMap<Index, Vec<Waiting>>,
     pub failed: Vec<(ReadId, Rejection)>,
@@ -39,6 +41,8 @@ pub(super) struct Reads {
 
 #[derive(Debug)]
 struct Round {
+    number: u64,
+    /// The reads that arrived since the previous round.
     reads: Vec<Waiting>,
     started: u64,
 }
@@ -50,7 +54,7 @@ impl Reads {
             retry_ticks,
             waiting: Vec::new(),
             any_as_leader: false,
-            rounds: BTreeMap::new(),
+            rounds: VecDeque::new(),
             confirmed: BTreeMap::new(),
             failed: Vec::new(),
             lost: 0,
@@ -77,63 +81,50 @@ impl Reads {
             failed.extend(reads.extract_if(.., |read| read.as_leader).map(|read| (read.id, Rejection::NotLeader)));
         };
         reject(&mut self.waiting);
-        self.rounds.values_mut().for_each(|round| reject(&mut round.reads));
+        self.rounds.iter_mut().for_each(|round| reject(&mut round.reads));
     }
 
-    /// Aborts overdue rounds, so that their reads join a round with a new number. Rejects the reads that have timed
-    /// out.
+    /// Rejects the reads that have timed out.
     pub fn tick(&mut self, now_ticks: u64, hold_ticks: u32) {
-        let retry = u64::from(self.retry_ticks);
-        let late: Vec<u64> = self
-            .rounds
-            .iter()
-            .filter(|(_, round)| now_ticks - round.started >= retry)
-            .map(|(&number, _)| number)
-            .collect();
-        for number in late {
-            let round = self.rounds.remove(&number).expect("it was found above");
-            self.waiting.extend(round.reads);
-        }
         let failed = &mut self.failed;
-        self.waiting.retain(|&Waiting { id, since, .. }| {
-            let keep = now_ticks - since <= u64::from(hold_ticks);
-            if !keep {
-                failed.push((id, Rejection::NoLeader));
-            }
-            keep
-        });
+        let mut expire = |reads: &mut Vec<Waiting>, why| {
+            let late = reads.extract_if(.., |read| now_ticks - read.since > u64::from(hold_ticks));
+            failed.extend(late.map(|read| (read.id, why)));
+        };
+        self.rounds.iter_mut().for_each(|round| expire(&mut round.reads, Rejection::NoLeader));
+        expire(&mut self.waiting, Rejection::NoLeader);
+        while self.rounds.pop_front_if(|round| round.reads.is_empty()).is_some() {}
         // Store may stall, for example on a full disk.
         self.confirmed.retain(|_, reads| {
-            reads.retain(|&Waiting { id, since, .. }| {
-                let keep = now_ticks - since <= u64::from(hold_ticks);
-                if !keep {
-                    failed.push((id, Rejection::NotApplied));
-                }
-                keep
-            });
+            expire(reads, Rejection::NotApplied);
             !reads.is_empty()
         });
     }
 
-    /// Starts a round for all queued reads. Without a leader they stay queued.
+    /// Starts a round for all queued reads, or because the newest round is overdue. Without a leader they stay queued.
     pub fn start(&mut self, raft: &mut Raft, now_ticks: u64) {
-        if self.waiting.is_empty() || self.rounds.len() >= ROUNDS_MAX || raft.leader_id() == 0 {
+        let is_recent = |round: &&Round| now_ticks - round.started < u64::from(self.retry_ticks);
+        let recent = self.rounds.iter().rev().take_while(is_recent).count();
+        let is_overdue = recent == 0 && !self.rounds.is_empty();
+        if (self.waiting.is_empty() && !is_overdue) || recent >= ROUNDS_MAX || raft.leader_id() == 0 {
             return;
         }
         let number = self.numbers.next_id();
         if raft.read(Bytes::copy_from_slice(&number.to_be_bytes())).is_err() {
             return;
         }
-        self.rounds.insert(number, Round { reads: std::mem::take(&mut self.waiting), started: now_ticks });
+        self.rounds.push_back(Round { number, reads: std::mem::take(&mut self.waiting), started: now_ticks });
     }
 
-    /// Completes a round. The reads that only confirm the leader move to `ready`; the others wait for `index`.
+    /// Completes a round and all earlier ones. Reads that only confirm the leader move to `ready`; others wait for `index`.
     pub fn confirmed(&mut self, context: &[u8], index: Index, ready: &mut Vec<ReadId>) {
         let Ok(bytes) = <[u8; 8]>::try_from(context) else { return };
-        let Some(mut round) = self.rounds.remove(&u64::from_be_bytes(bytes)) else { return };
-        ready.extend(round.reads.extract_if(.., |read| read.as_leader).map(|read| read.id));
-        if !round.reads.is_empty() {
-            self.confirmed.entry(index).or_default().extend(round.reads);
+        let Some(at) = self.rounds.iter().position(|round| round.number == u64::from_be_bytes(bytes)) else { return };
+        for mut round in self.rounds.drain(..=at) {
+            ready.extend(round.reads.extract_if(.., |read| read.as_leader).map(|read| read.id));
+            if !round.reads.is_empty() {
+                self.confirmed.entry(index).or_default().extend(round.reads);
+            }
         }
     }
 
@@ -154,7 +145,7 @@ impl Reads {
 
     /// The old leader may never confirm its rounds, so their reads join a new round.
     pub fn leader_changed(&mut self) {
-        for round in std::mem::take(&mut self.rounds).into_values() {
+        for round in self.rounds.drain(..).filter(|round| !round.reads.is_empty()) {
             self.lost += 1;
             self.waiting.extend(round.reads);
         }

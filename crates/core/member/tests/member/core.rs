@@ -450,7 +450,7 @@ fn an_unconfirmed_round_is_retried_under_another_number() {
 }
 
 #[test]
-fn a_late_response_to_an_earlier_round_confirms_nothing() {
+fn a_late_response_to_an_earlier_round_confirms_no_later_read() {
     let mut cluster = Cluster::with_leader(3);
     cluster.at(2).read(1);
     // The request arrives, but the response is delayed.
@@ -475,12 +475,15 @@ fn a_late_response_to_an_earlier_round_confirms_nothing() {
     for _ in 0..=RETRY_TICKS {
         cluster.at(2).step(Input::Tick);
     }
-    cluster.at(2).step(Input::Message(late[0].clone()));
-    assert_eq!(cluster.at(2).reads, [0; 0], "its round was abandoned (etcd #20418)");
+    cluster.at(2).read(2);
+    for _ in 0..2 {
+        cluster.at(2).step(Input::Message(late[0].clone()));
+        assert_eq!(cluster.at(2).reads, [1], "the second read arrived after that round (etcd #20418)");
+    }
     cluster.at(2).sent.clear();
     cluster.heal();
     cluster.ticks(RETRY_TICKS + 1);
-    assert_eq!(cluster.at(2).reads, [1]);
+    assert_eq!(cluster.at(2).reads, [1, 2]);
 }
 
 #[test]
