@@ -30,7 +30,7 @@ pub enum Defect {
     DropsLargePackets,
     /// Its messages take this long in each direction.
     SlowLinks(Micros),
-    /// This share of its packets is lost in each direction, and retransmitted.
+    /// This share of its packets is lost in each direction, up to three times in a row.
     LossyLinks(f64),
 }
 
@@ -60,15 +60,17 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Returns the additional delay of a message, or `None` if it is lost. `ends` are the sender and the receiver.
+    /// Returns the delay of a message that usually takes `usual`, or `None` if it is lost. `ends` are the defects of the
+    /// sender and the receiver.
     pub fn delay(
         &mut self,
         rng: &mut Rng,
         now: Micros,
+        usual: Micros,
         ends: [Option<Defect>; 2],
         message: &Message,
     ) -> Option<Micros> {
-        let Some(defect) = ends[0].or(ends[1]) else { return Some(0) };
+        let Some(defect) = ends[0].or(ends[1]) else { return Some(usual) };
         let (arrival, blocked) =
             self.state.entry((message.from, message.to, message.kind == MessageKind::App)).or_default();
         let bytes: usize = message.entries.iter().map(raft::Entry::encoded_len).sum();
@@ -79,11 +81,11 @@ impl Connections {
             Defect::SlowLinks(delay) => delay,
             // Messages that wait for a retransmission share its packet.
             Defect::LossyLinks(loss) if *arrival <= now => {
-                (0..4).take_while(|_| happens(rng, loss)).map(|attempt| RETRANSMISSION << attempt).sum()
+                (0..3).take_while(|_| happens(rng, loss)).map(|attempt| RETRANSMISSION << attempt).sum()
             }
             _ => 0,
         };
-        *arrival = (*arrival).max(now + delay);
+        *arrival = (*arrival).max(now + usual + delay);
         (*blocked <= now).then_some(*arrival - now)
     }
 }

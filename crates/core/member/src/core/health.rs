@@ -12,7 +12,7 @@ use super::config::Config;
 use super::status::{Stall, Transfer, TransferReason};
 use crate::ids::{Index, MemberId, Term};
 use crate::keeper::clock::Pace;
-use gauge::{Gauge, Scale, Ticks, is_better, of_quorum};
+use gauge::{Gauge, Peak, Scale, Ticks, is_better, of_quorum};
 use handover::{Handover, Leader};
 use peer::Peer;
 use raft::{Append, AppendMark, Message, MessageKind, Raft, Role};
@@ -31,6 +31,7 @@ const FORCE_TICKS: Ticks = 2;
 /// The last heartbeat of a leader.
 #[derive(Clone, Copy, Debug)]
 struct Heartbeat {
+    from: MemberId,
     assessment: Assessment,
     /// By the leader's ticks.
     sent_at: Ticks,
@@ -52,6 +53,8 @@ pub(super) struct Health {
     traffic: u64,
     /// The last term with a known leader.
     led_term: Term,
+    /// Another member campaigns, and may need until this tick to sync its vote.
+    yields_until: Ticks,
 
     heartbeat: Option<Heartbeat>,
     /// The time for which the leader has missed this member's responses or acknowledgements.
@@ -60,6 +63,7 @@ pub(super) struct Health {
     cannot_forward_until: Ticks,
     /// For each voter, the tick of the newest ping that it has answered.
     pongs: BTreeMap<MemberId, Ticks>,
+    round_trip: Peak,
     pings: Vec<Message>,
     report: Report,
     is_stopping: bool,
@@ -86,11 +90,13 @@ impl Health {
             appends: (0, 0),
             traffic: 0,
             led_term: 0,
+            yields_until: 0,
             heartbeat: None,
             left_behind: 0,
             receives_until: 0,
             cannot_forward_until: 0,
             pongs: BTreeMap::new(),
+            round_trip: Peak::default(),
             pings: Vec::new(),
             report: Report { round_trip: Ticks::MAX, priority: config.priority, ..Report::default() },
             is_stopping: false,
@@ -134,7 +140,7 @@ impl Health {
 
     /// Whether this member applies committed entries with a noticeable delay.
     pub fn is_lagging(&self) -> bool {
-        self.log.delay().max(self.store.delay()).max(self.left_behind) >= self.scale.slow - 1
+        self.log.delay().max(self.store.delay()).max(self.left_behind) >= self.scale.noticeable
     }
 
     /// Reads the signal of a heartbeat or its response. Returns false if the message is not meant for raft.
@@ -147,7 +153,10 @@ impl Health {
             (_, Some(Signal::Pong)) => _ = self.pongs.insert(from, tick.min(now)),
             (MessageKind::Heartbeat, _) if message.term >= raft.term() => {
                 let assessment = if let Some(Signal::Assessment(it)) = signal { it } else { Assessment::default() };
-                self.heartbeat = Some(Heartbeat { assessment, sent_at: tick, received_at: now });
+                self.heartbeat = Some(Heartbeat { from, assessment, sent_at: tick, received_at: now });
+            }
+            (MessageKind::PreVote, _) if message.term > raft.term() && message.index >= raft.last_index() => {
+                self.yields_until = now + 2 * self.log.delay().min(STALL_TIMEOUTS * self.scale.election);
             }
             (MessageKind::HeartbeatResp, _) if message.term == raft.term() => {
                 let report = if let Some(Signal::Report(it)) = signal { Some(it) } else { None };
@@ -203,6 +212,9 @@ impl Health {
 
     /// An election in progress gets the time for its syncs. Otherwise healthy members get a head start.
     fn campaign_delay(&self, raft: &Raft) -> Ticks {
+        if self.now < self.yields_until {
+            return Ticks::MAX;
+        }
         let election = self.scale.election;
         let has_just_failed =
             self.transfer.is_some_and(|it| it.reason.is_fault()) && self.now - self.transferred_at < 3 * election;
@@ -213,16 +225,19 @@ impl Health {
 
     /// The tick of a member that is not the leader. Returns the delay of a quorum.
     fn follow(&mut self, raft: &Raft, voters: &[MemberId]) -> Ticks {
-        let Some(Heartbeat { assessment, received_at, .. }) = self.heartbeat else { return Ticks::MAX };
+        let Some(Heartbeat { from, assessment, received_at, .. }) = self.heartbeat else { return Ticks::MAX };
         let (now, silence) = (self.now, self.now - received_at - 1);
         let is_led = silence < self.scale.election;
         let is_left_behind = is_led && assessment.is_left_behind && now > self.receives_until;
         self.left_behind = if is_left_behind { self.left_behind + 1 } else { 0 };
 
-        let is_other = |id: &MemberId| *id != raft.id() && *id != raft.leader_id();
-        self.pongs.retain(|id, _| is_other(id) && voters.contains(id));
-        self.report.round_trip = of_quorum(voters.len(), self.pongs.values().map(|sent| now - sent - 1).chain([0]));
-        if is_led && assessment.wants_pings && raft.leader_id() != 0 && voters.contains(&raft.id()) {
+        let is_other = |id: &MemberId| *id != raft.id() && *id != from;
+        let pings = is_led && assessment.wants_pings && voters.contains(&raft.id());
+        self.pongs.retain(|id, _| pings && is_other(id) && voters.contains(id));
+        let round_trip = of_quorum(voters.len(), self.pongs.values().map(|sent| now - sent - 1).chain([0]));
+        self.round_trip.sample(if round_trip == Ticks::MAX { 0 } else { round_trip }, self.scale);
+        self.report.round_trip = round_trip.max(self.round_trip.delay);
+        if pings {
             voters.iter().copied().filter(is_other).for_each(|to| self.ping(raft, to, Signal::Ping, now));
         }
         assessment.quorum_delay.saturating_add(silence)

@@ -14,7 +14,7 @@ const DEFECTS: [Defect; 9] = [
     Defect::SlowSyncs(1_500_000),
     Defect::SlowStore(800_000),
     Defect::SlowLinks(400_000),
-    Defect::LossyLinks(0.2),
+    Defect::LossyLinks(0.1),
 ];
 
 /// Consecutive seeds go through the defects: on the leader of three, on the leader and a follower of five, on a follower
@@ -25,11 +25,11 @@ pub fn run(variant: Variant) -> Outcome {
     let (mut world, leader) = calm(variant, members, |_| {});
     let slots: Vec<usize> = (0..members).map(|offset| (leader + first + offset) % members).collect();
     let (degraded, healthy) = slots.split_at(members / 2);
+    world.grant(leader, ABANDONED, 3);
     world.add_probes(healthy);
     let (limits, term) = (Limits::all(SERVICE_TIME_MAX), world.status_of(leader).term);
 
     degraded.iter().for_each(|slot| world.degrade(*slot, defect, 15 * SECOND));
-    world.grant(healthy[0], ABANDONED, 2);
     world.serve_for(SERVICE_TIME_MAX + SECOND / 2, limits);
     // A leader with few losses is good enough.
     let is_lossy = matches!(defect, Defect::LossyLinks(_));

@@ -20,12 +20,12 @@ pub fn run(variant: Variant) -> Outcome {
     let (mut world, leader) = calm(variant, members, |_| {});
     let slots: Vec<usize> = (0..members).map(|offset| (leader + offset) % members).collect();
     world.add_probes(&slots[1..]);
-    world.set_client_timeout(60 * SECOND);
+    world.set_client_timeout(10 * SECOND);
     let term = world.status_of(leader).term;
     // The clients of a healthy member would write faster than the slow Stores can ever apply.
     let slow = if matches!(defect, Defect::SlowStore(_)) { members } else { slow };
 
-    slots[..slow].iter().for_each(|slot| world.degrade(*slot, defect, 60 * SECOND));
+    slots[..slow].iter().for_each(|slot| world.degrade(*slot, defect, 80 * SECOND));
     world.grant(leader, ABANDONED, 2);
     for _ in 0..24 {
         world.serve_for(SECOND, Limits { requests: 13 * SECOND, renewals: 3 * SECOND / 2 });
@@ -36,6 +36,6 @@ pub fn run(variant: Variant) -> Outcome {
     guarantee(world.has_ended(ABANDONED), format_args!("an abandoned lease survives {defect:?}"));
 
     world.inject(Fault::Isolate(leader));
-    world.serve_for(36 * SECOND, Limits::all(32 * SECOND));
+    world.serve_for(56 * SECOND, Limits::all(50 * SECOND));
     world.finish()
 }

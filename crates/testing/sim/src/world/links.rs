@@ -78,11 +78,8 @@ impl World {
             delays.truncate(1);
         }
         let ends = [from, to].map(|slot| self.slots[slot].defect(self.now).map(|(defect, _)| defect));
-        match self.connections.delay(&mut self.rngs.net, self.now, ends, &transfer.message) {
-            Some(more) => delays.iter_mut().for_each(|delay| *delay += more),
-            None => delays.clear(),
-        }
-        delays
+        let delay = |usual| self.connections.delay(&mut self.rngs.net, self.now, usual, ends, &transfer.message);
+        delays.into_iter().filter_map(delay).collect()
     }
 
     /// Delivers a copy of a transfer at each of these times.

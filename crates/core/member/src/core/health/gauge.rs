@@ -10,12 +10,14 @@ pub(crate) struct Scale {
     pub election: Ticks,
     /// A delay of this length is slow.
     pub slow: Ticks,
+    /// A shorter delay may be an artefact of sampling.
+    pub noticeable: Ticks,
 }
 
 impl Scale {
     pub fn new(election_ticks: u32) -> Scale {
         let election = Ticks::from(election_ticks);
-        Scale { election, slow: (election * 3 / 10).max(3) }
+        Scale { election, slow: (election * 3 / 10).max(3), noticeable: (election / 5).max(2) }
     }
 }
 
@@ -73,5 +75,24 @@ impl Gauge {
     /// Whether the current work is overdue. A stage that advances may lag further, as it does under full load.
     pub fn is_overdue(&self, scale: Scale) -> bool {
         self.stalled >= scale.slow || self.lag >= scale.election
+    }
+}
+
+/// The election timeouts for which the delay of a link is remembered.
+pub(super) const PEAK_TIMEOUTS: Ticks = 3;
+
+/// The last noticeable delay of a link, or else its longest recent one. Packet loss delays a link only now and then.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Peak {
+    pub delay: Ticks,
+    age: Ticks,
+}
+
+impl Peak {
+    pub fn sample(&mut self, delay: Ticks, scale: Scale) {
+        self.age += 1;
+        if delay >= self.delay.min(scale.noticeable) || self.age > PEAK_TIMEOUTS * scale.election {
+            *self = Peak { delay, age: 0 };
+        }
     }
 }

@@ -1,9 +1,9 @@
 //! Decides when a leader hands over, and to which member (`docs/decisions/019-hand-over.md`).
 //!
-//! Each tick at which a voter would be a better leader is evidence for that voter. A transfer needs an election timeout
-//! of evidence. That time doubles with each recent sign that a transfer to this voter does not help.
+//! Each tick at which a voter would be a better leader is evidence for that voter. A fault must last for about an
+//! election timeout. That time doubles with each recent sign that a transfer to this voter does not help.
 
-use super::gauge::{Gauge, Scale, Ticks, is_better, of_quorum};
+use super::gauge::{Gauge, PEAK_TIMEOUTS, Scale, Ticks, is_better, of_quorum};
 use super::peer::Peer;
 use crate::core::status::TransferReason as Reason;
 use crate::ids::MemberId;
@@ -48,7 +48,20 @@ impl Leader<'_> {
 
     /// Whether followers should measure their own round trips.
     pub fn wants_pings(&self) -> bool {
-        self.quorum(0, |peer| peer.round_trip) + 1 >= self.scale.slow || self.misses_renewals()
+        self.link_peak() >= self.scale.noticeable || self.misses_renewals()
+    }
+
+    /// The recent delay of the links to a quorum. A minority cannot raise it.
+    fn link_peak(&self) -> Ticks {
+        self.quorum(0, |peer| peer.link_peak.delay)
+    }
+
+    /// Whether the links of `target` have recently been much better than the leader's.
+    fn has_worse_links(&self, target: &Peer) -> bool {
+        let own = self.link_peak();
+        own >= self.scale.noticeable
+            && !self.has_heavy_traffic
+            && target.report.is_some_and(|it| is_better(it.round_trip, own))
     }
 
     /// Whether a responsive voter cannot forward lease requests.
@@ -86,11 +99,13 @@ impl Leader<'_> {
             return Some(Reason::NoCommits);
         }
         let (own, other) = (self.quorum(0, |peer| peer.round_trip), target.report?.round_trip);
-        let is_slow = own >= slow && is_better(other, own);
+        // A member that is down does not count.
+        let delayed = self.scale.noticeable..PEAK_TIMEOUTS * self.scale.election;
+        let is_slow = self.has_worse_links(target) && self.voters().any(|(_, peer)| delayed.contains(&peer.link_delay));
         // A slow disk or round trip of this leader also delays responses, and is judged above.
         let is_unreachable = self.cannot_forward(target) && own.max(other) == 0 && self.disk_delay() < slow;
-        let is_live = |peer: &Peer| peer.silence < self.scale.election;
-        (((is_slow && !self.has_heavy_traffic) || is_unreachable) && self.can_win_alone(target, is_live))
+        let is_live = |peer: &Peer| peer.silence < delayed.end;
+        ((is_slow || is_unreachable) && target.silence < slow && self.can_win_alone(target, is_live))
             .then_some(Reason::SlowNetwork)
     }
 
@@ -179,17 +194,18 @@ impl Handover {
 
     /// Updates the evidence for one voter. Returns the reason if it suffices.
     fn weigh(&mut self, leader: &Leader<'_>, id: MemberId, peer: &Peer) -> Option<Reason> {
-        let Scale { election, slow } = leader.scale;
+        let Scale { election, slow, noticeable } = leader.scale;
         let evidence = self.evidence.entry(id).or_default();
         let (fault, delay) = (leader.fault_against(peer), leader.delay_with(peer));
-        // On a slow disk, each write is on time at first.
+        // On a slow disk, each write is on time at first. A lossy link is on time between two losses.
         let is_between_writes = leader.disk_delay() >= slow && is_better(delay, leader.disk_delay());
         evidence.healthier = match fault {
             Some(_) => evidence.healthier + 1,
-            None if is_between_writes => evidence.healthier,
+            None if is_between_writes || leader.has_worse_links(peer) => evidence.healthier,
             None => evidence.healthier.saturating_sub(2),
         };
-        evidence.preferred = if peer.priority() > leader.priority && delay < slow { evidence.preferred + 1 } else { 0 };
+        let is_healthy = delay < slow && peer.link_peak.delay < noticeable;
+        evidence.preferred = if peer.priority() > leader.priority && is_healthy { evidence.preferred + 1 } else { 0 };
 
         let strikes = peer.report.map_or(0, |it| it.strikes);
         let transfers = self.targets.get(&id).map_or(0, |it| it.count);
@@ -205,6 +221,8 @@ impl Handover {
             (Reason::NoCommits, None) => election + peer.stuck_bytes / BYTES_PER_TICK_MIN,
             _ => 0,
         };
-        (evidence.healthier >= doubled(election, doubts.max(evidence.failures)) + allowance).then_some(fault)
+        // A fault has lasted for `slow` at its first evidence.
+        let needed = election.saturating_sub(slow) + 1;
+        (evidence.healthier >= doubled(needed, doubts.max(evidence.failures)) + allowance).then_some(fault)
     }
 }

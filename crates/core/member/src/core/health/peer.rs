@@ -1,6 +1,6 @@
 //! What a leader knows about the health of another member, within one term.
 
-use super::gauge::{Gauge, Scale, Ticks};
+use super::gauge::{Gauge, Peak, Scale, Ticks};
 use super::signal::Report;
 use crate::ids::Index;
 use raft::{PeerStatus, Stream};
@@ -20,6 +20,9 @@ pub(super) struct Peer {
     pub silence: Ticks,
     /// The age of the newest heartbeat that it has answered.
     pub round_trip: Ticks,
+    /// The current delay of its links, and a recent one.
+    pub link_delay: Ticks,
+    pub link_peak: Peak,
     heard_at: Ticks,
     echoed: Ticks,
 }
@@ -46,6 +49,11 @@ impl Peer {
         // The newest heartbeat is from the previous tick.
         self.silence = (now - self.heard_at).saturating_sub(1);
         self.round_trip = (now - self.echoed).saturating_sub(1);
+        // Entries have their own connection.
+        let is_idle = !self.gets_snapshot && self.disk_delay() == 0 && self.report.is_some_and(|it| !it.is_receiving);
+        self.link_delay =
+            self.round_trip.max(if is_idle { self.acknowledgements.stalled.saturating_sub(1) } else { 0 });
+        self.link_peak.sample(self.link_delay, scale);
     }
 
     /// The expected time until it has stored an entry or a vote.

@@ -83,7 +83,7 @@ fn transfers_that_fail_are_repeated_ever_more_rarely() {
         starts.resize(cluster.at(1).core.status().transfer.map_or(0, |it| it.number as usize), tick);
     }
     let pauses: Vec<i32> = starts.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    assert_eq!(pauses, [29, 49, 89]);
+    assert_eq!(pauses, [25, 41, 73]);
 }
 
 #[test]
