@@ -2,6 +2,7 @@
 
 use crate::ports::Ports;
 use crate::process::Process;
+use crate::slow_disk::SlowDisk;
 use crate::wait::TIMEOUT;
 use crate::{command, log};
 use client::{Client, Config, Pair, Tls};
@@ -37,6 +38,7 @@ pub struct Member {
     pub peer_port: u16,
     /// The TLS settings of its clients. `None` if its URLs are plain text.
     pub tls: Option<Tls>,
+    disk: Option<SlowDisk>,
     process: Option<Process>,
 }
 
@@ -54,6 +56,7 @@ impl Member {
             client_port,
             peer_port,
             tls: None,
+            disk: None,
             process: None,
         }
     }
@@ -140,6 +143,12 @@ impl Member {
         self.flags(&["--unsafe-no-fsync"]);
     }
 
+    /// Returns the control of its disk, and undoes [`Member::disable_syncs`]. Both apply from its next start on.
+    pub fn slow_disk(&mut self) -> SlowDisk {
+        self.arguments.retain(|flag| flag != "--unsafe-no-fsync");
+        self.disk.get_or_insert_default().clone()
+    }
+
     /// Appends to its command line.
     pub fn flags(&mut self, flags: &[&str]) {
         self.arguments.extend(flags.iter().map(|&flag| flag.to_owned()));
@@ -161,7 +170,11 @@ impl Member {
     /// If the log cannot be opened, or the program cannot be started.
     pub fn try_start(&mut self) -> io::Result<()> {
         assert!(self.process.is_none(), "{} is already running", self.name);
-        self.process = Some(Process::spawn_logged(&mut self.command(), &self.log)?);
+        let spawn = || Process::spawn_logged(&mut self.command(), &self.log);
+        self.process = Some(match &self.disk {
+            Some(disk) => disk.attach(spawn)??,
+            None => spawn()?,
+        });
         Ok(())
     }
 

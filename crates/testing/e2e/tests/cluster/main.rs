@@ -35,6 +35,7 @@ mod stale_peers;
 mod stdout;
 mod stopped;
 mod stopping;
+mod syncs;
 mod timeouts;
 mod v2;
 mod wal_dir;
