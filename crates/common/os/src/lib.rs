@@ -1,7 +1,7 @@
 //! What differs between operating systems. A port starts here: no other crate of the product makes a call that only
 //! Linux has.
 //!
-//! This crate has the project's only `unsafe` code.
+//! This crate has the only `unsafe` code of the shipped programs.
 
 mod heap;
 #[cfg(target_os = "linux")]
