@@ -1,81 +1,10 @@
 //! Findings that need a faulty network, disk or clock.
 
+use super::relays::{Fault, Rule, behind_relays, sender};
 use super::support::{diagnosed, enable_auth, etcdctl, put, start};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::{Cluster, Process};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
-
-/// What happens to a connection between members.
-#[derive(Clone, Copy, PartialEq)]
-enum Fault {
-    None,
-    Delay,
-    /// Responses are held back.
-    Stall,
-    Reset,
-}
-
-/// Chooses the fault from the member that is dialled, and the first bytes of the connection.
-type Rule = Box<dyn Fn(usize, &str) -> Fault + Send + Sync>;
-
-/// Three members with the leader m1, whose peer ports are behind relays.
-async fn behind_relays(title: &str) -> (Cluster, watch::Sender<Rule>) {
-    let mut cluster = Cluster::plan(title, 3, &[]);
-    let rule = watch::Sender::<Rule>::new(Box::new(|_, _| Fault::None));
-    for (number, member) in cluster.members.iter_mut().enumerate() {
-        let (port, rule) = (cluster.ports.port(6 + number as u16), rule.subscribe());
-        member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
-        let listener = TcpListener::bind(("127.0.0.1", member.peer_port)).await.expect("a reserved port");
-        tokio::spawn(async move {
-            while let Ok((from, _)) = listener.accept().await {
-                tokio::spawn(relay(from, number, port, rule.clone()));
-            }
-        });
-    }
-    cluster.start_all();
-    cluster.make_leader(0).await;
-    (cluster, rule)
-}
-
-async fn relay(mut from: TcpStream, number: usize, port: u16, mut rule: watch::Receiver<Rule>) -> std::io::Result<()> {
-    let mut buffer = vec![0; 1 << 16];
-    let length = from.peek(&mut buffer).await?;
-    let head = String::from_utf8_lossy(&buffer[..length]).to_lowercase();
-    if rule.borrow()(number, &head) == Fault::Reset {
-        return Ok(());
-    }
-    let mut to = TcpStream::connect(("127.0.0.1", port)).await?;
-    let ((mut requests, mut back), (mut responses, mut forth)) = (from.split(), to.split());
-    let respond = async {
-        loop {
-            let fault = rule.borrow_and_update()(number, &head);
-            let length = tokio::select! {
-                () = std::future::ready(()), if fault == Fault::Reset => 0,
-                length = responses.read(&mut buffer), if fault != Fault::Stall && fault != Fault::Reset => length?,
-                changed = rule.changed() => if changed.is_ok() { continue } else { 0 },
-            };
-            if length == 0 {
-                return Ok(());
-            }
-            if fault == Fault::Delay {
-                tokio::time::sleep(Duration::from_millis(250)).await;
-            }
-            back.write_all(&buffer[..length]).await?;
-        }
-    };
-    tokio::select! {
-        copied = tokio::io::copy(&mut requests, &mut forth) => copied.map(drop),
-        ended = respond => ended,
-    }
-}
-
-/// The header with which a member opens its streams.
-async fn sender(cluster: &Cluster, number: usize) -> String {
-    format!("x-server-from: {:x}\r", cluster.id(number).await)
-}
 
 /// These wait for timeouts and probes of the members.
 mod timed {
@@ -83,7 +12,7 @@ mod timed {
 
     #[tokio::test]
     async fn lag_a_broken_link_and_a_partition_are_told_apart() {
-        let (cluster, rule) = behind_relays("doctor-network").await;
+        let (cluster, rule) = behind_relays(Cluster::plan("doctor-network", 3, &[])).await;
         let (leader, [m1, m2, m3]) =
             (&cluster.members[0], [sender(&cluster, 0).await, sender(&cluster, 1).await, sender(&cluster, 2).await]);
         let set = |new: Rule| drop(rule.send_replace(new));
@@ -114,7 +43,7 @@ mod timed {
 
     #[tokio::test]
     async fn slow_links_are_found() {
-        let (cluster, rule) = behind_relays("doctor-delay").await;
+        let (cluster, rule) = behind_relays(Cluster::plan("doctor-delay", 3, &[])).await;
         drop(rule.send_replace(Box::new(|to, _| if to == 2 { Fault::Delay } else { Fault::None })));
         let expected = ["slow-link: the link between m", "slow-link: the link between m"];
         let report = diagnosed(&cluster.members[0], "", &expected).await;

@@ -4,6 +4,8 @@ mod activity;
 mod console;
 mod doctor;
 mod faults;
+mod handover;
 mod keys;
+mod relays;
 mod support;
 mod terminal;
