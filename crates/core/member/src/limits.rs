@@ -122,6 +122,9 @@ pub const EXPIRED_LEASES_PER_POLL: usize = 500;
 /// Revocations in flight (etcd: 16; Quorate uses larger batches).
 pub const REVOKES_IN_FLIGHT_MAX: usize = 512;
 
+/// Renewals that wait for a committed change of their lease. Further ones are retried by the member that received them.
+pub const DEFERRED_RENEWALS_MAX: usize = 16_384;
+
 /// Leases in one checkpoint (etcd: 1000).
 pub const CHECKPOINTS_PER_PROPOSAL: usize = 1_000;
 

@@ -116,14 +116,18 @@ impl Raft {
         }
     }
 
+    /// Whether the sender of a vote or pre-vote request has a log that is at least as recent as this member's.
+    pub fn is_up_to_date(&self, request: &Message) -> bool {
+        (request.log_term, request.index) >= (self.tail.last_term(), self.tail.last_index())
+    }
+
     /// Handles a vote or pre-vote request. Learners respond too: they may have been promoted without knowing it yet.
     pub(crate) fn handle_vote_request(&mut self, message: &Message) {
         let pre = message.kind == MessageKind::PreVote;
         let can_vote = self.vote == message.from
             || (self.vote == NO_MEMBER && self.leader() == NO_MEMBER)
             || (pre && message.term > self.term);
-        let ours = (self.tail.last_term(), self.tail.last_index());
-        let grant = can_vote && (message.log_term, message.index) >= ours && !self.may_have_lost_entries();
+        let grant = can_vote && self.is_up_to_date(message) && !self.may_have_lost_entries();
         let kind = if pre { MessageKind::PreVoteResp } else { MessageKind::VoteResp };
         let mut response = Message::new(kind, message.from);
         response.reject = !grant;
@@ -161,8 +165,11 @@ impl Raft {
 
     /// This member's vote for itself in `term` is durable.
     pub(crate) fn count_own_vote(&mut self, term: Term) {
-        if term == self.term && matches!(self.state, State::Candidate { .. }) {
-            self.record_vote(self.config.id, true);
+        match &mut self.state {
+            _ if term != self.term => {}
+            State::Candidate { .. } => self.record_vote(self.config.id, true),
+            State::PreCandidate { timed_out: Some(votes), .. } => _ = votes.insert(self.config.id, true),
+            _ => {}
         }
     }
 

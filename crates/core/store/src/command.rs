@@ -115,25 +115,33 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command)
     Ok((id, caller, command(field, body)?))
 }
 
-/// The leases that a normal entry grants, revokes or checkpoints, unless it is refused. Other requests are not decoded.
-pub fn leases_changed_by(data: &Bytes) -> Vec<LeaseId> {
+/// The leases that an entry changes, unless it is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ChangedLeases {
+    /// It grants this lease.
+    Granted(LeaseId),
+    /// It revokes or checkpoints these leases.
+    Altered(Vec<LeaseId>),
+}
+
+/// The leases that a normal entry changes, if any. Other requests are not decoded.
+pub fn leases_changed_by(data: &Bytes) -> Option<ChangedLeases> {
     let mut rest = &data[..];
-    while !rest.is_empty()
-        && let Ok((field, wire_type)) = decode_key(&mut rest)
-    {
+    while !rest.is_empty() {
+        let (field, wire_type) = decode_key(&mut rest).ok()?;
         if LEASE_CHANGES.contains(&field) {
-            return match decode(data) {
-                Ok((.., Command::LeaseGrant(request))) => vec![request.id],
-                Ok((.., Command::LeaseRevoke(request))) => vec![request.id],
-                Ok((.., Command::LeaseCheckpoint(request))) => request.checkpoints.iter().map(|it| it.id).collect(),
-                _ => Vec::new(),
-            };
+            return Some(match decode(data).ok()?.2 {
+                Command::LeaseGrant(request) => ChangedLeases::Granted(request.id),
+                Command::LeaseRevoke(request) => ChangedLeases::Altered(vec![request.id]),
+                Command::LeaseCheckpoint(all) => {
+                    ChangedLeases::Altered(all.checkpoints.iter().map(|it| it.id).collect())
+                }
+                _ => return None,
+            });
         }
-        if skip_field(wire_type, field, &mut rest, Default::default()).is_err() {
-            break;
-        }
+        skip_field(wire_type, field, &mut rest, Default::default()).ok()?;
     }
-    Vec::new()
+    None
 }
 
 /// The limits of a cheap batch, in entries and in bytes.

@@ -187,11 +187,14 @@ pub(super) fn stalled_members(cluster: &Cluster<'_>) -> Vec<Finding> {
 
 pub(super) fn transfers(cluster: &Cluster<'_>) -> Vec<Finding> {
     let intended = ("No action is needed. To see the current leader", STATUS);
+    let check_port =
+        ("Check that the members can open new connections to its peer port. Their logs have the errors", READ_LOG);
     let reasons = [
         ("slow-log", Warning, "its write-ahead log was slow, full or hung", CHECK_DISK),
         ("slow-store", Warning, "its store was slow, full or hung", CHECK_DISK),
         ("no-commits", Warning, "its heartbeats arrived, but its entries did not", CHECK_NETWORK),
         ("slow-network", Warning, "the followers reached each other better than the leader", CHECK_NETWORK),
+        ("no-renewals", Warning, "a follower could not forward lease renewals to it", check_port),
         ("priority", Note, "another member has a higher --leader-priority", intended),
         ("requested", Note, "a client requested it", intended),
     ];

@@ -53,8 +53,8 @@ pub(super) struct Health {
     traffic: u64,
     /// The last term with a known leader.
     led_term: Term,
-    /// Another member campaigns, and may need until this tick to sync its vote.
-    yields_until: Ticks,
+    /// Another member campaigns for this term, and may need until this tick to sync its vote.
+    yields: (Term, Ticks),
 
     heartbeat: Option<Heartbeat>,
     /// The time for which the leader has missed this member's responses or acknowledgements.
@@ -90,7 +90,7 @@ impl Health {
             appends: (0, 0),
             traffic: 0,
             led_term: 0,
-            yields_until: 0,
+            yields: (0, 0),
             heartbeat: None,
             left_behind: 0,
             receives_until: 0,
@@ -153,10 +153,11 @@ impl Health {
             (_, Some(Signal::Pong)) => _ = self.pongs.insert(from, tick.min(now)),
             (MessageKind::Heartbeat, _) if message.term >= raft.term() => {
                 let assessment = if let Some(Signal::Assessment(it)) = signal { it } else { Assessment::default() };
+                self.yields = (message.term, 0);
                 self.heartbeat = Some(Heartbeat { from, assessment, sent_at: tick, received_at: now });
             }
-            (MessageKind::PreVote, _) if message.term > raft.term() && message.index >= raft.last_index() => {
-                self.yields_until = now + 2 * self.log.delay().min(STALL_TIMEOUTS * self.scale.election);
+            (MessageKind::PreVote, _) if self.yields.0 < message.term && raft.is_up_to_date(message) => {
+                self.yields = (message.term, now + 2 * self.log.delay().min(STALL_TIMEOUTS * self.scale.election));
             }
             (MessageKind::HeartbeatResp, _) if message.term == raft.term() => {
                 let report = if let Some(Signal::Report(it)) = signal { Some(it) } else { None };
@@ -212,7 +213,7 @@ impl Health {
 
     /// An election in progress gets the time for its syncs. Otherwise healthy members get a head start.
     fn campaign_delay(&self, raft: &Raft) -> Ticks {
-        if self.now < self.yields_until {
+        if self.now < self.yields.1 {
             return Ticks::MAX;
         }
         let election = self.scale.election;
@@ -270,8 +271,12 @@ impl Health {
         if let Some((to, reason)) = decision {
             self.start_transfer(raft, to, reason);
         }
-        let is_network = |it: Transfer| matches!(it.reason, TransferReason::NoCommits | TransferReason::SlowNetwork);
-        if self.transfer.is_some_and(is_network) && self.now - self.transferred_at >= FORCE_TICKS {
+        if let Some(Transfer { to, reason: TransferReason::NoCommits | TransferReason::SlowNetwork, .. }) =
+            self.transfer
+            && raft.transferee() == Some(to)
+            && (FORCE_TICKS..self.scale.election).contains(&(self.now - self.transferred_at))
+            && self.peers.get(&to).is_some_and(|target| self.leader().has_enough_entries(target))
+        {
             raft.force_transfer();
         }
         quorum_delay
@@ -288,7 +293,10 @@ impl Health {
 
     fn leader(&self) -> Leader<'_> {
         let &Health { scale, log, store, priority, ref peers, traffic, .. } = self;
-        Leader { scale, log, store, peers, priority, has_heavy_traffic: traffic >= HEAVY_TRAFFIC_BYTES }
+        let catches_up = |peer: &Peer| peer.gets_snapshot || peer.report.is_some_and(|it| it.is_receiving);
+        let has_heavy_traffic = traffic >= HEAVY_TRAFFIC_BYTES
+            || peers.values().any(|peer| catches_up(peer) && peer.silence < scale.election);
+        Leader { scale, log, store, peers, priority, has_heavy_traffic }
     }
 
     /// Prepares for shutdown. A leader hands over to the best voter that is not known to be down.

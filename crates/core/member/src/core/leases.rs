@@ -5,7 +5,7 @@ use crate::ids::{Index, Term};
 use crate::keeper::Millis;
 use crate::keeper::clock::Pace;
 use crate::keeper::driver::Notice;
-use raft::{EntryKind, Raft};
+use raft::{EntryKind, Raft, Role};
 use std::collections::VecDeque;
 
 /// The allowance for late ticks of a deposed leader.
@@ -18,6 +18,8 @@ pub(super) struct Leases {
     examined: Index,
     /// The unapplied entries of which Keeper was notified.
     unapplied: VecDeque<Index>,
+    /// This member's term as the leader and its first entry, until that is applied.
+    first_entry: Option<(Term, Index)>,
     pace: Pace,
     /// The last term whose leader is known to confirm renewals with a quorum.
     known_term: Term,
@@ -31,8 +33,7 @@ impl Leases {
     /// Notifies Keeper of the committed entries after `applied` that change leases. The caller is the leader.
     pub fn examine(&mut self, raft: &Raft, applied: Index) {
         for entry in raft.committed_after(applied.max(self.examined)).filter(|it| it.kind == EntryKind::Normal) {
-            let leases = store::leases_changed_by(&entry.data);
-            if !leases.is_empty() {
+            if let Some(leases) = store::leases_changed_by(&entry.data) {
                 self.unapplied.push_back(entry.index);
                 self.notices.push(Notice::Committed(entry.index, leases));
             }
@@ -41,15 +42,17 @@ impl Leases {
     }
 
     pub fn applied(&mut self, applied: Index) {
+        self.notices
+            .extend(self.first_entry.take_if(|(_, index)| *index <= applied).map(|(term, _)| Notice::CaughtUp(term)));
         if self.unapplied.front().is_some_and(|index| *index <= applied) {
             while self.unapplied.pop_front_if(|index| *index <= applied).is_some() {}
             self.notices.push(Notice::Applied(applied));
         }
     }
 
-    /// Whether renewals may be waiting for Store.
+    /// Whether Keeper waits for a notice about Store's progress.
     pub fn wait_for_applied(&self) -> bool {
-        !self.unapplied.is_empty()
+        !self.unapplied.is_empty() || self.first_entry.is_some()
     }
 
     pub fn set_pace(&mut self, pace: Pace) {
@@ -67,6 +70,7 @@ impl Leases {
             self.unsafe_until = now + 2 * election + MARGIN_TICKS;
         }
         self.known_term = term;
+        self.first_entry = (raft.role() == Role::Leader).then(|| (term, raft.last_index()));
         self.extension = self.unsafe_until.saturating_sub(now).max(election) * config.tick_ms;
     }
 }

@@ -105,6 +105,8 @@ pub enum TransferReason {
     NoCommits,
     /// The followers reach each other much faster than they reach it.
     SlowNetwork,
+    /// A follower receives its heartbeats, but cannot forward renewals to it.
+    NoRenewals,
     /// A healthy voter has a higher priority.
     Priority,
     /// A client has called `MoveLeader`.
@@ -115,9 +117,9 @@ pub enum TransferReason {
 
 impl TransferReason {
     /// All reasons.
-    pub const ALL: [TransferReason; 7] = {
+    pub const ALL: [TransferReason; 8] = {
         use TransferReason::*;
-        [SlowLog, SlowStore, NoCommits, SlowNetwork, Priority, Requested, Shutdown]
+        [SlowLog, SlowStore, NoCommits, SlowNetwork, NoRenewals, Priority, Requested, Shutdown]
     };
 
     /// Whether the reason is the health of the leader.
@@ -132,6 +134,7 @@ impl TransferReason {
             TransferReason::SlowStore => "slow-store",
             TransferReason::NoCommits => "no-commits",
             TransferReason::SlowNetwork => "slow-network",
+            TransferReason::NoRenewals => "no-renewals",
             TransferReason::Priority => "priority",
             TransferReason::Requested => "requested",
             TransferReason::Shutdown => "shutdown",

@@ -10,7 +10,7 @@ use crate::limits;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseRevokeRequest};
 use std::collections::{BTreeMap, VecDeque};
 use store::auth::Caller;
-use store::{LeaseChange, LeaseId, View};
+use store::{ChangedLeases, LeaseChange, LeaseId, View};
 
 /// A renewal that waits longer than this reduces the pace of lease time.
 const WAIT_MAX: Millis = 100;
@@ -19,9 +19,11 @@ const WAIT_MAX: Millis = 100;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// The entry at this index is committed and not applied. It may change these leases.
-    Committed(Index, Vec<LeaseId>),
+    Committed(Index, ChangedLeases),
     /// The driver has received the changes of all entries up to this index.
     Applied(Index),
+    /// The driver has received the changes of all terms before this one.
+    CaughtUp(Term),
     /// Whether renewals arrive, and their rounds complete.
     Pace(Pace),
 }
@@ -64,6 +66,8 @@ pub struct LeaseDriver<A> {
     keeper: Keeper,
     /// The time that leases get in addition to their TTL at the start of the term.
     extend: Millis,
+    /// While grants of earlier terms may still arrive: this term, and the end of its extension.
+    inherits: Option<(Term, Millis)>,
     /// The time after which a proposal without an outcome is retried.
     retry: Millis,
     proposed: BTreeMap<RequestId, (Proposed, Millis)>,
@@ -75,6 +79,8 @@ pub struct LeaseDriver<A> {
     renewals: BTreeMap<LeaseId, Vec<A>>,
     /// For each lease with unapplied changes, the index of the last one.
     unapplied: BTreeMap<LeaseId, Index>,
+    /// The same without grants. That of an existing lease is refused, so it must not keep the lease alive.
+    altered: BTreeMap<LeaseId, Index>,
     /// Oldest first.
     deferred: VecDeque<Deferred<A>>,
     /// Whether the last poll has found a renewal that waits for long.
@@ -89,12 +95,14 @@ impl<A> LeaseDriver<A> {
         LeaseDriver {
             keeper: Keeper::new(checkpoint_interval),
             extend: 0,
+            inherits: None,
             retry,
             proposed: BTreeMap::new(),
             revocations: BTreeMap::new(),
             may_revoke_more: false,
             renewals: BTreeMap::new(),
             unapplied: BTreeMap::new(),
+            altered: BTreeMap::new(),
             deferred: VecDeque::new(),
             has_late_renewals: false,
             pace: Pace::Full,
@@ -110,7 +118,7 @@ impl<A> LeaseDriver<A> {
     /// Sets the term in which this member is the leader, or `None` if it is not. Leases get `extend` in addition to
     /// their TTL.
     pub fn set_leader_term(&mut self, term: Option<Term>, extend: Millis, now: Millis) {
-        self.extend = extend;
+        (self.extend, self.inherits) = (extend, term.map(|term| (term, now + extend)));
         match term {
             Some(term) => self.keeper.lead(term, now, self.extend),
             None => self.keeper.follow(),
@@ -136,7 +144,10 @@ impl<A> LeaseDriver<A> {
     /// Handles a lease change that Store has applied.
     pub fn changed(&mut self, change: LeaseChange, now: Millis) {
         match change {
-            LeaseChange::Granted { id, ttl_seconds } => self.keeper.granted(id, ttl_seconds, now),
+            // An earlier leader may have applied the grant already, and may confirm renewals of the lease.
+            LeaseChange::Granted { id, ttl_seconds } => {
+                self.keeper.granted(id, ttl_seconds, self.inherits.map_or(now, |(_, end)| end.max(now)))
+            }
             LeaseChange::Revoked { id } => {
                 self.keeper.revoked(id);
                 if let Some(request) = self.revocations.remove(&id) {
@@ -158,9 +169,15 @@ impl<A> LeaseDriver<A> {
     /// Handles a notice of Core.
     pub fn notify(&mut self, notice: Notice, now: Millis) {
         match notice {
-            Notice::Committed(index, leases) => self.unapplied.extend(leases.into_iter().map(|id| (id, index))),
+            Notice::Committed(index, ChangedLeases::Granted(id)) => _ = self.unapplied.insert(id, index),
+            Notice::Committed(index, ChangedLeases::Altered(leases)) => {
+                self.unapplied.extend(leases.iter().map(|id| (*id, index)));
+                self.altered.extend(leases.iter().map(|id| (*id, index)));
+            }
+            Notice::CaughtUp(term) => _ = self.inherits.take_if(|(own, _)| *own == term),
             Notice::Applied(applied) => {
                 self.unapplied.retain(|_, index| *index > applied);
+                self.altered.retain(|_, index| *index > applied);
                 for renewal in std::mem::take(&mut self.deferred) {
                     match renewal.index <= applied {
                         true => self.renew(renewal.lease, renewal.waiter, now),
@@ -182,7 +199,10 @@ impl<A> LeaseDriver<A> {
         match self.unapplied.get(&lease) {
             Some(&index) if self.keeper.leads() => {
                 self.keeper.hold(lease, now);
-                self.deferred.push_back(Deferred { lease, index, since: now, waiter });
+                match self.deferred.len() < limits::DEFERRED_RENEWALS_MAX {
+                    true => self.deferred.push_back(Deferred { lease, index, since: now, waiter }),
+                    false => self.effects.push_back(Effect::Answer(waiter, Err(NotLeading))),
+                }
             }
             _ => self.renew(lease, waiter, now),
         }
@@ -214,7 +234,7 @@ impl<A> LeaseDriver<A> {
             }
         }
         self.poll_renewals(now);
-        if let Some((term, ended)) = self.keeper.expired(now, |id| self.unapplied.contains_key(&id)) {
+        if let Some((term, ended)) = self.keeper.expired(now, |id| self.altered.contains_key(&id)) {
             let revoke = |id| Effect::Propose(Proposed::Revocation(id), revoke(id), term);
             self.effects.extend(ended.into_iter().map(revoke));
         }
@@ -343,6 +363,7 @@ mod tests {
     fn driver() -> LeaseDriver<u32> {
         let mut driver = LeaseDriver::new(Some(2_000), RETRY);
         driver.set_leader_term(Some(3), EXTEND, 0);
+        driver.notify(Notice::CaughtUp(3), 0);
         driver.changed(LeaseChange::Granted { id: 7, ttl_seconds: 10 }, 0);
         driver
     }
@@ -372,11 +393,11 @@ mod tests {
     #[test]
     fn a_renewal_waits_only_for_committed_changes_of_its_own_lease() {
         let mut driver = driver();
-        driver.notify(Notice::Committed(20, vec![8]), 0);
+        driver.notify(Notice::Committed(20, ChangedLeases::Granted(8)), 0);
         driver.keep_alive(8, 1, 0);
         driver.keep_alive(7, 2, 0);
         assert_eq!(effects(&mut driver), ["answer 2 Ok(Some(10))"]);
-        driver.notify(Notice::Committed(21, vec![7]), 0);
+        driver.notify(Notice::Committed(21, ChangedLeases::Altered(vec![7])), 0);
         driver.keep_alive(7, 3, 0);
         driver.poll(200);
         assert_eq!(driver.pace(), Pace::Reduced);
@@ -394,12 +415,25 @@ mod tests {
     #[test]
     fn a_lease_with_an_unapplied_change_is_not_revoked() {
         let mut driver = driver();
-        driver.notify(Notice::Committed(20, vec![7]), 0);
+        driver.notify(Notice::Committed(20, ChangedLeases::Altered(vec![7])), 0);
         driver.poll(10_001);
         assert!(effects(&mut driver).is_empty(), "the id may belong to a new lease");
+        // This grant will be refused, because the revocation before it is.
+        driver.notify(Notice::Committed(21, ChangedLeases::Granted(7)), 10_001);
         driver.notify(Notice::Applied(20), 10_001);
         driver.poll(10_002);
         assert_eq!(effects(&mut driver), ["propose Revocation(7) in 3"]);
+    }
+
+    #[test]
+    fn a_grant_of_an_earlier_term_gets_the_extension() {
+        let mut driver = driver();
+        driver.set_leader_term(Some(5), 2_000, 0);
+        driver.notify(Notice::CaughtUp(3), 0);
+        driver.changed(LeaseChange::Granted { id: 8, ttl_seconds: 3 }, 0);
+        driver.notify(Notice::CaughtUp(5), 0);
+        driver.changed(LeaseChange::Granted { id: 9, ttl_seconds: 3 }, 0);
+        assert_eq!([8, 9].map(|id| driver.remaining(id, 0).unwrap().unwrap().left_seconds), [5, 3]);
     }
 
     #[test]

@@ -50,7 +50,7 @@ impl Handle {
                     renewed.and_then(|(sent, ttl)| Some((sent, ttl.ok()?))).ok_or(())
                 };
                 if let Ok(renewed) = try_join_all(ids.iter().copied().map(renew)).await
-                    && let Some(ttls) = self.reported(renewed.into_iter())
+                    && let Some(ttls) = self.reported(ids, renewed.into_iter())
                 {
                     return Ok(ttls);
                 }
@@ -80,7 +80,7 @@ impl Handle {
                 self.confirm_leader().await?;
             }
             if self.status().term == term
-                && let Some(ttls) = self.reported(renewed.into_iter().map(|ttl| (started, ttl.unwrap_or(0))))
+                && let Some(ttls) = self.reported(ids, renewed.into_iter().map(|ttl| (started, ttl.unwrap_or(0))))
             {
                 return Ok(ttls);
             }
@@ -90,9 +90,15 @@ impl Handle {
 
     /// The TTLs to report for renewals that began at these times, or `None` if they must be repeated. This process may
     /// have been paused since, and another leader may be expiring leases (`docs/decisions/007-renewals.md`).
-    fn reported(&self, renewed: impl Iterator<Item = (Instant, i64)>) -> Option<Vec<i64>> {
+    fn reported(&self, ids: &[i64], renewed: impl Iterator<Item = (Instant, i64)>) -> Option<Vec<i64>> {
         let (now, timeout) = (Instant::now(), self.0.settings.election_timeout.as_millis() as Millis);
-        renewed.map(|(started, ttl)| reported_ttl(ttl, (now - started).as_millis() as Millis, timeout)).collect()
+        let report = |(id, (started, ttl)): (&i64, (Instant, i64))| {
+            let elapsed = (now - started).as_millis() as Millis;
+            // The leader may have deducted a part of the same time.
+            let granted = (elapsed > timeout && ttl > 0).then(|| self.view().lease(*id).map(Lease::ttl_seconds));
+            reported_ttl(granted.flatten().unwrap_or(ttl), elapsed, timeout).map(|left| left.min(ttl))
+        };
+        ids.iter().zip(renewed).map(report).collect()
     }
 
     /// The remaining time of a lease.

@@ -51,6 +51,7 @@ pub fn on_transfer(Transfer { to, reason, .. }: Transfer) {
         TransferReason::SlowStore => "the store of this member is slow, full or hung",
         TransferReason::NoCommits => "the followers receive this member's heartbeats, but not its entries",
         TransferReason::SlowNetwork => "the followers reach each other better than this member",
+        TransferReason::NoRenewals => "a follower cannot forward lease renewals to this member",
         TransferReason::Priority => "a healthy member has a higher --leader-priority",
         TransferReason::Requested => "a client has requested it",
         TransferReason::Shutdown => "this member is shutting down",

@@ -19,6 +19,10 @@ pub fn run(variant: Variant) -> Outcome {
     let (slow, members) = [(3, 3), (2, 3), (5, 5), (3, 5)][variant.seed as usize / DEFECTS.len() % 4];
     let (mut world, leader) = calm(variant, members, |_| {});
     let slots: Vec<usize> = (0..members).map(|offset| (leader + offset) % members).collect();
+    if variant.seed % 16 == 8 {
+        // Like those of earlier builds, these followers answer heartbeats and do not report their slow disks.
+        slots[1..].iter().for_each(|slot| world.imitate_etcd(*slot));
+    }
     world.add_probes(&slots[1..]);
     world.set_client_timeout(10 * SECOND);
     let term = world.status_of(leader).term;
@@ -36,6 +40,8 @@ pub fn run(variant: Variant) -> Outcome {
     guarantee(world.has_ended(ABANDONED), format_args!("an abandoned lease survives {defect:?}"));
 
     world.inject(Fault::Isolate(leader));
-    world.serve_for(56 * SECOND, Limits::all(50 * SECOND));
+    // A client may wait for its timeout, and then for the syncs of two elections and a commit.
+    let limit = 14 * SECOND + 12 * defect.delays(0).0;
+    world.serve_for(limit + 6 * SECOND, Limits::all(limit));
     world.finish()
 }

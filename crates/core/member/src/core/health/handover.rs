@@ -6,7 +6,7 @@
 use super::gauge::{Gauge, PEAK_TIMEOUTS, Scale, Ticks, is_better, of_quorum};
 use super::peer::Peer;
 use crate::core::status::TransferReason as Reason;
-use crate::ids::MemberId;
+use crate::ids::{Index, MemberId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub(super) struct Leader<'a> {
     pub store: Gauge,
     pub peers: &'a BTreeMap<MemberId, Peer>,
     pub priority: u32,
-    /// So much data is being committed that heartbeats may queue behind it.
+    /// So much data is being replicated that heartbeats may queue behind it.
     pub has_heavy_traffic: bool,
 }
 
@@ -48,7 +48,7 @@ impl Leader<'_> {
 
     /// Whether followers should measure their own round trips.
     pub fn wants_pings(&self) -> bool {
-        self.link_peak() >= self.scale.noticeable || self.misses_renewals()
+        self.link_peak() >= self.scale.noticeable
     }
 
     /// The recent delay of the links to a quorum. A minority cannot raise it.
@@ -84,29 +84,48 @@ impl Leader<'_> {
         votes(target) && self.quorum(1, |peer| Ticks::from(!votes(peer))) == 0
     }
 
+    /// Whether `target` has all entries that it needs to win without the leader's vote.
+    pub fn has_enough_entries(&self, target: &Peer) -> bool {
+        self.quorum(Index::MAX, |peer| peer.matched) <= target.matched
+    }
+
     /// Why `target` would be a healthier leader, if it would.
     fn fault_against(&self, target: &Peer) -> Option<Reason> {
-        let slow = self.scale.slow;
-        for (gauge, reason) in [(self.log, Reason::SlowLog), (self.store, Reason::SlowStore)] {
-            if gauge.is_overdue(self.scale) && is_better(self.delay_with(target), gauge.delay()) {
-                return Some(reason);
-            }
+        let Scale { election, slow, noticeable } = self.scale;
+        // A member without reports may be just as busy as the leader, or have a slow disk or link.
+        let allowance = election * 3 / 2;
+        let beats = |gauge: Gauge| gauge.is_overdue(self.scale) && is_better(self.delay_with(target), gauge.delay());
+        if beats(self.log) {
+            return Some(Reason::SlowLog);
         }
-        let is_idle = |peer: &Peer| peer.round_trip < slow && !peer.report.is_some_and(|it| it.is_receiving);
-        if self.quorum(0, |peer| peer.acknowledgements.stalled) >= slow
-            && self.can_win_alone(target, |peer| is_idle(peer) && peer.matched <= target.matched)
-        {
+        if beats(self.store) && (target.report.is_some() || self.store.stalled >= allowance) {
+            return Some(Reason::SlowStore);
+        }
+
+        let is_idle = |peer: &Peer| match peer.report {
+            Some(report) => !report.is_receiving,
+            None => peer.acknowledgements.stalled >= allowance + peer.stuck_bytes / BYTES_PER_TICK_MIN,
+        };
+        let votes = |peer: &Peer| peer.round_trip < slow && is_idle(peer) && peer.matched <= target.matched;
+        if self.quorum(0, |peer| peer.acknowledgements.stalled) >= slow && self.can_win_alone(target, votes) {
             return Some(Reason::NoCommits);
         }
-        let (own, other) = (self.quorum(0, |peer| peer.round_trip), target.report?.round_trip);
+
         // A member that is down does not count.
-        let delayed = self.scale.noticeable..PEAK_TIMEOUTS * self.scale.election;
-        let is_slow = self.has_worse_links(target) && self.voters().any(|(_, peer)| delayed.contains(&peer.link_delay));
-        // A slow disk or round trip of this leader also delays responses, and is judged above.
-        let is_unreachable = self.cannot_forward(target) && own.max(other) == 0 && self.disk_delay() < slow;
-        let is_live = |peer: &Peer| peer.silence < delayed.end;
-        ((is_slow || is_unreachable) && target.silence < slow && self.can_win_alone(target, is_live))
-            .then_some(Reason::SlowNetwork)
+        let delayed = noticeable..PEAK_TIMEOUTS * election;
+        if self.has_worse_links(target)
+            && self.voters().any(|(_, peer)| delayed.contains(&peer.link_delay))
+            && target.silence < slow
+            && self.can_win_alone(target, |peer| peer.silence < delayed.end)
+        {
+            return Some(Reason::SlowNetwork);
+        }
+
+        // A slow disk or link also delays renewals. If only a minority cannot forward them, it may be at fault itself.
+        let is_fast = self.disk_delay().max(self.delay_with(target)) < slow && self.link_peak() < noticeable;
+        let is_cut_off = |peer: &Peer| self.cannot_forward(peer) && peer.round_trip < noticeable;
+        let is_trusted = !self.cannot_forward(target) || self.can_win_alone(target, is_cut_off);
+        (is_fast && is_trusted && self.voters().any(|(_, peer)| is_cut_off(peer))).then_some(Reason::NoRenewals)
     }
 
     /// Orders the targets of a transfer: health comes first, then the priority, then the length of the log.
@@ -158,6 +177,8 @@ pub(super) struct Handover {
     evidence: BTreeMap<MemberId, Evidence>,
     /// The transfers because of this member's health.
     own: Strikes,
+    /// The transfers for lost renewals. A follower may be at fault, so they must not delay other transfers.
+    for_renewals: Strikes,
     /// The transfers to each member. They cover members that forget their own strikes in a restart.
     targets: BTreeMap<MemberId, Strikes>,
 }
@@ -174,6 +195,7 @@ impl Handover {
     /// Ages the strikes, in any role.
     pub fn tick(&mut self, scale: Scale) {
         self.own.tick(scale);
+        self.for_renewals.tick(scale);
         self.targets.retain(|_, strikes| strikes.tick(scale));
     }
 
@@ -185,8 +207,11 @@ impl Handover {
         for (id, evidence) in &mut self.evidence {
             *evidence = Evidence { failures: evidence.failures + u64::from(*id == to), ..Evidence::default() };
         }
-        self.targets.entry(to).or_default().add();
-        if reason != Reason::Priority {
+        match reason {
+            Reason::NoRenewals => self.for_renewals.add(),
+            _ => self.targets.entry(to).or_default().add(),
+        }
+        if !matches!(reason, Reason::Priority | Reason::NoRenewals) {
             self.own.add();
         }
         Some((to, reason))
@@ -215,14 +240,13 @@ impl Handover {
         };
         // Any member that works now is better than one whose disk hangs.
         let is_hung = leader.log.stalled.max(leader.store.stalled) >= HUNG_TIMEOUTS * election;
-        let doubts = if is_hung { 0 } else { strikes.max(transfers.saturating_sub(1)) };
-        // Without a report, a slow disk or link of the follower looks like lost entries.
-        let allowance = match (fault, peer.report) {
-            (Reason::NoCommits, None) => election + peer.stuck_bytes / BYTES_PER_TICK_MIN,
-            _ => 0,
+        let doubts = match fault {
+            Reason::NoRenewals => strikes.max(self.for_renewals.count),
+            _ if is_hung => 0,
+            _ => strikes.max(transfers.saturating_sub(1)),
         };
         // A fault has lasted for `slow` at its first evidence.
         let needed = election.saturating_sub(slow) + 1;
-        (evidence.healthier >= doubled(needed, doubts.max(evidence.failures)) + allowance).then_some(fault)
+        (evidence.healthier >= doubled(needed, doubts.max(evidence.failures))).then_some(fault)
     }
 }

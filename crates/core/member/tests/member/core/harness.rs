@@ -214,6 +214,8 @@ pub struct Cluster {
     pub nodes: BTreeMap<u64, Node>,
     /// Directed links that drop all messages.
     pub cut: Vec<(u64, u64)>,
+    /// A member whose appends are lost.
+    pub drops_appends_of: Option<u64>,
     /// Everything that was delivered.
     pub delivered: Vec<Message>,
 }
@@ -222,7 +224,7 @@ impl Cluster {
     pub fn new(count: u64) -> Cluster {
         let voters: Vec<u64> = (1..=count).collect();
         let nodes = voters.iter().map(|&id| (id, Node::new(id, &voters))).collect();
-        Cluster { nodes, cut: Vec::new(), delivered: Vec::new() }
+        Cluster { nodes, cut: Vec::new(), drops_appends_of: None, delivered: Vec::new() }
     }
 
     /// Creates a cluster with member 1 as the leader.
@@ -261,7 +263,8 @@ impl Cluster {
                 return;
             }
             for message in messages {
-                if self.cut.contains(&(message.from, message.to)) {
+                let is_lost = message.kind == raft::MessageKind::App && self.drops_appends_of == Some(message.from);
+                if is_lost || self.cut.contains(&(message.from, message.to)) {
                     continue;
                 }
                 self.delivered.push(message.clone());

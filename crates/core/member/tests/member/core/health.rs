@@ -25,11 +25,14 @@ fn a_leader_is_confirmed_without_its_disk_and_reports_committed_changes_of_lease
     cluster.at(1).read(3);
     cluster.deliver();
     assert_eq!(cluster.at(1).reads, [2], "any other read waits for its index");
-    assert_eq!(cluster.at(1).notices, [Notice::Committed(2, vec![7])]);
+    assert_eq!(
+        cluster.at(1).notices,
+        [Notice::CaughtUp(1), Notice::Committed(2, store::ChangedLeases::Altered(vec![7]))]
+    );
     cluster.at(1).hold_log = false;
     cluster.at(1).settle();
     assert_eq!(cluster.at(1).reads, [2, 3]);
-    assert_eq!(cluster.at(1).notices[1..], [Notice::Applied(2)]);
+    assert_eq!(cluster.at(1).notices[2..], [Notice::Applied(2)]);
 }
 
 #[test]
@@ -38,7 +41,7 @@ fn a_leader_without_a_quorum_stops_lease_time_and_rejects_its_rounds_when_it_ste
     cluster.isolate(1);
     cluster.at(1).step(Input::ConfirmLeader(1));
     cluster.ticks(4);
-    assert_eq!(cluster.at(1).notices, [Notice::Pace(Pace::Stopped)]);
+    assert_eq!(cluster.at(1).notices[1..], [Notice::Pace(Pace::Stopped)]);
     cluster.ticks(20);
     assert_eq!(cluster.at(1).failed_reads, [(1, Rejection::NotLeader)]);
 }
@@ -87,14 +90,50 @@ fn transfers_that_fail_are_repeated_ever_more_rarely() {
 }
 
 #[test]
-fn a_follower_that_cannot_forward_renewals_becomes_the_leader() {
-    let mut cluster = Cluster::with_leader(3);
-    for _ in 0..16 {
-        cluster.at(2).step(Input::CannotForward(1));
-        cluster.ticks(1);
+fn a_follower_that_cannot_forward_renewals_leads_only_if_a_quorum_cannot() {
+    for (reporters, target) in [(&[3][..], 2), (&[2], 3), (&[2, 3], 3)] {
+        let mut cluster = Cluster::with_leader(3);
+        for _ in 0..12 {
+            reporters.iter().for_each(|id| cluster.at(*id).step(Input::CannotForward(1)));
+            cluster.ticks(1);
+        }
+        assert_eq!(transfer(&mut cluster), Some((target, TransferReason::NoRenewals)));
+        assert_eq!(cluster.at(1).notices[1], Notice::Pace(Pace::Reduced));
     }
-    assert_eq!(transfer(&mut cluster), Some((2, TransferReason::SlowNetwork)));
-    assert_eq!(cluster.at(1).notices[0], Notice::Pace(Pace::Reduced));
+}
+
+#[test]
+fn a_vote_counts_although_its_sync_outlasts_the_election_timeout() {
+    let mut cluster = Cluster::new(3);
+    cluster.isolate(3);
+    cluster.at(2).hold_log = true;
+    cluster.at(1).step(Input::Campaign);
+    cluster.ticks(40);
+    assert_eq!(cluster.at(1).role(), Role::PreCandidate);
+    cluster.at(2).hold_log = false;
+    cluster.ticks(1);
+    assert_eq!((cluster.at(1).role(), cluster.at(1).term()), (Role::Leader, 1));
+}
+
+#[test]
+fn a_target_that_receives_no_entries_campaigns_without_them() {
+    let mut cluster = Cluster::with_leader(3);
+    cluster.at(1).propose(1);
+    cluster.ticks(1);
+    cluster.drops_appends_of = Some(1);
+    cluster.at(2).propose(2);
+    cluster.ticks(14);
+    assert_eq!(transfer(&mut cluster), Some((3, TransferReason::NoCommits)));
+    assert_eq!(cluster.at(1).commands(), ["proposal 1"]);
+    assert_eq!(cluster.at(2).superseded, [2]);
+}
+
+#[test]
+fn a_follower_that_loses_all_members_at_once_keeps_its_leader() {
+    let mut cluster = Cluster::with_leader(3);
+    [1, 3, 1].into_iter().for_each(|id| cluster.at(2).step(Input::Down(id)));
+    let status = cluster.at(2).core.status();
+    assert_eq!((status.leader, status.leader_changes, cluster.at(2).core.needs_subticks()), (1, 1, false));
 }
 
 #[test]

@@ -98,7 +98,7 @@ mod timed {
 
     #[tokio::test]
     async fn a_leader_whose_entries_or_renewals_are_lost_hands_over() {
-        for (path, reason) in [("/msgapp", "no-commits"), ("", "slow-network")] {
+        for (path, reason) in [("/msgapp", "no-commits"), ("", "no-renewals")] {
             let (cluster, rule) = behind_relays(Cluster::plan(reason, 3, &ELECTIONS)).await;
             grant(&cluster.client(), 3).await;
             // Without a path, the peer port of m1 is unreachable, and only the connections that m1 dials remain.
