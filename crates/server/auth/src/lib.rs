@@ -9,6 +9,7 @@ mod error;
 mod failures;
 mod fair_queue;
 pub mod jwt;
+mod local;
 mod low_priority;
 mod password_hash;
 mod passwords;

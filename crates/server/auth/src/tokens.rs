@@ -8,10 +8,14 @@ use store::Index;
 use store::auth::{AuthChange, Caller};
 
 use super::jwt::Jwt;
+use super::local::{self, LocalTokens};
 use super::{Error, Settings, TokenKind, simple};
 
 /// The tokens of a member.
-pub struct Tokens(Provider);
+pub struct Tokens {
+    provider: Provider,
+    local: LocalTokens,
+}
 
 enum Provider {
     Simple {
@@ -26,7 +30,7 @@ enum Provider {
 impl Tokens {
     /// Starts no thread and reads no file.
     pub fn new(settings: &Settings) -> Tokens {
-        Tokens(match &settings.tokens {
+        let provider = match &settings.tokens {
             TokenKind::Simple { ttl } => {
                 Provider::Simple { table: RwLock::new(simple::Table::new(*ttl)), start: Instant::now() }
             }
@@ -34,7 +38,8 @@ impl Tokens {
             // etcd's message for a key on the wrong curve.
             TokenKind::UnsupportedKey => Provider::None(Error::Failed("key is invalid".to_owned())),
             TokenKind::None => Provider::None(Error::NoTokens),
-        })
+        };
+        Tokens { provider, local: LocalTokens::default() }
     }
 
     /// The value of `InternalAuthenticateRequest::simple_token`. It is random for every kind of token, because another
@@ -45,7 +50,7 @@ impl Tokens {
 
     /// Adds and revokes simple tokens. The changes must be in log order.
     pub fn apply(&self, changes: &[AuthChange]) {
-        let Provider::Simple { table, start } = &self.0 else { return };
+        let Provider::Simple { table, start } = &self.provider else { return };
         for change in changes {
             table.write().unwrap_or_else(PoisonError::into_inner).apply(change, start.elapsed());
         }
@@ -53,7 +58,7 @@ impl Tokens {
 
     /// Revokes all simple tokens. An installed snapshot may replace entries that revoked some of them.
     pub fn clear(&self) {
-        if let Provider::Simple { table, .. } = &self.0 {
+        if let Provider::Simple { table, .. } = &self.provider {
             table.write().unwrap_or_else(PoisonError::into_inner).clear();
         }
     }
@@ -63,7 +68,7 @@ impl Tokens {
     /// # Errors
     /// If this member cannot issue tokens, or too many wait to be signed.
     pub async fn issue(&self, user: &str, prefix: &str, index: Index, auth_revision: u64) -> Result<String, Error> {
-        match &self.0 {
+        match &self.provider {
             Provider::Simple { .. } => Ok(simple::format(prefix, index)),
             Provider::Jwt(jwt) => {
                 jwt.issue(Caller { user: user.to_owned(), revision: auth_revision }, unix_time()).await
@@ -72,9 +77,19 @@ impl Tokens {
         }
     }
 
+    /// A token that is valid only at this member, and only at this auth revision.
+    ///
+    /// # Errors
+    /// As [`Tokens::issue`].
+    pub async fn issue_local(&self, user: &str, auth_revision: u64) -> Result<String, Error> {
+        // A member that is configured to issue no tokens issues no local ones either.
+        self.issue(user, "", 0, auth_revision).await?;
+        Ok(self.local.issue(user, auth_revision, Instant::now()))
+    }
+
     /// The entry that must be applied before a simple token is known. For a forged token it may never exist.
     pub fn index_of(&self, token: &str) -> Option<Index> {
-        let Provider::Simple { .. } = self.0 else { return None };
+        let Provider::Simple { .. } = self.provider else { return None };
         simple::parse(token).map(|(_, index)| index)
     }
 
@@ -82,7 +97,8 @@ impl Tokens {
     ///
     /// The future is ready at once, except for a JWT that is not in the cache.
     pub async fn resolve(&self, token: &str, auth_revision: u64) -> Option<Caller> {
-        match &self.0 {
+        match &self.provider {
+            _ if token.starts_with(local::PREFIX) => self.local.resolve(token, auth_revision, Instant::now()),
             Provider::Simple { table, start } => {
                 let table = table.read().unwrap_or_else(PoisonError::into_inner);
                 Some(Caller { user: table.resolve(token, start.elapsed())?.to_owned(), revision: auth_revision })
