@@ -1,13 +1,14 @@
 //! One attempt of a call on one connection, up to the response headers.
 //!
-//! If an attempt fails, the caller must know whether a server may have processed it. This module detects the two cases
+//! If an attempt fails, the caller must know whether a server may have processed it. This module detects the three cases
 //! in which none has:
 //!
 //! - The connection has not taken any message of the call. Until it takes the first one, the call can be withdrawn.
 //! - The server sent GOAWAY with a last stream id below the call's, or REFUSED_STREAM (RFC 9113, sections 6.8 and 8.7).
 //!   Servers do this during a graceful shutdown.
+//! - The member answered that it is not ready.
 //!
-//! Go's gRPC retries in the same two cases. `call` decides whether to retry.
+//! etcd's client retries in the same cases. `call` decides whether to retry.
 //!
 //! A call may wait for a free stream on its connection. If its deadline passes meanwhile, its message is not sent.
 
@@ -25,7 +26,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Streaming};
 use tonic_prost::ProstCodec;
 
-use crate::error::{connection_error, reported_unprocessed};
+use crate::error::{connection_error, not_ready, reported_unprocessed};
 
 /// An attempt that got no response, or an error response.
 #[derive(Debug)]
@@ -79,7 +80,8 @@ where
         // A GOAWAY or reset from the server takes precedence, even if it arrived before the message was sent. After the
         // deadline, the status may be the server's error about the missing message.
         let is_lost = connection_error(&status).is_some() || is_past(deadline);
-        let is_unprocessed = reported_unprocessed(&status).unwrap_or(!was_taken && is_lost);
+        let is_unprocessed =
+            not_ready(&status).is_some() || reported_unprocessed(&status).unwrap_or(!was_taken && is_lost);
         Failed { status, is_unprocessed }
     })
 }

@@ -25,7 +25,7 @@ use crate::address::Address;
 use crate::backoff::pause;
 use crate::config::{Config, Tls};
 use crate::dial::{self, Dialer};
-use crate::error::{Error, Result, Status, Trouble, connection_error, is_stream_refused};
+use crate::error::{Error, Result, Status, Trouble, connection_error, is_stream_refused, not_ready};
 
 /// The ALPN name of HTTP/2.
 const HTTP_2: &str = "h2";
@@ -288,7 +288,10 @@ impl ConnectionRef<'_> {
             return error;
         };
         let Some(reason) = broken else {
-            self.answered();
+            match not_ready(status) {
+                Some(reason) => self.refused(reason),
+                None => self.answered(),
+            }
             return error;
         };
         if !is_stream_refused(status) {

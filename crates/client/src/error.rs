@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use proto::status::CODE_NAMES;
+use proto::status::{CODE_NAMES, NO_CONNECTION, STALLED, STARTING};
 use tokio::time::Instant;
 pub use tonic::Code;
 
@@ -124,6 +124,15 @@ impl Error {
 pub(crate) fn reported_unprocessed(status: &tonic::Status) -> Option<bool> {
     let error = http2_error(status).filter(|error| error.is_remote())?;
     Some(error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
+}
+
+/// The reason, if a member that is not ready has refused the call without processing it.
+pub(crate) fn not_ready(status: &tonic::Status) -> Option<&str> {
+    match (status.code(), status.message()) {
+        (Code::Unavailable, reason @ (STARTING | STALLED)) => Some(reason),
+        (Code::Unavailable, NO_CONNECTION) => Some("etcdserver: member is not ready"),
+        _ => None,
+    }
 }
 
 /// Whether only the call's stream was refused, and the connection is still usable.

@@ -6,11 +6,11 @@ use tonic::Code;
 
 use crate::Client;
 use crate::attempt::{Failed, send_unary};
-use crate::backoff::back_off_after_loss;
+use crate::backoff::{back_off, back_off_after_loss};
 use crate::call::{ATTEMPTS_MAX, Pending, refused_by_learner, with_deadline};
 use crate::config::Credentials;
 use crate::endpoints::ConnectionRef;
-use crate::error::Result;
+use crate::error::{Result, not_ready};
 use crate::token::{Refreshes, Token};
 
 impl Client {
@@ -91,7 +91,11 @@ impl Client {
             let error = connection.failed(&status, None);
             if is_unprocessed && lost < ATTEMPTS_MAX {
                 lost += 1;
-                back_off_after_loss(lost, endpoints.len()).await;
+                match not_ready(&status) {
+                    // A member that is not ready accepts a login that is repeated at short intervals.
+                    Some(_) => back_off(usize::from(lost >= endpoints.len())).await,
+                    None => back_off_after_loss(lost, endpoints.len()).await,
+                }
                 continue;
             }
             // Every member would reject the same credentials.

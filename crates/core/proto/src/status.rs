@@ -1,4 +1,11 @@
-//! gRPC's status codes by name.
+//! gRPC's status codes by name, and the messages of Unavailable which guarantee that a call has had no effect.
+
+/// The member has not caught up with a leader since its start.
+pub const STARTING: &str = "etcdserver: member is not ready: it waits for a quorum after a restart";
+/// The member makes no progress, but a majority does.
+pub const STALLED: &str = "etcdserver: member is not ready: it makes no progress";
+/// Replaces the other two where etcd's Go client would not repeat the call after them.
+pub const NO_CONNECTION: &str = "there is no connection available";
 
 /// The names that Go prints in errors and metrics, indexed by code.
 pub const CODE_NAMES: [&str; 17] = [
