@@ -1,7 +1,7 @@
 //! Asks every member of a cluster for its state, at its client URLs. Nothing here needs a quorum.
 //!
 //! Quorate answers with the RPC `Survey`. For etcd, the same observation is built from its status and its metrics. A
-//! login needs a quorum, so without one Quorate gets the password, and of etcd only the metrics are known.
+//! login needs a quorum, so Quorate gets the password. Of etcd, only the metrics are known without one.
 //! Members choose their own URLs, so credentials go there only on request, and never from TLS to plain text.
 
 mod probe;
@@ -24,7 +24,7 @@ pub struct Surveyor {
     client: Client,
     /// The client with the password, until then.
     with_password: Option<Client>,
-    /// It has the password until then.
+    /// It always has the password, because a member that is stalled or cut off does not know the token.
     request: SurveyRequest,
     /// Whether URLs other than the given endpoints get the credentials, and whether they need TLS for that.
     trusts_members: bool,
@@ -71,7 +71,6 @@ impl Surveyor {
         match client.log_in().await {
             Ok(()) => {
                 self.client = self.with_password.take().expect("it was there");
-                self.request = SurveyRequest { local: true, ..SurveyRequest::default() };
                 self.clients.clear();
                 Ok(())
             }
@@ -104,8 +103,8 @@ impl Surveyor {
             }
         }
         let Some(first) = answers.first() else {
-            let text = "no member answers at the endpoints. Name running members with --endpoints. A member that was \
-                        restarted serves clients only once it has a quorum; until then, name its --listen-metrics-urls";
+            let text = "no member answers at the endpoints. Name running members with --endpoints. A new member \
+                        serves clients only once it has a quorum; until then, name its --listen-metrics-urls";
             return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });
         };
         // Endpoints of other clusters are skipped.

@@ -20,6 +20,8 @@ pub struct Client {
     pub may_list_members: bool,
     /// Whether it calls through the JSON gateway.
     pub uses_gateway: bool,
+    /// Whether it is the console, which has no other endpoint.
+    pub is_console: bool,
     /// Whether it has presented a certificate.
     pub has_certificate: bool,
     /// The user of its latest permitted call, for the list of the busiest clients.

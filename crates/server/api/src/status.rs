@@ -1,6 +1,6 @@
 //! The state of this member, as the RPC `Status` reports it.
 
-use node::{FULL, Handle};
+use node::{Error, FULL, Handle, Unavailable};
 use proto::etcdserverpb::{DowngradeInfo, ResponseHeader, StatusResponse};
 use store::{Alarm, Header};
 use syntax::version;
@@ -11,6 +11,8 @@ pub(crate) fn status(handle: &Handle) -> StatusResponse {
     let roster = view.roster();
     let no_leader = (core_status.leader == 0).then(|| "etcdserver: no leader".to_owned());
     let full = handle.is_full().then(|| FULL.to_owned());
+    let outage = handle.outage().filter(|outage| *outage != Unavailable::DiskFull);
+    let outage = outage.map(|outage| Error::from(outage).to_string());
     let downgrade = roster.downgrade().cloned().unwrap_or_default();
     StatusResponse {
         header: Some(wire_header(&handle.header(view.revision()))),
@@ -20,7 +22,7 @@ pub(crate) fn status(handle: &Handle) -> StatusResponse {
         raft_index: core_status.commit,
         raft_term: core_status.term,
         raft_applied_index: core_status.applied,
-        errors: no_leader.into_iter().chain(full).chain(view.alarms().iter().map(alarm_text)).collect(),
+        errors: no_leader.into_iter().chain(full).chain(outage).chain(view.alarms().iter().map(alarm_text)).collect(),
         db_size_in_use: bytes_on_wire(view.size_in_use_bytes()),
         is_learner: core_status.is_learner,
         // The storage format has no separate version, so the cluster version is reported.

@@ -246,6 +246,7 @@ impl Shared {
             (true, Ok(())) => self.ok_trailers.into(),
             (true, Err(status)) => status.add_to(Head::default()),
             (false, Ok(())) => Head::from(self.response_head).with("grpc-status", b"0"),
+            (false, Err(status)) if status.is_unprocessed => return self.reset(id, Reason::REFUSED_STREAM),
             (false, Err(status)) => status.add_to(self.response_head.into()),
         };
         self.http2.send_headers(id, head, true);

@@ -76,13 +76,19 @@ impl Code {
 pub struct Status {
     code: Code,
     message: Cow<'static, str>,
+    pub(crate) is_unprocessed: bool,
 }
 
 impl Status {
     /// Creates an error. Panics if `code` is `Code::Ok`.
     pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
         assert!(code != Code::Ok, "a status must have an error code");
-        Status { code, message: message.into() }
+        Status { code, message: message.into(), is_unprocessed: false }
+    }
+
+    /// Sends REFUSED_STREAM in place of this status. gRPC libraries then repeat the call, so it must have had no effect.
+    pub fn unprocessed(self) -> Status {
+        Status { is_unprocessed: true, ..self }
     }
 
     /// The status of a call whose client disconnected or reset the stream before the response.

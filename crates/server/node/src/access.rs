@@ -95,14 +95,19 @@ impl Access<'_> {
     /// login that this member has not applied yet is worth the wait. Returns whether it has caught up.
     pub async fn catch_up(self) -> bool {
         let handle = self.handle;
-        let login = self.token().and_then(|token| handle.tokens().index_of(token));
         let leader = handle.status().leader;
         // After a failure the local state decides.
-        if login.is_some_and(|index| index > handle.view().applied()) {
+        if self.is_login_unapplied() {
             handle.linearizable().await.is_ok()
         } else {
             leader != 0 && matches!(handle.unless_leader_changes(leader, handle.linearizable()).await, Some(Ok(_)))
         }
+    }
+
+    /// Whether the token is from a login that this member has not applied yet.
+    pub fn is_login_unapplied(self) -> bool {
+        let login = self.token().and_then(|token| self.handle.tokens().index_of(token));
+        login.is_some_and(|index| index > self.handle.view().applied())
     }
 
     /// The token, if there is one and it is text.

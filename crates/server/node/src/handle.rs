@@ -9,6 +9,7 @@ mod error;
 mod lease;
 mod maintenance;
 mod members;
+mod outage;
 mod retry_buffer;
 mod version;
 
@@ -72,6 +73,9 @@ pub struct Parts {
     pub fatal: Fatal,
     pub store: Arc<StoreExecutor>,
     pub stopping: Arc<AtomicBool>,
+    /// See [`Handle::set_starting`].
+    pub is_starting: AtomicBool,
+    pub starting_changed: tokio::sync::Notify,
     /// When this member last observed the election of a leader.
     pub leader_elected: Arc<Mutex<Option<Instant>>>,
     /// Held by the request that raises the NOSPACE alarm.
@@ -377,7 +381,7 @@ impl Handle {
             Ok(Some(Err(Rejection::LearnerNotReady))) => Err(Unavailable::LearnerNotReady.into()),
             Ok(Some(Err(Rejection::TooFewStarted))) => Err(Refusal::MemberNotEnoughStarted.into()),
             Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
-            Ok(None) => Err(Unavailable::Stopped.into()),
+            Ok(None) => Err(self.interruption().into()),
         }
     }
 
@@ -424,7 +428,9 @@ impl Handle {
             }
             Ok(Some(Err(Rejection::NotApplied))) => Err(Unavailable::TimeoutWaitApplied.into()),
             Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
-            Ok(None) => Err(Unavailable::Stopped.into()),
+            // A stalled leader is about to be replaced. The caller retries.
+            Ok(None) if as_leader && !self.is_stopping() => Err(Unavailable::NotLeader.into()),
+            Ok(None) => Err(self.interruption().into()),
         }
     }
 
@@ -482,12 +488,6 @@ impl Handle {
     /// A new watch stream.
     pub fn watch(&self) -> WatchStream {
         WatchStream::open(self.0.hub.clone(), &self.0.stream_ids)
-    }
-
-    /// Resolves with the reason when a stream must end: the member stops, or `require_leader` is set and there has been
-    /// no leader for three election timeouts.
-    pub async fn stream_ends(&self, require_leader: bool) -> Unavailable {
-        stream_end_reason(self.status_changes(), 3 * self.0.settings.election_timeout, require_leader).await
     }
 
     /// Refuses a write that grows the database if it exceeds the quota or the disk is full. A full disk affects only
@@ -559,24 +559,6 @@ fn timeout_reason(started: Instant, elected: Option<Instant>, window: Duration, 
     }
 }
 
-/// See [`Handle::stream_ends`].
-async fn stream_end_reason(
-    mut changes: watch::Receiver<Arc<Status>>,
-    timeout: Duration,
-    require_leader: bool,
-) -> Unavailable {
-    // Core drops the sender at shutdown. The last value remains readable after that.
-    while changes.wait_for(|status| require_leader && status.leader == 0).await.is_ok() {
-        let back = changes.wait_for(|status| status.leader != 0);
-        match tokio::time::timeout(timeout, back).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(_)) => return Unavailable::Stopped,
-            Err(_) => return Unavailable::NoLeader,
-        }
-    }
-    Unavailable::Stopped
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -594,23 +576,5 @@ mod tests {
             "the leader was elected before the request"
         );
         assert_eq!(reason(None, true), Unavailable::Timeout);
-    }
-
-    #[tokio::test]
-    async fn streams_end_at_shutdown_with_or_without_a_leader() {
-        for leader in [0, 1] {
-            for require_leader in [false, true] {
-                let (sender, changes) = watch::channel(Arc::new(Status { leader, ..Status::default() }));
-                let mut end = std::pin::pin!(stream_end_reason(changes, Duration::from_secs(60), require_leader));
-                tokio::select! {
-                    biased;
-                    early = &mut end => panic!("{early:?}"),
-                    () = std::future::ready(()) => drop(sender),
-                }
-                assert_eq!(end.await, Unavailable::Stopped);
-            }
-        }
-        let (_sender, changes) = watch::channel(Arc::new(Status::default()));
-        assert_eq!(stream_end_reason(changes, Duration::ZERO, true).await, Unavailable::NoLeader);
     }
 }

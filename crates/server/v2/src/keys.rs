@@ -8,6 +8,7 @@ use crate::wait::{self, Filter};
 use crate::{counts, listing, response, time, write};
 use http::{Method, Response, StatusCode};
 use net::page::Body;
+use node::Unavailable;
 use v2keys::{Action, Path};
 
 /// A form is up to three times as long as its values. It may have a value and a previous value.
@@ -37,6 +38,12 @@ async fn serve(
     let request =
         request::parse(&head.method, path, &form, head.uri.query().unwrap_or_default().as_bytes(), time::now())?;
     drop(form);
+    // Plain reads are refused too. They are the default, and a client stays with a member as long as it answers.
+    if let Some(outage) = handle.outage_after_start().await
+        && (outage != Unavailable::DiskFull || matches!(request, Request::Wait { .. }))
+    {
+        return Err(node::Error::from(outage).into());
+    }
     let (response, index) = match request {
         Request::Get { path, is_recursive, is_quorum } => {
             let outcome = get(credentials, &path, is_recursive, is_quorum).await;

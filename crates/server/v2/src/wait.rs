@@ -158,7 +158,7 @@ impl Waiter {
     /// Returns `None` if the client is too far behind or has lost its permission. Its next request gets the reason.
     ///
     /// # Errors
-    /// If the member stops.
+    /// If the member stops or stalls.
     async fn next_change(&mut self) -> io::Result<Option<Change>> {
         loop {
             if self.next > self.last && !self.await_events().await? {
@@ -203,7 +203,7 @@ impl Waiter {
         loop {
             let response = tokio::select! {
                 response = watch.next() => response,
-                _ = self.handle.stream_ends(false) => None,
+                _ = self.handle.stream_ends(false, true) => None,
             };
             let response = response.ok_or(io::ErrorKind::ConnectionAborted)?;
             if response.canceled {

@@ -4,7 +4,7 @@ use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use net::page::{error, text};
-use node::Handle;
+use node::{Error, Handle, Unavailable};
 use std::sync::Mutex;
 use std::time::Instant;
 use store::{AlarmKind, Alarms};
@@ -41,9 +41,14 @@ async fn reason(handle: &Handle, query: &str) -> Option<String> {
     if !handle.has_leader() {
         return Some("RAFT NO LEADER".to_owned());
     }
-    match handle.linearizable().await {
-        Ok(()) => None,
-        Err(error) => Some(format!("RANGE ERROR:{}", error.message())),
+    read(handle).await.err().map(|error| format!("RANGE ERROR:{error}"))
+}
+
+/// A linearizable read, which fails if that of a client would.
+pub(super) async fn read(handle: &Handle) -> Result<(), Error> {
+    match handle.outage() {
+        None | Some(Unavailable::DiskFull) => handle.linearizable().await,
+        Some(outage) => Err(outage.into()),
     }
 }
 

@@ -66,8 +66,8 @@ impl Site {
         let anonymous =
             || Client { common_name: None, may_list_members: client.common_name.is_some(), ..client.clone() };
         let gateway = has_gateway.then(|| services::gateway(&handle, anonymous(), serve_non_grpc));
-        let console =
-            handle.settings().enable_console.then(|| services::gateway(&handle, client.clone(), serve_non_grpc));
+        let browser = || Client { is_console: true, ..client.clone() };
+        let console = handle.settings().enable_console.then(|| services::gateway(&handle, browser(), serve_non_grpc));
         Site { listener, handle, is_tls, client: client.clone(), gateway, console }
     }
 

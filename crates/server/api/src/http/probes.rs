@@ -3,6 +3,7 @@
 //! A full disk fails readiness only, which removes the member from load balancing. Failing liveness would cause a
 //! restart, and a member cannot start on a full disk.
 
+use super::health;
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
@@ -44,7 +45,7 @@ impl Check {
             }
             Check::NonLearner if handle.status().is_learner => Err("not supported for learner".to_owned()),
             Check::DiskSpace if handle.is_full() => Err(FULL.to_owned()),
-            Check::LinearizableRead => handle.linearizable().await.map_err(|error| error.message().into_owned()),
+            Check::LinearizableRead => health::read(handle).await.map_err(|error| error.message().into_owned()),
             // A serializable read only needs a View, which is always available.
             Check::DataCorruption | Check::NonLearner | Check::DiskSpace | Check::SerializableRead => Ok(()),
         }

@@ -66,11 +66,13 @@ pub(super) fn status_of(error: &Error) -> Status {
 }
 
 /// Converts an error for the lock and election services. etcd builds them on its own client, which keeps the message
-/// but turns the code into Unknown. The code is kept for a stopping member or a full disk, so that the client fails
-/// over.
+/// but turns the code into Unknown. The code is kept for a stopping or stalled member or a full disk, so that the
+/// client fails over.
 pub(super) fn without_code(error: &Error) -> Status {
     match error {
-        Error::Unavailable(Unavailable::Stopped | Unavailable::DiskFull) => status_of(error),
+        Error::Unavailable(Unavailable::Stopped | Unavailable::DiskFull | Unavailable::TimeoutStalled) => {
+            status_of(error)
+        }
         _ => Status::new(Code::Unknown, error.message().into_owned()),
     }
 }

@@ -14,24 +14,34 @@ fn answer(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse { status: status.into() }
 }
 
-pub(super) async fn check(_: Permit<'_>, request: HealthCheckRequest) -> Result<Bytes, Status> {
+fn current(permit: &Permit<'_>) -> ServingStatus {
+    if permit.handle().outage().is_some() { ServingStatus::NotServing } else { ServingStatus::Serving }
+}
+
+pub(super) async fn check(permit: Permit<'_>, request: HealthCheckRequest) -> Result<Bytes, Status> {
     match request.service.as_str() {
-        "" => Ok(encoded(&answer(ServingStatus::Serving))),
+        "" => Ok(encoded(&answer(current(&permit)))),
         _ => Err(Status::new(Code::NotFound, "unknown service")),
     }
 }
 
-pub(super) async fn list(_: Permit<'_>, _: HealthListRequest) -> Result<Bytes, Status> {
-    Ok(encoded(&HealthListResponse { statuses: BTreeMap::from([(String::new(), answer(ServingStatus::Serving))]) }))
+pub(super) async fn list(permit: Permit<'_>, _: HealthListRequest) -> Result<Bytes, Status> {
+    Ok(encoded(&HealthListResponse { statuses: BTreeMap::from([(String::new(), answer(current(&permit)))]) }))
 }
 
-/// Sends one response and keeps the stream open. The status never changes.
-pub(super) async fn watch(_: Permit<'_>, request: HealthCheckRequest, outbound: Responses<'_>) -> Result<(), Status> {
-    let status = match request.service.as_str() {
-        "" => ServingStatus::Serving,
-        _ => ServingStatus::ServiceUnknown,
-    };
-    outbound.ready().await?;
-    outbound.send(encoded(&answer(status)))?;
-    pending().await
+/// Sends the status, and then each change of it.
+pub(super) async fn watch(
+    permit: Permit<'_>,
+    request: HealthCheckRequest,
+    outbound: Responses<'_>,
+) -> Result<(), Status> {
+    loop {
+        outbound.ready().await?;
+        let status = if request.service.is_empty() { current(&permit) } else { ServingStatus::ServiceUnknown };
+        outbound.send(encoded(&answer(status)))?;
+        match status {
+            ServingStatus::ServiceUnknown => pending().await,
+            _ => permit.handle().until_outage(status == ServingStatus::Serving).await,
+        }
+    }
 }

@@ -1,14 +1,15 @@
 //! `etcdserverpb.Auth.Authenticate`: a token for a password.
 //!
 //! The password is verified here, outside the apply path. The entry that follows names only the user and the token.
+//! A member that is starting or stalled proposes no entry, and issues a token that only it accepts.
 
-use super::answer::{encoded, status_of, wire_header};
+use super::answer::{encoded, refused, status_of, wire_header};
 use super::gate::Permit;
 use auth::PASSWORD_BYTES_MAX;
 use bytes::Bytes;
 use grpc::Status;
 use node::access::log_failed_login;
-use node::{Error, Handle};
+use node::{Error, Handle, Unavailable};
 use proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
 };
@@ -20,12 +21,27 @@ use store::{Refusal, Reply};
 const ATTEMPTS_MAX: usize = 3;
 
 pub(super) async fn authenticate(permit: Permit<'_>, request: AuthenticateRequest) -> Result<Bytes, Status> {
+    if matches!(permit.handle().outage(), Some(Unavailable::Starting | Unavailable::Stalled)) {
+        return log_in_locally(&permit, request).await;
+    }
     let request = shortened(request);
     let response = log_in(permit.handle(), permit.address(), &request).await;
     if let Err(error @ Error::Refused(Refusal::AuthFailed | Refusal::NoPasswordUser)) = &response {
         log_failed_login(permit.handle(), permit.address(), &request.name, error);
     }
     Ok(encoded(&response.map_err(|error| status_of(&error))?))
+}
+
+async fn log_in_locally(permit: &Permit<'_>, request: AuthenticateRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    // It is read first, so a change of the password during the check invalidates the token.
+    let auth_revision = handle.with_auth(|auth| auth.revision());
+    let user = check_password(permit, request.name, request.password).await?;
+    if user.is_empty() {
+        return Err(refused(Refusal::AuthNotEnabled));
+    }
+    let token = handle.tokens().issue_local(&user, auth_revision).await.map_err(|error| status_of(&error.into()))?;
+    Ok(encoded(&AuthenticateResponse { header: Some(wire_header(&handle.header(handle.revision()))), token }))
 }
 
 /// Checks a password against this member's users, without a quorum and without a token. Returns the user, which is

@@ -1,8 +1,8 @@
 //! The gRPC services.
 //!
-//! [`Router`] is the entry point. It asks `admission` whether this member serves the call, finds the RPC's row in
-//! `table`, and records metrics. The row's rule validates the request, and `gate` checks the caller. The handler then
-//! calls the [`Handle`] and encodes the response. Each service has one file.
+//! [`Router`] is the entry point. It asks `failover` and `admission` whether this member serves the call, finds the
+//! RPC's row in `table`, and records metrics. The row's rule validates the request, and `gate` checks the caller. The
+//! handler then calls the [`Handle`] and encodes the response. Each service has one file.
 //!
 //! This module must not depend on HTTP/2, sockets or the transport of a message. All decisions about keys are left to
 //! Store.
@@ -14,6 +14,7 @@ mod auth;
 mod budget;
 mod cluster;
 mod election;
+mod failover;
 mod gate;
 mod health;
 mod inspect;
@@ -43,6 +44,7 @@ use crate::client::Client;
 use admission::Admission;
 use answer::{decode, status_of};
 use bytes::Bytes;
+use failover::Failover;
 use gate::{Gate, Pending};
 use grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
 use node::Handle;
@@ -63,6 +65,7 @@ const ATTEMPTS_MAX: usize = 8;
 pub struct Router {
     handle: Handle,
     admission: Admission,
+    failover: Failover,
     client: Client,
     http: HttpHandler,
 }
@@ -80,12 +83,23 @@ enum Started<'a> {
 impl Router {
     /// The services of the member behind `handle`.
     pub fn new(handle: Handle, client: Client, http: HttpHandler) -> Router {
-        Router { admission: Admission::new(handle.clone()), handle, client, http }
+        Router { admission: Admission::new(handle.clone()), failover: Failover::default(), handle, client, http }
     }
 
     fn gate<'a>(&'a self, metadata: &'a Metadata) -> Gate<'a> {
         let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
         Gate::new(access, &self.client)
+    }
+
+    /// The check of a call during an outage. It is boxed, to keep it out of the future of every call.
+    fn check_outage<'a>(
+        &'a self,
+        path: &'a str,
+        metadata: &'a Metadata,
+        message: Option<&'a Bytes>,
+    ) -> Pending<'a, ()> {
+        let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
+        Box::pin(self.failover.check(access, &self.client, path, metadata, message))
     }
 
     /// As [`Router::start`], with spans if the call is sampled. They are boxed, so the future of every call is unchanged.
@@ -161,6 +175,9 @@ impl Router {
         traced: Option<&TracedCall>,
     ) -> Result<(), Status> {
         let handle = &self.handle;
+        if handle.outage().is_some() {
+            self.check_outage(path, metadata, None).await?;
+        }
         self.admission.check_api_version(metadata, true)?;
         self.admission.check(metadata, path == path::SNAPSHOT)?;
         self.admission.check_not_corrupt(path)?;
@@ -172,7 +189,9 @@ impl Router {
         tokio::select! {
             ended = served => ended,
             status = self.admission.until_corrupt(path) => Err(status),
-            reason = handle.stream_ends(metadata.require_leader) => Err(status_of(&reason.into())),
+            reason = handle.stream_ends(metadata.require_leader, failover::awaits_events(path)) => {
+                Err(status_of(&reason.into()))
+            }
         }
     }
 }
@@ -213,6 +232,12 @@ impl Service for Router {
     async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         counted.received(message.len());
+        if self.handle.outage().is_some()
+            && let Err(status) = self.check_outage(METHODS[method.index].path, metadata, Some(&message)).await
+        {
+            counted.end(status.code() as u8);
+            return Err(status);
+        }
         let call = Timer::begin(&self.handle, &self.client, method.index, &message);
         let answer = match self.start_traced(METHODS[method.index].path, metadata, message) {
             Ok(Started::Answered(message)) => Ok(Answer::Whole(message)),

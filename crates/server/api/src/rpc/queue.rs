@@ -116,9 +116,11 @@ async fn run_candidate(actor: Actor, candidate: Candidate, mut sender: oneshot::
         // The client may have disconnected.
         Err(status) => return drop(sender.send(Err(status))),
     };
+    let stalled = || without_code(&Unavailable::TimeoutStalled.into());
     let outcome = tokio::select! {
         outcome = Box::pin(wait(&actor, &candidate.purpose, &entry)) => outcome,
         () = sender.closed() => Err(Status::canceled()),
+        () = actor.handle.until_outage(true) => Err(stalled()),
     };
     match outcome {
         Ok(revision) => {
@@ -128,6 +130,11 @@ async fn run_candidate(actor: Actor, candidate: Candidate, mut sender: oneshot::
             if sender.send(Ok(acquired)).is_err() && entry.is_new {
                 leave(&actor.handle, &entry, true).await;
             }
+        }
+        // The key stays. A deletion could take effect after the client has acquired it through another member.
+        Err(status) if status == stalled() => {
+            drop(sender.send(Err(status)));
+            entry.session.discard(&actor.handle).await;
         }
         Err(status) => {
             leave(&actor.handle, &entry, sender.is_closed()).await;

@@ -37,6 +37,12 @@ pub enum Unavailable {
     TimeoutConnectionLost,
     /// This member did not apply the required entries in time.
     TimeoutWaitApplied,
+    /// This member stalled while the request was waiting.
+    TimeoutStalled,
+    /// This member is stalled. The request has had no effect.
+    Stalled,
+    /// This member has not caught up with a leader since its start. The request has had no effect.
+    Starting,
     /// The request needs a write, and the disk is full.
     DiskFull,
     /// The learner is too far behind to be promoted.
@@ -70,6 +76,9 @@ impl Unavailable {
             U::TimeoutWaitApplied => {
                 (UNAVAILABLE, "etcdserver: request timed out, waiting for the applied index took too long")
             }
+            U::TimeoutStalled => (UNAVAILABLE, "etcdserver: request timed out, this member makes no progress"),
+            U::Stalled => (UNAVAILABLE, proto::status::STALLED),
+            U::Starting => (UNAVAILABLE, proto::status::STARTING),
             U::DiskFull => (UNAVAILABLE, fail::FULL),
             U::LearnerNotReady => {
                 (FAILED_PRECONDITION, "etcdserver: can only promote a learner member which is in sync with leader")

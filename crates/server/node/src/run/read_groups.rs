@@ -12,7 +12,7 @@ use tokio::sync::SetOnce;
 /// The result of a read round. `Ok` means that the View is recent enough.
 pub type ReadAnswer = Result<(), Rejection>;
 
-/// The result for all reads of a group. It is `None` if the member stops.
+/// The result for all reads of a group. It is `None` if the member stops or stalls.
 pub type Group = Arc<SetOnce<Option<ReadAnswer>>>;
 
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ impl ReadGroups {
         }
     }
 
-    /// Completes all groups at shutdown.
+    /// Completes all groups at shutdown or in a stall.
     pub fn clear(&self) {
         let state = std::mem::take(&mut *self.lock());
         for group in state.waiting.into_values() {

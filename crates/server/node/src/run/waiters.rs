@@ -43,7 +43,7 @@ impl Waiters {
         }
     }
 
-    /// Drops all waiters at shutdown. Their tickets resolve to `None`.
+    /// Drops all waiters at shutdown or in a stall. Their tickets resolve to `None`.
     pub fn clear(&self) {
         for shard in &self.shards {
             shard.lock().expect("the shard lock is not poisoned").clear();
@@ -64,7 +64,7 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// Waits for the result. Returns `None` if the member stops.
+    /// Waits for the result. Returns `None` if the member stops or stalls.
     pub async fn answer(mut self) -> Option<ProposalAnswer> {
         (&mut self.receiver).await.ok()
     }

@@ -228,6 +228,8 @@ impl Wiring {
             fatal: self.fatal.clone(),
             store: queues.store.clone(),
             stopping: self.stopping.clone(),
+            is_starting: AtomicBool::default(),
+            starting_changed: tokio::sync::Notify::new(),
             leader_elected,
             raising_alarm: tokio::sync::Mutex::default(),
             disarm_threshold: AtomicU64::default(),
