@@ -12,6 +12,7 @@ use disk::OsDisk;
 use net::{Edge, TlsAcceptor, descriptors};
 use node::{Handle, Running, exit_by_signal, tasks};
 use std::fs;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use store::roster::Member;
@@ -192,7 +193,7 @@ async fn run_member(
     let mut failure = None;
     let clients = (client_listeners, secure.clients.as_ref());
     let ended = tokio::select! {
-        reason = serve_clients(config, &disk, &edge, handle.clone(), clients, &stopped) => {
+        reason = serve_clients(config, &disk, &edge, &running, clients, &stopped) => {
             failure = Some(reason);
             None
         }
@@ -243,28 +244,46 @@ async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Optio
 }
 
 /// Publishes this member, then serves clients. Returns only on failure, with the reason. Earlier connections wait in
-/// the accept queue, as in etcd.
+/// the accept queue, so clients use their other endpoints. A restarted member that finds no quorum accepts them.
 async fn serve_clients(
     config: &Config,
     disk: &OsDisk,
     edge: &Arc<Edge>,
-    handle: Handle,
+    running: &Running,
     (listeners, secured): (Vec<(Bound, Protocols)>, Option<&TlsAcceptor>),
     stopped: &watch::Receiver<bool>,
 ) -> String {
-    if let Err(reason) = boot::v2_keys::complete_first_start(config, &handle, disk).await {
+    let handle = &running.handle;
+    if let Err(reason) = boot::v2_keys::complete_first_start(config, handle, disk).await {
         return reason;
     }
     tokio::spawn(boot::v2_keys::warn_of_keys(handle.clone()));
-    tasks::publish(&handle, &config.name, &config.advertise_client_urls).await;
-    tasks::await_version(&handle).await;
-    let mut serving = tokio::task::JoinSet::new();
+    let mut published = pin!(async {
+        tasks::publish(handle, &config.name, &config.advertise_client_urls).await;
+        tasks::await_version(handle).await;
+    });
+    if running.has_unconfirmed_restriction {
+        tracing::info!("the log ends with an unconfirmed change of permissions; clients must wait for a quorum");
+    }
+    let lacks_quorum = tokio::select! {
+        () = &mut published => false,
+        () = tasks::await_missing_quorum(handle, running.committed_at_start),
+            if !running.has_unconfirmed_restriction => true,
+    };
+    handle.set_starting(lacks_quorum);
+    let (mut serving, mut announcements) = (tokio::task::JoinSet::new(), Vec::new());
     for (bound, protocols) in listeners {
-        lifecycle_log::serving_clients(&bound, protocols);
+        announcements.push(lifecycle_log::serving_clients(&bound, protocols));
         serving.spawn(api::serve(bound.endpoint(secured), protocols, edge.clone(), handle.clone(), stopped.clone()));
     }
+    if lacks_quorum {
+        tracing::warn!("no quorum since the restart; answering only status, serializable reads and snapshots");
+        published.await;
+        handle.set_starting(false);
+    }
+    announcements.into_iter().for_each(|announce| announce());
     notify::ready();
-    while serving.join_next().await.is_some() {}
+    handle.interrupt_while_stalled().await;
     std::future::pending().await
 }
 

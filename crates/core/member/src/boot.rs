@@ -48,6 +48,8 @@ pub struct Opened<D: Disk> {
     pub identity: Identity,
     /// The file and offset at which a torn tail of the log was truncated.
     pub torn_tail: Option<(String, u64)>,
+    /// Whether an entry after the recovered commit index restricts access. It may have been applied before a crash.
+    pub has_unconfirmed_restriction: bool,
 }
 
 /// Returns the identity of the member on this disk, if any. Changes nothing.
@@ -123,7 +125,11 @@ pub fn open_sized<D: Disk>(
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
     let core = Core::new(core, restored(&store, &recovered));
-    Ok(Opened { core, log, store, identity: recovered.identity, torn_tail: recovered.torn_tail })
+    let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
+    let has_unconfirmed_restriction = entries.iter().any(|entry| {
+        entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
+    });
+    Ok(Opened { core, log, store, identity, torn_tail, has_unconfirmed_restriction })
 }
 
 /// Installs a received snapshot and removes its files, and older ones.

@@ -144,6 +144,23 @@ pub fn leases_changed_by(data: &Bytes) -> Option<ChangedLeases> {
     None
 }
 
+/// Whether applying a normal entry with this data may take away a permission or invalidate a password.
+pub fn may_restrict_access(data: &Bytes) -> bool {
+    use auth::Request as R;
+    let Ok((_, _, Command::Auth(request))) = decode(data) else { return false };
+    // A grant replaces an earlier permission for the same range.
+    matches!(
+        *request,
+        R::Enable
+            | R::UserDelete(_)
+            | R::UserChangePassword(_)
+            | R::UserRevokeRole(_)
+            | R::RoleDelete(_)
+            | R::RoleGrantPermission(_)
+            | R::RoleRevokePermission(_)
+    )
+}
+
 /// The limits of a cheap batch, in entries and in bytes.
 const CHEAP_ENTRIES: usize = 4;
 const CHEAP_BYTES: usize = 16 << 10;

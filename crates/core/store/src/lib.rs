@@ -69,7 +69,7 @@ mod write;
 pub use admit::request_cost_bytes;
 pub use alarm::{Alarm, AlarmKind, Alarms};
 pub use apply::check_decodable;
-pub use command::{ChangedLeases, leases_changed_by};
+pub use command::{ChangedLeases, leases_changed_by, may_restrict_access};
 pub use compact::FinishedCompaction;
 pub use entry::{Entry, EntryKind};
 pub use event::{Applied, AppliedEvents, ClusterChange, Event, EventKind, Events, LeaseChange, RosterChange};

@@ -137,14 +137,17 @@ fn tls_info(side: &Side) -> String {
     )
 }
 
-/// Logs that a listener is serving clients.
-pub(super) fn serving_clients(bound: &Bound, protocols: Protocols) {
-    tracing::info!("ready to serve client requests");
-    let (traffic, address) = (if protocols == Protocols::All { "grpc+http" } else { "http" }, &bound.address);
-    if bound.is_plain {
-        tracing::info!(traffic, address, "serving client traffic insecurely; this is strongly discouraged!");
-    }
-    if bound.is_secure {
-        tracing::info!(traffic, address, "serving client traffic securely");
+/// Returns a function which logs that a listener is serving clients. Scripts take these lines for readiness.
+pub(super) fn serving_clients(bound: &Bound, protocols: Protocols) -> impl FnOnce() + use<> {
+    let (address, is_plain, is_secure) = (bound.address.clone(), bound.is_plain, bound.is_secure);
+    let traffic = if protocols == Protocols::All { "grpc+http" } else { "http" };
+    move || {
+        tracing::info!("ready to serve client requests");
+        if is_plain {
+            tracing::info!(traffic, address, "serving client traffic insecurely; this is strongly discouraged!");
+        }
+        if is_secure {
+            tracing::info!(traffic, address, "serving client traffic securely");
+        }
     }
 }

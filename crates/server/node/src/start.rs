@@ -33,6 +33,8 @@ pub struct Running {
     pub roster_changes: watch::Receiver<u64>,
     /// The commit index that was recovered from the log.
     pub committed_at_start: u64,
+    /// See [`Opened::has_unconfirmed_restriction`].
+    pub has_unconfirmed_restriction: bool,
     /// The runtime of the links to other members.
     pub links: tokio::runtime::Handle,
     /// The peers that have reported that this member was removed.
@@ -50,7 +52,7 @@ pub struct Running {
 
 /// Starts the threads of an opened member.
 pub fn start(disk: OsDisk, opened: Opened<OsDisk>, options: Options, runtime: &tokio::runtime::Handle) -> Running {
-    let Opened { core, log, store, .. } = opened;
+    let Opened { core, log, store, has_unconfirmed_restriction, .. } = opened;
     let committed_at_start = core.status().commit;
     crate::metrics::register_all(options.settings.warning_apply_duration);
     let wiring = Wiring::new(options, disk, &core, store.view());
@@ -77,6 +79,7 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, options: Options, runtime: &t
         handle,
         roster_changes: wiring.roster_changes,
         committed_at_start,
+        has_unconfirmed_restriction,
         links,
         removed: wiring.removed.subscribe(),
         has_run: wiring.has_run.subscribe(),

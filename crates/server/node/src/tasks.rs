@@ -8,7 +8,9 @@ mod leaderless;
 mod member_lists;
 mod upkeep;
 
-pub use cluster::{await_version, complete_first_start, create_initial_links, follow_roster, publish, removed};
+pub use cluster::{
+    await_missing_quorum, await_version, complete_first_start, create_initial_links, follow_roster, publish, removed,
+};
 pub use cluster_version::maintain_version;
 pub use compactor::{Retention, auto_compact};
 pub use leaderless::report_missing_leader;

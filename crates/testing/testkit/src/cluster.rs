@@ -114,7 +114,8 @@ impl Cluster {
             for (number, member) in self.members.iter().enumerate().filter(|(_, member)| member.is_running()) {
                 let status = member.status().await?;
                 let id = status.header.as_ref()?.member_id;
-                if status.leader == 0 || *led.get_or_insert(status.leader) != status.leader {
+                let is_starting = status.errors.iter().any(|error| error == proto::status::STARTING);
+                if is_starting || status.leader == 0 || *led.get_or_insert(status.leader) != status.leader {
                     return None;
                 }
                 if status.leader == id {

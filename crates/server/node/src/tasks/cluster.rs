@@ -1,5 +1,6 @@
 //! This member's place in the cluster: publishing it, keeping its links in sync with the roster, and its removal.
 
+use super::leaderless::has_live_leader;
 use crate::first_start;
 use crate::handle::Handle;
 use disk::OsDisk;
@@ -15,6 +16,9 @@ use tokio::sync::watch;
 const READY_TIMEOUT: Duration = Duration::from_secs(4);
 /// The maximum time to wait for committed entries to be replayed before serving the peer port.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The number of election timeouts without a leader after which a restarted member opens its client port. An election
+/// takes up to two.
+const MISSING_QUORUM_TIMEOUTS: u32 = 3;
 /// The interval between attempts to publish.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -78,6 +82,24 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
         // Retry immediately if the leader changes.
         let _ = tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await;
     }
+}
+
+/// Resolves when this member has replayed its log up to `committed` and has found no leader for some time. Never
+/// resolves for a member that has not been published before, because its data may be incomplete.
+pub async fn await_missing_quorum(handle: &Handle, committed: u64) {
+    let is_replayed = handle.roster_changes().wait_for(|_| handle.view().applied() >= committed).await.is_ok();
+    let settings = handle.settings();
+    let has_served = handle.view().roster().get(settings.member_id).is_some_and(|me| !me.client_urls.is_empty());
+    let mut changes = handle.status_changes();
+    while is_replayed && has_served && changes.wait_for(|status| !has_live_leader(status)).await.is_ok() {
+        let found = changes.wait_for(|status| has_live_leader(status));
+        match tokio::time::timeout(MISSING_QUORUM_TIMEOUTS * settings.election_timeout, found).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(_)) => break,
+            Err(_) => return,
+        }
+    }
+    std::future::pending().await
 }
 
 /// Waits briefly for the cluster version. No call needs it, but some clients cannot parse `not_decided` in `/version`.

@@ -1,6 +1,6 @@
 //! Periodically logs which members are unreachable, and why, while there is no leader or the leader is unresponsive.
 //!
-//! A member that is waiting for its first quorum serves no requests, so its log is the only source of diagnostics. This
+//! A new member that waits for its first quorum serves no requests, so its log is the only source of diagnostics. This
 //! module changes no state.
 
 use crate::handle::Handle;
@@ -31,7 +31,7 @@ pub async fn report_missing_leader(handle: Handle, peer_urls: Vec<String>) {
     }
 }
 
-fn has_live_leader(status: &Status) -> bool {
+pub(super) fn has_live_leader(status: &Status) -> bool {
     status.leader != 0 && !status.leader_is_silent
 }
 

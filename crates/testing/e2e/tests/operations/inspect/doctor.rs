@@ -101,13 +101,10 @@ async fn a_password_works_without_a_quorum() {
 }
 
 #[tokio::test]
-async fn a_member_that_was_restarted_alone_is_examined_at_its_metrics_port() {
-    let mut cluster = Cluster::plan("doctor-restart", 3, &[]);
+async fn a_new_member_without_a_quorum_is_examined_at_its_metrics_port() {
+    let mut cluster = Cluster::plan("doctor-new", 3, &[]);
     let metrics = format!("http://127.0.0.1:{}", cluster.ports.port(6));
     cluster.members[0].flags(&["--listen-metrics-urls", &metrics]);
-    cluster.start_all();
-    cluster.leader().await;
-    cluster.kill_all();
     cluster.members[0].start();
     // This endpoint comes in addition to the client port, which does not answer.
     diagnosed(
