@@ -5,7 +5,7 @@ use crate::records::all_records;
 use client::Client;
 use proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
-    LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
+    LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, WatchCreateRequest,
 };
 use proto::methods::path;
 use serde_json::Value;
@@ -210,11 +210,15 @@ mod privileged {
         cluster.make_leader(1).await;
         let load = Load::start(&cluster, "load", 4, &[1, 2]);
         load.wait_for_writes(50).await;
+        let mut watch = cluster.members[0].client().watch_stream(WatchCreateRequest::default()).await.expect("a watch");
+        assert!(watch.next().await.expect("a response").is_some_and(|response| response.created));
         disk.fill();
         until_refused(&cluster.members[0].client()).await;
         load.wait_for_writes(300).await;
         // The following checks take seconds, in which writes would outgrow the small disk.
         let acknowledged = load.stop().await;
+        let ended = testkit::in_time("the watch ends", watch.next()).await.expect_err("it would be silent");
+        assert_eq!(ended.code(), Some(client::Code::Unavailable));
         read_linearizable(&cluster.members[0]).await;
         expect_writes_refused(&cluster.members[0]).await;
         expect_full_disk_reported(&cluster.members[0]).await;

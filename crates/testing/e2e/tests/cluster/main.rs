@@ -21,6 +21,7 @@ mod membership;
 mod migration;
 mod not_ready;
 mod notify;
+mod outages;
 mod playground;
 mod proxies;
 mod reclaim;

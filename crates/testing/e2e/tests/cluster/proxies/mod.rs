@@ -35,7 +35,7 @@ async fn launch(mut proxy: Member, flags: &[&str]) -> Member {
     proxy
 }
 
-async fn grpc_proxy(cluster: &Cluster, flags: &[&str]) -> Member {
+pub(crate) async fn grpc_proxy(cluster: &Cluster, flags: &[&str]) -> Member {
     launch(plan("grpc-proxy", testkit::our_program(), cluster, 0), flags).await
 }
 

@@ -1,0 +1,163 @@
+//! The disk of a follower hangs.
+
+use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, put, refusals};
+use proto::etcdserverpb::{LeaseGrantRequest, PutResponse, WatchCreateRequest};
+use proto::health::health_check_response::ServingStatus;
+use proto::methods::path;
+use proto::status::STALLED;
+use proto::v3electionpb::{LeaderRequest, LeaderResponse};
+use proto::v3lockpb::{LockRequest, LockResponse};
+use std::path::Path;
+use std::time::Instant;
+use testkit::{Cluster, ELECTIONS, Member, SlowDisk, grpc, http1, in_time, ours, until, v2};
+use tonic::Code;
+
+const INTERRUPTED: &str = "etcdserver: request timed out, this member makes no progress";
+
+/// Three members. The disk is that of the first, which follows.
+async fn start() -> (Cluster, SlowDisk) {
+    let mut cluster = Cluster::plan("hung-disk", 3, &[&ELECTIONS[..], &["--bcrypt-cost=4", v2::ENABLE]].concat());
+    let disk = cluster.members[0].slow_disk();
+    cluster.start_all();
+    cluster.make_leader(1).await;
+    (cluster, disk)
+}
+
+async fn has_watcher(member: &Member) -> bool {
+    !http1::get(member.client_port, "/metrics").await.text().contains("etcd_debugging_mvcc_watcher_total 0\n")
+}
+
+#[tokio::test]
+async fn waiting_calls_end_and_no_lease_or_lock_is_lost() {
+    let (cluster, disk) = start().await;
+    let (member, healthy) = (&cluster.members[0], cluster.members[1].client());
+    let (client, channel) = (member.client(), grpc::channel(member));
+    let lock = async |channel, lease| {
+        grpc::unary::<_, LockResponse>(&channel, path::LOCK, LockRequest { name: "lock".into(), lease }).await
+    };
+    for id in [1, 2] {
+        client.lease_grant(LeaseGrantRequest { id, ttl: 600 }).await.unwrap();
+    }
+    lock(channel.clone(), 1).await.unwrap();
+    let waiter = tokio::spawn(lock(channel.clone(), 2));
+    let queue = testkit::keys_below(&client, "lock/", 2).await;
+    let request = LeaderRequest { name: "lock".into() };
+    let mut observer = grpc::stream::<_, LeaderResponse>(&channel, path::ELECTION_OBSERVE, request).await.unwrap();
+    observer.message().await.unwrap();
+    let mut wait = v2::wait(member.client_port, "/v2/keys/a?wait=true").await;
+
+    disk.hang(&member.data);
+    let json_watch = http1::post(member.client_port, "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#);
+    let (write, json_watch) = tokio::join!(client.put(put("waiting")), json_watch);
+    assert!(write.unwrap_err().has_message(INTERRUPTED), "it takes effect, so it must not be repeated");
+    assert!(json_watch.text().contains("makes no progress"), "{json_watch:?}");
+    for status in [waiter.await.unwrap().unwrap_err(), in_time("the end", observer.message()).await.unwrap_err()] {
+        assert_eq!((status.code(), status.message()), (Code::Unavailable, INTERRUPTED));
+    }
+    assert_eq!(wait.next().await, None);
+
+    expect_not_ready(member, STALLED).await;
+    assert_eq!(client.lease_keep_alive_once(1).await.unwrap().id, 1);
+    let refused = grpc::unary::<_, PutResponse>(&channel, path::PUT, put("refused")).await.unwrap_err();
+    assert!(format!("{refused:?}").contains("REFUSED_STREAM"), "{refused:?}");
+    assert_eq!(http1::post(member.client_port, "/v3/kv/put", r#"{"key":"YQ=="}"#).await.status, 503);
+    assert_eq!(v2::ask(member.client_port, "GET /v2/keys/").await.status, 500);
+
+    disk.release();
+    client.put(put("refused")).await.unwrap();
+    for key in ["waiting", "refused"] {
+        assert_eq!(testkit::appears(&client, key).await.version, 1, "{key}");
+    }
+    assert_eq!(testkit::keys_below(&client, "lock/", 2).await, queue);
+    healthy.lease_revoke(1).await.unwrap();
+    assert_eq!(lock(grpc::channel(&cluster.members[1]), 2).await.unwrap().key, queue[1].key);
+}
+
+#[tokio::test]
+async fn the_grpc_proxy_moves_its_watches_and_writes() {
+    let (cluster, disk) = start().await;
+    let proxy = crate::proxies::grpc_proxy(&cluster, &[]).await;
+    let (member, client) = (&cluster.members[0], proxy.client());
+    let mut watch = until("the proxy watches at the first member", async || {
+        let mut watch = client.watch_stream(WatchCreateRequest { key: "k".into(), ..Default::default() }).await.ok()?;
+        watch.next().await.unwrap();
+        has_watcher(member).await.then_some(watch)
+    })
+    .await;
+    disk.hang(&member.data);
+    cluster.members[1].client().put(put("k")).await.unwrap();
+    assert_eq!(in_time("the event", watch.next()).await.unwrap().unwrap().events.len(), 1);
+    Health::watch(member).await.until(ServingStatus::NotServing).await;
+    until("a write reaches the first member", async || {
+        client.put(put("other")).await.unwrap();
+        (refusals(member, "Put").await > 0).then_some(())
+    })
+    .await;
+}
+
+async fn clients_move_on(program: &Path, user: &str) {
+    let (cluster, disk) = start().await;
+    let member = &cluster.members[0];
+    let [alone, both, healthy] = [0..1, 0..2, 1..3].map(|members| Etcdctl::new(program, &cluster.members[members]));
+    member.client().put(put("k")).await.unwrap();
+    member.client().lease_grant(LeaseGrantRequest { id: 1, ttl: 600 }).await.unwrap();
+    if !user.is_empty() {
+        enable_auth(&cluster.members);
+    }
+    let watch = |etcdctl: &Etcdctl| {
+        let watch = etcdctl.spawn(&format!("{user} watch k --rev=1"));
+        watch.await_line("value");
+        watch
+    };
+    let mut endpoints = [member.endpoint(), cluster.members[1].endpoint()];
+    let moving = until("a watch is at the first member", async || {
+        endpoints.reverse();
+        let watch = watch(&Etcdctl { program: program.to_owned(), endpoints: endpoints.join(",") });
+        has_watcher(member).await.then_some(watch)
+    })
+    .await;
+    let staying = watch(&alone);
+    let mut health = Health::watch(member).await;
+
+    disk.hang(&member.data);
+    let hung = Instant::now();
+    healthy.succeed(&format!("{user} put k second"));
+    health.until(ServingStatus::NotServing).await;
+    moving.await_line("second");
+    alone.expect(&format!("{user} endpoint status"), STALLED);
+    both.expect(&format!("{user} lease keep-alive --once 1"), "keepalived");
+    let doctor = Etcdctl::new(&ours("etcdctl"), &cluster.members);
+    let report = testkit::command::run(&mut doctor.command(&format!("{user} doctor -w json")), b"").stdout;
+    let report = String::from_utf8(report).unwrap();
+    assert!(report.contains("m1") && !report.contains("no-answer") && !report.contains("not-examined"), "{report}");
+    let attempts = refusals(member, "Watch").await;
+    assert!(attempts < 20 * hung.elapsed().as_secs(), "{attempts} attempts are a busy loop");
+
+    disk.release();
+    health.until(ServingStatus::Serving).await;
+    staying.await_line("second");
+    drop((moving, staying));
+
+    // Only these commands cause refusals now.
+    disk.hang(&member.data);
+    healthy.succeed(&format!("{user} put k third"));
+    health.until(ServingStatus::NotServing).await;
+    expect_failover(program, &cluster.members, user).await;
+}
+
+#[tokio::test]
+async fn clients_move_to_other_endpoints_or_resume_with_the_disk() {
+    clients_move_on(&ours("etcdctl"), ROOT).await;
+}
+
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn etcdctl_moves_to_other_endpoints_or_resumes_with_the_disk() {
+        for user in ["", ROOT] {
+            clients_move_on(&testkit::etcd_3_5("etcdctl"), user).await;
+            clients_move_on(&testkit::etcd_3_7("etcdctl"), user).await;
+        }
+    }
+}

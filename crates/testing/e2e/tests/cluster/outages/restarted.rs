@@ -1,0 +1,143 @@
+//! A member restarts and finds no quorum.
+
+use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, put, refusals};
+use crate::{SHORT, SHORT_ELECTION};
+use proto::etcdserverpb::RangeRequest;
+use proto::health::health_check_response::ServingStatus;
+use proto::status::STARTING;
+use std::path::Path;
+use testkit::{Cluster, http1, ours, until};
+use tokio::net::UnixDatagram;
+
+/// Two stopped members with the key `k`. Unless `tokens` is empty, authentication is enabled.
+async fn stopped_cluster(tokens: &str) -> Cluster {
+    let mut cluster = Cluster::plan("restarted", 2, &["--bcrypt-cost=4", "--enable-console"]);
+    if tokens == "jwt" {
+        let key = cluster.directory.join("key");
+        std::fs::write(&key, [b'k'; 32]).unwrap();
+        let flag = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.display());
+        cluster.members.iter_mut().for_each(|member| member.flags(&[&flag]));
+    }
+    cluster.start_all();
+    cluster.leader().await;
+    cluster.client().put(put("k")).await.unwrap();
+    if !tokens.is_empty() {
+        enable_auth(&cluster.members);
+    }
+    // The entry of this write makes the commit index of the earlier ones durable.
+    Etcdctl::new(&ours("etcdctl"), &cluster.members).succeed(&format!("{ROOT} put last write"));
+    cluster.kill_all();
+    cluster.members.iter_mut().for_each(|member| member.flags(&SHORT));
+    cluster
+}
+
+async fn restart_first(cluster: &mut Cluster) {
+    cluster.members[0].start();
+    until("its port opens", async || http1::try_get(cluster.members[0].client_port, "/livez").await.ok()).await;
+}
+
+async fn without_a_quorum(program: &Path, tokens: &str) {
+    let mut cluster = stopped_cluster(tokens).await;
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("socket");
+    let systemd = UnixDatagram::bind(&socket).unwrap();
+    cluster.members[0].environment.push(("NOTIFY_SOCKET".to_owned(), socket.display().to_string()));
+    restart_first(&mut cluster).await;
+    let (member, etcdctl) = (&cluster.members[0], Etcdctl::new(program, &cluster.members[..1]));
+
+    etcdctl.expect(&format!("{ROOT} endpoint status"), STARTING);
+    assert_eq!(etcdctl.succeed(&format!("{ROOT} get k --consistency=s")), "k\nvalue\n");
+    let save = format!("snapshot save {}", directory.path().join("backup").display());
+    etcdctl.succeed(&format!("{ROOT} {save}"));
+    etcdctl.expect(&format!("--user=guest:g {save}"), "permission denied");
+    etcdctl.expect("get k --consistency=s", "user name is empty");
+    etcdctl.expect("--user=root:wrong get k --consistency=s", "authentication failed");
+    Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).expect(&format!("{ROOT} doctor"), "m2 is unreachable");
+    let console = async |call: &str, token: &str, body: &str| {
+        let headers = [("x-quorate-console", "1"), ("authorization", token)];
+        let request = http1::request("POST", &format!("/console/api/v3/{call}"), &headers, body);
+        http1::ask(member.client_port, request).await.json()
+    };
+    let login = console("auth/authenticate", "", r#"{"name":"root","password":"r"}"#).await;
+    let token = login["token"].as_str().expect("a token");
+    assert_eq!(console("kv/range", token, r#"{"key":"aw==","serializable":true}"#).await["count"], "1");
+    assert_eq!(console("kv/range", token, r#"{"key":"aw=="}"#).await["message"], STARTING);
+
+    expect_not_ready(member, STARTING).await;
+    assert_eq!(member.output().matches("ready to serve client requests").count(), 1, "only at the first start");
+    assert!(systemd.try_recv(&mut [0; 16]).is_err(), "systemd is not notified");
+
+    let mut health = Health::watch(member).await;
+    health.until(ServingStatus::NotServing).await;
+    let write = etcdctl.spawn(&format!("{ROOT} put early write"));
+    until("the write is repeated", async || (refusals(member, "Put").await > 1).then_some(())).await;
+    cluster.members[1].start();
+    write.await_line("OK");
+    health.until(ServingStatus::Serving).await;
+    testkit::in_time("systemd is notified", systemd.recv(&mut [0; 16])).await.unwrap();
+    etcdctl.expect(&format!("{ROOT} get early -w json"), r#""version":1,"#);
+}
+
+/// The second member stands for the majority: it continues alone, at another peer port.
+async fn cut_off(program: &Path, tokens: &str) {
+    let mut cluster = stopped_cluster(tokens).await;
+    let elsewhere = format!("http://127.0.0.1:{}", cluster.ports.port(6));
+    cluster.members[1].flags(&["--force-new-cluster", "--listen-peer-urls", &elsewhere]);
+    cluster.members[1].start();
+    until("it serves", async || http1::try_get(cluster.members[1].client_port, "/livez").await.ok()).await;
+    restart_first(&mut cluster).await;
+    expect_failover(program, &cluster.members, if tokens.is_empty() { "" } else { ROOT }).await;
+}
+
+#[tokio::test]
+async fn it_serves_its_own_data_to_permitted_users_and_is_not_ready() {
+    without_a_quorum(&ours("etcdctl"), "simple").await;
+}
+
+#[tokio::test]
+async fn clients_use_their_other_endpoints_if_it_is_cut_off() {
+    cut_off(&ours("etcdctl"), "jwt").await;
+}
+
+#[tokio::test]
+async fn a_member_that_has_never_served_keeps_its_port_closed() {
+    let mut cluster = Cluster::plan("never-served", 3, &SHORT);
+    let member = &mut cluster.members[0];
+    member.start();
+    until("it finds no quorum", async || member.output().contains("too few members").then_some(())).await;
+    let status = member.client().with_timeout(Some(SHORT_ELECTION)).status().await;
+    assert!(matches!(status, Err(client::Error::Deadline { .. })), "{status:?}");
+}
+
+/// The commit index of the last entry reaches the disk only after its response.
+#[tokio::test]
+async fn a_crash_does_not_disable_authentication() {
+    let mut cluster = Cluster::start("restarted-auth", 2, &["--bcrypt-cost=4"]).await;
+    enable_auth(&cluster.members[..1]);
+    cluster.kill_all();
+    let member = &mut cluster.members[0];
+    member.flags(&SHORT);
+    member.start();
+    until("it finds no quorum", async || member.output().contains("too few members").then_some(())).await;
+    let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
+    member.client().with_timeout(Some(SHORT_ELECTION)).range(read).await.expect_err("it needs a user");
+}
+
+mod with_etcd {
+    use super::*;
+    use testkit::{etcd_3_5, etcd_3_7};
+
+    #[tokio::test]
+    async fn etcdctl_reads_from_it_and_waits_to_write() {
+        without_a_quorum(&etcd_3_5("etcdctl"), "simple").await;
+        without_a_quorum(&etcd_3_7("etcdctl"), "jwt").await;
+    }
+
+    #[tokio::test]
+    async fn etcdctl_uses_its_other_endpoints() {
+        for tokens in ["", "simple"] {
+            cut_off(&etcd_3_5("etcdctl"), tokens).await;
+            cut_off(&etcd_3_7("etcdctl"), tokens).await;
+        }
+    }
+}
