@@ -91,21 +91,7 @@ mod tests {
     use super::*;
 
     fn core_status(leader: u64, is_learner: bool) -> CoreStatus {
-        CoreStatus {
-            id: 1,
-            leader,
-            role: raft::Role::Follower,
-            is_learner,
-            term: 2,
-            commit: 3,
-            applied: 3,
-            leader_changes: 0,
-            lost_rounds: 0,
-            leader_is_silent: false,
-            is_replacing_leader: false,
-            held: 0,
-            held_bytes: 0,
-        }
+        CoreStatus { leader, is_learner, ..CoreStatus::default() }
     }
 
     #[test]
