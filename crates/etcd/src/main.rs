@@ -40,8 +40,8 @@ fn server() {
         std::process::exit(playground::main(arguments[1..].to_vec()));
     }
     if let Err(reason) = playground::exit_with_parent() {
-        // The reader of stderr may have exited too.
-        let _ = writeln!(std::io::stderr(), "etcd: {reason}");
+        logging::plain(&format!("etcd: {reason}"));
+        logging::flush();
         std::process::exit(1);
     }
     let environment: Vec<(String, String)> = std::env::vars_os()
@@ -72,11 +72,11 @@ fn server() {
 /// line, like every other startup error.
 fn report_and_exit(exit: &Exit) -> ! {
     exit.records.iter().for_each(logging::emit);
-    // If stderr is closed, only the exit code reports the error.
-    let _ = match exit.text.as_str() {
-        "" => writeln!(std::io::stderr(), "etcd: {}", exit.message),
-        text => write!(std::io::stderr(), "{text}"),
-    };
+    match exit.text.as_str() {
+        "" => logging::plain(&format!("etcd: {}", exit.message)),
+        text => logging::plain(text.strip_suffix('\n').unwrap_or(text)),
+    }
+    logging::flush();
     std::process::exit(exit.code)
 }
 

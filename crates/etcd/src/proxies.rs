@@ -31,7 +31,15 @@ pub fn is_called() -> bool {
 
 /// Runs a proxy until it receives a signal.
 pub fn main() -> ExitCode {
-    commands::main(&ETCD, run)
+    commands::main(&ETCD, |path, matches| {
+        if let Err(reason) = run(path, matches) {
+            // A direct write would overtake the queued lines, and block if nobody reads stderr.
+            logging::plain(&format!("Error: {reason}"));
+            logging::flush();
+            std::process::exit(1);
+        }
+        Ok(())
+    })
 }
 
 fn run(path: &[&CommandSpec], matches: &ArgMatches) -> Result<(), String> {

@@ -84,9 +84,13 @@ fn fail(reason: &str) -> i32 {
 /// A panic on any thread exits the process, because a partly working member is worse than a stopped one. A restart
 /// recovers from the write-ahead log.
 pub(crate) fn exit_on_panic() {
-    let default_hook = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        default_hook(panic);
+    std::panic::set_hook(Box::new(|panic| {
+        // The default hook blocks if nobody reads stderr.
+        logging::plain(&format!("thread '{}' {panic}", std::thread::current().name().unwrap_or("<unnamed>")));
+        let backtrace = std::backtrace::Backtrace::capture();
+        if backtrace.status() == std::backtrace::BacktraceStatus::Captured {
+            logging::plain(&format!("stack backtrace:\n{backtrace}"));
+        }
         logging::flush();
         std::process::exit(2);
     }));

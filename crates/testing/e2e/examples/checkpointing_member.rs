@@ -12,5 +12,7 @@ fn main() -> ExitCode {
     assert!(config.lease_checkpoint_interval.is_some(), "--feature-gates LeaseCheckpoint=true is missing");
     config.lease_checkpoint_interval = Some(Duration::from_secs(1));
     telemetry::logging::install(config.log);
-    ExitCode::from(etcd::serve::main(&config, "unknown") as u8)
+    let code = etcd::serve::main(&config, "unknown");
+    telemetry::logging::flush();
+    ExitCode::from(code as u8)
 }

@@ -3,7 +3,10 @@
 use crate::process::Process;
 use crate::wait::TIMEOUT;
 use std::ffi::OsStr;
-use std::io::{BufRead, BufReader, PipeWriter, Read, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, PipeWriter, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{self, Receiver};
@@ -84,4 +87,18 @@ pub fn closed_pipe() -> PipeWriter {
     // A child that another thread is starting has a copy of the reader until `exec`.
     while writer.write_all(b"-").is_ok() {}
     writer
+}
+
+/// Fills a pipe with newlines, so that the next write blocks.
+///
+/// # Errors
+/// If the pipe cannot be opened or written.
+pub fn fill_pipe(pipe: &PipeWriter) -> io::Result<()> {
+    // A duplicate of the descriptor would share O_NONBLOCK with the other writers.
+    let path = format!("/proc/self/fd/{}", pipe.as_raw_fd());
+    let mut pipe = File::options().write(true).custom_flags(libc::O_NONBLOCK).open(path)?;
+    match io::copy(&mut io::repeat(b'\n'), &mut pipe) {
+        Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
+        _ => Ok(()),
+    }
 }

@@ -8,10 +8,10 @@
 //! `error!(level = "fatal", …)`. A `Debug` value that parses as a JSON array is written as one. etcd's sampling (the
 //! first 100 equal lines per second) is not implemented.
 
-mod files;
 mod journal;
 pub mod level;
 pub mod outputs;
+mod queue;
 pub mod recent;
 mod record;
 mod rotating;
@@ -20,14 +20,14 @@ mod settings;
 pub mod throttle;
 pub mod timestamp;
 
-use std::io::Write as _;
+use std::sync::LazyLock;
 use std::time::SystemTime;
 
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 pub use level::Level;
 pub use record::Record;
-use record::{caller, line_of};
+use record::{Line, caller, line_of};
 use settings::SETTINGS;
 pub use settings::{Format, Outputs, Settings};
 
@@ -35,6 +35,7 @@ pub use settings::{Format, Outputs, Settings};
 pub fn install(settings: Settings) {
     if SETTINGS.set(settings).is_ok() {
         level::set(settings.level);
+        LazyLock::force(&queue::DROPPED);
         let subscriber = tracing_subscriber::registry().with(Lines { settings });
         // An existing subscriber, such as a test's, is kept.
         let _ = tracing::subscriber::set_global_default(subscriber);
@@ -51,12 +52,12 @@ pub fn emit(record: &Record) {
 
 /// Waits briefly until queued lines are written. Call this before the process exits.
 pub fn flush() {
-    files::flush();
+    outputs::flush();
 }
 
-/// Writes a plain-text line to stderr. Errors are ignored.
+/// Writes a plain-text line to stderr. It is queued like a record.
 pub fn plain(text: &str) {
-    let _ = std::io::stderr().lock().write_all(format!("{text}\n").as_bytes());
+    outputs::write_stderr(&Line { level: Level::Error, caller: String::new(), text: format!("{text}\n") });
 }
 
 /// Turns tracing's events into lines.

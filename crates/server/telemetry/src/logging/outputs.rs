@@ -1,7 +1,7 @@
 //! Where the log goes: to standard error, to standard output, to files, to the journal, or to several of them.
 
-use super::files::{self, Sink};
 use super::journal::{self, Journal};
+use super::queue::{Queue, Sink};
 use super::recent;
 use super::record::Line;
 use super::rotating::Rotating;
@@ -9,8 +9,21 @@ use super::rotation::Rotation;
 use super::settings::Outputs;
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+/// How long an exiting process waits for all queued lines, and then again for the [`LAST_LINES`].
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+const LAST_LINES: usize = 16;
+
+/// The queue of a standard stream is created for its first line. It is `None` if its thread cannot be started.
+type StreamQueue = OnceLock<Option<Arc<Queue>>>;
+
+static STDERR: StreamQueue = OnceLock::new();
+static STDOUT: StreamQueue = OnceLock::new();
+static TARGETS: OnceLock<Vec<Arc<Queue>>> = OnceLock::new();
 
 /// The outputs that have to be opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,20 +102,48 @@ pub fn open(targets: &Targets) -> Result<(), String> {
         let opened = Journal::open(&path);
         sinks.push(Sink::Journal(opened.map_err(|error| format!("can't find journal ({}: {error})", path.display()))?));
     }
-    files::open(sinks).map_err(|error| format!("--log-outputs: cannot start a thread: {error}"))
+    let queues = sinks.into_iter().map(Queue::start).collect::<io::Result<_>>();
+    let _ = TARGETS.set(queues.map_err(|error| format!("--log-outputs: cannot start a thread: {error}"))?);
+    Ok(())
 }
 
-/// Writes a line to every output, with one call each. Errors are ignored, because they cannot be reported.
+/// Queues a line for every output.
 pub(super) fn write(outputs: Outputs, line: Line) {
     recent::record(&line);
-    let text = line.text.as_bytes();
+    TARGETS.get().into_iter().flatten().for_each(|queue| queue.push(line.clone()));
     if outputs.stderr {
-        let _ = std::io::stderr().lock().write_all(text);
+        write_stderr(&line);
     }
     if outputs.stdout {
-        let _ = std::io::stdout().lock().write_all(text);
+        write_stream(&STDOUT, || Box::new(io::stdout()), &line);
     }
-    files::write(line);
+}
+
+/// Queues a line for stderr only.
+pub(super) fn write_stderr(line: &Line) {
+    write_stream(&STDERR, || Box::new(io::stderr()), line);
+}
+
+fn write_stream(queue: &StreamQueue, stream: fn() -> Box<dyn Write + Send>, line: &Line) {
+    match queue.get_or_init(|| Queue::start(Sink::Stream(stream())).ok()) {
+        Some(queue) => queue.push(line.clone()),
+        // A process that cannot start threads must still report that.
+        None => drop(stream().write_all(line.text.as_bytes())),
+    }
+}
+
+/// Waits for the queued lines. A slow output skips to the last ones, which give the reason for the exit.
+pub(super) fn flush() {
+    let streams = [&STDERR, &STDOUT].into_iter().filter_map(|queue| queue.get()?.as_ref());
+    let queues: Vec<_> = streams.chain(TARGETS.get().into_iter().flatten()).collect();
+    let deadline = Instant::now() + FLUSH_TIMEOUT;
+    for queue in &queues {
+        queue.flush(deadline);
+        if Instant::now() >= deadline {
+            queue.keep_last(LAST_LINES);
+        }
+    }
+    queues.iter().for_each(|queue| queue.flush(deadline + FLUSH_TIMEOUT));
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ pub(super) fn caller(file: &str, line: u32) -> String {
 }
 
 /// A formatted line with its newline, and the metadata that the journal needs.
+#[derive(Clone)]
 pub(super) struct Line {
     pub level: Level,
     pub caller: String,

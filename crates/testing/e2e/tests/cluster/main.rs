@@ -38,6 +38,7 @@ mod stopped;
 mod stopping;
 mod syncs;
 mod timeouts;
+mod unread_log;
 mod v2;
 mod wal_dir;
 mod warnings;

@@ -122,7 +122,12 @@ async fn etcds_families_exist_or_are_listed_as_absent() {
     let new: Vec<&String> = page.0.keys().filter(|name| !known.contains(name.as_str())).collect();
     assert_eq!(
         new,
-        ["quorate_build_info", "quorate_leader_transfers_total", "quorate_member_stalled"],
+        [
+            "quorate_build_info",
+            "quorate_leader_transfers_total",
+            "quorate_log_lines_dropped_total",
+            "quorate_member_stalled"
+        ],
         "the families that etcd lacks"
     );
     rules::expect_all_match(&page);
