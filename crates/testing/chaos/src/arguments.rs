@@ -1,6 +1,7 @@
 //! The command line.
 
 use crate::faults;
+use crate::rows::{self, Row};
 use clap::Parser;
 use std::path::PathBuf;
 
@@ -44,6 +45,15 @@ pub struct Arguments {
     /// Also keeps logs, data and history of rounds that pass
     #[arg(long)]
     pub keep: bool,
+    /// Only print the availability table, beside this program of the real etcd
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["self_test", "leaders", "required_faults"])]
+    pub table: Option<PathBuf>,
+    /// Only this row of the table; may be repeated
+    #[arg(long = "row", value_name = "NAME", requires = "table", value_parser = rows::parse)]
+    pub rows: Vec<Row>,
+    /// Measures one row in the current namespaces
+    #[arg(long, hide = true, value_parser = rows::parse)]
+    pub measure: Option<Row>,
     /// Runs one round of this many seconds in the current namespaces
     #[arg(long, hide = true)]
     pub round_seconds: Option<u64>,

@@ -10,11 +10,13 @@
 //!   load ─▶ recorder ─▶ history       requests, responses and watch events
 //!   quiesce, check                    the checks after the faults
 //!   backup                            snapshots taken meanwhile, restored and compared
+//!   availability                      the table of waits during single faults, beside etcd
 //! ```
 //!
 //! A seed always gives the same schedule. The timing of real processes varies, so a failure may not reproduce.
 
 mod arguments;
+mod availability;
 mod backup;
 mod check;
 mod clock;
@@ -34,6 +36,7 @@ mod network;
 mod prerequisites;
 mod quiesce;
 mod recorder;
+mod rows;
 mod run;
 mod runner;
 mod schedule;
@@ -46,6 +49,12 @@ use std::process::ExitCode;
 
 fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
+    if let Some(row) = &arguments.measure {
+        return availability::measure(&arguments, row);
+    }
+    if let Some(real_etcd) = &arguments.table {
+        return availability::compare(&arguments, real_etcd);
+    }
     match arguments.round_seconds {
         Some(seconds) => run::one_round(&arguments, seconds),
         None => runner::rounds(&arguments),

@@ -35,7 +35,7 @@ pub struct Member {
     down: u32,
     /// The number of active faults that have stopped this process.
     frozen: u32,
-    /// The number of active disk-full faults. A process may exit when it runs out of space.
+    /// The number of active disk-full faults.
     full: u32,
     /// It is joining a cluster, which may fail at first.
     is_joining: bool,
@@ -43,7 +43,7 @@ pub struct Member {
     exited: Option<Instant>,
     /// The start time of each process so far.
     pub starts: Vec<Instant>,
-    /// Exits that a full disk or a pending join explains.
+    /// Starts that were refused for a full disk or a pending join.
     pub expected_exits: u32,
 }
 
@@ -81,8 +81,18 @@ impl Member {
         self.process.is_some()
     }
 
+    /// The id of the running process.
+    pub fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(Process::pid)
+    }
+
     /// Starts the process.
     pub fn start(&mut self) -> Result<()> {
+        self.start_with_output(&self.log.clone())
+    }
+
+    /// Starts the process with this file as its stdout and stderr.
+    pub fn start_with_output(&mut self, output: &Path) -> Result<()> {
         assert!(self.process.is_none(), "m{} is already running", self.number + 1);
         // `env` also execs the program, so the pid stays the same.
         let mut command = self.netns.enter("env");
@@ -95,7 +105,7 @@ impl Member {
         }
         command.args(variables).args(&self.command);
         self.starts.push(Instant::now());
-        self.process = Some(Process::spawn_logged(&mut command, &self.log)?);
+        self.process = Some(Process::spawn_logged(&mut command, output)?);
         Ok(())
     }
 
@@ -140,7 +150,8 @@ impl Member {
         &self.command[self.value_index(flag)]
     }
 
-    fn set(&mut self, flag: &str, value: &str) {
+    /// Changes the value of a flag.
+    pub fn set(&mut self, flag: &str, value: &str) {
         let value_index = self.value_index(flag);
         value.clone_into(&mut self.command[value_index]);
     }
@@ -183,7 +194,7 @@ impl Member {
         }
     }
 
-    /// Starts a disk-full fault, during which the process may exit for lack of space.
+    /// Starts a disk-full fault. A start may then be refused, but a running member must not exit.
     pub fn begin_disk_full(&mut self) {
         self.full += 1;
     }
@@ -202,12 +213,12 @@ impl Member {
         self.exited = Some(Instant::now());
         let log_text = log::tail(&self.log, 6);
         let is_expected =
-            (self.full > 0 && exited_for_no_space(&log_text)) || (self.is_joining && cannot_join(&log_text));
+            (self.full > 0 && cannot_start_for_no_space(&log_text)) || (self.is_joining && cannot_join(&log_text));
         let why = match (is_expected, self.full) {
             (true, _) if self.is_joining => "it could not join yet",
-            (true, _) => "its disk was full",
+            (true, _) => "it could not start on a full disk",
             (false, 0) => "nothing explains it",
-            (false, _) => "its disk was full but it logged another reason",
+            (false, _) => "a full disk must not stop it",
         };
         let message = format!("m{} exited with {status}, {why}; end of its log:\n{log_text}", self.number + 1);
         if !is_expected {
@@ -235,9 +246,9 @@ impl Member {
     }
 }
 
-/// Whether the last line, which gives the reason for an exit, reports a lack of space.
-fn exited_for_no_space(log_text: &str) -> bool {
-    reports_no_space(log_text.lines().next_back().unwrap_or_default())
+/// Whether the log ends with a start that was refused for lack of space: a record, then a line with the reason.
+fn cannot_start_for_no_space(log_text: &str) -> bool {
+    log_text.lines().nth_back(1).is_some_and(|line| line.contains("failed to start etcd") && reports_no_space(line))
 }
 
 /// Whether the last line reports a failed join: the other members are unreachable or do not list this one yet.
@@ -258,9 +269,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_last_log_line_explains_an_exit() {
-        assert!(exited_for_no_space("begins\nfailed to start etcd: m/log: No space left on device (os error 28)\n"));
-        assert!(!exited_for_no_space("No space left on device (os error 28)\nfailed: segment 3 is corrupt at 4096"));
-        assert!(!exited_for_no_space(""));
+    fn a_full_disk_explains_only_a_refused_start() {
+        let exit = |message: &str, reason: &str| format!("{message}: {reason}\netcd: {reason}\n");
+        let refused = exit("failed to start etcd", "No space left on device");
+        let fatal = exit("fatal error; this member is exiting", "No space left on device");
+        assert!(cannot_start_for_no_space(&refused));
+        assert!(!cannot_start_for_no_space(&(refused + &fatal)));
+        assert!(!cannot_start_for_no_space(&exit("failed to start etcd", "segment 3 is corrupt")));
+        assert!(!cannot_start_for_no_space(""));
     }
 }

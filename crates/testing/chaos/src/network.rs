@@ -52,6 +52,8 @@ pub enum Action {
     },
     /// Drops this percentage of packets.
     Lost(u8),
+    /// Drops the packets that have more bytes than this.
+    LostAbove(usize),
     /// Duplicates this percentage of packets.
     Duplicated(u8),
     /// Delivers half of a data packet and resets its connection. Applies to the first data packet and to this
@@ -238,6 +240,7 @@ fn delivery<'a>(rules: impl Iterator<Item = &'a Rule>, packet: &[u8], rng: &mut 
         let drops = match rule.action {
             Action::Cut => true,
             Action::Lost(percent) => rng.u8(0..100) < percent,
+            Action::LostAbove(bytes) => packet.len() > bytes,
             Action::Duplicated(percent) => {
                 if rng.u8(0..100) < percent {
                     copies += 1;

@@ -34,6 +34,16 @@ const SELF_TEST_WRITES: u64 = 100;
 /// Short, because a cluster that has lost writes never quiesces: its watches wait for the lost revisions.
 const SELF_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The flags in which the members of a round differ from the defaults.
+const FLAGS: [&str; 4] = [
+    // Membership changes must be possible while other members are down.
+    "--strict-reconfig-check=false",
+    // A member that was down for a while then needs a snapshot.
+    "--snapshot-count=500",
+    "--experimental-snapshot-catchup-entries=250",
+    "--experimental-watch-progress-notify-interval=500ms",
+];
+
 /// Runs a round in its own namespaces.
 pub fn one_round(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
     end_with_parent()?;
@@ -66,7 +76,7 @@ pub fn one_round(arguments: &Arguments, seconds: u64) -> Result<ExitCode> {
 }
 
 /// Exits when the parent does. The kernel then kills all processes in the namespace.
-fn end_with_parent() -> Result<()> {
+pub fn end_with_parent() -> Result<()> {
     std::thread::Builder::new().name("lifeline".to_owned()).spawn(|| {
         let mut nothing = [0];
         // Nothing is ever sent: this returns when the other end closes.
@@ -91,6 +101,9 @@ struct Round<'a> {
 impl<'a> Round<'a> {
     fn new(arguments: &'a Arguments, seed: u64, members: usize) -> Result<Round<'a>> {
         let mut setup = Setup::new(members, seed, &arguments.etcd, &arguments.directory)?;
+        for member in setup.members.iter_mut().chain([&mut setup.spare]) {
+            member.command.extend(FLAGS.map(str::to_owned));
+        }
         if arguments.self_test {
             let library = prerequisites::no_sync_library()?;
             setup.members.iter_mut().for_each(|member| member.preload.push(library.clone()));
@@ -361,7 +374,7 @@ impl<'a> Round<'a> {
 }
 
 /// Waits until the new cluster serves.
-async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
+pub async fn wait_until_serving(setup: &mut Setup) -> Result<()> {
     let count = setup.members.len();
     let deadline = Instant::now() + START_TIMEOUT;
     for number in 0..count {

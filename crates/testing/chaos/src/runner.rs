@@ -19,17 +19,23 @@ use testkit::Process;
 const ROUND_MAX_MINUTES: u64 = 5;
 
 /// Exit codes of a round, in addition to [`INCONCLUSIVE`].
-const SUCCESS: u8 = 0;
+pub const SUCCESS: u8 = 0;
 const FAILURE: u8 = 1;
 
-/// Runs rounds until one fails, and returns its exit code.
-pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
+/// Checks the prerequisites, and creates the directory of this run.
+pub fn prepare(arguments: &Arguments) -> Result<PathBuf> {
     prerequisites::check()?;
     netns::run(unshare().args(["ip", "tuntap", "add", "dev", "tried", "mode", "tun"]))
         .context("cannot create namespaces with a TUN device, which needs CAP_SYS_ADMIN and CAP_NET_ADMIN")?;
     remove_leftovers(&arguments.directory)?;
     let own = arguments.directory.join(std::process::id().to_string());
     fs::create_dir_all(&own).with_context(|| format!("cannot create {}", own.display()))?;
+    Ok(own)
+}
+
+/// Runs rounds until one fails, and returns its exit code.
+pub fn rounds(arguments: &Arguments) -> Result<ExitCode> {
+    let own = prepare(arguments)?;
     let first = arguments.seed.unwrap_or_else(seed);
     let is_untimed = arguments.self_test || arguments.leaders.is_some();
     let lengths = if is_untimed { vec![0] } else { lengths(arguments) };
@@ -82,11 +88,17 @@ fn unshare() -> Command {
     command
 }
 
-fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, seconds: u64) -> Result<u8> {
+/// The command that runs this program in new namespaces, to test `program`.
+pub fn child(program: &Path, directory: &Path) -> Result<Command> {
     let mut command = unshare();
     command.arg(std::env::current_exe()?);
-    command.arg("--etcd").arg(fs::canonicalize(&arguments.etcd).context("cannot find the program under test")?);
+    command.arg("--etcd").arg(fs::canonicalize(program).context("cannot find the program under test")?);
     command.arg("--directory").arg(fs::canonicalize(directory)?);
+    Ok(command)
+}
+
+fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, seconds: u64) -> Result<u8> {
+    let mut command = child(&arguments.etcd, directory)?;
     command.args([
         "--seed",
         &seed.to_string(),
@@ -113,6 +125,11 @@ fn round(arguments: &Arguments, directory: &Path, seed: u64, members: u64, secon
     for kind in &arguments.required_faults {
         command.args(["--require-fault", kind]);
     }
+    wait(&mut command)
+}
+
+/// Runs a [`child`], and returns its exit code.
+pub fn wait(command: &mut Command) -> Result<u8> {
     // The pipe stays open until this process exits.
     let mut process = Process::spawn(command.stdin(Stdio::piped()))?;
     let stdin = process.child.stdin.take();

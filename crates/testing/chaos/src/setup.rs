@@ -17,10 +17,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// etcd's default heartbeat interval and election timeout, in milliseconds.
-const HEARTBEAT: &str = "100";
-const ELECTION: &str = "1000";
-
 /// Timeout for finding the leader, which delays the start of a fault.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -43,7 +39,7 @@ pub struct Setup {
     pub isolation: Isolation,
     /// Unexpected exits, and errors of the harness.
     pub violations: Vec<String>,
-    /// Exits that a full disk or a pending join explains.
+    /// Starts that were refused for a full disk or a pending join.
     pub expected_exits: Vec<String>,
     /// Runs the asynchronous parts of faults.
     pub runtime: tokio::runtime::Handle,
@@ -77,12 +73,7 @@ impl Setup {
             flags(&["--listen-client-urls", &client, "--advertise-client-urls", &client]);
             flags(&["--listen-peer-urls", &peers.join(","), "--initial-advertise-peer-urls", &peers[0]]);
             flags(&["--initial-cluster", &pairs.join(","), "--initial-cluster-token", &format!("chaos-{seed}")]);
-            // Membership changes must be possible while other members are down.
-            flags(&["--initial-cluster-state", "new", "--strict-reconfig-check=false"]);
-            flags(&["--heartbeat-interval", HEARTBEAT, "--election-timeout", ELECTION]);
-            // A member that was down for a while then needs a snapshot.
-            flags(&["--snapshot-count", "500", "--experimental-snapshot-catchup-entries", "250"]);
-            flags(&["--experimental-watch-progress-notify-interval", "500ms"]);
+            flags(&["--initial-cluster-state", "new"]);
             let offset = images.join(format!("{name}.clock"));
             let clock = if is_spare { None } else { Some(Clock::new(offset, &prerequisites::clock_library()?)?) };
             all.push(Member::new(number, netns, disk, clock, command, directory.join(format!("{name}.log"))));

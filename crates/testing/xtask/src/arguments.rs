@@ -94,6 +94,12 @@ pub enum Task {
         /// Only kill, stop or isolate this many leaders in turn; no request through other members may fail
         #[arg(long, value_name = "COUNT")]
         leaders: Option<u64>,
+        /// Only the table of availability beside etcd, which also ends a run without options
+        #[arg(long, conflicts_with_all = ["minutes", "seed", "members", "leaders"])]
+        table: bool,
+        /// Only this row of the table; may be repeated
+        #[arg(long = "row", value_name = "NAME", conflicts_with_all = ["minutes", "seed", "members", "leaders"])]
+        rows: Vec<String>,
     },
     /// Runs three members under a steady load with restarts, and checks that their use of resources stays flat
     Soak {

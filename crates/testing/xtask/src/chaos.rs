@@ -1,8 +1,9 @@
 //! `cargo x chaos`: real processes under real faults.
 
 use crate::outcome::{Outcome, rerun_if_inconclusive};
-use crate::{build, shell};
+use crate::{build, real_etcd, shell};
 use anyhow::Result;
+use std::path::Path;
 use std::process::Command;
 
 /// The options of a run.
@@ -24,19 +25,14 @@ pub struct Options {
 /// program checks its own prerequisites.
 pub fn run(runs: &[Options]) -> Result<()> {
     let bin = build::programs(&["etcd", "chaos"])?;
-    let command = || {
-        let mut command = Command::new(bin.join("chaos"));
-        command.arg("--etcd").arg(bin.join("etcd")).arg("--directory").arg(shell::target().join("chaos"));
-        command
-    };
     let self_test = || {
-        let mut self_test = command();
+        let mut self_test = command(&bin);
         self_test.arg("--self-test");
         Outcome::of(self_test)
     };
     rerun_if_inconclusive("chaos --self-test", self_test()?, self_test)?;
     for run in runs {
-        let faults = || Outcome::of(arguments(command(), run));
+        let faults = || Outcome::of(arguments(command(&bin), run));
         match run.seed {
             Some(seed) => rerun_if_inconclusive(&format!("chaos, seed {seed}"), faults()?, faults)?,
             // Without a fixed seed, a rerun would inject different faults.
@@ -44,6 +40,23 @@ pub fn run(runs: &[Options]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Prints these rows of the availability table, or all. Fails if Quorate is worse than etcd 3.7.4.
+pub fn table(rows: &[String]) -> Result<()> {
+    let (bin, etcd) = (build::programs(&["etcd", "chaos"])?, real_etcd::build_3_7()?.join("etcd"));
+    let table = || {
+        let mut table = command(&bin);
+        table.arg("--table").arg(&etcd).args(rows.iter().flat_map(|row| ["--row", row]));
+        Outcome::of(table)
+    };
+    rerun_if_inconclusive("chaos --table", table()?, table)
+}
+
+fn command(bin: &Path) -> Command {
+    let mut command = Command::new(bin.join("chaos"));
+    command.arg("--etcd").arg(bin.join("etcd")).arg("--directory").arg(shell::target().join("chaos"));
+    command
 }
 
 fn arguments(mut faults: Command, run: &Options) -> Command {

@@ -169,6 +169,7 @@ fn simulate() -> Result<()> {
 /// The schedule is fixed, like the simulator's seeds. `cargo x chaos` generates other schedules.
 fn inject_faults() -> Result<()> {
     chaos::run(&CHAOS)?;
+    chaos::table(&[])?;
     shell::run(shell::cargo(&["test", "-q", "--test", "cleanup"]))
 }
 

@@ -46,7 +46,11 @@ fn main() -> Result<()> {
         }
         Task::Compat { seed, minutes, release, .. } => compat::compat(compat::Options { seed, minutes, release }),
         Task::Fuzz { minutes, only } => fuzz::run(minutes, only.as_deref()),
-        Task::Chaos { minutes, seed, members, leaders } => {
+        Task::Chaos { table, rows, .. } if table || !rows.is_empty() => chaos::table(&rows),
+        Task::Chaos { minutes: None, seed: None, members: None, leaders: None, .. } => {
+            chaos::run(&[chaos::Options::default()]).and_then(|()| chaos::table(&[]))
+        }
+        Task::Chaos { minutes, seed, members, leaders, .. } => {
             chaos::run(&[chaos::Options { minutes, seed, members, leaders, ..Default::default() }])
         }
         Task::Soak { minutes, rate } => soak::run(minutes, rate),

@@ -35,7 +35,7 @@ fn full(setup: &mut Setup, victims: Vec<usize>, fault: &Fault, duration: Duratio
     let effects = fault.effects.clone();
     then(duration, move |setup| {
         for (victim, before) in log_offsets {
-            // Detect an exit while the full disk still explains it.
+            // Detect a refused start while the full disk still explains it.
             let _ = setup.supervise();
             let member = &mut setup.members[victim];
             effects.add(u64::from(member.logged_no_space_since(before)));
