@@ -1,4 +1,4 @@
-//! Lease checks. A grant gives at least the requested TTL, and a renewal gives the granted TTL. No lease expires early
+//! Lease checks. A grant gives at least the requested TTL, and a prompt renewal the granted TTL. No lease expires early
 //! or is renewed after its end. Revoking a lease deletes its keys. No leased key remains after quiescence.
 
 use super::committed::Committed;
@@ -7,6 +7,10 @@ use crate::history::{ALL, History, Nanos, Op, Outcome, Request, Response};
 use proto::etcdserverpb::RangeRequest;
 use sim::model::Model;
 use std::collections::BTreeMap;
+
+const SECOND: Nanos = 1_000_000_000;
+/// The default, which all members use.
+const ELECTION_TIMEOUT: Nanos = SECOND;
 
 /// Checks all leases. The time of expiry is known only for leases that had keys.
 pub fn check(history: &History, committed: &Committed, replayed: &Replayed, violations: &mut Vec<String>) {
@@ -50,7 +54,7 @@ pub fn check(history: &History, committed: &Committed, replayed: &Replayed, viol
                 _ => continue,
             };
             // The TTL starts when a member receives the request, which is after `op.begin`.
-            let deadline = op.begin + seconds.unsigned_abs() * 1_000_000_000;
+            let deadline = op.begin + seconds.unsigned_abs() * SECOND;
             if seconds > 0 && known < deadline {
                 let early = (deadline - known) as f64 / 1e9;
                 violations.push(format!(
@@ -87,6 +91,7 @@ fn check_no_leased_keys(history: &History, model: &Model, violations: &mut Vec<S
 }
 
 /// The granted TTL is at least the requested one. A renewal returns the granted TTL, or 0 if the lease has ended.
+/// It may deduct the time that it took beyond one election timeout (`docs/decisions/007-renewals.md`).
 fn check_ttls(id: i64, ops: &[&Op], violations: &mut Vec<String>) {
     let mut granted = None;
     for op in ops {
@@ -101,10 +106,14 @@ fn check_ttls(id: i64, ops: &[&Op], violations: &mut Vec<String>) {
     let Some(granted) = granted else { return };
     for op in ops {
         if let Outcome::Answered(Response::Renew(response)) = &op.outcome
-            && response.ttl != granted
+            && !(granted - late_seconds(op)..=granted).contains(&response.ttl)
             && response.ttl != 0
         {
             violations.push(format!("lease {id:x} was granted for {granted} s, but renewed with another TTL:\n  {op}"));
         }
     }
+}
+
+fn late_seconds(op: &Op) -> i64 {
+    (op.end - op.begin).saturating_sub(ELECTION_TIMEOUT).div_ceil(SECOND) as i64
 }

@@ -91,6 +91,20 @@ fn a_lease_granted_or_renewed_with_the_wrong_ttl() {
     with_ttl(6, false).assert_violation("lease 4d was granted for 6 s, but renewed with another TTL");
 }
 
+#[test]
+fn a_renewal_deducts_only_the_time_beyond_an_election_timeout() {
+    let renewed = |ttl, millis: u64| {
+        let mut fixture = with_ttl(ttl, true);
+        for op in fixture.history.ops.iter_mut().filter(|op| matches!(op.request, Request::Renew(_))) {
+            op.end = op.begin + millis * 1_000_000;
+        }
+        fixture
+    };
+    renewed(4, 1_001).assert_valid();
+    renewed(4, 1_000).assert_violation("renewed with another TTL");
+    renewed(3, 2_000).assert_violation("renewed with another TTL");
+}
+
 /// All leases have expired by the final replay, but the key still exists.
 #[test]
 fn a_key_that_outlives_its_lease() {
