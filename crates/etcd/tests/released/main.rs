@@ -53,6 +53,8 @@ impl Unpacked {
 
 fn config(identity: Identity) -> member::core::Config {
     member::core::Config {
+        tick_ms: 100,
+        priority: 0,
         raft: raft::Config::new(identity.member_id, identity.member_id),
         catch_up_entries: 5_000,
         read_retry_ticks: 5,

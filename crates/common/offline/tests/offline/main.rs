@@ -85,6 +85,8 @@ fn open(dir: &Path) -> boot::Opened<OsDisk> {
     let disk = OsDisk::new(dir).unwrap();
     let identity = boot::identity(&disk).unwrap().expect("the log has an identity");
     let config = Config {
+        tick_ms: 100,
+        priority: 0,
         raft: raft::Config::new(identity.member_id, 3),
         catch_up_entries: 10,
         read_retry_ticks: 5,
