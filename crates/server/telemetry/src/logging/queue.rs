@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 /// The capacity of a queue.
 const LINES_MAX: usize = 8 << 10;
+const BYTES_MAX: usize = 8 << 20;
 /// Callers wait for a standard stream at most this long in each [`WAIT_PERIOD`]. Their lines then survive an exit that
 /// cannot flush, such as SIGKILL or an abort.
 const WAIT_MAX: Duration = Duration::from_millis(50);
@@ -61,6 +62,7 @@ pub(super) struct Queue {
 #[derive(Default)]
 struct State {
     lines: VecDeque<Line>,
+    bytes: usize,
     /// The sequence number of the newest line.
     newest: u64,
     /// All lines up to this number are written or dropped.
@@ -72,9 +74,14 @@ struct State {
 
 impl State {
     fn keep_last(&mut self, count: usize) {
-        let excess = self.lines.len().saturating_sub(count);
-        self.lines.drain(..excess);
-        DROPPED.inc_by(excess as u64);
+        while self.lines.len() > count || (self.bytes > BYTES_MAX && self.lines.len() > 1) {
+            self.pop();
+            DROPPED.inc();
+        }
+    }
+
+    fn pop(&mut self) -> Option<Line> {
+        self.lines.pop_front().inspect(|line| self.bytes -= line.text.len())
     }
 }
 
@@ -95,6 +102,7 @@ impl Queue {
         if self.is_stream && is_idle && state.period_start.is_none_or(|start| now >= start + WAIT_PERIOD) {
             (state.period_start, state.wait_budget) = (Some(now), WAIT_MAX);
         }
+        state.bytes += line.text.len();
         state.lines.push_back(line);
         state.newest += 1;
         state.keep_last(LINES_MAX);
@@ -131,7 +139,7 @@ impl Queue {
         loop {
             let waited = self.pushed.wait_while(self.state(), |state| state.lines.is_empty());
             let mut state = waited.unwrap_or_else(PoisonError::into_inner);
-            let line = state.lines.pop_front().expect("the queue is not empty");
+            let line = state.pop().expect("the queue is not empty");
             let number = state.newest - state.lines.len() as u64;
             missing += number - state.finished - 1;
             drop(state);
