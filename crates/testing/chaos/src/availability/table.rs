@@ -1,8 +1,8 @@
 //! Formats and judges the measurements of a row.
 
-use super::probes::{KINDS, Wait};
+use super::probes::{KINDS, Kind, Wait};
 use crate::findings::Findings;
-use crate::rows::Row;
+use crate::rows::{Fault, Row};
 use serde::{Deserialize, Serialize};
 
 /// Three election timeouts: the longest wait while a majority is healthy.
@@ -10,7 +10,7 @@ const WAIT_MAX_SECONDS: f64 = 3.0;
 /// A wait may exceed etcd's by the larger of these. It depends on the phases of probes, ticks and syncs.
 const NOISE_SECONDS: f64 = 0.5;
 const NOISE_RATIO: f64 = 0.25;
-/// The elections beyond etcd's: a transfer of leadership, and a split vote.
+/// The elections beyond etcd's if the leader must be replaced: a transfer of leadership, and a split vote.
 const EXTRA_ELECTIONS_MAX: u64 = 2;
 
 /// The legend and the head of the table.
@@ -51,13 +51,20 @@ pub fn judge(row: &Row, ours: &Measurement, etcd: &Measurement) -> Findings {
         violations.push(format!("{} renewed leases were lost", ours.leases_lost));
     }
     for ((kind, wait), other) in KINDS.iter().zip(ours.waits).zip(etcd.waits) {
+        // Unlike etcd's, a renewal needs a round, and may have to wait for one that is in progress.
+        let rounds = match (row.fault, kind) {
+            (Fault::Delayed(delay), Kind::Renewal) => 2.0 * delay.as_secs_f64(),
+            _ => 0.0,
+        };
+        let limit = other.seconds + rounds + NOISE_SECONDS.max(other.seconds * NOISE_RATIO);
         if row.has_healthy_majority() && wait.seconds > WAIT_MAX_SECONDS {
             violations.push(format!("{kind:?} waited {wait} s, more than three election timeouts"));
-        } else if etcd.had_effect && wait.seconds > other.seconds + NOISE_SECONDS.max(other.seconds * NOISE_RATIO) {
+        } else if etcd.had_effect && wait.seconds > limit {
             violations.push(format!("{kind:?} waited {wait} s, and {other} s with etcd"));
         }
     }
-    if etcd.had_effect && ours.elections > etcd.elections + EXTRA_ELECTIONS_MAX {
+    let is_replaced = row.has_healthy_majority() && row.victims.contains(&0);
+    if ours.elections > if is_replaced { etcd.elections + EXTRA_ELECTIONS_MAX } else { 0 } {
         violations.push(format!("{} elections, and {} with etcd", ours.elections, etcd.elections));
     }
     let unaffected = [("Quorate", ours), ("etcd", etcd)].into_iter().filter(|(_, measured)| !measured.had_effect);
@@ -87,7 +94,8 @@ mod tests {
             ("slow-two", waited(4.9), waited(4.0), (0, 0)),
             ("slow-two", waited(5.1), waited(4.0), (1, 0)),
             ("none", Measurement { leases_lost: 1, ..waited(0.0) }, waited(0.0), (1, 0)),
-            ("none", Measurement { elections: 3, ..waited(0.0) }, waited(0.0), (1, 0)),
+            ("none", Measurement { elections: 1, ..waited(0.0) }, waited(0.0), (1, 0)),
+            ("killed", Measurement { elections: 3, ..waited(0.0) }, waited(0.0), (1, 0)),
             ("full-disk", Measurement { exits: vec!["m1".to_owned()], ..waited(0.0) }, waited(0.0), (1, 0)),
             ("full-disk", waited(2.0), Measurement::default(), (0, 1)),
         ] {
