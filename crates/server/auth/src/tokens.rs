@@ -87,6 +87,11 @@ impl Tokens {
         Ok(self.local.issue(user, auth_revision, Instant::now()))
     }
 
+    /// Whether a token has the form of those from [`Tokens::issue_local`].
+    pub fn is_local(token: &str) -> bool {
+        token.starts_with(local::PREFIX)
+    }
+
     /// The entry that must be applied before a simple token is known. For a forged token it may never exist.
     pub fn index_of(&self, token: &str) -> Option<Index> {
         let Provider::Simple { .. } = self.provider else { return None };
@@ -98,7 +103,7 @@ impl Tokens {
     /// The future is ready at once, except for a JWT that is not in the cache.
     pub async fn resolve(&self, token: &str, auth_revision: u64) -> Option<Caller> {
         match &self.provider {
-            _ if token.starts_with(local::PREFIX) => self.local.resolve(token, auth_revision, Instant::now()),
+            _ if Tokens::is_local(token) => self.local.resolve(token, auth_revision, Instant::now()),
             Provider::Simple { table, start } => {
                 let table = table.read().unwrap_or_else(PoisonError::into_inner);
                 Some(Caller { user: table.resolve(token, start.elapsed())?.to_owned(), revision: auth_revision })

@@ -237,6 +237,9 @@ impl Shared {
     /// is reset in that case, which a client reports as a timeout if its deadline has passed. In place of
     /// Unavailable, the reason is one after which etcd's clients resume their watches.
     pub fn finish(&mut self, id: StreamId, outcome: Result<(), Status>) {
+        if outcome.as_ref().is_err_and(|status| status.drains) {
+            self.http2.shut_down();
+        }
         let Some(state) = self.streams.get(&id) else { return };
         if state.missing > 0 {
             let may_retry = outcome.is_err_and(|status| status.code() == Code::Unavailable);

@@ -77,18 +77,24 @@ pub struct Status {
     code: Code,
     message: Cow<'static, str>,
     pub(crate) is_unprocessed: bool,
+    pub(crate) drains: bool,
 }
 
 impl Status {
     /// Creates an error. Panics if `code` is `Code::Ok`.
     pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
         assert!(code != Code::Ok, "a status must have an error code");
-        Status { code, message: message.into(), is_unprocessed: false }
+        Status { code, message: message.into(), is_unprocessed: false, drains: false }
     }
 
     /// Sends REFUSED_STREAM in place of this status. gRPC libraries then repeat the call, so it must have had no effect.
     pub fn unprocessed(self) -> Status {
         Status { is_unprocessed: true, ..self }
+    }
+
+    /// Also sends GOAWAY if `drains` is true. Running calls continue, and the client makes new ones on a new connection.
+    pub fn draining_if(self, drains: bool) -> Status {
+        Status { drains, ..self }
     }
 
     /// The status of a call whose client disconnected or reset the stream before the response.

@@ -64,12 +64,12 @@ impl Access<'_> {
     /// # Errors
     /// If the token is invalid, the operation is not allowed, or a required read round fails.
     pub async fn authorize(self, operation: Operation<'_>, freshness: Freshness) -> Result<(Caller, View), Error> {
-        let may_decide = match freshness {
-            Freshness::Local | Freshness::Rechecked => true,
-            Freshness::Confirmed => self.is_unrestricted(freshness),
-            Freshness::Prompt => self.is_unrestricted(freshness) || Box::pin(self.catch_up_unless_slow()).await?,
-        };
-        if may_decide && let Ok(allowed) = self.decide(operation).await {
+        if freshness == Freshness::Prompt && !self.is_unrestricted(freshness) {
+            Box::pin(self.catch_up_unless_slow()).await?;
+        }
+        if (freshness != Freshness::Confirmed || self.is_unrestricted(freshness))
+            && let Ok(allowed) = self.decide(operation).await
+        {
             return Ok(allowed);
         }
         match freshness {
@@ -79,16 +79,15 @@ impl Access<'_> {
         Ok(self.decide(operation).await?)
     }
 
-    /// Waits for a read round, unless this member turns out to lag. Returns false if it is stalled: its users and roles
-    /// may then be arbitrarily old, and another member can serve the request.
-    async fn catch_up_unless_slow(self) -> Result<bool, Error> {
+    /// Waits for a read round, unless this member turns out to lag.
+    async fn catch_up_unless_slow(self) -> Result<(), Error> {
         let mut round = std::pin::pin!(self.handle.linearizable());
         while !self.handle.status().is_lagging {
             if let Ok(outcome) = tokio::time::timeout(self.handle.settings().heartbeat_interval, &mut round).await {
-                return outcome.map(|()| true);
+                return outcome;
             }
         }
-        Ok(self.handle.status().stall.is_none())
+        Ok(())
     }
 
     /// Tries to apply all committed entries, for at most the request timeout. Without a leader, only a token from a
@@ -108,6 +107,16 @@ impl Access<'_> {
     pub fn is_login_unapplied(self) -> bool {
         let login = self.token().and_then(|token| self.handle.tokens().index_of(token));
         login.is_some_and(|index| index > self.handle.view().applied())
+    }
+
+    /// Whether the token is from a login without an entry, whose password may have been out of date.
+    pub fn has_local_token(self) -> bool {
+        self.token().is_some_and(auth::Tokens::is_local)
+    }
+
+    /// Whether it is such a token, and has expired or is from another member.
+    pub async fn has_unknown_local_token(self) -> bool {
+        self.has_local_token() && self.decide(Operation::Authenticated).await.is_err()
     }
 
     /// The token, if there is one and it is text.

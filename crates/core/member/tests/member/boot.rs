@@ -418,3 +418,19 @@ fn a_log_that_ends_before_its_own_commit_is_refused() {
     let message = refusal(&disk);
     assert!(message.contains("ends at index 1, but index 30 was committed"), "{message}");
 }
+
+#[test]
+fn a_restriction_beyond_the_commit_index_is_reported() {
+    let enable = pb::InternalRaftRequest { auth_enable: Some(Default::default()), ..Default::default() };
+    for (data, restricts) in [(put(1, "k"), false), (enable.encode_to_vec().into(), true)] {
+        let disk = disk();
+        let mut opened = open(&disk);
+        lead(&mut opened).unwrap();
+        opened.core.step(Input::Propose(member::core::Proposal { id: 1, data, only_in: None }));
+        let mut outputs = Outputs::default();
+        opened.core.take(&mut outputs);
+        opened.log.append(&outputs.appends).unwrap();
+        drop(opened);
+        assert_eq!(open(&disk.restart_process()).has_unconfirmed_restriction, restricts);
+    }
+}

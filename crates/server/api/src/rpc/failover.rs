@@ -4,6 +4,7 @@
 //! (`docs/decisions/020-members-that-cannot-serve.md`). No other code may use these forms.
 
 use super::answer::{decode, decode_txn, status_of};
+use super::gate::Pending;
 use crate::client::Client;
 use bytes::Bytes;
 use grpc::{Code, Metadata, Status};
@@ -13,27 +14,48 @@ use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::methods::path;
 use proto::quoratepb::{SurveyRequest, UsageRequest};
 use proto::status::NO_CONNECTION;
+use std::collections::VecDeque;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use store::check;
 use tokio::time::{Instant, timeout};
 
-/// How long a repeated call waits for the end of the outage. The 100 attempts of etcd's client then last 12 seconds.
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long a repeated call waits for the end of the outage. The pause grows, so that the 100 attempts of etcd's client
+/// last a minute.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// etcd's client waits 25 ms ± 10% between two attempts at its only endpoint.
 const GAP_MIN: Duration = Duration::from_millis(20);
 const GAP_MAX: Duration = Duration::from_millis(100);
+/// A deadline also identifies a call, so its attempts may be further apart, as on a slow network.
+const GAP_WITH_DEADLINE_MAX: Duration = Duration::from_millis(500);
 /// A client that repeats one call for this long has no other endpoint that serves it.
 const REPEATED_AFTER: Duration = Duration::from_millis(200);
 /// The deadlines of the attempts of one call differ by the jitter of the network.
 const DEADLINE_JITTER: Duration = Duration::from_millis(15);
+/// The calls of a connection whose attempts are tracked.
+const CALLS_MAX: usize = 32;
+/// After refusals for this long, a client is told to reconnect, so that a load balancer can choose another member. A
+/// starting member does not know whether another one serves. It waits as long as gRPC does for a silent port.
+const STALLED_RECONNECT: Duration = Duration::from_secs(2);
+const STARTING_RECONNECT: Duration = Duration::from_secs(20);
 
 /// The latest refusals of a connection.
 #[derive(Default)]
 pub(super) struct Failover {
-    unary: Mutex<Option<Attempts>>,
+    unary: Mutex<VecDeque<Attempts>>,
     stream: Mutex<Option<Instant>>,
+    first: OnceLock<Instant>,
+}
+
+/// What a member does with a call during an outage.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Treatment {
+    Serve,
+    /// Another member would give a better answer. The call is served once it has been repeated for this long.
+    AsLastResort(Duration),
+    Refuse,
 }
 
 /// Consecutive attempts with the same request and deadline.
@@ -47,11 +69,11 @@ struct Attempts {
 
 impl Attempts {
     fn continues_with(&self, next: &Attempts) -> bool {
-        let has_same_deadline = match (self.deadline, next.deadline) {
-            (Some(one), Some(other)) => one.max(other) - one.min(other) < DEADLINE_JITTER,
-            (one, other) => one == other,
+        let (has_same_deadline, gap_max) = match (self.deadline, next.deadline) {
+            (Some(one), Some(other)) => (one.max(other) - one.min(other) < DEADLINE_JITTER, GAP_WITH_DEADLINE_MAX),
+            (one, other) => (one == other, GAP_MAX),
         };
-        self.hash == next.hash && has_same_deadline && next.first - self.last < GAP_MAX
+        self.hash == next.hash && has_same_deadline && next.first - self.last < gap_max
     }
 }
 
@@ -66,9 +88,22 @@ impl Failover {
         message: Option<&Bytes>,
     ) -> Result<(), Status> {
         let handle = access.handle;
-        let Some(outage) = handle.outage().filter(|&outage| !is_served(access, outage, path, message)) else {
-            return Ok(());
+        let Some(outage) = handle.outage() else { return Ok(()) };
+        // Only etcd's Go client and the crate `client` send their version. Others repeat a call at most once.
+        let repeats = metadata.client_api_version.is_some() && message.is_some() && !client.uses_gateway;
+        let treatment = match is_served(access, outage, path, message) {
+            // The token will be valid only here.
+            false if path == path::AUTHENTICATE => Treatment::AsLastResort(REPEATED_AFTER),
+            false => Treatment::Refuse,
+            true if !repeats || outage == Unavailable::DiskFull => Treatment::Serve,
+            true if access.has_unknown_local_token().await => Treatment::AsLastResort(REPEATED_AFTER),
+            // Keys and permissions may be very old.
+            true if matches!(path, path::RANGE | path::TXN) => Treatment::AsLastResort(GAP_MIN),
+            true => Treatment::Serve,
         };
+        if treatment == Treatment::Serve {
+            return Ok(());
+        }
         let status = status_of(&outage.into());
         if client.is_console {
             // It reads the history of a key with a watch.
@@ -77,39 +112,63 @@ impl Failover {
         if client.uses_gateway {
             return handle.outage_after_start().await.map_or(Ok(()), |_| Err(status));
         }
+        let patience = if outage == Unavailable::Starting { STARTING_RECONNECT } else { STALLED_RECONNECT };
+        let reconnects = treatment == Treatment::Refuse && self.first.get_or_init(Instant::now).elapsed() >= patience;
         let Some(message) = message else {
             // The client of etcd 3.5 reopens a watch without a pause.
-            if lock(&self.stream).is_some_and(|last| last.elapsed() < GAP_MAX) {
-                pause(handle).await;
-            }
-            *lock(&self.stream) = Some(Instant::now());
-            return Err(status.unprocessed());
-        };
-        let (now, hash) = (Instant::now(), BuildHasherDefault::<DefaultHasher>::new().hash_one((path, message)));
-        let new = Attempts { hash, deadline: metadata.deadline, first: now, last: now };
-        let attempts = lock(&self.unary).filter(|earlier| earlier.continues_with(&new)).unwrap_or(new);
-        if now - attempts.first >= REPEATED_AFTER {
-            // The token will be valid only here, so a client with other endpoints must not get it.
-            if path == path::AUTHENTICATE {
+            if lock(&self.stream).is_some_and(|last| last.elapsed() < GAP_MAX) && recovers(handle, PAUSE_MIN).await {
                 return Ok(());
             }
-            if metadata.deadline.is_some() && now - attempts.last >= GAP_MIN {
-                pause(handle).await;
-            }
+            *lock(&self.stream) = Some(Instant::now());
+            return Err(status.unprocessed().draining_if(reconnects));
+        };
+        let (now, hash) = (Instant::now(), BuildHasherDefault::<DefaultHasher>::new().hash_one((path, message)));
+        let attempts = self.take(Attempts { hash, deadline: metadata.deadline, first: now, last: now });
+        let (age, gap) = (now - attempts.first, now - attempts.last);
+        // A client with other endpoints may poll one range without a deadline. It must not be delayed.
+        let is_repeated = age >= REPEATED_AFTER
+            && (GAP_MIN..GAP_MAX).contains(&gap)
+            && (metadata.deadline.is_some() || path != path::RANGE);
+        if matches!(treatment, Treatment::AsLastResort(after) if age >= after)
+            || (is_repeated && recovers(handle, (age / 4).clamp(PAUSE_MIN, PAUSE_MAX)).await)
+        {
+            return Ok(());
         }
-        *lock(&self.unary) = Some(Attempts { last: Instant::now(), ..attempts });
-        // Only etcd's Go client and the crate `client` send their version.
-        Err(match metadata.client_api_version {
-            None => status.unprocessed(),
-            Some(_) if path == path::RANGE => status,
-            Some(_) => Status::new(Code::Unavailable, NO_CONNECTION),
-        })
+        let mut calls = lock(&self.unary);
+        calls.push_front(Attempts { last: Instant::now(), ..attempts });
+        calls.truncate(CALLS_MAX);
+        let status = match repeats {
+            false => status.unprocessed(),
+            true if path == path::RANGE => status,
+            true => Status::new(Code::Unavailable, NO_CONNECTION),
+        };
+        Err(status.draining_if(reconnects))
+    }
+
+    /// Removes and returns the earlier attempts of a call, or returns `new` if there are none.
+    fn take(&self, new: Attempts) -> Attempts {
+        let mut calls = lock(&self.unary);
+        calls.iter().position(|earlier| earlier.continues_with(&new)).and_then(|at| calls.remove(at)).unwrap_or(new)
     }
 }
 
 /// Whether the stream at `path` is silent while this member applies no entries.
 pub(super) fn awaits_events(path: &str) -> bool {
     matches!(path, path::WATCH | path::ELECTION_OBSERVE)
+}
+
+/// Runs a stream that would outlast its local token. The password may have been changed before the login, so the stream
+/// either begins when this member has caught up, or ends before it applies anything new.
+pub(super) async fn with_local_token(handle: &Handle, served: Pending<'_, ()>) -> Result<(), Status> {
+    let Some(outage) = handle.outage() else {
+        handle.linearizable().await.map_err(|error| status_of(&error))?;
+        return served.await;
+    };
+    tokio::select! {
+        biased;
+        () = handle.until_leader() => Err(status_of(&outage.into())),
+        ended = served => ended,
+    }
 }
 
 fn is_served(access: Access<'_>, outage: Unavailable, path: &str, message: Option<&Bytes>) -> bool {
@@ -123,10 +182,9 @@ fn is_served(access: Access<'_>, outage: Unavailable, path: &str, message: Optio
         _ if access.is_login_unapplied() => false,
         path::STATUS | path::SURVEY | path::ACTIVITY | path::HASH | path::HASH_KV | path::SNAPSHOT => true,
         path::DEFRAGMENT | path::MOVE_LEADER | path::LEASE_LEASES => true,
-        // These are forwarded to the leader, but their permission check needs current users.
-        path::LEASE_KEEP_ALIVE | path::LEASE_TIME_TO_LIVE => {
-            outage == Unavailable::Stalled && access.is_unrestricted(Freshness::Confirmed)
-        }
+        // These are forwarded to the leader. The permission check of the second needs current users.
+        path::LEASE_KEEP_ALIVE => outage == Unavailable::Stalled,
+        path::LEASE_TIME_TO_LIVE => outage == Unavailable::Stalled && access.is_unrestricted(Freshness::Confirmed),
         path::RANGE => decode(message()).is_ok_and(|range: RangeRequest| range.serializable),
         path::USAGE => decode(message()).is_ok_and(|usage: UsageRequest| usage.serializable),
         path::MEMBER_LIST => decode(message()).is_ok_and(|list: MemberListRequest| !list.linearizable),
@@ -137,8 +195,9 @@ fn is_served(access: Access<'_>, outage: Unavailable, path: &str, message: Optio
     }
 }
 
-async fn pause(handle: &Handle) {
-    let _ = timeout(PAUSE, handle.until_outage(false)).await;
+/// Whether the outage ends within `time`.
+async fn recovers(handle: &Handle, time: Duration) -> bool {
+    timeout(time, handle.until_outage(false)).await.is_ok()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -186,6 +186,10 @@ impl Router {
         if let Some(traced) = traced {
             served = traced.scope(served);
         }
+        let access = Access { handle, credentials: credentials(metadata, &self.client) };
+        if access.has_local_token() && failover::awaits_events(path) {
+            served = Box::pin(failover::with_local_token(handle, served));
+        }
         tokio::select! {
             ended = served => ended,
             status = self.admission.until_corrupt(path) => Err(status),

@@ -120,7 +120,7 @@ async fn run_candidate(actor: Actor, candidate: Candidate, mut sender: oneshot::
     let outcome = tokio::select! {
         outcome = Box::pin(wait(&actor, &candidate.purpose, &entry)) => outcome,
         () = sender.closed() => Err(Status::canceled()),
-        () = actor.handle.until_outage(true) => Err(stalled()),
+        () = actor.handle.until_long_outage() => Err(stalled()),
     };
     match outcome {
         Ok(revision) => {

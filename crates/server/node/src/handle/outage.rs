@@ -43,6 +43,19 @@ impl Handle {
         }
     }
 
+    /// Waits until a leader is known, or the member stops.
+    pub async fn until_leader(&self) {
+        drop(self.status_changes().wait_for(|status| status.leader != 0).await);
+    }
+
+    /// Waits until an outage has lasted for three election timeouts.
+    pub async fn until_long_outage(&self) {
+        self.until_outage(true).await;
+        while timeout(3 * self.0.settings.election_timeout, self.until_outage(false)).await.is_ok() {
+            self.until_outage(true).await;
+        }
+    }
+
     /// Like [`Handle::outage`], after waiting up to the request timeout for a start to complete. HTTP clients do not
     /// repeat a request.
     pub async fn outage_after_start(&self) -> Option<Unavailable> {

@@ -95,6 +95,24 @@ async fn the_grpc_proxy_moves_its_watches_and_writes() {
     .await;
 }
 
+#[tokio::test]
+async fn a_client_behind_a_load_balancer_reconnects() {
+    let (cluster, disk) = start().await;
+    let (member, endpoints) = (&cluster.members[0], [0, 1].map(|number| cluster.members[number].endpoint()));
+    let mut gateway = Member::proxy("gateway", ours("etcd"), &cluster.directory, cluster.ports.port(6), &endpoints);
+    gateway.start();
+    let id = cluster.id(0).await;
+    let client = until("a connection leads to the first member", async || {
+        let client = gateway.client();
+        (client.status().await.ok()?.header?.member_id == id).then_some(client)
+    })
+    .await;
+    disk.hang(&member.data);
+    cluster.members[1].client().put(put("k")).await.unwrap();
+    Health::watch(member).await.until(ServingStatus::NotServing).await;
+    assert_ne!(client.put(put("moved")).await.unwrap().header.unwrap().member_id, id);
+}
+
 async fn clients_move_on(program: &Path, user: &str) {
     let (cluster, disk) = start().await;
     let member = &cluster.members[0];
@@ -126,6 +144,7 @@ async fn clients_move_on(program: &Path, user: &str) {
     moving.await_line("second");
     alone.expect(&format!("{user} endpoint status"), STALLED);
     both.expect(&format!("{user} lease keep-alive --once 1"), "keepalived");
+    alone.expect(&format!("{user} lease keep-alive --once 1"), "keepalived");
     let doctor = Etcdctl::new(&ours("etcdctl"), &cluster.members);
     let report = testkit::command::run(&mut doctor.command(&format!("{user} doctor -w json")), b"").stdout;
     let report = String::from_utf8(report).unwrap();

@@ -2,6 +2,7 @@
 
 use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, put, refusals};
 use crate::{SHORT, SHORT_ELECTION};
+use http_body_util::{BodyExt, Full};
 use proto::etcdserverpb::RangeRequest;
 use proto::health::health_check_response::ServingStatus;
 use proto::status::STARTING;
@@ -63,6 +64,11 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
     assert_eq!(console("kv/range", token, r#"{"key":"aw==","serializable":true}"#).await["count"], "1");
     assert_eq!(console("kv/range", token, r#"{"key":"aw=="}"#).await["message"], STARTING);
 
+    let headers = [("x-quorate-console", "1"), ("authorization", token)];
+    let watch = http1::request("POST", "/console/api/v3/watch", &headers, r#"{"create_request":{"key":"aw=="}}"#);
+    let connection = http1::connect(member.client_port).await.unwrap();
+    let watch = http1::begin(connection, watch.map(Full::new)).await.unwrap().into_body();
+
     expect_not_ready(member, STARTING).await;
     assert_eq!(member.output().matches("ready to serve client requests").count(), 1, "only at the first start");
     assert!(systemd.try_recv(&mut [0; 16]).is_err(), "systemd is not notified");
@@ -76,6 +82,10 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
     health.until(ServingStatus::Serving).await;
     testkit::in_time("systemd is notified", systemd.recv(&mut [0; 16])).await.unwrap();
     etcdctl.expect(&format!("{ROOT} get early -w json"), r#""version":1,"#);
+
+    // The member could have missed a change of the password.
+    let received = testkit::in_time("the watch with a local token ends", watch.collect()).await.unwrap().to_bytes();
+    assert!(String::from_utf8_lossy(&received).contains(STARTING), "{received:?}");
 }
 
 /// The second member stands for the majority: it continues alone, at another peer port.
@@ -86,7 +96,21 @@ async fn cut_off(program: &Path, tokens: &str) {
     cluster.members[1].start();
     until("it serves", async || http1::try_get(cluster.members[1].client_port, "/livez").await.ok()).await;
     restart_first(&mut cluster).await;
-    expect_failover(program, &cluster.members, if tokens.is_empty() { "" } else { ROOT }).await;
+    let user = if tokens.is_empty() { "" } else { ROOT };
+    expect_failover(program, &cluster.members, user).await;
+
+    // A client that is connected to both gets no old data.
+    if tokens.is_empty() {
+        let client = cluster.client();
+        let read = RangeRequest { key: "moved".into(), serializable: true, ..RangeRequest::default() };
+        client.put(put("connected")).await.unwrap();
+        let before = refusals(&cluster.members[0], "Range").await;
+        until("a read reaches the first member", async || {
+            assert_eq!(client.range(read.clone()).await.unwrap().count, 1);
+            (refusals(&cluster.members[0], "Range").await > before).then_some(())
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
@@ -97,6 +121,7 @@ async fn it_serves_its_own_data_to_permitted_users_and_is_not_ready() {
 #[tokio::test]
 async fn clients_use_their_other_endpoints_if_it_is_cut_off() {
     cut_off(&ours("etcdctl"), "jwt").await;
+    cut_off(&ours("etcdctl"), "").await;
 }
 
 #[tokio::test]
