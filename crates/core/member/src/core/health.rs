@@ -174,7 +174,7 @@ impl Health {
             match (message.kind, self.heartbeat) {
                 (MessageKind::Heartbeat, _) => {
                     let peer = self.peers.entry(message.to).or_insert_with(|| Peer::new(self.now));
-                    let is_left_behind = peer.acknowledgements.stalled.max(peer.silence) >= self.scale.slow;
+                    let is_left_behind = peer.acknowledgements.outage(self.scale).max(peer.silence) >= self.scale.slow;
                     Signal::Assessment(Assessment { is_left_behind, ..self.assessment }).write(self.now, message);
                 }
                 (MessageKind::HeartbeatResp, Some(it)) => Signal::Report(self.report).write(it.sent_at, message),
@@ -202,8 +202,8 @@ impl Health {
         };
         let limit = STALL_TIMEOUTS * self.scale.election;
         let stages = [
-            (self.log.stalled, Stall::Log),
-            (self.store.stalled, Stall::Store),
+            (self.log.outage(self.scale), Stall::Log),
+            (self.store.outage(self.scale), Stall::Store),
             (self.left_behind, Stall::Replication),
         ];
         let is_stalled = |ticks| ticks >= limit && quorum_delay < limit && is_better(quorum_delay, ticks);

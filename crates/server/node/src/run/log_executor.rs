@@ -18,6 +18,7 @@ use raft::{Append, AppendMark};
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -25,7 +26,8 @@ use std::time::{Duration, Instant};
 /// can also batch them with later appends.
 const INLINE_BYTES_MAX: usize = 4 << 10;
 /// How long Log must have been idle before an inline write. If appends arrive faster, the receiving thread should keep
-/// reading while the disk is busy, which gives larger batches.
+/// reading while the disk is busy, which gives larger batches. Each millisecond of the last write adds twice this
+/// time. Otherwise a slow disk would sync the appends in the socket one by one, and fall ever further behind.
 const MIN_IDLE: Duration = Duration::from_micros(100);
 /// An inline write takes no further jobs once it has this many appends.
 const INLINE_APPENDS_MAX: usize = 4;
@@ -82,6 +84,8 @@ pub struct LogExecutor<D: Disk = OsDisk> {
     inbox: Arc<Inbox>,
     fatal: Fatal,
     min_idle: Duration,
+    /// The duration of the last write with a sync, in milliseconds.
+    write_ms: AtomicU16,
 }
 
 /// Ownership of Log, released on drop. A panic of the owner closes the executor.
@@ -101,7 +105,13 @@ impl<D: Disk> Drop for Owner<'_, D> {
 impl<D: Disk> LogExecutor<D> {
     /// An executor that reports durable positions to `inbox`.
     pub fn new(log: Log<D>, inbox: Arc<Inbox>, fatal: Fatal) -> LogExecutor<D> {
-        LogExecutor { combiner: Combiner::new(Some(log)), inbox, fatal, min_idle: MIN_IDLE }
+        LogExecutor {
+            combiner: Combiner::new(Some(log)),
+            inbox,
+            fatal,
+            min_idle: MIN_IDLE,
+            write_ms: AtomicU16::new(0),
+        }
     }
 
     /// Queues a job. Never blocks on the disk.
@@ -110,11 +120,12 @@ impl<D: Disk> LogExecutor<D> {
     /// If the executor is closed.
     pub fn put(&self, job: LogJob) -> Result<(), Closed> {
         let may_inline = INLINE.get() == Inline::Allowed(self.address()) && job.is_small();
+        let min_idle = || self.min_idle * (1 + 2 * u32::from(self.write_ms.load(Ordering::Relaxed)));
         let mut queue = self.combiner.lock_open()?;
         if may_inline
             && queue.is_idle()
             && !queue.has_work()
-            && queue.idle_since.is_none_or(|since| since.elapsed() >= self.min_idle)
+            && queue.idle_since.is_none_or(|since| since.elapsed() >= min_idle())
             && queue.try_acquire()
         {
             INLINE.set(Inline::Acquired(self.address()));
@@ -231,6 +242,10 @@ impl<D: Disk> LogExecutor<D> {
         self.with_log(|log| {
             let mut timed = crate::metrics::disk::WalWrite::begin();
             let mark = log.append_with(batch, || timed.begin_sync())?;
+            if batch.iter().any(|append| append.must_sync) {
+                self.write_ms
+                    .store(timed.started.elapsed().as_millis().try_into().unwrap_or(u16::MAX), Ordering::Relaxed);
+            }
             if mark.is_some() {
                 let entries = batch.iter().flat_map(|append| &append.entries).map(|entry| &entry.data[..]);
                 traces::proposal::written(entries, timed.started, timed.written);

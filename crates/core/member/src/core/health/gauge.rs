@@ -36,6 +36,9 @@ pub(super) fn of_quorum(voters: usize, delays: impl Iterator<Item = Ticks>) -> T
 /// The election timeouts for which the delay of finished work is remembered.
 const MEMORY_TIMEOUTS: Ticks = 10;
 
+/// The election timeouts after which requests time out, with default settings.
+const HOPELESS_TIMEOUTS: Ticks = 7;
+
 /// The delays of a stage: Log, Store, or the replication to a peer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Gauge {
@@ -60,6 +63,11 @@ impl Gauge {
             self.lag += 1;
             return;
         }
+        // A long delay that has ended with all work done says little about the next work.
+        let has_recovered = position >= end && self.lag >= HOPELESS_TIMEOUTS * scale.election;
+        if has_recovered {
+            self.lag = scale.election;
+        }
         if has_advanced {
             self.previous = (self.lag, MEMORY_TIMEOUTS * scale.election);
         }
@@ -70,6 +78,12 @@ impl Gauge {
     pub fn delay(&self) -> Ticks {
         let (previous, counts) = self.previous;
         self.stalled.max(self.lag).max(if counts > 0 { previous } else { 0 })
+    }
+
+    /// The time without progress. A stage that is so far behind that requests time out counts as making none.
+    pub fn outage(&self, scale: Scale) -> Ticks {
+        let is_hopeless = self.position < self.goal && self.delay() >= HOPELESS_TIMEOUTS * scale.election;
+        if is_hopeless { self.delay() } else { self.stalled }
     }
 
     /// Whether the current work is overdue. A stage that advances may lag further, as it does under full load.

@@ -165,3 +165,20 @@ fn a_member_reports_a_stall_only_while_a_majority_makes_progress() {
     cluster.cut.push((2, 1));
     assert_eq!(stalls(&mut cluster), [None, Some(Stall::Replication), None]);
 }
+
+#[test]
+fn a_member_that_falls_ever_further_behind_reports_a_stall() {
+    let mut cluster = Cluster::with_leader(3);
+    cluster.at(3).hold_store = true;
+    for id in 0..300 {
+        cluster.at(1).propose(id);
+        cluster.ticks(1);
+        if id % 5 == 0 {
+            cluster.at(3).apply_one();
+        }
+    }
+    assert_eq!(cluster.at(3).core.status().stall, Some(Stall::Store));
+    cluster.at(3).hold_store = false;
+    cluster.ticks(2);
+    assert_eq!(cluster.at(3).core.status().stall, None);
+}

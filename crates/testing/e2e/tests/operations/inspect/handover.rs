@@ -82,6 +82,17 @@ mod timed {
     }
 
     #[tokio::test]
+    async fn a_follower_with_slow_syncs_keeps_up() {
+        let (cluster, disks) = on_slow_disks(Cluster::plan("slow-follower", 3, &ELECTIONS)).await;
+        grant(&cluster.client(), 3).await;
+        disks[2].delay_syncs(&cluster.members[2].data, Duration::from_millis(600));
+        expect_service(&cluster).await;
+        let asked = Instant::now();
+        put(&cluster.members[2].client(), "key", "value").await;
+        testkit::assert_in_time("a write at the slow member", asked.elapsed(), 2 * ELECTION);
+    }
+
+    #[tokio::test]
     async fn the_preferred_member_leads_unless_its_syncs_are_slow() {
         let mut cluster = Cluster::plan("priority", 3, &ELECTIONS);
         cluster.members[2].flags(&["--leader-priority=10"]);
