@@ -280,14 +280,11 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
 
 /// Records the time of the latest election, which determines the error for a request that times out.
 async fn record_elections(mut status: watch::Receiver<Arc<Status>>, at: Arc<Mutex<Option<Instant>>>) {
-    let mut leader = status.borrow().leader;
+    let mut changes = status.borrow().leader_changes;
     while status.changed().await.is_ok() {
-        let now = status.borrow().leader;
-        if now != leader {
-            leader = now;
-            if leader != 0 {
-                *at.lock().expect("the timestamp lock is not poisoned") = Some(Instant::now());
-            }
+        let now = status.borrow().leader_changes;
+        if std::mem::replace(&mut changes, now) != now {
+            *at.lock().expect("the timestamp lock is not poisoned") = Some(Instant::now());
         }
     }
 }
