@@ -56,8 +56,9 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
         ..Diagnosis::default()
     };
     diagnosis.summary = summary(members, &diagnosis, has_leader, has_list);
-    diagnosis.findings =
-        findings::all(&findings::Cluster { members, previous, diagnosis: &diagnosis, has_leader, has_list });
+    let cluster = findings::Cluster { members, previous, diagnosis: &diagnosis, has_leader, has_list };
+    let transfers = findings::transfers(&cluster).into_iter().map(|(.., sentence)| sentence).collect();
+    (diagnosis.findings, diagnosis.transfers) = (findings::all(&cluster), transfers);
     diagnosis.findings.sort_by_key(|finding| Reverse(finding.severity));
     diagnosis
 }

@@ -5,6 +5,7 @@ mod cluster;
 mod machines;
 mod space;
 
+pub(crate) use availability::transfers;
 pub(crate) use cluster::{Cluster, is_new};
 use proto::quoratepb::Finding;
 
@@ -19,7 +20,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         availability::stalled_writes,
         availability::stalled_members,
         availability::leader_changes,
-        availability::transfers,
+        availability::failed_leaders,
         space::alarms,
         space::quota,
         space::compaction,

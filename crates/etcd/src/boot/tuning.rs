@@ -17,6 +17,9 @@ pub fn core_config(config: &Config, identity: Identity, request_timeout: Duratio
     let mut core = member::core::Config::new(identity.member_id, seed, incarnation, timing, catch_up_entries);
     core.raft.pre_vote = config.pre_vote;
     core.priority = config.leader_priority;
+    if core.priority > 0 {
+        tracing::info!("leader-priority" = core.priority, "this member is preferred as the leader");
+    }
     core.checks_changes = config.strict_reconfig_check;
     core
 }

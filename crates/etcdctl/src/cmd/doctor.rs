@@ -49,7 +49,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let members = listing(format, survey::overview(&surveyor.members), true);
         let findings: Vec<String> = diagnosis.findings.iter().map(survey::finding).collect();
         let findings = if findings.is_empty() { "No findings.\n".to_owned() } else { findings.join("\n") };
-        out::write(format!("{}\n\n{members}\n{findings}", survey::headline(&diagnosis)).as_bytes())?;
+        let transfers: String = diagnosis.transfers.iter().map(|it| format!("\n{}.", it.escape_debug())).collect();
+        out::write(format!("{}{transfers}\n\n{members}\n{findings}", survey::headline(&diagnosis)).as_bytes())?;
     }
     let is_serious = diagnosis.findings.iter().any(|finding| finding.severity() == Severity::Critical);
     if is_serious { Err(Failure::silent(Exit::Error)) } else { Ok(()) }

@@ -80,7 +80,7 @@ pub fn finding(finding: &Finding) -> String {
 
 /// The diagnosis and the members. Durations are in seconds.
 pub fn json(members: &[MemberSurvey], diagnosis: &Diagnosis) -> Value {
-    let Diagnosis { summary, leader, voters, quorum, available, spare, findings } = diagnosis;
+    let Diagnosis { summary, leader, voters, quorum, available, spare, findings, transfers } = diagnosis;
     let finding = |it: &Finding| {
         json!({
             "code": it.code, "severity": it.severity().as_str_name().to_lowercase(), "summary": it.summary,
@@ -111,6 +111,7 @@ pub fn json(members: &[MemberSurvey], diagnosis: &Diagnosis) -> Value {
     json!({
         "summary": summary, "leader": leader, "voters": voters, "quorum": quorum, "available": available, "spare": spare,
         "members": members.iter().map(member).collect::<Value>(),
+        "transfers": transfers,
         "findings": findings.iter().map(finding).collect::<Value>(),
     })
 }

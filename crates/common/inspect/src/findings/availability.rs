@@ -1,8 +1,10 @@
 //! Findings about the quorum and the replication.
 
-use proto::quoratepb::finding::Severity::{self, Critical, Note, Warning};
+use std::collections::BTreeMap;
+
+use proto::quoratepb::finding::Severity::{self, Critical, Warning};
 use proto::quoratepb::member_survey::State;
-use proto::quoratepb::{Counters, Diagnosis, Finding, MemberSurvey, Observation};
+use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
 use super::cluster::{Cluster, STATUS, argument, finding, is_new, shell_word};
 use crate::rates::readings;
@@ -62,7 +64,8 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
                     argument(cluster, member)
                 );
                 // A replacement needs a quorum.
-                let without_quorum = "It has stopped, hangs, is cut off, or waits for a quorum after a restart. Read its log, on its machine";
+                let without_quorum =
+                    "It has stopped, hangs, is cut off, or is still starting. Read its log, on its machine";
                 let advice = if cluster.has_leader { &replace } else { without_quorum };
                 finding("unreachable", severity, format!("{name} is unreachable"), evidence, (advice, READ_LOG))
             }
@@ -185,31 +188,34 @@ pub(super) fn stalled_members(cluster: &Cluster<'_>) -> Vec<Finding> {
     cluster.observed().filter_map(of).collect()
 }
 
-pub(super) fn transfers(cluster: &Cluster<'_>) -> Vec<Finding> {
-    let intended = ("No action is needed. To see the current leader", STATUS);
-    let check_port =
-        ("Check that the members can open new connections to its peer port. Their logs have the errors", READ_LOG);
-    let reasons = [
-        ("slow-log", Warning, "its write-ahead log was slow, full or hung", CHECK_DISK),
-        ("slow-store", Warning, "its store was slow, full or hung", CHECK_DISK),
-        ("no-commits", Warning, "its heartbeats arrived, but its entries did not", CHECK_NETWORK),
-        ("slow-network", Warning, "the followers reached each other better than the leader", CHECK_NETWORK),
-        ("no-renewals", Warning, "a follower could not forward lease renewals to it", check_port),
-        ("priority", Note, "another member has a higher --leader-priority", intended),
-        ("requested", Note, "a client requested it", intended),
-    ];
+/// The recent transfers of leadership: the member, the reason, and a sentence with their number.
+pub(crate) fn transfers<'a>(cluster: &'a Cluster<'_>) -> Vec<(&'a MemberSurvey, &'a str, String)> {
     let mut found = Vec::new();
     for (member, period) in cluster.periods() {
-        for (reason, severity, cause, next) in reasons {
-            let total = |counters: &Counters| counters.transfers.get(reason).map_or(0, |it| *it as u64);
-            let times = total(period.now).saturating_sub(period.earlier.map_or(0, total));
-            if times > 0 {
-                let summary = format!("{} handed over the leadership: {cause}", member.name);
-                let evidence =
-                    format!("it started {} with the reason {reason} {}", count(times, "transfer"), period.text());
-                found.push(finding("leader-transfer", severity, summary, evidence, next));
-            }
+        for (reason, total) in period.now.transfers.iter().collect::<BTreeMap<_, _>>() {
+            let times = (total - period.earlier.and_then(|it| it.transfers.get(reason)).unwrap_or(&0.0)) as u64;
+            let (name, transfers, period) = (&member.name, count(times, "leadership transfer"), period.text());
+            let sentence = format!("{name} started {transfers} with the reason {reason} {period}");
+            found.extend((times > 0).then_some((member, reason.as_str(), sentence)));
         }
     }
     found
+}
+
+pub(super) fn failed_leaders(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let check_port =
+        ("Check that the members can open new connections to its peer port. Their logs have the errors", READ_LOG);
+    let of = |(member, reason, evidence): (&MemberSurvey, &str, String)| {
+        let (cause, next) = match reason {
+            "slow-log" => ("its write-ahead log was slow, full or hung", CHECK_DISK),
+            "slow-store" => ("its store was slow, full or hung", CHECK_DISK),
+            "no-commits" => ("its heartbeats arrived, but its entries did not", CHECK_NETWORK),
+            "slow-network" => ("the followers reached each other better than the leader", CHECK_NETWORK),
+            "no-renewals" => ("a follower could not forward lease renewals to it", check_port),
+            _ => return None,
+        };
+        let summary = format!("{} handed over the leadership: {cause}", member.name);
+        Some(finding("leader-transfer", Warning, summary, evidence, next))
+    };
+    transfers(cluster).into_iter().filter_map(of).collect()
 }

@@ -100,10 +100,8 @@ pub async fn diagnosed(member: &Member, flags: &str, expected: &[&str]) -> Value
             );
         }
         assert_eq!(ran.code, i32::from(findings.iter().any(|finding| finding["severity"] == "critical")));
-        let mut found: Vec<String> =
+        let found: Vec<String> =
             findings.iter().map(|it| format!("{}: {}", text(it, "code"), text(it, "summary"))).collect();
-        // A test that needs a certain leader may have moved it.
-        found.retain(|it| !it.ends_with("a client requested it"));
         println!("{found:?}");
         let is_expected =
             found.len() == expected.len() && found.iter().zip(expected).all(|(it, start)| it.starts_with(start));
