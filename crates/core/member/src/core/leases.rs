@@ -66,7 +66,8 @@ impl Leases {
     pub fn track_leader(&mut self, raft: &Raft, voters: usize, now: u64, config: &Config) {
         let Some(term) = raft.binding_term().filter(|term| *term != self.known_term) else { return };
         let election = u64::from(config.raft.election_ticks);
-        if term != self.known_term + 1 && voters != 1 {
+        // A new cluster begins in term 1, which has no leader.
+        if term > self.known_term.max(1) + 1 && voters != 1 {
             self.unsafe_until = now + 2 * election + MARGIN_TICKS;
         }
         self.known_term = term;

@@ -140,7 +140,10 @@ impl Handle {
                 let count = view.lease(id).filter(|_| keys).map_or(0, Lease::key_count);
                 let list = move || if keys { view.lease_keys(id) } else { Vec::new() };
                 let keys = net::blocking_if(count > ELEMENTS_INLINE_MAX, list).await;
-                Ok(TimeToLive { ttl: left_seconds, granted_ttl: granted_seconds, keys })
+                // As in etcd, less than one election timeout of a new leader's extension is visible.
+                let extension = self.0.settings.election_timeout.saturating_sub(Duration::from_millis(1));
+                let ttl = left_seconds.min(granted_seconds.saturating_add_unsigned(extension.as_secs()));
+                Ok(TimeToLive { ttl, granted_ttl: granted_seconds, keys })
             }
         }
     }
