@@ -230,7 +230,7 @@ fn arbitrary(kind: &MessageDescriptor, rng: &mut Rng, depth: usize) -> DynamicMe
         let value = match field.kind() {
             // The order of several entries is not defined.
             Kind::Message(entry) if field.is_map() => {
-                let key = prost_reflect::MapKey::U64(rng.u64(..));
+                let key = value(&entry.map_entry_key_field().kind(), rng, depth).into_map_key().unwrap();
                 Value::Map([(key, value(&entry.map_entry_value_field().kind(), rng, depth))].into())
             }
             kind if field.is_list() => Value::List((0..rng.usize(0..3)).map(|_| value(&kind, rng, depth)).collect()),
