@@ -3,7 +3,7 @@
 use super::relays::{Fault, behind_relays, sender};
 use super::support::{PATIENT, ROOT, enable_auth, etcdctl, put};
 use client::Client;
-use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest};
 use std::time::{Duration, Instant};
 use testkit::{Cluster, ELECTION, ELECTIONS, Member, SlowDisk, http1, until};
 
@@ -122,6 +122,19 @@ mod timed {
         }
     }
 
+    /// Waits until each member has its links, and a leader that a quorum confirms. No election is pending then.
+    async fn await_recovery(cluster: &Cluster) {
+        for member in &cluster.members {
+            let is_active = |line: &&str| line.starts_with("etcd_network_active_peers{") && line.ends_with(" 1");
+            until("both links are active", async || {
+                let metrics = http1::get(member.client_port, "/metrics").await.text();
+                (metrics.lines().filter(is_active).count() == 2).then_some(())
+            })
+            .await;
+            member.client().range(RangeRequest { key: "key".into(), ..Default::default() }).await.expect("a read");
+        }
+    }
+
     #[tokio::test]
     async fn restarts_of_sidecars_cause_at_most_one_election() {
         let (cluster, rule) = behind_relays(Cluster::plan("sidecars", 3, &ELECTIONS)).await;
@@ -137,10 +150,10 @@ mod timed {
                         move |to, head| if is_cut(to, head) { Fault::Reset } else { Fault::None },
                     )),
                 );
+                // The length of the outage is the input.
                 tokio::time::sleep(Duration::from_millis(300)).await;
                 drop(rule.send_replace(Box::new(|_, _| Fault::None)));
-                // A late election would fall into this time.
-                tokio::time::sleep(2 * ELECTION).await;
+                await_recovery(&cluster).await;
             }
             assert!(term().await - before <= elections_max, "all sidecars: {are_all}");
         }
