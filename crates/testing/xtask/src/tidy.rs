@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: [(&str, &str); 40] = [
+const LAYERS: [(&str, &str); 41] = [
     ("os", ""),
     ("syntax", ""),
     ("v2keys", "syntax"),
@@ -26,18 +26,19 @@ const LAYERS: [(&str, &str); 40] = [
     ("member", "raft store disk proto bolt"),
     ("offline", "inspect member store raft disk proto bolt v2keys syntax os"),
     ("telemetry", "os syntax proto"),
+    ("fair", "telemetry"),
     ("net", "telemetry os tls srv"),
     ("traces", "net telemetry syntax tls"),
-    ("auth", "telemetry os tls store"),
+    ("auth", "fair telemetry os tls store"),
     ("grpc", "net http2 proto"),
     ("gateway", "net proto"),
     ("config", "auth traces telemetry os syntax tls"),
     ("peer", "grpc net telemetry syntax tls member store raft proto"),
-    ("node", "peer auth traces net offline telemetry syntax member store raft disk proto"),
-    ("v2", "node peer net telemetry v2keys syntax member store raft proto"),
-    ("api", "inspect v2 node gateway grpc auth traces net telemetry os syntax tls member store raft disk proto"),
+    ("node", "peer auth fair traces net offline telemetry syntax member store raft disk proto"),
+    ("v2", "node peer fair net telemetry v2keys syntax member store raft proto"),
+    ("api", "inspect v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto tls"),
-    ("proxy", "client grpc net telemetry os tls proto"),
+    ("proxy", "client grpc fair net telemetry os tls proto"),
     ("etcdctl", "inspect client offline v2keys syntax proto tls srv"),
     (
         "etcd",

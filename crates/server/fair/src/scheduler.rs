@@ -1,0 +1,280 @@
+//! Grants parts of a capacity. Requests wait only while it is exhausted.
+//!
+//! A grant cannot be taken back, so a fair order alone would leave a new client waiting for those that hold everything.
+//! A second capacity is therefore reserved for the cheap requests of flows that hold little.
+
+#[cfg(test)]
+mod tests;
+
+use crate::flow::Flow;
+use crate::metrics::Delays;
+use crate::queue::{FairQueue, Lane, Ticket};
+use foldhash::HashMap;
+use std::collections::hash_map::Entry;
+use std::fmt;
+use std::hash::Hash;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+/// The capacity of a [`Scheduler`], in the unit of its costs.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limits {
+    /// Any flow can use all of this. A request that costs more is granted when nothing of it is used.
+    pub shared: usize,
+    /// Further capacity for flows that hold little. Its last quarter is for groups that hold little of it.
+    pub reserve: usize,
+    /// A flow can use the reserve while its cheap requests hold less than this.
+    pub guarantee: usize,
+    /// The highest cost of a cheap request. Only these can use the reserve.
+    pub cheap: usize,
+    /// Whether every second turn of a group goes to a new request. Under lasting overload the oldest one is always about
+    /// to time out, so serving in order of arrival would complete no slow work in time.
+    pub alternates: bool,
+}
+
+/// A weighted semaphore with a fair queue. Clones share the capacity.
+#[derive(Clone)]
+pub struct Scheduler(Arc<Mutex<State>>);
+
+/// The requests of one flow that wait for a resource.
+#[derive(Clone, Debug)]
+pub struct Backlog {
+    /// The name of the scheduler.
+    pub resource: &'static str,
+    /// The origin of the requests.
+    pub flow: Flow,
+    /// Their number.
+    pub requests: usize,
+    /// How long the oldest has waited.
+    pub waited: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pool {
+    Shared,
+    Reserve,
+}
+
+struct Waiter {
+    flow: Flow,
+    since: Instant,
+    sender: oneshot::Sender<Grant>,
+}
+
+struct State {
+    resource: &'static str,
+    limits: Limits,
+    shared_used: usize,
+    reserve_used: usize,
+    /// What each lane holds of both pools, and each group of the reserve. No value is zero.
+    held: HashMap<Lane, usize>,
+    reserved: HashMap<u64, usize>,
+    queue: FairQueue<Waiter>,
+    delays: Delays,
+}
+
+impl State {
+    /// Takes capacity if there is enough. A request that is not `in_turn` can only use the reserve.
+    fn take(&mut self, lane: Lane, cost: usize, in_turn: bool) -> Option<Pool> {
+        let pool = if in_turn && (self.shared_used == 0 || self.shared_used.saturating_add(cost) <= self.limits.shared)
+        {
+            self.shared_used += cost;
+            Pool::Shared
+        } else if self.fits_reserve(lane, cost) {
+            self.reserve_used += cost;
+            *self.reserved.entry(lane.group).or_default() += cost;
+            Pool::Reserve
+        } else {
+            return None;
+        };
+        *self.held.entry(lane).or_default() += cost;
+        Some(pool)
+    }
+
+    fn fits_reserve(&self, lane: Lane, cost: usize) -> bool {
+        let Limits { reserve, guarantee, .. } = self.limits;
+        let is_little = |held: Option<&usize>| held.is_none_or(|held| *held < guarantee);
+        let limit = || if is_little(self.reserved.get(&lane.group)) { reserve } else { reserve - reserve / 4 };
+        !lane.is_costly && is_little(self.held.get(&lane)) && self.reserve_used + cost <= limit()
+    }
+
+    fn release(&mut self, lane: Lane, cost: usize, pool: Pool) {
+        subtract(&mut self.held, lane, cost);
+        match pool {
+            Pool::Shared => self.shared_used -= cost,
+            Pool::Reserve => {
+                self.reserve_used -= cost;
+                subtract(&mut self.reserved, lane.group, cost);
+            }
+        }
+    }
+
+    /// Takes capacity for a request that has just arrived. It never passes an older one of its lane.
+    fn take_new(&mut self, lane: Lane, cost: usize) -> Option<Pool> {
+        let in_turn = self.queue.next().is_none();
+        if in_turn || self.queue.first_of(lane).is_none() { self.take(lane, cost, in_turn) } else { None }
+    }
+
+    fn take_queued(&mut self, ticket: Ticket, in_turn: bool) -> Option<(Ticket, Pool, Waiter)> {
+        let pool = self.take(ticket.lane, ticket.cost, in_turn)?;
+        Some((ticket, pool, self.queue.remove(ticket, in_turn).expect("the ticket is from the queue")))
+    }
+
+    fn lane(&self, flow: &Flow, cost: usize) -> Lane {
+        let (group, connection) = flow.ids();
+        Lane { group, connection, is_costly: cost > self.limits.cheap }
+    }
+}
+
+fn subtract<K: Eq + Hash>(sums: &mut HashMap<K, usize>, key: K, amount: usize) {
+    let Entry::Occupied(mut sum) = sums.entry(key) else { unreachable!("a grant is part of a sum") };
+    *sum.get_mut() -= amount;
+    if *sum.get() == 0 {
+        sum.remove();
+    }
+}
+
+impl Scheduler {
+    /// `resource` is its name in metrics and reports.
+    pub fn new(resource: &'static str, limits: Limits) -> Scheduler {
+        let (held, reserved) = Default::default();
+        let (queue, delays) = (FairQueue::new(limits.alternates), Delays::new(resource));
+        let state = State { resource, limits, shared_used: 0, reserve_used: 0, held, reserved, queue, delays };
+        Scheduler(Arc::new(Mutex::new(state)))
+    }
+
+    /// Grants `cost` if that needs no wait. Every request costs at least 1.
+    pub fn try_acquire(&self, flow: &Flow, cost: usize) -> Option<Grant> {
+        let (mut state, cost) = (self.lock(), cost.max(1));
+        let lane = state.lane(flow, cost);
+        let pool = state.take_new(lane, cost)?;
+        Some(Grant { scheduler: self.clone(), lane, cost, pool })
+    }
+
+    /// Waits until `cost` is granted. Dropping the future withdraws the request.
+    ///
+    /// The queue has no limit of its own: each request in it belongs to a call, and the memory of calls is limited. A
+    /// caller that holds a grant must not wait for another of the same scheduler.
+    pub async fn acquire(&self, flow: &Flow, cost: usize) -> Grant {
+        let mut queued = {
+            let (mut state, cost) = (self.lock(), cost.max(1));
+            let lane = state.lane(flow, cost);
+            if let Some(pool) = state.take_new(lane, cost) {
+                return Grant { scheduler: self.clone(), lane, cost, pool };
+            }
+            let ((sender, receiver), since) = (oneshot::channel(), Instant::now());
+            state.delays.count(flow.address(), since);
+            let ticket = state.queue.push(lane, cost, Waiter { flow: flow.clone(), since, sender });
+            // It may be due before a costly request that does not fit.
+            self.dispatch(state, None);
+            Queued { scheduler: self, ticket, receiver }
+        };
+        (&mut queued.receiver).await.expect("a waiter leaves the queue with a grant")
+    }
+
+    /// Changes [`Limits::shared`].
+    pub fn set_shared(&self, shared: usize) {
+        let mut state = self.lock();
+        state.limits.shared = shared;
+        self.dispatch(state, None);
+    }
+
+    /// The sum of all grants.
+    pub fn used(&self) -> usize {
+        let state = self.lock();
+        state.shared_used + state.reserve_used
+    }
+
+    /// The requests that are waiting. A flow may have two entries.
+    pub fn backlogs(&self) -> Vec<Backlog> {
+        let (state, now) = (self.lock(), Instant::now());
+        let lanes = state.queue.lanes().map(|((_, oldest), requests)| Backlog {
+            resource: state.resource,
+            flow: oldest.flow.clone(),
+            requests,
+            waited: now - oldest.since,
+        });
+        lanes.collect()
+    }
+
+    /// Grants the waiting requests that fit. The lane that has `changed` may be entitled to the reserve again.
+    fn dispatch(&self, mut state: MutexGuard<'_, State>, changed: Option<Lane>) {
+        let mut granted = Vec::new();
+        while let Some(next) = state.queue.next()
+            && let Some(taken) = state.take_queued(next, true).or_else(|| {
+                let first = state.queue.first_of(changed?)?;
+                state.take_queued(first, false)
+            })
+        {
+            granted.push(taken);
+        }
+        // A grant for a request that has just been cancelled is dropped, which takes the lock.
+        drop(state);
+        for (Ticket { lane, cost, .. }, pool, waiter) in granted {
+            drop(waiter.sender.send(Grant { scheduler: self.clone(), lane, cost, pool }));
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Scheduler {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Scheduler").finish_non_exhaustive()
+    }
+}
+
+/// Removes a request from the queue when it is cancelled.
+struct Queued<'a> {
+    scheduler: &'a Scheduler,
+    ticket: Ticket,
+    receiver: oneshot::Receiver<Grant>,
+}
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        if !self.receiver.is_terminated() {
+            let mut state = self.scheduler.lock();
+            let _waiter = state.queue.remove(self.ticket, false);
+            self.scheduler.dispatch(state, Some(self.ticket.lane));
+        }
+    }
+}
+
+/// A part of a capacity. It is released on drop, so it must be owned by the work, which may outlast its call.
+#[derive(Debug)]
+#[must_use]
+pub struct Grant {
+    scheduler: Scheduler,
+    lane: Lane,
+    cost: usize,
+    pool: Pool,
+}
+
+impl Grant {
+    /// Releases all but `cost`.
+    pub fn shrink(&mut self, cost: usize) {
+        self.release(self.cost.saturating_sub(cost.max(1)));
+    }
+
+    /// Whether a request of another connection is waiting.
+    pub fn delays_others(&self) -> bool {
+        self.scheduler.lock().queue.lanes().any(|((ticket, _), _)| ticket.lane.connection != self.lane.connection)
+    }
+
+    fn release(&mut self, cost: usize) {
+        self.cost -= cost;
+        let mut state = self.scheduler.lock();
+        state.release(self.lane, cost, self.pool);
+        self.scheduler.dispatch(state, Some(self.lane));
+    }
+}
+
+impl Drop for Grant {
+    fn drop(&mut self) {
+        self.release(self.cost);
+    }
+}
