@@ -89,6 +89,7 @@ pub struct Connection {
     /// The streams whose turn has come, until the caller takes them.
     writable: VecDeque<StreamId>,
     queued_bytes: usize,
+    progress: u64,
 }
 
 impl Connection {
@@ -142,6 +143,7 @@ impl Connection {
             blocked: VecDeque::new(),
             writable: VecDeque::new(),
             queued_bytes: 0,
+            progress: 0,
         }
     }
 

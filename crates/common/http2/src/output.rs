@@ -19,21 +19,28 @@ pub struct Output {
     bytes: Vec<u8>,
     /// The length of the prefix that was sent.
     sent: usize,
+    /// The unsent bytes up to the end of the last DATA frame.
+    until_data_end: usize,
     pub encoder: Encoder,
 }
 
 impl Output {
     pub fn new(first: &[u8]) -> Output {
-        Output { bytes: first.to_vec(), sent: 0, encoder: Encoder::new() }
+        Output { bytes: first.to_vec(), sent: 0, until_data_end: 0, encoder: Encoder::new() }
     }
 
     pub fn unsent(&self) -> &[u8] {
         &self.bytes[self.sent..]
     }
 
+    pub fn has_data(&self) -> bool {
+        self.until_data_end > 0
+    }
+
     pub fn advance(&mut self, count: usize) {
         assert!(count <= self.unsent().len(), "only unsent bytes are sent");
         self.sent += count;
+        self.until_data_end = self.until_data_end.saturating_sub(count);
         if self.sent == self.bytes.len() && self.bytes.capacity() > 2 * KEPT_BYTES_MAX {
             (self.bytes, self.sent) = (Vec::new(), 0);
         } else if self.sent == self.bytes.len() || self.sent >= DATA_BYTES_MAX {
@@ -65,6 +72,7 @@ impl Output {
         let flags = if is_end { flag::END_STREAM } else { 0 };
         self.bytes.extend_from_slice(&frame::header(data.remaining(), kind::DATA, flags, stream));
         self.bytes.put(data);
+        self.until_data_end = self.bytes.len() - self.sent;
     }
 
     /// Appends a HEADERS frame, and the CONTINUATION frames of a long block.

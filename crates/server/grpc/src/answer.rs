@@ -18,6 +18,16 @@ pub trait LongMessage: Send {
     fn size_bytes(&self) -> usize;
     /// The next piece; `None` after the last.
     fn next(&mut self) -> Piece<'_>;
+    /// Whether other clients wait for resources that this message holds. See
+    /// [`Outbound::ready_unless_stalled`](crate::Outbound::ready_unless_stalled).
+    fn delays_others(&self) -> bool {
+        false
+    }
+    /// Whether the call has changed nothing. If it is then cancelled because it delays others, its client is told to
+    /// repeat it.
+    fn is_repeatable(&self) -> bool {
+        false
+    }
 }
 
 /// The response message of a unary call.

@@ -185,20 +185,27 @@ async fn send_long(mut message: Box<dyn LongMessage>, stream: Stream, deadline: 
     let sent = pin!(async {
         let mut total_bytes = Some(message.size_bytes());
         loop {
+            // The closure owns a unique reference, because the message is not `Sync`.
+            let waiting = &mut *message;
             // Also wait after the last piece, so that the message keeps its resources until that piece fits the window.
-            match timeout(time_limit, outbound.ready()).await {
-                Ok(ready) => ready?,
-                Err(_) => return Ok::<bool, Status>(false),
+            if let Err(status) = outbound.ready_unless_stalled(time_limit, move || waiting.delays_others()).await {
+                // Only a reset frees the queued piece. gRPC libraries report REFUSED_STREAM alone as Unavailable, but
+                // they also repeat any call after it, even a write.
+                return match status.code() {
+                    Code::Unavailable if total_bytes.is_some() => Err(status),
+                    Code::Unavailable if message.is_repeatable() => Ok(Some(Reason::REFUSED_STREAM)),
+                    _ => Ok(Some(Reason::CANCEL)),
+                };
             }
-            let Some(piece) = message.next().await? else { return Ok(true) };
+            let Some(piece) = message.next().await? else { return Ok(None) };
             outbound.send_piece(total_bytes.take(), piece)?;
         }
     });
     let outcome = with_deadline(deadline, sent).await;
     outbound.0.with(|shared, id| match outcome {
-        Ok(true) => shared.finish(id, Ok(())),
+        Ok(None) => shared.finish(id, Ok(())),
+        Ok(Some(reason)) => shared.reset(id, reason),
         Err(status) => shared.finish(id, Err(status)),
-        Ok(false) => shared.reset(id, Reason::CANCEL),
     });
 }
 

@@ -26,6 +26,7 @@ mod plain;
 mod request_memory;
 mod shared;
 mod socket;
+mod stall;
 mod status;
 mod stream;
 

@@ -10,6 +10,7 @@ use foldhash::HashMap;
 use http2::{Head, Prepared, Reason, StreamId};
 
 use super::message::{MESSAGE_SENT_BYTES_MAX, prefix, too_large};
+use super::stall::Stall;
 use super::status::{Code, Status};
 
 /// Small requests are copied into a common buffer of this size, which saves two allocations for each.
@@ -56,6 +57,7 @@ pub struct Shared {
     pub awaits_pong: bool,
     /// The connection's task, while it waits.
     pub task: Option<Waker>,
+    pub stall: Stall,
     streams: HashMap<StreamId, State>,
     arena: BytesMut,
     response_head: Prepared,
@@ -74,6 +76,7 @@ impl Shared {
             http2,
             awaits_pong: false,
             task: None,
+            stall: Stall::default(),
             streams: HashMap::default(),
             arena: BytesMut::new(),
             partial_bytes: 0,

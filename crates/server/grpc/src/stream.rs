@@ -4,13 +4,16 @@
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use net::Share;
+use tokio::time::{Instant, timeout_at};
 
 use super::limits::Limits;
 use super::message::Decoder;
 use super::shared::{Input, Shared, Stream};
+use super::stall::CHECK_INTERVAL;
 use super::status::{Code, Status};
 use crate::request_memory::{CALLS, EXEMPT_BYTES, EXHAUSTED};
 
@@ -91,6 +94,28 @@ impl Outbound {
     /// at most one message for a client that does not read. The first call sends the response headers.
     pub async fn ready(&self) -> Result<(), Status> {
         poll_fn(|context| self.poll_ready(context)).await
+    }
+
+    /// As [`Outbound::ready`], for a response that holds shared resources.
+    ///
+    /// # Errors
+    /// Canceled after `limit`. Unavailable if the whole connection has accepted no response data for 2 seconds, and
+    /// `delays_others` returns true. It is called only for such a connection, four times a second.
+    pub async fn ready_unless_stalled(&self, limit: Duration, delays_others: impl Fn() -> bool) -> Result<(), Status> {
+        let deadline = Instant::now() + limit;
+        loop {
+            if let Ok(ready) = timeout_at(deadline.min(Instant::now() + CHECK_INTERVAL), self.ready()).await {
+                return ready;
+            }
+            let now = Instant::now();
+            if now >= deadline {
+                return Err(Status::canceled());
+            }
+            if self.0.with(|shared, _| shared.stall.check(shared.http2.progress(), now)) && delays_others() {
+                let text = "etcdserver: the response was not read while other clients waited for its memory";
+                return Err(Status::new(Code::Unavailable, text));
+            }
+        }
     }
 
     /// As [`Outbound::ready`].

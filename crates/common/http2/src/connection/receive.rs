@@ -240,6 +240,7 @@ impl Connection {
     }
 
     fn on_window_update(&mut self, id: StreamId, increment: u32) -> Outcome<'static> {
+        self.progress += 1;
         if id == 0 {
             self.send_window += i64::from(increment);
             return match increment {

@@ -123,7 +123,14 @@ impl Connection {
 
     /// Removes the first `count` bytes of the output, which were sent.
     pub fn advance(&mut self, count: usize) {
+        self.progress += u64::from(count > 0 && self.output.has_data());
         self.output.advance(count);
+    }
+
+    /// A number that grows while the peer reads data: when DATA frames are sent, and when a WINDOW_UPDATE arrives. The
+    /// latter counts because a socket with a large buffer becomes writable only in large steps.
+    pub fn progress(&self) -> u64 {
+        self.progress
     }
 
     /// The part of the connection's window that a stream may use without waiting for its turn.

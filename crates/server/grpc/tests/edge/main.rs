@@ -6,3 +6,4 @@ mod calls;
 mod late;
 mod limits;
 mod service;
+mod stalls;

@@ -52,9 +52,19 @@ struct Long {
     size_bytes: usize,
     pieces: Arc<AtomicUsize>,
     ended: Arc<Notify>,
+    /// The first byte of the request: `r` for a read that delays others, and `w` for such a write.
+    kind: u8,
 }
 
 impl LongMessage for Long {
+    fn delays_others(&self) -> bool {
+        self.kind != 0
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.kind == b'r'
+    }
+
     fn size_bytes(&self) -> usize {
         self.size_bytes
     }
@@ -93,9 +103,9 @@ impl Service for Echo {
                 Ok(metadata.token.clone().unwrap_or_default().into())
             }
             "/test.Echo/Long" => {
-                let left = message.len();
+                let (left, kind) = (message.len(), message.first().copied().unwrap_or(0));
                 let (pieces, ended) = (self.pieces.clone(), self.long_ended.clone());
-                Ok(Answer::Long(Box::new(Long { left, size_bytes: left * FLOOD_BYTES, pieces, ended })))
+                Ok(Answer::Long(Box::new(Long { left, size_bytes: left * FLOOD_BYTES, pieces, ended, kind })))
             }
             // Always has work, like a watch of a key that changes all the time.
             "/test.Echo/Spin" => loop {
