@@ -20,8 +20,9 @@ use serde_json::json;
 use crate::cluster::{self, Cluster, Shape};
 use crate::costs::{self, Costs};
 use crate::figure::{
-    BACKUP, FAILOVER, LOGINS, MEMORY, Measurement, PROXY, RESTART, ROWS, Row, SIZE, Sample, Setup, Side, To, V2, lines,
+    BACKUP, FAILOVER, FLOODS, MEMORY, Measurement, PROXY, RESTART, ROWS, Row, SIZE, Sample, Setup, Side, To, V2, lines,
 };
+use crate::floods::{self, Flood};
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
 use crate::machine::Machine;
@@ -29,7 +30,7 @@ use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
 use crate::workloads::GROUPS;
-use crate::{backup, chart, failover, logins, proxy, report, restart, size, v2};
+use crate::{backup, chart, failover, proxy, report, restart, size, v2};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -40,14 +41,11 @@ const OTHER_CORES_MAX: f64 = 0.1;
 /// A measurement that starts its own cluster: its name, its function and a formatter for its result.
 type Standalone = (&'static str, fn(&Path, &Path, &Plan) -> Result<Measurement>, fn(&Measurement) -> String);
 
-const STANDALONE: [Standalone; 7] = [
+const STANDALONE: [Standalone; 6] = [
     (RESTART, restart::measure, |m| {
         format!("first read {:.1} ms  resident {:?} bytes", m.first_read_us / 1e3, m.resident_after)
     }),
     (FAILOVER, failover::measure, |m| format!("longest put {:.0} ms  failed {}", m.longest_us / 1e3, m.failed)),
-    (LOGINS, logins::measure, |m| {
-        format!("put p99 {:.2} ms  {:.2} x  logins {:.1}/s", m.p99_us / 1e3, m.p99_beside_logins, m.rate)
-    }),
     (PROXY, proxy::measure, |m| format!("events {:.0}/s  peak {:?} bytes", m.rate, m.resident_peak)),
     (V2, v2::measure, |m| format!("per second {:.0?}", m.rates)),
     (BACKUP, backup::measure, |m| {
@@ -72,7 +70,8 @@ impl Plan {
     pub fn check(&self) -> Result<()> {
         for name in &self.only {
             let rows = ROWS.iter().map(|row| row.name).chain(GROUPS.iter().flat_map(|group| group.rows).copied());
-            let known: Vec<&str> = rows.chain([MEMORY]).chain(STANDALONE.map(|(name, ..)| name)).collect();
+            let rows = rows.chain(Flood::NAMES.map(|(name, _)| name));
+            let known: Vec<&str> = rows.chain([FLOODS, MEMORY]).chain(STANDALONE.map(|(name, ..)| name)).collect();
             ensure!(known.contains(&name.as_str()), "unknown load {name:?}; the loads are {}", known.join(", "));
         }
         for program in [&self.ours, &self.etcd] {
@@ -123,13 +122,15 @@ pub fn run(plan: &Plan) -> Result<bool> {
                     (V2, Side::Etcd, Some(program)) => program,
                     _ => plan.program(side),
                 };
-                match measure(program, &plan.cluster_directory(round, side, name), plan) {
-                    Ok(measurement) => {
-                        println!("round {round}  {side:<5?} {name:<20} {}", describe(&measurement));
-                        findings.sample(round, side, name, measurement);
-                    }
-                    Err(error) => findings.problem(round, side, name, &format!("{error:#}")),
-                }
+                let result = measure(program, &plan.cluster_directory(round, side, name), plan);
+                findings.standalone(round, side, name, result, *describe);
+            }
+        }
+        for (name, flood) in Flood::NAMES {
+            for side in plan.sides().filter(|_| plan.wants(name) || plan.wants(FLOODS)) {
+                let directory = plan.cluster_directory(round, side, name);
+                let result = floods::measure(flood, plan.program(side), &directory, plan);
+                findings.standalone(round, side, name, result, floods::describe);
             }
         }
     }
@@ -181,6 +182,24 @@ impl Findings {
         };
         println!("round {round}  {side:<5?} {name:<20} {line}");
         self.sample(round, side, name, measurement);
+    }
+
+    /// Prints and records the result of a measurement that has its own cluster.
+    fn standalone(
+        &mut self,
+        round: usize,
+        side: Side,
+        name: &'static str,
+        result: Result<Measurement>,
+        describe: fn(&Measurement) -> String,
+    ) {
+        match result {
+            Ok(measurement) => {
+                println!("round {round}  {side:<5?} {name:<20} {}", describe(&measurement));
+                self.sample(round, side, name, measurement);
+            }
+            Err(error) => self.problem(round, side, name, &format!("{error:#}")),
+        }
     }
 
     fn sample(&mut self, round: usize, side: Side, load: &'static str, measurement: Measurement) {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::floods::Flood;
 use crate::request::Kind;
 
 /// The program that was measured.
@@ -68,8 +69,8 @@ pub const BACKUP: &str = "backup";
 /// The name of the leader failure measurement, which has its own cluster.
 pub const FAILOVER: &str = "failover";
 
-/// The name of the measurement of puts during a storm of logins, which has its own cluster.
-pub const LOGINS: &str = "logins";
+/// The name that selects all floods. Each has its own cluster.
+pub const FLOODS: &str = "floods";
 
 /// The name of the measurement of the gRPC proxy, which has its own cluster.
 pub const PROXY: &str = "proxy";
@@ -85,7 +86,7 @@ const fn row(name: &'static str, kind: Kind, to: To, connections: usize, in_flig
 }
 
 /// Every load, in the order in which they run.
-pub const ROWS: [Row; 18] = [
+pub const ROWS: [Row; 19] = [
     row("put-leader", Kind::Put, To::Leader, 10, 100),
     row("put-follower", Kind::Put, To::Follower, 10, 100),
     row("put-100", Kind::Put, To::Leader, 100, 1),
@@ -104,6 +105,7 @@ pub const ROWS: [Row; 18] = [
     Row { setup: Setup::Auth, ..row("put-leader-auth", Kind::Put, To::Leader, 10, 100) },
     Row { setup: Setup::Auth, ..row("put-one-auth", Kind::Put, To::Leader, 1, 1) },
     Row { setup: Setup::Auth, ..row("range-auth", Kind::Range, To::Follower, 10, 100) },
+    Row { setup: Setup::Auth, ..row("logins", Kind::Login, To::Leader, 8, 1) },
 ];
 
 /// The result of one load on one cluster.
@@ -138,8 +140,11 @@ pub struct Measurement {
     pub loaded_snapshot_us: f64,
     /// The p99 of puts while snapshots are taken, divided by the p99 without.
     pub p99_beside_snapshots: f64,
-    /// The p99 of puts during a storm of logins, divided by the p99 without.
-    pub p99_beside_logins: f64,
+    /// During a flood: the failures of each client by error message, and the leases that the quiet client lost. The
+    /// rate is that of the flood, and the latencies are those of the quiet client.
+    pub flood_failures: BTreeMap<String, u64>,
+    pub quiet_failures: BTreeMap<String, u64>,
+    pub lost_leases: f64,
     /// During a leader failure: the longest latency of any request, and the number of failed requests.
     pub longest_us: f64,
     pub failed: f64,
@@ -171,6 +176,7 @@ pub enum Unit {
     Megabytes,
     Times,
     Requests,
+    Leases,
 }
 
 /// The target for the ratio of Quorate's figure to etcd's.
@@ -192,6 +198,7 @@ impl Goal {
 }
 
 /// The definition of one line of the result.
+#[derive(Clone, Copy)]
 pub struct Figure {
     pub name: &'static str,
     /// The load that the figure comes from.
@@ -201,7 +208,7 @@ pub struct Figure {
     pub read: fn(&Measurement) -> f64,
 }
 
-/// Every figure, in the order of the table.
+/// Every figure but those of the floods, in the order of the table.
 #[rustfmt::skip]
 pub const FIGURES: &[Figure] = {
     use {Goal::*, Unit::*};
@@ -236,9 +243,7 @@ pub const FIGURES: &[Figure] = {
         figure("auth: put to the leader, c10 m100", "put-leader-auth", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         figure("auth: put, one client, median", "put-one-auth", Milliseconds, Some(AtMost(0.5)), |m| m.p50_us / 1e3),
         figure("auth: linearizable range, c10 m100", "range-auth", PerSecond, Some(AtLeast(1.5)), |m| m.rate),
-        figure("put p99 with / without logins", LOGINS, Times, None, |m| m.p99_beside_logins),
-        figure("put p99 with logins", LOGINS, Milliseconds, None, |m| m.p99_us / 1e3),
-        figure("logins, c32 m1", LOGINS, PerSecond, None, |m| m.rate),
+        figure("logins, otherwise idle, c8 m1", "logins", PerSecond, Some(AtLeast(0.9)), |m| m.rate),
         figure("watch events, 10 x 100, one put", "watch", PerSecond, Some(AtLeast(4.0)), |m| m.rate),
         figure("p99 from a put to its events", "watch", Milliseconds, None, |m| m.p99_us / 1e3),
         figure("watch events, 10 x 100, ten puts", "watch-10", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
@@ -308,6 +313,27 @@ pub const FIGURES: &[Figure] = {
     ] }
 };
 
+/// The figures of one flood. They follow all others.
+fn flood_figures((load, flood): (&'static str, Flood)) -> [Figure; 5] {
+    let name = match flood {
+        Flood::Puts => "p99 beside a flood of small puts",
+        Flood::LargePuts => "p99 beside a flood of large puts",
+        Flood::Lists => "p99 beside a flood of lists",
+        Flood::Txns => "p99 beside a flood of costly txns",
+        Flood::Watches => "p99 beside a flood of watches",
+        Flood::Logins => "p99 beside a flood of logins",
+        Flood::Cancellations => "p99 beside a flood of cancellations",
+    };
+    let detail = |name, unit, read: fn(&Measurement) -> f64| Figure { name, load, unit, goal: None, read };
+    [
+        Figure { name, load, unit: Unit::Milliseconds, goal: Some(Goal::AtMost(0.1)), read: |m| m.p99_us / 1e3 },
+        detail("  quiet client: failed", Unit::Requests, |m| m.quiet_failures.values().sum::<u64>() as f64),
+        detail("  quiet client: lost", Unit::Leases, |m| m.lost_leases),
+        detail("  flood: rate", Unit::PerSecond, |m| m.rate),
+        detail("  flood: failed", Unit::Requests, |m| m.flood_failures.values().sum::<u64>() as f64),
+    ]
+}
+
 /// The highest peak of any member, in MB.
 fn highest_peak(measurement: &Measurement) -> f64 {
     measurement.resident_peak.iter().max().map_or(0.0, |bytes| *bytes as f64 / 1e6)
@@ -337,7 +363,7 @@ pub struct Line {
 
 /// Every figure for which there is a sample.
 pub fn lines(samples: &[Sample]) -> Vec<Line> {
-    let line = |figure: &Figure| {
+    let line = |figure: Figure| {
         let of = |side: Side| -> Vec<f64> {
             let matching = samples.iter().filter(|sample| sample.side == side && sample.load == figure.load);
             matching.map(|sample| (figure.read)(&sample.measurement)).collect()
@@ -346,10 +372,11 @@ pub fn lines(samples: &[Sample]) -> Vec<Line> {
         let (ours, etcd) = (median(&ours_rounds), median(&etcd_rounds));
         let ratio = ours.zip(etcd).filter(|(_, etcd)| *etcd > 0.0).map(|(ours, etcd)| ours / etcd);
         let met = figure.goal.zip(ratio).map(|(goal, ratio)| goal.is_met(ratio));
-        let Figure { name, load, unit, goal, .. } = *figure;
+        let Figure { name, load, unit, goal, .. } = figure;
         Line { load, name, unit, ours, etcd, ours_rounds, etcd_rounds, ratio, goal, met }
     };
-    FIGURES.iter().map(line).filter(|line| line.ours.is_some() || line.etcd.is_some()).collect()
+    let figures = FIGURES.iter().copied().chain(Flood::NAMES.into_iter().flat_map(flood_figures));
+    figures.map(line).filter(|line| line.ours.is_some() || line.etcd.is_some()).collect()
 }
 
 fn median(values: &[f64]) -> Option<f64> {
@@ -382,7 +409,7 @@ mod tests {
         let grouped = || crate::workloads::GROUPS.iter().flat_map(|group| group.rows);
         for figure in FIGURES {
             assert!(
-                [MEMORY, RESTART, BACKUP, FAILOVER, LOGINS, PROXY, V2, SIZE].contains(&figure.load)
+                [MEMORY, RESTART, BACKUP, FAILOVER, PROXY, V2, SIZE].contains(&figure.load)
                     || grouped().any(|row| *row == figure.load)
                     || ROWS.iter().any(|row| row.name == figure.load),
                 "{}",

@@ -9,6 +9,7 @@ mod blocking;
 mod calls;
 mod encrypted;
 pub mod endpoint;
+pub mod flood;
 mod watch;
 mod wire;
 mod workload;
@@ -211,7 +212,7 @@ impl Worker {
                 }
                 (STREAM_TAG, Ok(_)) => match stream_tags.pop_front() {
                     Some(tag) => tag,
-                    None => return stats.fail("a reply without a request".to_owned()),
+                    None => return count_failure(&mut stats.failures, "a reply without a request".to_owned()),
                 },
                 (tag, _) => tag,
             };
@@ -228,7 +229,7 @@ impl Worker {
                         stats.latencies.record(now - request.sent);
                     }
                 }
-                Err(reason) => stats.fail(reason),
+                Err(reason) => count_failure(&mut stats.failures, reason),
             }
         })?;
         ended.map_or(Ok(()), |reason| Err(anyhow!("a stream ended under the load: {reason}")))
@@ -247,12 +248,11 @@ impl Run {
     }
 }
 
-impl Stats {
-    fn fail(&mut self, reason: String) {
-        let known = self.failures.len() < FAILURES_MAX || self.failures.contains_key(&reason);
-        let reason = if known { reason } else { "other failures".to_owned() };
-        *self.failures.entry(reason).or_default() += 1;
-    }
+/// Counts one failure under its error message.
+pub fn count_failure(failures: &mut BTreeMap<String, u64>, reason: String) {
+    let known = failures.len() < FAILURES_MAX || failures.contains_key(&reason);
+    let reason = if known { reason } else { "other failures".to_owned() };
+    *failures.entry(reason).or_default() += 1;
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! ```text
 //!   main ──▶ compare ──▶ cluster ──▶ started        processes
 //!     │         │  │        └──────▶ security, auth certificates, users
-//!     │         │  ├───▶ restart, backup, failover, logins, proxy, v2, origin
+//!     │         │  ├───▶ restart, backup, failover, floods, proxy, v2, origin
 //!     │         │  ├───▶ workloads, size ──▶ dataset   history, large values
 //!     │         │  └───▶ figure ───▶ report, chart  numbers
 //!     └──▶ load ◀┘
@@ -23,11 +23,11 @@ mod costs;
 mod dataset;
 mod failover;
 mod figure;
+mod floods;
 mod grpc;
 mod histogram;
 mod keyspace;
 mod load;
-mod logins;
 mod machine;
 mod origin;
 mod paired;
@@ -146,7 +146,10 @@ fn command() -> Command {
                 .arg(count("size-gib", "20", "GiB of values in the load size, which runs only with --only size"))
                 .arg(count("scale", "1", "Multiplies the keys, versions or revisions of the workloads and the restart"))
                 .arg(Arg::new("ours-only").long("ours-only").action(ArgAction::SetTrue).help("Do not measure etcd"))
-                .arg(option("only", "NAME", "Only this load (may be repeated)").action(ArgAction::Append))
+                .arg(
+                    option("only", "NAME", "Only this load; `floods` selects all floods (may be repeated)")
+                        .action(ArgAction::Append),
+                )
                 .arg(
                     option("with", "FLAG", "An extra flag for every member of both programs (may be repeated)")
                         .action(ArgAction::Append)

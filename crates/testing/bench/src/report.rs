@@ -52,6 +52,7 @@ pub fn unit_symbol(unit: Unit) -> &'static str {
         Unit::Megabytes => "MB",
         Unit::Times => "x",
         Unit::Requests => "requests",
+        Unit::Leases => "leases",
     }
 }
 
@@ -68,7 +69,7 @@ pub fn number(value: f64, unit: Unit) -> String {
         Unit::PerSecond => thousands(value.round() as u64),
         Unit::Milliseconds | Unit::Times => format!("{value:.2}"),
         Unit::Microseconds | Unit::Megabytes => format!("{value:.1}"),
-        Unit::Requests => format!("{value:.0}"),
+        Unit::Requests | Unit::Leases => format!("{value:.0}"),
     }
 }
 

@@ -7,7 +7,7 @@
 use anyhow::{Context, Result, bail};
 use bytes::{Buf, Bytes, BytesMut};
 use foldhash::HashMap;
-use http2::{Config, Connection, Event, Fields, Prepared, StreamId};
+use http2::{Config, Connection, Event, Fields, Prepared, Reason, StreamId};
 
 use crate::grpc;
 
@@ -80,6 +80,11 @@ impl Calls {
     /// Sends a message on an open stream.
     pub fn send(&mut self, stream: StreamId, body: &[u8]) {
         self.http2.send_data(stream, body, Bytes::new(), false);
+    }
+
+    /// Cancels every call. Their tags are not reported.
+    pub fn cancel_all(&mut self) {
+        self.calls.drain().for_each(|(stream, _)| self.http2.reset(stream, Reason::CANCEL));
     }
 
     fn begin(&mut self, tag: u32, is_open: bool) -> Result<StreamId> {
