@@ -169,15 +169,21 @@ impl<D: Disk> StoreDriver<D> {
         self.store.is_cheap(entries) && !self.syncs_after(entries.len() as u64, bytes_of(entries))
     }
 
-    /// Applies entries. Calls `observe` with the result before any effect is queued.
+    /// Applies entries. Calls `observe` with the result before any effect is queued. A request of this member gets a
+    /// response only if it `is_awaited`. Its effect is the same either way.
     ///
     /// # Errors
     /// As [`Store::apply`]: the store must not be used any more.
-    pub fn apply(&mut self, entries: &[Entry], observe: impl FnOnce(&store::Applied, &Store<D>)) -> Result<(), Fault> {
+    pub fn apply(
+        &mut self,
+        entries: &[Entry],
+        is_awaited: impl Fn(RequestId) -> bool,
+        observe: impl FnOnce(&store::Applied, &Store<D>),
+    ) -> Result<(), Fault> {
         self.bytes += bytes_of(entries);
         let lagged = self.is_replaying();
         let own = self.own_ids;
-        let applied = self.store.apply(entries, &|id| id >> 48 == own)?;
+        let applied = self.store.apply(entries, &|id| id >> 48 == own && is_awaited(id))?;
         observe(&applied, &self.store);
         let caught_up = lagged && applied.index >= self.committed_at_start;
         let notifies = !applied.roster.is_empty() || applied.alarms_changed || applied.has_first_v2_key || caught_up;
@@ -307,7 +313,7 @@ mod tests {
         let mut driver = driver();
         let grant = LeaseGrantRequest { id: 7, ttl: 60 };
         let grant = entry(&driver, InternalRaftRequest { lease_grant: Some(grant), ..Default::default() });
-        driver.apply(&[grant], |applied, _| assert_eq!(applied.outcomes.len(), 1)).unwrap();
+        driver.apply(&[grant], |_| true, |applied, _| assert_eq!(applied.outcomes.len(), 1)).unwrap();
         assert_eq!(names(&effects(&mut driver)), ["publish", "leases", "answer", "applied"]);
         driver.replaced(1);
         assert_eq!(names(&effects(&mut driver)), ["replace", "replace leases", "applied", "notify"]);
@@ -318,7 +324,7 @@ mod tests {
         let mut driver = driver();
         let role = proto::etcdserverpb::AuthRoleAddRequest { name: "reader".into() };
         let add = entry(&driver, InternalRaftRequest { auth_role_add: Some(role), ..Default::default() });
-        driver.apply(&[add], |_, _| {}).unwrap();
+        driver.apply(&[add], |_| true, |_, _| {}).unwrap();
         assert_eq!(names(&effects(&mut driver)), ["auth", "publish", "answer", "applied"]);
     }
 
@@ -328,12 +334,12 @@ mod tests {
         for _ in 0..9 {
             let next = [put(&driver, 100)];
             assert!(driver.is_cheap(&next));
-            driver.apply(&next, |_, _| {}).unwrap();
+            driver.apply(&next, |_| true, |_, _| {}).unwrap();
         }
         assert!(!names(&effects(&mut driver)).contains(&"sync"));
         let tenth = [put(&driver, 100)];
         assert!(!driver.is_cheap(&tenth), "it makes a sync due");
-        driver.apply(&tenth, |_, _| {}).unwrap();
+        driver.apply(&tenth, |_| true, |_, _| {}).unwrap();
         let Some(Effect::Sync(sync)) = effects(&mut driver).pop() else { panic!("a sync") };
         assert_eq!(sync.1, 10);
         sync.0.sync().unwrap();
@@ -345,7 +351,7 @@ mod tests {
 
         let long = [put(&driver, 5_000)];
         assert!(!driver.is_cheap(&long), "the byte limit also makes a sync due");
-        driver.apply(&long, |_, _| {}).unwrap();
+        driver.apply(&long, |_| true, |_, _| {}).unwrap();
         assert_eq!(names(&effects(&mut driver)).last(), Some(&"sync"));
     }
 }

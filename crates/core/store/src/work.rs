@@ -1,4 +1,5 @@
-//! Estimates the work of a read before it is done, so that long reads stay off the threads that serve connections.
+//! Estimates the work of a request before it is done. Long reads stay off the threads that serve connections, and
+//! writes are admitted by their cost.
 //!
 //! The unit is one key of a list, about a microsecond. An estimate takes logarithmic time. It does not include the bytes
 //! of the response, which have their own estimate (`response_size`).
@@ -7,7 +8,7 @@ use disk::Disk;
 use proto::etcdserverpb::compare::CompareTarget;
 use proto::etcdserverpb::range_request::SortTarget;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
+use proto::etcdserverpb::{Compare, DeleteRangeRequest, InternalRaftRequest, RangeRequest, RequestOp, TxnRequest};
 
 use crate::keys::KeyRange;
 use crate::range::Options;
@@ -19,6 +20,8 @@ const SEARCH_WORK: usize = 4;
 const BYTES_PER_UNIT: usize = 4 << 10;
 /// The work of reading a value of unknown size.
 const VALUE_WORK: usize = (1 << 20) / BYTES_PER_UNIT;
+/// The work of putting or deleting one key.
+const CHANGE_WORK: usize = 4;
 
 impl<D: Disk> View<D> {
     /// An upper bound for the work of a range request.
@@ -55,6 +58,37 @@ impl<D: Disk> View<D> {
             .map(|compare| self.compare_work(compare))
             .chain(operations)
             .fold(0, usize::saturating_add)
+    }
+
+    /// The work of applying a command in this state, and of computing its response.
+    pub fn command_work(&self, command: &InternalRaftRequest) -> usize {
+        let (reads, changes) = match command {
+            InternalRaftRequest { txn: Some(txn), .. } => (self.txn_work(txn), self.txn_changes(txn)),
+            InternalRaftRequest { delete_range: Some(delete), .. } => (0, self.deleted_keys(delete)),
+            InternalRaftRequest { lease_revoke: Some(revoke), .. } => {
+                (0, self.lease(revoke.id).map_or(0, |lease| lease.key_count()))
+            }
+            _ => (0, 1),
+        };
+        reads.saturating_add(changes * CHANGE_WORK)
+    }
+
+    /// The keys that a txn changes, in the branch that changes more.
+    fn txn_changes(&self, request: &TxnRequest) -> usize {
+        let of = |operation: &RequestOp| match &operation.request {
+            Some(Request::RequestPut(_)) => 1,
+            Some(Request::RequestDeleteRange(delete)) => self.deleted_keys(delete),
+            Some(Request::RequestTxn(nested)) => self.txn_changes(nested),
+            _ => 0,
+        };
+        request.success.iter().map(of).sum::<usize>().max(request.failure.iter().map(of).sum())
+    }
+
+    fn deleted_keys(&self, request: &DeleteRangeRequest) -> usize {
+        match KeyRange::from_wire(&request.key, &request.range_end) {
+            KeyRange::One(_) => 1,
+            keys => self.count(keys),
+        }
     }
 
     fn compare_work(&self, compare: &Compare) -> usize {

@@ -1,17 +1,15 @@
 //! The client at the other end of a connection.
 
+use fair::Flow;
 use node::Handle;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
-
-/// A longer user name is cut in the description of a client.
-const USER_BYTES_MAX: usize = 64;
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]
 pub struct Client {
-    /// `None` on a unix socket.
-    pub address: Option<IpAddr>,
+    /// The connection, with the user of its certificate.
+    pub flow: Flow,
     /// The address that it has connected to. It is set only with distributed tracing.
     pub server_address: Option<SocketAddr>,
     /// The common name of the verified certificate. It is set only with `--client-cert-auth`.
@@ -24,34 +22,33 @@ pub struct Client {
     pub is_console: bool,
     /// Whether it has presented a certificate.
     pub has_certificate: bool,
-    /// The user of its latest permitted call, for the list of the busiest clients.
-    pub last_user: Arc<Mutex<String>>,
+    /// The flow of its latest call with a user.
+    pub last_user: Arc<Mutex<Option<Flow>>>,
 }
 
 impl Client {
     /// The client at the other end of `stream`.
     pub(crate) fn of(stream: &tls::Stream, handle: &Handle) -> Client {
+        let common_name = handle.settings().client_cert_auth.then(|| stream.common_name()).flatten();
+        let flow = Flow::new(stream.peer().map(|address| address.ip()));
         Client {
-            address: stream.peer().map(|address| address.ip()),
+            flow: flow.with_user(common_name.as_deref().unwrap_or_default()),
             server_address: traces::is_enabled().then(|| stream.local()).flatten(),
-            common_name: handle.settings().client_cert_auth.then(|| stream.common_name()).flatten(),
+            common_name,
             has_certificate: stream.peer_certificate().is_some(),
             ..Client::default()
         }
     }
 
-    /// Sets [`Client::last_user`].
-    pub(crate) fn identified_as(&self, user: &str) {
-        user.clone_into(&mut self.last_user.lock().unwrap_or_else(PoisonError::into_inner));
+    /// The flow of a permitted call of `user`. Sets [`Client::last_user`].
+    pub(crate) fn identified_as(&self, user: &str) -> Flow {
+        let mut last = self.last_user.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = (!user.is_empty()).then(|| last.as_ref().unwrap_or(&self.flow).with_user(user));
+        last.as_ref().unwrap_or(&self.flow).clone()
     }
 
-    /// Its address and its user, such as `10.0.0.1 root`.
-    pub(crate) fn describe(&self) -> String {
-        let address = self.address.map_or("unix".to_owned(), |address| address.to_canonical().to_string());
-        let user = self.last_user.lock().unwrap_or_else(PoisonError::into_inner);
-        match if user.is_empty() { self.common_name.as_deref().unwrap_or_default() } else { &user } {
-            "" => address,
-            user => format!("{address} {}", &user[..user.floor_char_boundary(USER_BYTES_MAX)]),
-        }
+    /// The flow of its latest permitted call.
+    pub(crate) fn last_flow(&self) -> Flow {
+        self.last_user.lock().unwrap_or_else(PoisonError::into_inner).as_ref().unwrap_or(&self.flow).clone()
     }
 }

@@ -3,9 +3,6 @@
 /// Why a password was not processed, or a token not issued.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Too many requests are waiting. The client may retry.
-    #[error("too many requests")]
-    Busy,
     /// `--auth-token` is empty. etcd answers as it does for a wrong password.
     #[error("this member issues no tokens")]
     NoTokens,

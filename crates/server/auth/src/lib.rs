@@ -7,7 +7,6 @@
 
 mod error;
 mod failures;
-mod fair_queue;
 pub mod jwt;
 mod local;
 mod low_priority;

@@ -1,11 +1,10 @@
 //! Hashes and checks passwords without delaying other requests.
 //!
-//! The few threads limit the rate of guesses, and the answers to repeated wrong passwords are delayed. Failures never
+//! The threads limit the rate of guesses, and the answers to repeated wrong passwords are delayed. Failures never
 //! cause a correct password to be refused, so a guesser cannot lock a user out.
 
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -13,11 +12,11 @@ use aws_lc_rs::digest::Digest;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use fair::{Backlog, Flow};
 
 use super::failures::Failures;
-use super::fair_queue::Flow;
 use super::password_hash::{PASSWORD_BYTES_MAX, Password, PasswordHash};
-use super::pool::Pool;
+use super::pool::{Pool, processors};
 use super::remembered::{self, Remembered};
 use super::{Error, Settings, low_priority, random};
 use telemetry::logging::throttle::Throttle;
@@ -28,15 +27,13 @@ const CHECKED_COST_MAX: u32 = 16;
 /// About four times the duration of a round of bcrypt. On a busy machine, a thread thus computes at normal priority for
 /// a fifth of the time.
 const ROUND_TIMEOUT: Duration = Duration::from_micros(250);
-/// New passwords have their own turn, so that logins do not delay an administrator.
-const NEW_PASSWORDS: Flow = 0;
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The password checks of a member.
 pub struct Passwords {
     cost: u32,
     pool: Pool,
-    /// Keyed, so that a client can choose neither its place in a round nor its counter of failures.
+    /// Keyed, so that a client cannot choose its counter of failures.
     hasher: RandomState,
     failures: Arc<Mutex<Failures>>,
     remembered: Arc<Mutex<Remembered>>,
@@ -48,7 +45,7 @@ impl Passwords {
     pub fn new(settings: &Settings) -> Passwords {
         Passwords {
             cost: settings.bcrypt_cost,
-            pool: Pool::new("passwords"),
+            pool: Pool::new("passwords", processors(), 1),
             hasher: RandomState::new(),
             failures: Arc::default(),
             remembered: Arc::default(),
@@ -56,11 +53,16 @@ impl Passwords {
         }
     }
 
+    /// The requests that wait for a thread.
+    pub fn backlogs(&self) -> Vec<Backlog> {
+        self.pool.scheduler.backlogs()
+    }
+
     /// The hash of a new password in base64, for the field `hashed_password`.
     ///
     /// # Errors
-    /// If the password is longer than 72 bytes, or the queue is full.
-    pub async fn hash(&self, password: String) -> Result<String, Error> {
+    /// If the password is longer than 72 bytes, or no thread can be started.
+    pub async fn hash(&self, flow: &Flow, password: String) -> Result<String, Error> {
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(Error::Failed("bcrypt: password length exceeds 72 bytes".to_owned()));
         }
@@ -69,27 +71,21 @@ impl Passwords {
             let salt = random::bytes();
             low_priority::run(timeout(cost), move || password.hash(cost, salt))
         };
-        Ok(STANDARD.encode(self.pool.run(NEW_PASSWORDS, work).await?))
+        Ok(STANDARD.encode(self.pool.run(flow, work).await?))
     }
 
     /// Whether `password` matches the stored `hash`. An unknown user has no hash, and takes as long as a known one.
     ///
     /// # Errors
-    /// If the queue is full, and `source` has the largest share of it.
-    pub async fn verify(
-        &self,
-        source: Option<IpAddr>,
-        user: &str,
-        password: String,
-        hash: Option<Bytes>,
-    ) -> Result<bool, Error> {
-        self.check(source, user, password, hash, None).await
+    /// If no thread can be started.
+    pub async fn verify(&self, flow: &Flow, user: &str, password: String, hash: Option<Bytes>) -> Result<bool, Error> {
+        self.check(flow, user, password, hash, None).await
     }
 
-    /// Whether [`Passwords::verify_and_remember`] has accepted this password for this `hash` and `source`.
-    pub fn recalls(&self, source: Option<IpAddr>, user: &str, password: &str, hash: &[u8]) -> bool {
+    /// Whether [`Passwords::verify_and_remember`] has accepted this password for this `hash` and source.
+    pub fn recalls(&self, flow: &Flow, user: &str, password: &str, hash: &[u8]) -> bool {
         let digest = remembered::digest(password, hash);
-        lock(&self.remembered).recalls(self.key(source, user), &digest)
+        lock(&self.remembered).recalls(self.key(flow, user), &digest)
     }
 
     /// Like [`Passwords::verify`], and remembers a password that matches.
@@ -98,25 +94,27 @@ impl Passwords {
     /// As [`Passwords::verify`].
     pub async fn verify_and_remember(
         &self,
-        source: Option<IpAddr>,
+        flow: &Flow,
         user: &str,
         password: String,
         hash: Option<Bytes>,
     ) -> Result<bool, Error> {
         let digest = hash.as_ref().map(|hash| remembered::digest(&password, hash));
-        self.check(source, user, password, hash, digest).await
+        self.check(flow, user, password, hash, digest).await
     }
 
     async fn check(
         &self,
-        source: Option<IpAddr>,
+        flow: &Flow,
         user: &str,
         password: String,
         hash: Option<Bytes>,
         digest: Option<Digest>,
     ) -> Result<bool, Error> {
         let (password, hash) = (Password::new(password), self.hash_to_check(user, hash.as_deref()));
-        let (flow, key) = self.classify(source, user, Instant::now());
+        let key = self.key(flow, user);
+        // The user is not proven yet, so the group is the source. Its guesses are queued apart from its other logins.
+        let flow = &flow.in_group((flow.source(), lock(&self.failures).is_guessing(key, Instant::now())));
         let (failures, remembered) = (self.failures.clone(), self.remembered.clone());
         let work = move || {
             // Another request of the client may have been verified while this one was queued.
@@ -135,14 +133,8 @@ impl Passwords {
         Ok(matches)
     }
 
-    /// The flow of a login, and its key in [`Failures`]. Guesses are queued apart from other logins of their source.
-    fn classify(&self, source: Option<IpAddr>, user: &str, now: Instant) -> (Flow, u64) {
-        let key = self.key(source, user);
-        (self.hasher.hash_one((source.map(network), lock(&self.failures).is_guessing(key, now))), key)
-    }
-
-    fn key(&self, source: Option<IpAddr>, user: &str) -> u64 {
-        self.hasher.hash_one((source.map(network), user))
+    fn key(&self, flow: &Flow, user: &str) -> u64 {
+        self.hasher.hash_one((flow.source(), user))
     }
 
     fn hash_to_check(&self, user: &str, stored: Option<&[u8]>) -> PasswordHash {
@@ -170,14 +162,6 @@ fn timeout(cost: u32) -> Duration {
     ROUND_TIMEOUT * (1 << cost)
 }
 
-/// An IPv6 host can use any address of its /64 network, so the network counts as one source.
-fn network(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
-        address => address,
-    }
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -191,7 +175,7 @@ mod tests {
     }
 
     async fn stored(passwords: &Passwords, password: &str) -> Bytes {
-        STANDARD.decode(passwords.hash(password.into()).await.unwrap()).unwrap().into()
+        STANDARD.decode(passwords.hash(&Flow::default(), password.into()).await.unwrap()).unwrap().into()
     }
 
     #[tokio::test]
@@ -200,31 +184,34 @@ mod tests {
         let hash = stored(&passwords, &longest).await;
         assert!(hash.starts_with(b"$2a$04$"));
         assert_ne!(hash, stored(&passwords, &longest).await);
-        let error = passwords.hash(longest + "x").await.unwrap_err();
+        let error = passwords.hash(&Flow::default(), longest + "x").await.unwrap_err();
         assert_eq!(error.to_string(), "bcrypt: password length exceeds 72 bytes");
     }
 
     #[tokio::test]
     async fn only_a_verified_password_is_recalled_and_only_at_its_source() {
-        let (passwords, other) = (passwords(4), Some(IpAddr::from([127, 0, 0, 2])));
+        let (passwords, other) = (passwords(4), &Flow::new(Some([127, 0, 0, 2].into())));
         let hash = stored(&passwords, "secret").await;
         for (password, matches) in [("wrong", false), ("secret", true)] {
-            let verified = passwords.verify_and_remember(None, "ann", password.into(), Some(hash.clone())).await;
-            assert_eq!((verified, passwords.recalls(None, "ann", password, &hash)), (Ok(matches), matches));
+            let verified =
+                passwords.verify_and_remember(&Flow::default(), "ann", password.into(), Some(hash.clone())).await;
+            assert_eq!((verified, passwords.recalls(&Flow::default(), "ann", password, &hash)), (Ok(matches), matches));
         }
         assert!(!passwords.recalls(other, "ann", "secret", &hash));
     }
 
     #[tokio::test]
-    async fn guesses_are_queued_apart_and_do_not_lock_the_user_out() {
+    async fn guesses_are_recognised_and_do_not_lock_the_user_out() {
         let (passwords, start) = (passwords(4), Instant::now());
         let hash = stored(&passwords, "secret").await;
-        let (usual_flow, _) = passwords.classify(None, "ann", start);
         for guess in 0..11 {
-            assert_eq!(passwords.verify(None, "ann", guess.to_string(), Some(hash.clone())).await, Ok(false));
+            assert_eq!(
+                passwords.verify(&Flow::default(), "ann", guess.to_string(), Some(hash.clone())).await,
+                Ok(false)
+            );
         }
-        assert_eq!(passwords.verify(None, "ann", "secret".into(), Some(hash)).await, Ok(true));
-        assert_ne!(passwords.classify(None, "ann", start).0, usual_flow);
+        assert_eq!(passwords.verify(&Flow::default(), "ann", "secret".into(), Some(hash)).await, Ok(true));
+        assert!(lock(&passwords.failures).is_guessing(passwords.key(&Flow::default(), "ann"), start));
     }
 
     #[tokio::test]
@@ -233,7 +220,7 @@ mod tests {
         let costly = format!("$2a$31${}", ".".repeat(53));
         for hash in [None, Some(Bytes::new()), Some("plain text".into()), Some(costly.into())] {
             assert_eq!(passwords.hash_to_check("ann", hash.as_deref()).cost, 5);
-            assert_eq!(passwords.verify(None, "ann", String::new(), hash).await, Ok(false));
+            assert_eq!(passwords.verify(&Flow::default(), "ann", String::new(), hash).await, Ok(false));
         }
     }
 
@@ -241,12 +228,5 @@ mod tests {
     fn the_flag_raises_the_highest_checked_cost() {
         let hash = format!("$2a$17${}", ".".repeat(53));
         assert_eq!([4, 18].map(|cost| passwords(cost).hash_to_check("ann", Some(hash.as_bytes())).cost), [4, 17]);
-    }
-
-    #[test]
-    fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
-        let network = |address: &str| network(address.parse().unwrap()).to_string();
-        assert_eq!(network("::ffff:192.0.2.1"), "192.0.2.1");
-        assert_eq!(network("2001:db8:1:2:3:4:5:6"), "2001:db8:1:2::");
     }
 }

@@ -1,112 +1,69 @@
-//! A few threads for expensive computations. They start with the first job, and exit when the pool is dropped.
+//! Threads for expensive computations. They start when they are needed, and exit when the pool is dropped.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread;
 
+use fair::{Flow, Limits, Scheduler};
 use tokio::sync::oneshot;
 
 use super::Error;
-use super::fair_queue::{FairQueue, Flow, Ticket};
-
-/// The pool has one thread per two processors, up to this number.
-const THREADS_MAX: usize = 4;
-/// The limit of waiting jobs. All clients of a restarted member log in at the same time.
-const JOBS_MAX: usize = 16_384;
 
 type Job = Box<dyn FnOnce() + Send>;
 
 pub(super) struct Pool {
     name: &'static str,
-    threads: usize,
-    shared: Arc<Shared>,
+    threads_max: usize,
+    threads: Mutex<usize>,
+    /// Bounds `jobs`, and decides their order.
+    pub scheduler: Scheduler,
+    jobs: mpsc::Sender<Job>,
+    admitted: Arc<Mutex<mpsc::Receiver<Job>>>,
 }
 
-struct Shared {
-    state: Mutex<State>,
-    changed: Condvar,
-}
-
-struct State {
-    jobs: FairQueue<Job>,
-    threads_started: usize,
-    is_closed: bool,
-}
-
-/// Removes a job from the queue when its request is cancelled.
-struct Queued<'a> {
-    shared: &'a Shared,
-    ticket: Ticket,
+/// The number of processors that this process may use.
+pub(super) fn processors() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
 }
 
 impl Pool {
-    /// `name` is the name of the threads.
-    pub fn new(name: &'static str) -> Pool {
-        let processors = thread::available_parallelism().map_or(1, usize::from);
-        let state = State { jobs: FairQueue::new(JOBS_MAX), threads_started: 0, is_closed: false };
-        let shared = Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new() });
-        Pool { name, threads: (processors / 2).clamp(1, THREADS_MAX), shared }
+    /// `name` is the name of the threads. More than one of `jobs_per_thread` avoids pauses between short jobs.
+    pub fn new(name: &'static str, threads_max: usize, jobs_per_thread: usize) -> Pool {
+        let limits = Limits { shared: threads_max * jobs_per_thread, alternates: true, ..Limits::default() };
+        let (scheduler, (jobs, admitted)) = (Scheduler::new(name, limits), mpsc::channel());
+        Pool { name, threads_max, threads: Mutex::new(0), scheduler, jobs, admitted: Arc::new(Mutex::new(admitted)) }
     }
 
-    /// Runs `work` when it is the turn of `flow`. Dropping the future cancels work that has not started.
+    /// Runs `work` when it is the turn of `flow`. Dropping the future cancels work that has not been admitted.
     pub async fn run<T: Send + 'static>(
         &self,
-        flow: Flow,
+        flow: &Flow,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
+        let grant = self.scheduler.acquire(flow, 1).await;
+        self.grow()?;
         let (sender, result) = oneshot::channel();
-        let _queued = self.submit(flow, Box::new(move || drop(sender.send(work()))))?;
-        // A full queue may drop the job in favour of another flow.
-        result.await.map_err(|_| Error::Busy)
+        let job = move || {
+            let outcome = work();
+            drop(grant);
+            drop(sender.send(outcome));
+        };
+        self.jobs.send(Box::new(job)).expect("the pool holds the receiver");
+        result.await.map_err(|_| Error::Failed(format!("the thread {} has failed", self.name)))
     }
 
-    fn submit(&self, flow: Flow, job: Job) -> Result<Queued<'_>, Error> {
-        let mut state = self.shared.lock();
-        if state.threads_started < self.threads {
-            let shared = self.shared.clone();
-            match thread::Builder::new().name(self.name.to_owned()).spawn(move || shared.serve()) {
-                Ok(_) => state.threads_started += 1,
-                Err(_) if state.threads_started > 0 => {}
+    /// Starts a thread if there are fewer threads than jobs.
+    fn grow(&self) -> Result<(), Error> {
+        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
+        if *threads < self.threads_max.min(self.scheduler.used()) {
+            let admitted = self.admitted.clone();
+            let jobs = std::iter::from_fn(move || admitted.lock().ok()?.recv().ok());
+            match thread::Builder::new().name(self.name.to_owned()).spawn(move || jobs.for_each(|job| job())) {
+                Ok(_) => *threads += 1,
+                Err(_) if *threads > 0 => {}
                 Err(error) => return Err(Error::Failed(format!("cannot start the thread {}: {error}", self.name))),
             }
         }
-        let ticket = state.jobs.push(flow, job).ok_or(Error::Busy)?;
-        drop(state);
-        self.shared.changed.notify_one();
-        Ok(Queued { shared: &self.shared, ticket })
-    }
-}
-
-impl Shared {
-    fn serve(&self) {
-        let mut state = self.lock();
-        while !state.is_closed {
-            state = match state.jobs.pop() {
-                Some(job) => {
-                    drop(state);
-                    job();
-                    self.lock()
-                }
-                None => self.changed.wait(state).unwrap_or_else(PoisonError::into_inner),
-            };
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for Pool {
-    fn drop(&mut self) {
-        self.shared.lock().is_closed = true;
-        self.shared.changed.notify_all();
-    }
-}
-
-impl Drop for Queued<'_> {
-    fn drop(&mut self) {
-        // The job is dropped after the lock is released.
-        let _job = self.shared.lock().jobs.remove(self.ticket);
+        Ok(())
     }
 }
 
@@ -114,38 +71,27 @@ impl Drop for Queued<'_> {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
-
-    /// A pool in which all jobs stay queued.
-    fn without_threads() -> Pool {
-        let mut pool = Pool::new("test");
-        pool.threads = 0;
-        pool
-    }
+    use futures_util::future::try_join_all;
+    use std::sync::Barrier;
 
     #[tokio::test]
-    async fn the_first_job_starts_a_thread() {
-        let pool = Pool::new("test");
-        assert_eq!(pool.shared.lock().threads_started, 0);
+    async fn threads_start_for_concurrent_jobs_and_one_client_can_use_all() {
+        let (pool, flow) = (Pool::new("test", 3, 1), Flow::default());
         for _ in 0..10 {
-            assert_eq!(pool.run(0, thread::current).await.unwrap().name(), Some("test"));
+            assert_eq!(pool.run(&flow, thread::current).await.unwrap().name(), Some("test"));
         }
-        assert_eq!(pool.shared.lock().threads_started, pool.threads);
+        assert_eq!(*pool.threads.lock().unwrap(), 1);
+        static TOGETHER: Barrier = Barrier::new(3);
+        try_join_all((0..9).map(|_| pool.run(&flow, || TOGETHER.wait()))).await.unwrap();
+        assert_eq!(*pool.threads.lock().unwrap(), 3);
     }
 
     #[test]
-    fn a_cancelled_job_leaves_the_queue() {
-        let pool = without_threads();
-        assert_eq!(pool.run(0, || ()).now_or_never(), None);
-        assert!(pool.shared.lock().jobs.pop().is_none());
-    }
-
-    #[test]
-    fn only_the_flow_that_fills_the_queue_is_refused() {
-        let pool = without_threads();
-        let mut waiting: Vec<_> = (0..JOBS_MAX).map(|_| Box::pin(pool.run(0, || ()))).collect();
-        assert!(waiting.iter_mut().all(|job| job.now_or_never().is_none()));
-        assert_eq!(pool.run(0, || ()).now_or_never(), Some(Err(Error::Busy)));
-        assert_eq!(pool.run(1, || ()).now_or_never(), None);
-        assert_eq!(waiting.pop().unwrap().now_or_never(), Some(Err(Error::Busy)));
+    fn a_cancelled_job_keeps_its_thread_or_leaves_the_queue() {
+        let (pool, flow) = (Pool::new("test", 1, 1), Flow::default());
+        let (_finish, finished) = mpsc::channel::<()>();
+        assert_eq!(pool.run(&flow, move || finished.recv()).now_or_never(), None);
+        assert_eq!(pool.run(&flow, || ()).now_or_never(), None);
+        assert_eq!((pool.scheduler.used(), pool.scheduler.backlogs().len()), (1, 0));
     }
 }

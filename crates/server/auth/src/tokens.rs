@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use fair::{Backlog, Flow};
 use store::Index;
 use store::auth::{AuthChange, Caller};
 
@@ -66,7 +67,7 @@ impl Tokens {
     /// The token for the login that was applied as entry `index`.
     ///
     /// # Errors
-    /// If this member cannot issue tokens, or too many wait to be signed.
+    /// If this member cannot issue tokens.
     pub async fn issue(&self, user: &str, prefix: &str, index: Index, auth_revision: u64) -> Result<String, Error> {
         match &self.provider {
             Provider::Simple { .. } => Ok(simple::format(prefix, index)),
@@ -87,6 +88,12 @@ impl Tokens {
         Ok(self.local.issue(user, auth_revision, Instant::now()))
     }
 
+    /// The requests that wait for a signature or its verification.
+    pub fn backlogs(&self) -> Vec<Backlog> {
+        let Provider::Jwt(jwt) = &self.provider else { return Vec::new() };
+        jwt.pool.scheduler.backlogs()
+    }
+
     /// Whether a token has the form of those from [`Tokens::issue_local`].
     pub fn is_local(token: &str) -> bool {
         token.starts_with(local::PREFIX)
@@ -101,14 +108,14 @@ impl Tokens {
     /// The caller that a valid token identifies. A simple token gets `auth_revision`; a JWT contains its own revision.
     ///
     /// The future is ready at once, except for a JWT that is not in the cache.
-    pub async fn resolve(&self, token: &str, auth_revision: u64) -> Option<Caller> {
+    pub async fn resolve(&self, flow: &Flow, token: &str, auth_revision: u64) -> Option<Caller> {
         match &self.provider {
             _ if Tokens::is_local(token) => self.local.resolve(token, auth_revision, Instant::now()),
             Provider::Simple { table, start } => {
                 let table = table.read().unwrap_or_else(PoisonError::into_inner);
                 Some(Caller { user: table.resolve(token, start.elapsed())?.to_owned(), revision: auth_revision })
             }
-            Provider::Jwt(jwt) => jwt.resolve(token, unix_time()).await,
+            Provider::Jwt(jwt) => jwt.resolve(flow, token, unix_time()).await,
             Provider::None(_) => None,
         }
     }
@@ -136,11 +143,11 @@ mod tests {
         assert_ne!(prefix, tokens.new_prefix());
         let token = tokens.issue("ann", &prefix, 12, 3).await.unwrap();
         assert_eq!(tokens.index_of(&token), Some(12));
-        assert_eq!(tokens.resolve(&token, 5).await, None);
+        assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, None);
         tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix, index: 12 }]);
-        assert_eq!(tokens.resolve(&token, 5).await, Some(Caller { user: "ann".into(), revision: 5 }));
+        assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, Some(Caller { user: "ann".into(), revision: 5 }));
         tokens.clear();
-        assert_eq!(tokens.resolve(&token, 5).await, None);
+        assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, None);
     }
 
     #[tokio::test]
@@ -150,6 +157,6 @@ mod tests {
         tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix.clone(), index: 12 }]);
         assert_eq!(tokens.issue("ann", &prefix, 12, 3).await, Err(Error::NoTokens));
         let token = simple::format(&prefix, 12);
-        assert_eq!((tokens.index_of(&token), tokens.resolve(&token, 3).await), (None, None));
+        assert_eq!((tokens.index_of(&token), tokens.resolve(&Flow::default(), &token, 3).await), (None, None));
     }
 }

@@ -72,6 +72,9 @@ struct State {
     reserved: HashMap<u64, usize>,
     queue: FairQueue<Waiter>,
     delays: Delays,
+    /// The connection of the latest request, and whether it has changed.
+    latest: Option<u64>,
+    is_contended: bool,
 }
 
 impl State {
@@ -112,6 +115,7 @@ impl State {
 
     /// Takes capacity for a request that has just arrived. It never passes an older one of its lane.
     fn take_new(&mut self, lane: Lane, cost: usize) -> Option<Pool> {
+        self.is_contended |= self.latest.replace(lane.connection).is_some_and(|latest| latest != lane.connection);
         let in_turn = self.queue.next().is_none();
         if in_turn || self.queue.first_of(lane).is_none() { self.take(lane, cost, in_turn) } else { None }
     }
@@ -140,7 +144,18 @@ impl Scheduler {
     pub fn new(resource: &'static str, limits: Limits) -> Scheduler {
         let (held, reserved) = Default::default();
         let (queue, delays) = (FairQueue::new(limits.alternates), Delays::new(resource));
-        let state = State { resource, limits, shared_used: 0, reserve_used: 0, held, reserved, queue, delays };
+        let state = State {
+            resource,
+            limits,
+            shared_used: 0,
+            reserve_used: 0,
+            held,
+            reserved,
+            queue,
+            delays,
+            latest: None,
+            is_contended: false,
+        };
         Scheduler(Arc::new(Mutex::new(state)))
     }
 
@@ -178,6 +193,11 @@ impl Scheduler {
         let mut state = self.lock();
         state.limits.shared = shared;
         self.dispatch(state, None);
+    }
+
+    /// Whether a request has followed that of another connection since the last call.
+    pub fn take_contended(&self) -> bool {
+        std::mem::take(&mut self.lock().is_contended)
     }
 
     /// The sum of all grants.

@@ -5,6 +5,7 @@
 
 use crate::handle::{Error, Handle, View};
 use bytes::Bytes;
+use fair::Flow;
 use std::net::IpAddr;
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -46,6 +47,8 @@ pub struct Access<'a> {
     pub handle: &'a Handle,
     /// What the request carries.
     pub credentials: Credentials<'a>,
+    /// Its connection.
+    pub flow: &'a Flow,
 }
 
 impl Access<'_> {
@@ -143,7 +146,7 @@ impl Access<'_> {
             Credentials::CommonName(name) => Caller { user: name.to_owned(), revision },
             Credentials::Token(_) => {
                 let token = self.token().ok_or(Refusal::InvalidAuthToken)?;
-                self.handle.tokens().resolve(token, revision).await.ok_or(Refusal::InvalidAuthToken)?
+                self.handle.tokens().resolve(self.flow, token, revision).await.ok_or(Refusal::InvalidAuthToken)?
             }
         };
         // A lease without keys needs no permission, but it does need a user.
@@ -152,7 +155,7 @@ impl Access<'_> {
         }
         if matches!(operation, Operation::ListLeases) && view.lease_count() > net::ELEMENTS_INLINE_MAX {
             let check = move || view.may(&caller, Operation::ListLeases).map(|()| (caller, view));
-            return Box::pin(net::blocking(check)).await;
+            return Box::pin(self.handle.shares().read(self.flow, true, check)).await;
         }
         view.may(&caller, operation)?;
         Ok((caller, view))

@@ -4,16 +4,17 @@
 //! decisions about keys are left to Store.
 
 mod auth;
-pub mod budget;
 mod error;
 mod lease;
 mod maintenance;
 mod members;
 mod outage;
+mod proposals;
 mod retry_buffer;
 mod version;
 
 pub use error::{Error, Unavailable};
+pub use proposals::Origin;
 pub use retry_buffer::RetryBuffer;
 
 use crate::metrics;
@@ -23,26 +24,22 @@ use crate::run::hub_queue::HubQueue;
 use crate::run::inbox::{Full, Inbox};
 use crate::run::keeper_loop::KeeperInput;
 use crate::run::store_executor::StoreExecutor;
-use crate::run::waiters::{AllWaiters, ProposalAnswer, Ticket};
+use crate::run::waiters::AllWaiters;
 use crate::settings::Settings;
+use crate::shares::Shares;
 use ::auth::{Passwords, Tokens};
 use arc_swap::ArcSwap;
-use budget::Budget;
 use disk::OsDisk;
-use member::core::{Input, Proposal, Rejection, Status};
+use member::core::{Input, Rejection, Status};
 use member::corruption;
 use member::ids::{IdGenerator, MemberId, RequestId};
 use peer::Peers;
-use prost::Message;
-use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
-use store::auth::Caller;
-use store::{Alarm, AlarmKind, Header, Refusal, Reply};
+use store::Header;
 use tokio::sync::watch;
-use tokio::time::error::Elapsed;
 
 /// How long a request waits on a full disk. This exceeds the latency of a healthy cluster, and is below the timeouts of
 /// clients and probes.
@@ -82,8 +79,7 @@ pub struct Parts {
     pub raising_alarm: tokio::sync::Mutex<()>,
     /// See [`Handle::disarm_threshold`]. Zero stands for `None`.
     pub disarm_threshold: AtomicU64,
-    /// The memory budget for large responses.
-    pub budget: Budget,
+    pub shares: Shares,
     /// Accounts for the proposals that are retained for a retry.
     pub retry_buffer: RetryBuffer,
     /// Shared with Store's worker, which reports logins and revocations.
@@ -209,9 +205,9 @@ impl Handle {
         self.0.roster_changes.clone()
     }
 
-    /// The memory budget for large responses.
-    pub fn budget(&self) -> &Budget {
-        &self.0.budget
+    /// The capacities that clients share.
+    pub fn shares(&self) -> &Shares {
+        &self.0.shares
     }
 
     /// The links to other members.
@@ -240,149 +236,6 @@ impl Handle {
     /// A positive id for a lease whose client did not specify one.
     pub fn next_lease_id(&self) -> i64 {
         (self.next_id() & i64::MAX as u64) as i64
-    }
-
-    /// Proposes a command and waits until this member has applied it.
-    ///
-    /// The command is encoded before the future is created. `InternalRaftRequest` has a field for every kind of
-    /// request, and would make the future expensive to move.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] if the command is refused. [`Error::Unavailable`] on a temporary failure; the command may
-    /// then still take effect later.
-    pub fn propose(&self, request: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
-        let cost = store::request_cost_bytes(&request);
-        let prepared = self.prepare(request);
-        async move {
-            let prepared = prepared?;
-            if cost > 0 {
-                self.check_space(cost, prepared.data.len()).await?;
-            }
-            let pending = metrics::Pending::begin(&prepared.data);
-            let outcome = self.wait_for(prepared).await;
-            match outcome {
-                // A request that Store refuses is still a successful proposal.
-                Ok(_) | Err(Error::Refused(_)) => pending.applied(),
-                Err(Error::Unavailable(Unavailable::TooManyRequests | Unavailable::Stopped)) => pending.withdrawn(),
-                Err(Error::Unavailable(_) | Error::Other(_)) => drop(pending),
-            }
-            if let (Err(Error::Refused(Refusal::NoSpace)), Some(quota)) = (&outcome, self.0.settings.quota_bytes) {
-                // Either an alarm is active, or the quota was reached after the check above.
-                let view = self.view();
-                if !view.alarms().any(AlarmKind::NO_SPACE) && view.size_in_use_bytes() + cost >= quota {
-                    Box::pin(self.raise_no_space(quota, cost)).await?;
-                }
-            }
-            outcome
-        }
-    }
-
-    /// Proposes a command in the name of `caller`. The future is boxed, because its size would otherwise be added to
-    /// every enclosing future.
-    ///
-    /// # Errors
-    /// As [`Handle::propose`].
-    pub fn propose_as<'a>(
-        &'a self,
-        caller: &Caller,
-        mut request: InternalRaftRequest,
-    ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
-        request.header = Some(caller.header());
-        Box::pin(self.propose(request))
-    }
-
-    /// Like [`Handle::propose_as`], for the request of a client.
-    ///
-    /// # Errors
-    /// Also if the disk stays full and the command has no quota cost, such as a deletion.
-    pub fn propose_for_client<'a>(
-        &'a self,
-        caller: &Caller,
-        request: InternalRaftRequest,
-    ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
-        // Commands with a cost wait in `propose`.
-        let would_wait = self.is_full() && store::request_cost_bytes(&request) == 0;
-        let waiting_bytes = would_wait.then(|| request.encoded_len());
-        let proposed = self.propose_as(caller, request);
-        async move {
-            if let Some(bytes) = waiting_bytes {
-                Box::pin(self.wait_for_space(bytes)).await?;
-            }
-            proposed.await
-        }
-    }
-
-    /// Waits up to a second for disk space, then refuses the command. `bytes` is its encoded size. It does not refuse
-    /// immediately, because space may become free soon and etcd's client retries without a pause. Internal requests
-    /// without a quota cost skip this check and wait for the disk.
-    ///
-    /// # Errors
-    /// If the disk stays full. Fails immediately if the waiting commands exceed their size limit.
-    async fn wait_for_space(&self, bytes: usize) -> Result<(), Error> {
-        let _queued = self.0.fatal.queue(bytes).ok_or(Unavailable::DiskFull)?;
-        let space = tokio::time::timeout(DISK_FULL_TIMEOUT, self.0.fatal.until_space());
-        space.await.map_err(|_| Unavailable::DiskFull.into())
-    }
-
-    fn prepare(&self, request: InternalRaftRequest) -> Result<Proposal, Error> {
-        let proposal = Proposal::new(self.next_id(), request, None);
-        if proposal.data.len() > self.0.settings.max_request_bytes {
-            return Err(Refusal::RequestTooLarge.into());
-        }
-        Ok(proposal)
-    }
-
-    async fn wait_for(&self, proposal: Proposal) -> Result<Reply, Error> {
-        let retained = self.0.retry_buffer.retain(&proposal);
-        let retry = || retained.as_ref().map(|retained| Input::Propose(retained.proposal.clone()));
-        self.submit_and_wait(proposal.id, Input::Propose(proposal), retry).await
-    }
-
-    /// Submits a proposal with this id to Core and waits for its outcome. If it was [lost in a leader
-    /// change](Rejection::Superseded), the input from `retry` is submitted, if there is one. The proposal takes effect
-    /// at most once.
-    async fn submit_and_wait(
-        &self,
-        id: RequestId,
-        first: Input,
-        retry: impl Fn() -> Option<Input>,
-    ) -> Result<Reply, Error> {
-        let started = Instant::now();
-        let _traced = traces::proposal::Proposal::begin(id);
-        let mut input = first;
-        loop {
-            let ticket = self.submit(id, input)?;
-            let deadline = started + self.0.settings.request_timeout;
-            let answer = tokio::time::timeout_at(deadline.into(), ticket.answer()).await;
-            if !matches!(answer, Ok(Some(Err(Rejection::Superseded)))) {
-                return self.outcome(answer, started);
-            }
-            input = retry().ok_or(Unavailable::TimeoutLeaderFailed)?;
-        }
-    }
-
-    /// Registers a waiter for `id` and submits the input to Core.
-    fn submit(&self, id: RequestId, input: Input) -> Result<Ticket, Error> {
-        if self.is_stopping() {
-            return Err(Unavailable::Stopped.into());
-        }
-        let ticket = self.0.waiters.proposals.register(id);
-        self.0.inbox.request(input).map_err(|Full| Unavailable::TooManyRequests)?;
-        Ok(ticket)
-    }
-
-    /// Converts a waiter's result or timeout into the result for the client.
-    fn outcome(&self, answer: Result<Option<ProposalAnswer>, Elapsed>, started: Instant) -> Result<Reply, Error> {
-        match answer {
-            Ok(Some(Ok(outcome))) => Ok(outcome?),
-            Ok(Some(Err(Rejection::TooMany))) => Err(Unavailable::TooManyRequests.into()),
-            Ok(Some(Err(Rejection::NotLeader | Rejection::Superseded))) => Err(Unavailable::NotLeader.into()),
-            Ok(Some(Err(Rejection::NoSuchMember))) => Err(Refusal::MemberNotFound.into()),
-            Ok(Some(Err(Rejection::LearnerNotReady))) => Err(Unavailable::LearnerNotReady.into()),
-            Ok(Some(Err(Rejection::TooFewStarted))) => Err(Refusal::MemberNotEnoughStarted.into()),
-            Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
-            Ok(None) => Err(self.interruption().into()),
-        }
     }
 
     /// Waits until the View contains every write that was committed in the cluster before this call.
@@ -488,44 +341,6 @@ impl Handle {
     /// A new watch stream.
     pub fn watch(&self) -> WatchStream {
         WatchStream::open(self.0.hub.clone(), &self.0.stream_ids)
-    }
-
-    /// Refuses a write that grows the database if it exceeds the quota or the disk is full. A full disk affects only
-    /// this member, so clients can fail over to another one.
-    async fn check_space(&self, cost: u64, bytes: usize) -> Result<(), Error> {
-        if self.is_full() {
-            self.wait_for_space(bytes).await?;
-        }
-        let Some(quota) = self.0.settings.quota_bytes else { return Ok(()) };
-        if self.0.view.load().size_in_use_bytes() + cost < quota {
-            return Ok(());
-        }
-        // Raise the alarm again if it was disarmed while the quota is still exceeded.
-        let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
-        let is_raised = self.view().alarms().iter().any(|raised| raised == alarm);
-        if !is_raised {
-            Box::pin(self.raise_no_space(quota, cost)).await?;
-        }
-        Err(Refusal::NoSpace.into())
-    }
-
-    /// Raises this member's NOSPACE alarm, unless another request is already doing so.
-    async fn raise_no_space(&self, quota: u64, cost: u64) -> Result<(), Error> {
-        if let Ok(_raising) = self.0.raising_alarm.try_lock() {
-            let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id, alarm: 1 };
-            let raise = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
-            self.record_over_quota(cost);
-            tracing::warn!(quota_size_bytes = quota, "message exceeded backend quota; raising alarm");
-            // The client is refused even if raising the alarm fails.
-            match self.wait_for(self.prepare(raise)?).await {
-                Ok(_) => tracing::warn!(
-                    "quota-bytes" = quota,
-                    "the database has reached its quota; raised the NOSPACE alarm"
-                ),
-                Err(error) => tracing::warn!("quota-bytes" = quota, %error, "cannot raise the NOSPACE alarm"),
-            }
-        }
-        Ok(())
     }
 
     fn timed_out(&self, started: Instant) -> Unavailable {

@@ -17,11 +17,12 @@ mod run;
 #[cfg(test)]
 mod scratch;
 mod settings;
+pub mod shares;
 mod start;
 pub mod tasks;
 
 pub use exit::{exit_by_signal, is_pid_1};
-pub use handle::{Error, Handle, Unavailable, View, budget};
+pub use handle::{Error, Handle, Origin, Unavailable, View};
 pub use run::fail::exit_on_fault;
 pub use run::fail::{DISK_FULL_ADVICE, FULL};
 pub use run::hub_loop::WatchStream;

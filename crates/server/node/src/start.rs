@@ -75,6 +75,7 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, options: Options, runtime: &t
 
     let core_thread = wiring.start_core(core, &queues, handle.peers().clone());
     links.spawn(crate::tasks::chain::drive(handle.clone(), queues.store));
+    links.spawn(crate::tasks::write_window::maintain(handle.clone(), queues.log, wiring.waiters.clone()));
     Running {
         handle,
         roster_changes: wiring.roster_changes,

@@ -7,6 +7,7 @@ mod compactor;
 mod leaderless;
 mod member_lists;
 mod upkeep;
+pub(crate) mod write_window;
 
 pub use cluster::{
     await_missing_quorum, await_version, complete_first_start, create_initial_links, follow_roster, publish, removed,

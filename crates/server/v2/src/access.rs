@@ -8,19 +8,20 @@ use crate::serving;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use fair::Flow;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use node::access::{self, Access};
 use node::{Handle, View};
 use proto::etcdserverpb::DeleteRangeRequest;
-use std::net::IpAddr;
 use store::auth::{Caller, Operation};
 use v2keys::Path;
 
 /// What a request tells about its caller. It has no `Debug`, because it holds a password.
 pub(crate) struct Credentials<'a> {
     pub handle: &'a Handle,
-    address: Option<IpAddr>,
+    /// The connection.
+    pub flow: &'a Flow,
     common_name: Option<&'a str>,
     /// Takes precedence over the certificate, even if it is malformed.
     authorization: Option<Bytes>,
@@ -29,12 +30,12 @@ pub(crate) struct Credentials<'a> {
 impl<'a> Credentials<'a> {
     pub fn new(
         handle: &'a Handle,
-        address: Option<IpAddr>,
+        flow: &'a Flow,
         common_name: Option<&'a str>,
         headers: &HeaderMap,
     ) -> Credentials<'a> {
         let authorization = headers.get(AUTHORIZATION).map(|value| Bytes::copy_from_slice(value.as_bytes()));
-        Credentials { handle, address, common_name, authorization }
+        Credentials { handle, flow, common_name, authorization }
     }
 
     /// The latest View, and the caller in it.
@@ -65,24 +66,25 @@ impl<'a> Credentials<'a> {
     async fn log_in(&self, view: View, header: &[u8]) -> Result<Identified, Error> {
         let (user, password) = basic(header).ok_or_else(Error::unauthorized)?;
         let passwords = self.handle.passwords();
-        if stored_hash(&view, &user).is_some_and(|hash| passwords.recalls(self.address, &user, &password, &hash)) {
+        if stored_hash(&view, &user).is_some_and(|hash| passwords.recalls(self.flow, &user, &password, &hash)) {
             return Ok(Identified::new(view, &user));
         }
         drop(view);
         self.catch_up().await;
         let hash = stored_hash(&self.handle.view(), &user);
-        let verified = passwords.verify_and_remember(self.address, &user, password, hash.clone()).await;
+        let verified = passwords.verify_and_remember(self.flow, &user, password, hash.clone()).await;
         let matches = verified.map_err(node::Error::from)?;
         let view = self.handle.view();
         if view.auth().is_enabled() && !(matches && stored_hash(&view, &user) == hash) {
-            access::log_failed_login(self.handle, self.address, &user, &store::Refusal::AuthFailed.into());
+            access::log_failed_login(self.handle, self.flow.address(), &user, &store::Refusal::AuthFailed.into());
             return Err(Error::unauthorized());
         }
         Ok(Identified::new(view, &user))
     }
 
     async fn catch_up(&self) {
-        Box::pin(Access { handle: self.handle, credentials: access::Credentials::None }.catch_up()).await;
+        Box::pin(Access { handle: self.handle, credentials: access::Credentials::None, flow: self.flow }.catch_up())
+            .await;
     }
 }
 

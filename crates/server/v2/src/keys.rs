@@ -54,7 +54,7 @@ async fn serve(
             let filter = Filter { path, is_recursive };
             let who = credentials.permit(|who| filter.is_allowed(who)).await?;
             let started = who.view.revision();
-            (wait::respond(handle, who, filter, index, is_stream)?, started)
+            (wait::respond(credentials, who, filter, index, is_stream)?, started)
         }
         Request::Write { write, omits_nodes } => change(credentials, &write, omits_nodes).await?,
     };
@@ -77,10 +77,11 @@ async fn get(
             [_, dir] => node().is_none_or(|node| node.is_dir() == dir),
         }
     };
-    let view = credentials.permit(may_read).await?.view;
+    let Identified { view, caller, .. } = credentials.permit(may_read).await?;
+    let flow = credentials.flow.with_user(&caller.user);
     let index = view.revision();
     let node = Lookup::new(&view, path).and_then(Lookup::found).map_err(|error| error.at(index))?;
-    Ok((listing::respond(view, node, is_recursive), index))
+    Ok((listing::respond(credentials.handle, flow, view, node, is_recursive), index))
 }
 
 async fn change(

@@ -37,11 +37,11 @@ mod write;
 pub use upkeep::upkeep;
 
 use access::Credentials;
+use fair::Flow;
 use http::header::LOCATION;
 use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use net::page::{self, Body, full_body};
 use node::Handle;
-use std::net::IpAddr;
 use syntax::go;
 
 /// The prefix of all paths of this API.
@@ -56,19 +56,14 @@ pub fn may_wait(uri: &Uri) -> bool {
 }
 
 /// Answers a request whose path begins with [`PREFIX`]. `common_name` is the user of a verified client certificate.
-pub async fn answer(
-    handle: &Handle,
-    address: Option<IpAddr>,
-    common_name: Option<&str>,
-    request: Request<Body>,
-) -> Response<Body> {
+pub async fn answer(handle: &Handle, flow: &Flow, common_name: Option<&str>, request: Request<Body>) -> Response<Body> {
     let Ok(path) = go::query::unescape_path(request.uri().path()) else {
         return page::error(StatusCode::BAD_REQUEST, "400 Bad Request").map(full_body);
     };
     if let Some(target) = go::path::redirected(&path) {
         return moved(&target, request.uri());
     }
-    let credentials = Credentials::new(handle, address, common_name, request.headers());
+    let credentials = Credentials::new(handle, flow, common_name, request.headers());
     let below = |prefix: &str| path.strip_prefix(prefix.as_bytes()).filter(|rest| matches!(rest, [] | [b'/', ..]));
     if let Some(rest) = below("/v2/keys") {
         keys::answer(&credentials, rest, request).await

@@ -5,10 +5,11 @@
 use crate::tree::{self, Node};
 use crate::{json, response, time};
 use bytes::Bytes;
+use fair::Flow;
 use futures_util::stream;
 use http::{Response, StatusCode};
 use net::page::Body;
-use node::View;
+use node::{Handle, View};
 use proto::etcdserverpb::RangeRequest;
 use std::io;
 use std::time::Duration;
@@ -22,7 +23,7 @@ const PIECE_STEPS: usize = 250;
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The response for `node`. Children of directories below it are listed only if `is_recursive`.
-pub(crate) fn respond(view: View, node: Node, is_recursive: bool) -> Response<Body> {
+pub(crate) fn respond(handle: &Handle, flow: Flow, view: View, node: Node, is_recursive: bool) -> Response<Body> {
     let mut listing = Listing { view, is_recursive, now: time::now(), open: Vec::new() };
     let mut first = r#"{"action":"get","node":"#.to_owned();
     listing.begin(&mut first, node, true);
@@ -30,15 +31,16 @@ pub(crate) fn respond(view: View, node: Node, is_recursive: bool) -> Response<Bo
         return response::json(StatusCode::OK, first);
     }
     let (sender, pieces) = mpsc::channel(1);
+    let handle = handle.clone();
     tokio::spawn(async move {
         let mut piece = (first, false);
         while sender.send_timeout(piece, UNREAD_TIMEOUT).await.is_ok() && !listing.open.is_empty() {
-            (listing, piece) = net::blocking(move || {
+            let fill = move || {
                 let mut text = String::new();
                 let is_last = listing.fill(&mut text);
                 (listing, (text, is_last))
-            })
-            .await;
+            };
+            (listing, piece) = handle.shares().read(&flow, true, fill).await;
         }
     });
     response::streamed(stream::try_unfold(Some(pieces), async |pieces| {

@@ -48,9 +48,9 @@ pub async fn upkeep(handle: Handle, compacts: bool) {
         let nodes = due.filter_map(|path| tree::node_at(&view, path, view.revision()));
         let plans: Vec<_> = nodes.map(|node| plan::expire(&view, &node)).collect();
         drop(view);
-        let root = Caller::root();
+        let root = node::Origin { caller: &Caller::root(), flow: &fair::Flow::default().in_group("expiry") };
         let outcomes =
-            join_all(plans.into_iter().map(|plan| write::propose(&handle, &root, Action::Expire, plan))).await;
+            join_all(plans.into_iter().map(|plan| write::propose(&handle, root, Action::Expire, plan))).await;
         outcomes.iter().flatten().for_each(|change| counts::of(Action::Expire).count(change.is_some()));
         if let Some(error) = outcomes.iter().find_map(|outcome| outcome.as_ref().err()) {
             tracing::warn!(%error, "failed to remove expired v2 keys; retrying");
@@ -113,7 +113,10 @@ async fn compact(handle: Handle) {
         drop(view);
         let Some(revision) = history.due().filter(|_| may_compact) else { continue };
         let compaction = Some(CompactionRequest { revision, physical: false });
-        match handle.propose_as(&Caller::root(), InternalRaftRequest { compaction, ..Default::default() }).await {
+        match handle
+            .propose(InternalRaftRequest { header: Some(Caller::root().header()), compaction, ..Default::default() })
+            .await
+        {
             Ok(_) | Err(node::Error::Refused(Refusal::Compacted)) => {}
             Err(error) => tracing::warn!(revision, %error, "failed to compact the history of v2 keys"),
         }

@@ -3,7 +3,7 @@
 //! Changes are read from history. A watch only tells which later revisions to read, because the action of a removal and
 //! the removal of an ancestor are not among the events of the watched keys.
 
-use crate::access::{Identified, Mode};
+use crate::access::{Credentials, Identified, Mode};
 use crate::change::Change;
 use crate::error::{Code, Error};
 use crate::{counts, response, serving, tree};
@@ -114,7 +114,7 @@ impl Filter {
 /// # Errors
 /// If the index is compacted.
 pub(crate) fn respond(
-    handle: &Handle,
+    credentials: &Credentials<'_>,
     who: Identified,
     filter: Filter,
     index: u64,
@@ -126,9 +126,10 @@ pub(crate) fn respond(
         let cause = format!("the requested history has been cleared [{}/{index}]", who.view.compacted() + 1);
         return Err(Error::new(Code::IndexCleared, cause).at(started));
     }
-    let (handle, user) = (handle.clone(), who.caller.user);
+    let (handle, user) = (credentials.handle.clone(), who.caller.user);
+    let flow = credentials.flow.with_user(&user);
     let waiter =
-        Waiter { handle, user, filter, started, next, last: started, watch: None, _counted: counts::watcher() };
+        Waiter { handle, user, flow, filter, started, next, last: started, watch: None, _counted: counts::watcher() };
     Ok(response::streamed(stream::try_unfold(Some(waiter), move |waiter| async move {
         let Some(mut waiter) = waiter else { return Ok(None) };
         Ok(waiter.next_change().await?.map(|change| (change.to_json(), is_stream.then_some(waiter))))
@@ -143,6 +144,7 @@ fn is_compacted(view: &View, revision: i64) -> bool {
 struct Waiter {
     handle: Handle,
     user: String,
+    flow: fair::Flow,
     filter: Filter,
     /// The revision at the time of the request.
     started: i64,
@@ -181,7 +183,7 @@ impl Waiter {
                 }
             };
             // Revisions of other keys can be large.
-            let (upto, found) = net::blocking_if(last > next, search).await;
+            let (upto, found) = self.handle.shares().read(&self.flow, last > next, search).await;
             self.next = found.as_ref().map_or(upto, |change| change.revision) + 1;
             if found.is_some() {
                 return Ok(found);

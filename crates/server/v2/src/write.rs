@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::plan::{self, Plan};
 use crate::request::Write;
 use crate::tree::Node;
-use node::{Handle, Unavailable};
+use node::{Handle, Origin, Unavailable};
 use proto::etcdserverpb::InternalRaftRequest;
 use std::time::Instant;
 use store::auth::{Caller, ROOT};
@@ -36,9 +36,10 @@ pub(crate) async fn execute(credentials: &Credentials<'_>, write: &Write) -> Res
         // or roles have changed since the caller was checked.
         let root = Caller { user: ROOT.to_owned(), revision: who.caller.revision };
         let caller = if who.view.auth().is_enabled() { root } else { Caller::default() };
+        let flow = credentials.flow.with_user(&who.caller.user);
         drop(who);
         match planned {
-            Ok(plan) => match propose(handle, &caller, write.action, plan).await {
+            Ok(plan) => match propose(handle, Origin { caller: &caller, flow: &flow }, write.action, plan).await {
                 Ok(Some(change)) => return Ok(change),
                 Ok(None) | Err(node::Error::Refused(Refusal::AuthOldRevision | Refusal::UserEmpty)) => conflicts += 1,
                 Err(error) => return Err(error.into()),
@@ -54,11 +55,11 @@ pub(crate) async fn execute(credentials: &Credentials<'_>, write: &Write) -> Res
 /// Proposes a plan. Returns `None` after a conflict.
 pub(crate) async fn propose(
     handle: &Handle,
-    caller: &Caller,
+    origin: Origin<'_>,
     action: Action,
     Plan { txn, path, record }: Plan,
 ) -> Result<Option<Change>, node::Error> {
-    let proposed = handle.propose_for_client(caller, InternalRaftRequest { txn: Some(txn), ..Default::default() });
+    let proposed = handle.propose_for_client(origin, InternalRaftRequest { txn: Some(txn), ..Default::default() }, 0);
     let Reply::Txn(reply) = proposed.await? else { unreachable!("a txn has a Txn reply") };
     if !reply.succeeded {
         return Ok(None);

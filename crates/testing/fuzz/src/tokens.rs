@@ -34,7 +34,7 @@ pub fn resolve(bytes: &[u8]) {
     let token = String::from_utf8_lossy(bytes);
     for tokens in KINDS.iter() {
         let is_simple = tokens.index_of(&token).is_some();
-        if let Some(caller) = RUNTIME.block_on(tokens.resolve(&token, REVISION)) {
+        if let Some(caller) = RUNTIME.block_on(tokens.resolve(&fair::Flow::default(), &token, REVISION)) {
             assert_eq!(caller, Caller { user: USER.to_owned(), revision: REVISION });
             assert_eq!(is_simple, token.starts_with(PREFIX));
         }

@@ -82,6 +82,13 @@ impl Client {
         Call { response, send }
     }
 
+    /// Sends a whole request without reading the response.
+    pub fn start(&mut self, path: &str, request: &impl Message) -> Call {
+        let mut call = self.begin(path, &[]);
+        call.send.send_data(frame(&request.encode_to_vec()).into(), true).expect("the connection is open");
+        call
+    }
+
     /// A call with a single request message.
     pub async fn call(&mut self, path: &str, fields: &[(&str, &str)], body: Vec<u8>) -> Answer {
         let mut call = self.begin(path, fields);

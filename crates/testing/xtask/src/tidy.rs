@@ -52,7 +52,7 @@ const LAYERS: [(&str, &str); 41] = [
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
-    ("fuzz", "etcd config peer gateway auth net member store raft disk bolt proto http2 syntax tls"),
+    ("fuzz", "etcd config peer gateway auth fair net member store raft disk bolt proto http2 syntax tls"),
     ("packager", "config etcdctl"),
     ("xtask", ""),
 ];

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use client::Code;
 use inspect::words::{duration, list};
-use proto::quoratepb::{ActivityRequest, ActivityResponse, Diagnosis, Load, MemberSurvey, SlowRequest};
+use proto::quoratepb::{ActivityRequest, ActivityResponse, Delay, Diagnosis, Load, MemberSurvey, SlowRequest};
 use serde_json::{Value, json};
 
 use crate::go::size::si;
@@ -59,8 +59,8 @@ impl Sample {
         name(missing.into_iter().chain(filtered).collect::<Vec<_>>().join(" ").as_bytes())
     }
 
-    /// The busiest prefixes, the busiest clients and the slow requests.
-    pub fn activity(&self) -> Option<[Table; 3]> {
+    /// The busiest prefixes, the busiest clients, the delayed clients and the slow requests.
+    pub fn activity(&self) -> Option<[Table; 4]> {
         let activity = self.activity.as_ref().ok()?;
         let loads = |title, loads: &[Load]| {
             let row = |it: &Load| {
@@ -78,7 +78,13 @@ impl Sample {
         };
         let titles = vec!["slow request", "took", "member", "method", "outcome", "client", "key"];
         let slow = Table { titles, rows: activity.slow.iter().map(slow).collect() };
-        Some([loads("prefix", &activity.prefixes), loads("client", &activity.clients), slow])
+        let delay = |it: &Delay| {
+            let texts = [&it.member, &it.resource, &it.client].map(|text| name(text.as_bytes()));
+            [it.requests.to_string(), duration(it.waited)].into_iter().chain(texts).collect()
+        };
+        let titles = vec!["delayed", "oldest", "member", "waiting for", "client"];
+        let delayed = Table { titles, rows: activity.delayed.iter().map(delay).collect() };
+        Some([loads("prefix", &activity.prefixes), loads("client", &activity.clients), delayed, slow])
     }
 
     pub fn text(&self, format: Format) -> String {
@@ -101,11 +107,17 @@ impl Sample {
                 "client": client, "outcome": outcome,
             })
         };
+        let delay = |Delay { client, member, resource, requests, waited }: &Delay| {
+            json!({
+                "client": client, "member": member, "resource": resource, "requests": requests, "waited": waited,
+            })
+        };
         let activity = |it: &ActivityResponse| {
             json!({
                 "prefixes": it.prefixes.iter().map(load).collect::<Value>(),
                 "clients": it.clients.iter().map(load).collect::<Value>(),
                 "slow": it.slow.iter().map(slow).collect::<Value>(),
+                "delayed": it.delayed.iter().map(delay).collect::<Value>(),
                 "is_filtered": it.is_filtered, "missing": it.missing,
             })
         };

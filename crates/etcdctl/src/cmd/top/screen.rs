@@ -117,10 +117,13 @@ impl Screen {
             frame.render_widget(chart, area);
         }
 
-        if let Some([prefixes, clients, slow]) = sample.activity() {
+        if let Some([prefixes, clients, delayed, slow]) = sample.activity() {
             let wanted = |table: &Table| 2 + table.rows.len() as u16;
             let slow_lines = Constraint::Length(wanted(&slow).min(activity.height / 3).max(2));
-            let [loads, bottom] = Layout::vertical([Constraint::Fill(1), slow_lines]).areas(activity);
+            let delayed_lines =
+                if delayed.rows.is_empty() { 0 } else { wanted(&delayed).min(activity.height / 3).max(3) };
+            let [loads, middle, bottom] =
+                Layout::vertical([Constraint::Fill(1), Constraint::Length(delayed_lines), slow_lines]).areas(activity);
             let [left, right] = match frame.area().width >= WIDE_COLUMNS {
                 true => halves.areas(loads),
                 false => {
@@ -130,6 +133,7 @@ impl Screen {
             };
             draw_table(frame, left, &format!("Busiest prefixes of the last 5 s, depth {depth}"), prefixes, false);
             draw_table(frame, right, "Busiest clients", clients, false);
+            draw_table(frame, middle, "Delayed clients", delayed, false);
             draw_table(frame, bottom, "Slow requests", slow, false);
             frame.render_widget(format!("{KEYS}  {}", sample.note()).dim(), foot);
         } else {

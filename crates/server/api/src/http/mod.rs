@@ -107,7 +107,7 @@ impl Site {
             _ if head.method == Method::OPTIONS => Response::new(full_body(Bytes::new())),
             _ if settings.enable_v2 && head.uri.path().starts_with(v2::PREFIX) => {
                 let request = Request::from_parts(head, body);
-                Box::pin(v2::answer(&self.handle, self.client.address, common_name, request)).await
+                Box::pin(v2::answer(&self.handle, &self.client.flow, common_name, request)).await
             }
             (_, Some(clean)) => redirect(&clean).map(full_body),
             (Some(gateway), _) if is_for_gateway => gateway.answer(Request::from_parts(head, body)).await,

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use node::Handle;
 use node::access::lasting;
 use proto::methods::path;
-use proto::quoratepb::{ActivityRequest, ActivityResponse, Load, SlowRequest};
+use proto::quoratepb::{ActivityRequest, ActivityResponse, Delay, Load, SlowRequest};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 use store::auth::Operation;
@@ -52,7 +53,33 @@ pub(super) fn of_member(handle: &Handle, request: ActivityRequest, user: &str) -
         outcome: sample.outcome.to_owned(),
     };
     let slow = samples::slow(now).iter().filter(|sample| is_visible(sample)).map(|sample| slow(sample)).collect();
-    ActivityResponse { prefixes: busiest(prefixes), clients: busiest(clients), slow, is_filtered, ..Default::default() }
+    let delayed = if is_filtered { Vec::new() } else { delayed(handle) };
+    let (prefixes, clients) = (busiest(prefixes), busiest(clients));
+    ActivityResponse { prefixes, clients, slow, delayed, is_filtered, ..Default::default() }
+}
+
+/// The waiting requests, added up over the connections of each client.
+fn delayed(handle: &Handle) -> Vec<Delay> {
+    let mut sums: BTreeMap<_, (u32, f64)> = BTreeMap::new();
+    for backlog in [handle.shares().backlogs(), handle.passwords().backlogs(), handle.tokens().backlogs()].concat() {
+        let (requests, waited) = sums.entry((backlog.flow.to_string(), backlog.resource)).or_default();
+        *requests += backlog.requests as u32;
+        *waited = waited.max(backlog.waited.as_secs_f64());
+    }
+    let delays = sums.into_iter().map(|((client, resource), (requests, waited))| Delay {
+        client,
+        member: handle.settings().name.clone(),
+        resource: resource.to_owned(),
+        requests,
+        waited,
+    });
+    longest(delays.collect())
+}
+
+fn longest(mut delays: Vec<Delay>) -> Vec<Delay> {
+    delays.sort_by_key(|delay| Reverse(delay.requests));
+    delays.truncate(LOADS_MAX);
+    delays
 }
 
 /// The activity of all members together.
@@ -62,9 +89,11 @@ pub(super) fn merge(members: Vec<ActivityResponse>) -> ActivityResponse {
         all.prefixes.extend(member.prefixes);
         all.clients.extend(member.clients);
         all.slow.extend(member.slow);
+        all.delayed.extend(member.delayed);
         all.missing.extend(member.missing);
         all.is_filtered |= member.is_filtered;
     }
+    all.delayed = longest(all.delayed);
     all.slow.sort_by(|a, b| b.time.total_cmp(&a.time));
     all.slow.truncate(SLOW_MAX);
     ActivityResponse { prefixes: busiest(all.prefixes), clients: busiest(all.clients), ..all }

@@ -4,8 +4,9 @@
 //! against the user's permissions at that time.
 
 use super::gate::Permit;
+use fair::Flow;
 use node::access::lasting;
-use node::{Error, Handle, View};
+use node::{Error, Handle, Origin, View};
 use proto::etcdserverpb::InternalRaftRequest;
 use store::Reply;
 use store::auth::{Caller, Operation, ROOT};
@@ -14,16 +15,17 @@ use store::auth::{Caller, Operation, ROOT};
 pub(super) struct Actor {
     pub(super) handle: Handle,
     pub(super) caller: Caller,
+    pub(super) flow: Flow,
 }
 
 impl Actor {
     pub(super) fn new(permit: &Permit<'_>) -> Actor {
-        Actor { handle: permit.handle().clone(), caller: permit.lasting_caller() }
+        Actor { handle: permit.handle().clone(), caller: permit.lasting_caller(), flow: permit.flow().clone() }
     }
 
     /// The member itself. It removes what a failed call has created, because the user may have lost the permission.
-    pub(super) fn member(handle: &Handle) -> Actor {
-        Actor { handle: handle.clone(), caller: lasting(ROOT) }
+    pub(super) fn as_member(&self) -> Actor {
+        Actor { handle: self.handle.clone(), caller: lasting(ROOT), flow: self.flow.clone() }
     }
 
     /// The current View, if it allows the operation.
@@ -35,6 +37,6 @@ impl Actor {
 
     /// Proposes a command in the user's name.
     pub(super) fn propose(&self, command: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send {
-        self.handle.propose_as(&self.caller, command)
+        self.handle.propose_as(Origin { caller: &self.caller, flow: &self.flow }, command, 0)
     }
 }

@@ -1,17 +1,15 @@
-//! Helpers for all services: decoding, proposing, converting errors, and moving slow work off the edge's threads.
+//! Helpers for all services: decoding, proposing and converting errors.
 
 use bytes::Bytes;
 use grpc::{Code, Status};
-use node::{Error, Handle, Unavailable};
+use node::{Error, Handle, Origin, Unavailable};
 use prost::{DecodeError, Message};
 use proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
 use std::borrow::Cow;
 use std::future::Future;
-use store::auth::Caller;
 use store::{ReadError, Refusal, Reply, nested};
 
 pub(super) use crate::status::wire_header;
-pub(super) use net::{blocking, blocking_if};
 pub(super) use node::exit_on_fault;
 
 /// Decodes a request.
@@ -36,10 +34,10 @@ pub(super) fn encoded(message: &impl Message) -> Bytes {
 /// Proposes a client's command and returns the encoded response.
 pub(super) fn propose<'a>(
     handle: &'a Handle,
-    caller: &Caller,
+    origin: Origin<'_>,
     request: InternalRaftRequest,
 ) -> impl Future<Output = Result<Bytes, Status>> + Send + use<'a> {
-    let proposed = handle.propose_for_client(caller, request);
+    let proposed = handle.propose_for_client(origin, request, 0);
     async move {
         let reply = proposed.await.map_err(|error| status_of(&error))?;
         // A reply that has its own revision keeps it. Membership replies get 0, and all others the current revision.

@@ -6,7 +6,6 @@ use super::answer::{encoded, linearizable, propose, refused, status_of, wire_hea
 use super::gate::Permit;
 use bytes::Bytes;
 use grpc::{Code, Status};
-use node::Handle;
 use proto::etcdserverpb::{self as pb, InternalRaftRequest};
 use store::Refusal;
 use store::auth::NAME_BYTES_MAX;
@@ -26,7 +25,7 @@ pub(super) async fn user_add(permit: Permit<'_>, mut request: pb::AuthUserAddReq
     check_name(&request.name)?;
     let password = std::mem::take(&mut request.password);
     if !request.options.as_ref().is_some_and(|options| options.no_password) {
-        request.hashed_password = hash(permit.handle(), password).await?;
+        request.hashed_password = hash(&permit, password).await?;
     }
     submit(permit, InternalRaftRequest { auth_user_add: Some(request), ..Default::default() }).await
 }
@@ -38,7 +37,7 @@ pub(super) async fn change_password(
 ) -> Result<Bytes, Status> {
     let password = std::mem::take(&mut request.password);
     if !password.is_empty() {
-        request.hashed_password = hash(permit.handle(), password).await?;
+        request.hashed_password = hash(&permit, password).await?;
     }
     submit(permit, InternalRaftRequest { auth_user_change_password: Some(request), ..Default::default() }).await
 }
@@ -112,11 +111,11 @@ async fn submit(permit: Permit<'_>, command: InternalRaftRequest) -> Result<Byte
     if !permit.handle().with_auth(|auth| auth.has_space_for(&command)) {
         return Err(refused(Refusal::RequestTooLarge));
     }
-    propose(permit.handle(), permit.caller(), command).await
+    propose(permit.handle(), permit.origin(), command).await
 }
 
-async fn hash(handle: &Handle, password: String) -> Result<String, Status> {
-    handle.passwords().hash(password).await.map_err(|error| status_of(&error.into()))
+async fn hash(permit: &Permit<'_>, password: String) -> Result<String, Status> {
+    permit.handle().passwords().hash(permit.flow(), password).await.map_err(|error| status_of(&error.into()))
 }
 
 /// An etcd member exits if it has to store a longer name.

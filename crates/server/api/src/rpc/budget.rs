@@ -5,15 +5,16 @@
 //! deletion or put, and lists of leases or their keys exist as a whole ([`BufferedResponse`]).
 //!
 //! Both kinds reserve their peak memory from [`BUDGET_BYTES`], wait while it is exhausted, and release what they no
-//! longer need. A client that stops reading delays the large responses of others until it times out. It never delays
-//! small ones.
+//! longer need. A client that stops reading cannot take the reserve. If others wait nevertheless, the edge cancels
+//! its responses.
 
-use super::answer::{blocking, blocking_if, exit_on_fault, status_of};
+use super::answer::{exit_on_fault, status_of};
 use super::gate::Permit;
 use bytes::Bytes;
 use disk::OsDisk;
+use fair::{Flow, Grant};
 use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
-use node::budget::{BUDGET_BYTES, Reservation};
+use node::shares::BUDGET_BYTES;
 use node::{Handle, View, metrics};
 use proto::etcdserverpb::RangeRequest;
 use std::time::Instant;
@@ -46,9 +47,9 @@ pub(super) fn inline_bytes_max() -> usize {
 
 /// Measures a large range and returns a response that streams it. A range that is not in key order needs memory for
 /// each key.
-pub(super) async fn long_range(permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
+pub(super) async fn long_range(mut permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
-    let (range, reservation) = measured(permit, request).await?;
+    let (range, reservation) = measured(&mut permit, request).await?;
     let header = handle.header(range.summary().revision);
     let size_bytes = range.encoded_len(&header);
     let _reading = metrics::InFlight::reading();
@@ -56,32 +57,36 @@ pub(super) async fn long_range(permit: Permit<'_>, request: RangeRequest) -> Res
         range: Some(range),
         header,
         size_bytes,
-        _reservation: reservation,
+        handle: handle.clone(),
+        flow: permit.flow().clone(),
+        reservation,
         _reading,
     })))
 }
 
 /// Measures a range, and reserves memory for two pieces and for sorting.
 pub(super) async fn measured(
-    mut permit: Permit<'_>,
+    permit: &mut Permit<'_>,
     request: RangeRequest,
-) -> Result<(LongRange<OsDisk>, Reservation), Status> {
+) -> Result<(LongRange<OsDisk>, Option<Grant>), Status> {
     let handle = permit.handle();
     let sorted = handle.view().sorted_bytes(&request);
-    let mut reservation = handle.budget().reserve(2 * PIECE_BYTES + sorted).await;
+    let mut reservation = reserve(permit, 2 * PIECE_BYTES + sorted).await;
     // Take the View after waiting for memory, because a View pins its data.
     let view = permit
         .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
-    let measured = blocking_if(is_long(&view, &request), move || {
+    let measured = permit.read_reserved(is_long(&view, &request), &mut reservation, move || {
         let started = Instant::now();
         let range = view.long_range(&request);
         metrics::range_read(started.elapsed(), range.is_ok());
         range
     });
     let range = measured.await.map_err(super::answer::read_error)?;
-    reservation.shrink(2 * PIECE_BYTES + range.held_bytes());
+    if let Some(reservation) = &mut reservation {
+        reservation.shrink(2 * PIECE_BYTES + range.held_bytes());
+    }
     Ok((range, reservation))
 }
 
@@ -91,7 +96,9 @@ struct StreamedRange {
     range: Option<LongRange<OsDisk>>,
     header: Header,
     size_bytes: usize,
-    _reservation: Reservation,
+    handle: Handle,
+    flow: Flow,
+    reservation: Option<Grant>,
     _reading: metrics::InFlight,
 }
 
@@ -104,25 +111,39 @@ impl LongMessage for StreamedRange {
         Box::pin(async {
             let Some(mut range) = self.range.take().filter(|range| !range.is_done()) else { return Ok(None) };
             let header = self.header;
-            let (range, piece) = blocking(move || {
+            let read = move || {
                 let piece = range.next_piece(&header, PIECE_BYTES);
                 (range, piece)
-            })
-            .await;
+            };
+            let (range, piece) =
+                self.handle.shares().read_reserved(&self.flow, true, &mut self.reservation, read).await;
             self.range = Some(range);
             piece.map_err(|fault| -> Status { exit_on_fault(fault) })
         })
     }
+
+    fn delays_others(&self) -> bool {
+        self.reservation.as_ref().is_some_and(Grant::delays_others)
+    }
+
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+}
+
+/// Boxed, to keep the futures of short requests small.
+async fn reserve(permit: &Permit<'_>, bytes: usize) -> Option<Grant> {
+    Some(Box::pin(permit.handle().shares().responses.acquire(permit.flow(), bytes)).await)
 }
 
 /// Reserves temporary memory, unless the amount is small.
-pub(super) async fn reserve_temporary(handle: &Handle, bytes: usize) -> Option<Reservation> {
-    if is_small(bytes) { None } else { Some(handle.budget().reserve(bytes).await) }
+pub(super) async fn reserve_temporary(permit: &Permit<'_>, bytes: usize) -> Option<Grant> {
+    if is_small(bytes) { None } else { reserve(permit, bytes).await }
 }
 
 /// Reserves memory for a response that is built as a whole, unless it is small. The reservation is twice its size,
 /// because the decoded and encoded forms briefly coexist.
-pub(super) async fn reserve_response(handle: &Handle, bytes: usize) -> Result<Option<Reservation>, Status> {
+pub(super) async fn reserve_response(permit: &Permit<'_>, bytes: usize) -> Result<Option<Grant>, Status> {
     if bytes > WHOLE_BYTES_MAX {
         let text = format!(
             "etcdserver: the response would have {bytes} bytes, which exceeds the limit of {WHOLE_BYTES_MAX} for a txn, put or delete; \
@@ -130,7 +151,7 @@ pub(super) async fn reserve_response(handle: &Handle, bytes: usize) -> Result<Op
         );
         return Err(Status::new(Code::ResourceExhausted, text));
     }
-    Ok(if is_small(bytes) { None } else { Some(handle.budget().reserve(2 * bytes).await) })
+    Ok(if is_small(bytes) { None } else { reserve(permit, 2 * bytes).await })
 }
 
 fn is_small(bytes: usize) -> bool {
@@ -138,12 +159,12 @@ fn is_small(bytes: usize) -> bool {
 }
 
 /// Attaches a reservation to an encoded response.
-pub(super) fn with_reservation(message: Bytes, reservation: Option<Reservation>) -> Answer {
+pub(super) fn with_reservation(message: Bytes, reservation: Option<Grant>) -> Answer {
     match reservation {
         None => Answer::Whole(message),
         Some(mut reservation) => {
             reservation.shrink(message.len());
-            Answer::Long(Box::new(BufferedResponse { size_bytes: message.len(), message, _reservation: reservation }))
+            Answer::Long(Box::new(BufferedResponse { size_bytes: message.len(), message, reservation }))
         }
     }
 }
@@ -152,7 +173,7 @@ pub(super) fn with_reservation(message: Bytes, reservation: Option<Reservation>)
 struct BufferedResponse {
     size_bytes: usize,
     message: Bytes,
-    _reservation: Reservation,
+    reservation: Grant,
 }
 
 impl LongMessage for BufferedResponse {
@@ -164,21 +185,25 @@ impl LongMessage for BufferedResponse {
         let piece = self.message.split_to(self.message.len().min(PIECE_BYTES));
         Box::pin(std::future::ready(Ok((!piece.is_empty()).then_some(piece))))
     }
+
+    fn delays_others(&self) -> bool {
+        self.reservation.delays_others()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::budget::{Budget, UNIT_BYTES};
+    use node::shares::Shares;
 
     #[tokio::test]
     async fn unread_response_reserves_only_its_encoded_size() {
-        let budget = Budget::default();
-        let free = || budget.free_bytes();
-        let reservation = budget.reserve(BUDGET_BYTES).await;
+        let budget = Shares::default().responses;
+        let free = || BUDGET_BYTES - budget.used();
+        let reservation = budget.acquire(&Flow::default(), BUDGET_BYTES).await;
         assert_eq!(free(), 0, "the peak size is reserved");
         let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation));
-        assert_eq!(free(), BUDGET_BYTES - PIECE_BYTES - UNIT_BYTES, "only the encoded size is reserved");
+        assert_eq!(free(), BUDGET_BYTES - PIECE_BYTES - 1, "only the encoded size is reserved");
         let Answer::Long(message) = &mut answer else { panic!("the response has a reservation") };
         let mut pieces = Vec::new();
         while let Some(piece) = message.next().await.unwrap() {
@@ -187,13 +212,5 @@ mod tests {
         assert_eq!(pieces, [PIECE_BYTES, 1]);
         drop(answer);
         assert_eq!(free(), BUDGET_BYTES, "the reservation is released");
-
-        let mut reservation = budget.reserve(10 * UNIT_BYTES).await;
-        reservation.shrink(20 * UNIT_BYTES);
-        assert_eq!(free(), BUDGET_BYTES - 10 * UNIT_BYTES, "a reservation never grows");
-        let whole = budget.reserve(usize::MAX);
-        drop(reservation);
-        drop(whole.await);
-        assert_eq!(free(), BUDGET_BYTES);
     }
 }

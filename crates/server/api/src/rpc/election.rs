@@ -2,8 +2,8 @@
 
 use super::actor::Actor;
 use super::answer::{encoded, read_error, wire_header, without_code};
+use super::budget::is_long;
 use super::gate::Permit;
-use super::kv::read_range;
 use super::queue::{self, Candidate, Purpose, Queue, Session, decoded};
 use super::streams::Responses;
 use super::watch_long::Pieces;
@@ -44,7 +44,7 @@ pub(super) async fn proclaim(permit: Permit<'_>, request: ProclaimRequest) -> Re
     let revision = match queue::proclaim(&actor, &leader.key, leader.rev, request.value, session.lease).await {
         Ok(revision) => revision,
         Err(status) => {
-            session.discard(handle).await;
+            session.discard(&actor).await;
             return Err(status);
         }
     };
@@ -69,7 +69,7 @@ pub(super) async fn leader(mut permit: Permit<'_>, request: LeaderRequest) -> Re
     let queue = Queue::new(&request.name);
     let view = permit.range_view(queue.read()).await.map_err(|error| without_code(&error))?;
     let revision = view.revision();
-    match oldest(view, &queue, revision).await.map_err(read_error)? {
+    match oldest(&Actor::new(&permit), view, &queue, revision).await.map_err(read_error)? {
         Some(kv) => Ok(response(handle, revision, kv)),
         None => Err(Status::new(Code::Unknown, "election: no leader")),
     }
@@ -121,7 +121,7 @@ impl Observer<'_> {
     /// deleted.
     async fn follow_leader(&mut self, now: i64) -> Result<End, Status> {
         let view = self.actor.view(self.queue.read()).map_err(|error| without_code(&error))?;
-        let (kv, now) = match oldest(view, &self.queue, now).await {
+        let (kv, now) = match oldest(&self.actor, view, &self.queue, now).await {
             Ok(Some(kv)) => (kv, now),
             Ok(None) => match self.first_after(now).await? {
                 Some(kv) => (kv.clone(), kv.mod_revision),
@@ -130,7 +130,7 @@ impl Observer<'_> {
             Err(ReadError::Refusal(Refusal::Compacted)) => return Ok(End::Interrupted),
             Err(error) => return Err(read_error(error)),
         };
-        let mut watching = Pieces::open(&self.actor.handle);
+        let mut watching = Pieces::open(&self.actor);
         watching.stream.create(
             self.actor.caller.clone(),
             WatchCreateRequest { key: kv.key.clone(), start_revision: now + 1, ..Default::default() },
@@ -152,7 +152,7 @@ impl Observer<'_> {
 
     /// Waits for the first candidate of an empty queue. Returns `None` if the watch is canceled.
     async fn first_after(&self, now: i64) -> Result<Option<KeyValue>, Status> {
-        let mut watching = Pieces::open(&self.actor.handle);
+        let mut watching = Pieces::open(&self.actor);
         watching.stream.create(
             self.actor.caller.clone(),
             WatchCreateRequest {
@@ -192,7 +192,7 @@ impl Observer<'_> {
 }
 
 /// The first candidate in the queue at `revision`.
-async fn oldest(view: View, queue: &Queue, revision: i64) -> Result<Option<KeyValue>, ReadError> {
+async fn oldest(actor: &Actor, view: View, queue: &Queue, revision: i64) -> Result<Option<KeyValue>, ReadError> {
     let request = RangeRequest {
         key: queue.from.clone(),
         range_end: queue.end.clone(),
@@ -202,7 +202,8 @@ async fn oldest(view: View, queue: &Queue, revision: i64) -> Result<Option<KeyVa
         limit: 1,
         ..Default::default()
     };
-    Ok(read_range(view, request).await?.kvs.first().map(decoded))
+    let found = actor.handle.shares().read(&actor.flow, is_long(&view, &request), move || view.range(&request));
+    Ok(found.await?.kvs.first().map(decoded))
 }
 
 fn response(handle: &Handle, revision: i64, kv: KeyValue) -> Bytes {

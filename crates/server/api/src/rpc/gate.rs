@@ -8,12 +8,12 @@ use super::need::{ErrorStyle, Need, Rule};
 use super::streams::{Messages, Requests, Responses};
 use crate::client::Client;
 use bytes::Bytes;
+use fair::{Flow, Grant};
 use grpc::{Answer, Code, Status};
 use node::access::{Access, Credentials, Freshness, lasting};
-use node::{Error, Handle, View};
+use node::{Error, Handle, Origin, View};
 use prost::Message;
 use proto::etcdserverpb::InternalRaftRequest;
-use std::net::IpAddr;
 use std::pin::Pin;
 use store::auth::{Caller, Operation};
 use store::{AlarmKind, Refusal, check};
@@ -97,12 +97,11 @@ impl<'a> Gate<'a> {
 
     async fn admit(self, need: &Need<'_>) -> Result<Permit<'a>, Error> {
         let Some(operation) = need.operation().filter(|_| !self.access.is_unrestricted(need.freshness)) else {
-            return Ok(Permit { gate: self, caller: Caller::default() });
+            return Ok(Permit { gate: self, caller: Caller::default(), user_flow: None });
         };
         match Box::pin(self.access.authorize(operation, need.freshness)).await {
             Ok((caller, _)) => {
-                self.client.identified_as(&caller.user);
-                Ok(Permit { gate: self, caller })
+                Ok(Permit { gate: self, user_flow: Some(self.client.identified_as(&caller.user)), caller })
             }
             Err(Error::Refused(refusal)) if refusal != Refusal::InvalidAuthToken => {
                 Err(earlier_refusal(self.access.handle, operation).unwrap_or(refusal).into())
@@ -145,6 +144,7 @@ fn earlier_refusal(handle: &Handle, operation: Operation<'_>) -> Option<Refusal>
 pub(super) struct Permit<'a> {
     gate: Gate<'a>,
     caller: Caller,
+    user_flow: Option<Flow>,
 }
 
 impl<'a> Permit<'a> {
@@ -152,9 +152,33 @@ impl<'a> Permit<'a> {
         self.gate.access.handle
     }
 
-    /// The client's address, or `None` on a unix socket.
-    pub(super) fn address(&self) -> Option<IpAddr> {
-        self.gate.client.address
+    /// The flow that the request counts against.
+    pub(super) fn flow(&self) -> &Flow {
+        self.user_flow.as_ref().unwrap_or(self.gate.access.flow)
+    }
+
+    /// The client of the request's proposals.
+    pub(super) fn origin(&self) -> Origin<'_> {
+        Origin { caller: &self.caller, flow: self.flow() }
+    }
+
+    /// See [`node::shares::Shares::read`].
+    pub(super) fn read<T: Send + 'static>(
+        &self,
+        is_long: bool,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = T> + Send {
+        self.handle().shares().read(self.flow(), is_long, work)
+    }
+
+    /// See [`node::shares::Shares::read_reserved`].
+    pub(super) fn read_reserved<T: Send + 'static>(
+        &self,
+        is_long: bool,
+        reservation: &mut Option<Grant>,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = T> + Send {
+        self.handle().shares().read_reserved(self.flow(), is_long, reservation, work)
     }
 
     /// Whether the client calls through the JSON gateway.

@@ -1,6 +1,6 @@
 //! `quoratepb.Inspect`: sizes, health and activity.
 
-use super::answer::{blocking_if, encoded, linearizable, status_of, wire_header};
+use super::answer::{encoded, linearizable, status_of, wire_header};
 use super::gate::Permit;
 use super::login::check_password;
 use crate::inspection;
@@ -42,7 +42,7 @@ pub(super) async fn usage(mut permit: Permit<'_>, request: UsageRequest) -> Resu
         view.each_size(KeyRange::from_wire(&key, &range_end), |key, bytes, version| usage.add(key, bytes, version));
         encoded(&UsageResponse { header, ..usage.finish() })
     };
-    Ok(blocking_if(is_long, add_up).await)
+    Ok(permit.read(is_long, add_up).await)
 }
 
 pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result<Bytes, Status> {

@@ -1,6 +1,6 @@
 //! `etcdserverpb.KV`: keys and values.
 
-use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, propose, read_error, refused, status_of};
+use super::answer::{exit_on_fault, linearizable, propose, read_error, refused, status_of};
 use super::budget::{
     INLINE_BYTES_MAX, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range, reserve_response, reserve_temporary,
     with_reservation,
@@ -15,7 +15,7 @@ use proto::etcdserverpb::{
 use std::time::Instant;
 use store::auth::Operation;
 use store::keys::KeyRange;
-use store::{RangeReply, ReadError, Refusal, check};
+use store::{Refusal, check};
 
 /// The fast path for a small serializable range while authentication is off. Returns `None` in any other case.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
@@ -57,12 +57,7 @@ async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<
         return read(handle, &view, request);
     }
     let (handle, request) = (handle.clone(), Box::new(request.clone()));
-    blocking(move || read(&handle, &view, &request)).await
-}
-
-/// Reads a range from a View, for other services.
-pub(super) async fn read_range(view: View, request: RangeRequest) -> Result<RangeReply, ReadError> {
-    blocking_if(is_long(&view, &request), move || view.range(&request)).await
+    permit.read(true, move || read(&handle, &view, &request)).await
 }
 
 /// Returns the encoded response if it is small. A large one is read again, and is counted in the metrics then.
@@ -79,14 +74,13 @@ pub(super) fn put(permit: Permit<'_>, request: PutRequest) -> impl Future<Output
     let handle = permit.handle();
     let bytes = if request.prev_kv { handle.view().replaced_bytes(&request) } else { 0 };
     let command = InternalRaftRequest { put: Some(request), ..Default::default() };
-    propose_with_budget(&permit, command, bytes)
+    propose_with_budget(permit, command, bytes)
 }
 
 pub(super) async fn delete_range(permit: Permit<'_>, request: DeleteRangeRequest) -> Result<Answer, Status> {
-    let handle = permit.handle();
-    let (bytes, request) = if request.prev_kv { deleted_bytes(handle, request).await } else { (0, request) };
+    let (bytes, request) = if request.prev_kv { deleted_bytes(&permit, request).await } else { (0, request) };
     let command = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-    propose_with_budget(&permit, command, bytes).await
+    propose_with_budget(permit, command, bytes).await
 }
 
 pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
@@ -104,44 +98,50 @@ pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answe
             return Err(refused(Refusal::NoSpace));
         }
     }
-    let (bytes, request) = txn_bytes(handle, request).await;
-    propose_with_budget(&permit, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
+    let (bytes, request) = txn_bytes(&permit, request).await;
+    propose_with_budget(permit, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
 }
 
 /// Proposes a command whose response has an estimated size of `bytes`.
 ///
 /// The command is encoded before the future is created, because it is large and would be copied with the future.
 fn propose_with_budget<'a>(
-    permit: &Permit<'a>,
+    permit: Permit<'a>,
     command: InternalRaftRequest,
     bytes: usize,
 ) -> impl Future<Output = Result<Answer, Status>> + Send + use<'a> {
     let handle = permit.handle();
-    let proposed = propose(handle, permit.caller(), command);
+    let proposed = handle.propose_for_client(permit.origin(), command, bytes);
     async move {
-        if bytes == 0 {
-            return Ok(Answer::Whole(proposed.await?));
-        }
-        let reservation = Box::pin(reserve_response(handle, bytes)).await?;
-        Ok(with_reservation(proposed.await?, reservation))
+        let mut reservation = reserve_response(&permit, bytes).await?;
+        let reply = proposed.await.map_err(|error| status_of(&error))?;
+        let header = handle.header(handle.revision());
+        let encode = move || Bytes::from(reply.encode(&header));
+        let message = match bytes > INLINE_BYTES_MAX {
+            true => Box::pin(permit.read_reserved(true, &mut reservation, encode)).await,
+            false => encode(),
+        };
+        Ok(with_reservation(message, reservation))
     }
 }
 
 /// Estimates the response size of a deletion, and passes the request back.
-async fn deleted_bytes(handle: &Handle, request: DeleteRangeRequest) -> (usize, DeleteRangeRequest) {
-    let view = handle.view();
+async fn deleted_bytes(permit: &Permit<'_>, request: DeleteRangeRequest) -> (usize, DeleteRangeRequest) {
+    let view = permit.handle().view();
     let is_long = view.count(KeyRange::from_wire(&request.key, &request.range_end)) > WORK_INLINE_MAX;
-    blocking_if(is_long, move || (view.deleted_bytes(&request), request)).await
+    permit.read(is_long, move || (view.deleted_bytes(&request), request)).await
 }
 
 /// Estimates the response size of a txn, and passes the request back.
-async fn txn_bytes(handle: &Handle, request: TxnRequest) -> (usize, TxnRequest) {
+async fn txn_bytes(permit: &Permit<'_>, request: TxnRequest) -> (usize, TxnRequest) {
+    let handle = permit.handle();
     // The estimate may need memory for sorting.
     let sorted = handle.view().txn_sorted_bytes(&request);
-    let _reservation = Box::pin(reserve_temporary(handle, sorted)).await;
+    let mut reservation = reserve_temporary(permit, sorted).await;
     let view = handle.view();
     let is_long = view.txn_work(&request) > WORK_INLINE_MAX;
-    let (bytes, request) = blocking_if(is_long, move || (view.txn_response_bytes(&request), request)).await;
+    let estimate = move || (view.txn_response_bytes(&request), request);
+    let (bytes, request) = permit.read_reserved(is_long, &mut reservation, estimate).await;
     (bytes.unwrap_or_else(|fault| exit_on_fault(fault)), request)
 }
 
@@ -152,8 +152,8 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
         // The size of the response is not revealed to a caller who has lost the permission.
         permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     }
-    let (bytes, request) = txn_bytes(handle, request).await;
-    let reservation = Box::pin(reserve_response(handle, bytes)).await?;
+    let (bytes, request) = txn_bytes(&permit, request).await;
+    let mut reservation = reserve_response(&permit, bytes).await?;
     let view = permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     let is_long = bytes > INLINE_BYTES_MAX || view.txn_work(&request) > WORK_INLINE_MAX;
     let handle = handle.clone();
@@ -162,13 +162,13 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
         metrics::txn_read(request.compare.len() + reply.responses.len());
         Ok(Bytes::from(reply.encode(&handle.header(reply.revision))))
     };
-    Ok(with_reservation(blocking_if(is_long, read).await?, reservation))
+    Ok(with_reservation(permit.read_reserved(is_long, &mut reservation, read).await?, reservation))
 }
 
 pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
     let command = InternalRaftRequest { compaction: Some(request), ..Default::default() };
-    let answer = propose(handle, permit.caller(), command).await?;
+    let answer = propose(handle, permit.origin(), command).await?;
     if request.physical {
         handle.await_compaction(request.revision).await.map_err(|error| status_of(&error))?;
     }

@@ -1,11 +1,12 @@
 //! `etcdserverpb.Lease`.
 
-use super::answer::{blocking_if, encoded, propose, status_of, wire_header};
+use super::answer::{encoded, propose, status_of, wire_header};
 use super::budget::{reserve_temporary, with_reservation};
 use super::gate::{Guarded, Permit, Unchecked};
 use super::streams::Responses;
 use super::traced;
 use bytes::Bytes;
+use fair::Flow;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
 use grpc::{Answer, Status};
@@ -31,12 +32,12 @@ pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) ->
         request.id = handle.next_lease_id();
     }
     traced::lease_id(request.id);
-    propose(handle, permit.caller(), InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
+    propose(handle, permit.origin(), InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
 }
 
 pub(super) async fn revoke(permit: Permit<'_>, request: LeaseRevokeRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
-    propose(handle, permit.caller(), InternalRaftRequest { lease_revoke: Some(request), ..Default::default() }).await
+    propose(handle, permit.origin(), InternalRaftRequest { lease_revoke: Some(request), ..Default::default() }).await
 }
 
 /// Sends one response per request, in order. An unknown lease gets TTL 0 and does not end the stream. Requests that
@@ -46,6 +47,7 @@ pub(super) async fn keep_alive(
     outbound: Responses<'_>,
 ) -> Result<(), Status> {
     let handle = inbound.access().handle;
+    let flow = inbound.access().flow;
     let mut batches = FuturesOrdered::new();
     // The final status of the stream, set when no more requests can be read.
     let mut end = None;
@@ -65,7 +67,7 @@ pub(super) async fn keep_alive(
                         }
                     }
                 }
-                batches.push_back(renew(handle, requests));
+                batches.push_back(renew(handle, flow, requests));
             }
             Some((responses, outcome)) = batches.next() => {
                 for response in responses {
@@ -82,6 +84,7 @@ pub(super) async fn keep_alive(
 /// Renews a batch, up to the first request that is refused. Returns the responses, and the error that follows them.
 async fn renew(
     handle: &Handle,
+    flow: &Flow,
     requests: Vec<Unchecked<'_, LeaseKeepAliveRequest>>,
 ) -> (Vec<Bytes>, Result<(), Error>) {
     let (mut ids, mut outcome) = (Vec::with_capacity(requests.len()), Ok(()));
@@ -101,7 +104,7 @@ async fn renew(
     let header = Some(wire_header(&handle.header(handle.revision())));
     let response = |(id, ttl)| encoded(&LeaseKeepAliveResponse { header, id, ttl });
     let _spans = traced::renewals(&ids);
-    match handle.keep_alive(&ids).await {
+    match handle.keep_alive(flow, &ids).await {
         Ok(ttls) => (ids.into_iter().zip(ttls).map(response).collect(), outcome),
         Err(error) => (Vec::new(), Err(error)),
     }
@@ -113,9 +116,10 @@ pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiv
     let count = view.lease(request.id).filter(|_| request.keys).map_or(0, Lease::key_count);
     // A follower holds each key twice: in the leader's response and in its own.
     let of_keys = move |lease: &Lease| lease.keys().take(count).map(|key| 2 * key.len() + ELEMENT_BYTES).sum();
-    let bytes = blocking_if(count > ELEMENTS_INLINE_MAX, move || view.lease(request.id).map_or(0, of_keys)).await;
-    let reservation = reserve_temporary(handle, bytes).await;
-    let found = handle.time_to_live(request.id, request.keys).await.map_err(|error| status_of(&error))?;
+    let bytes = permit.read(count > ELEMENTS_INLINE_MAX, move || view.lease(request.id).map_or(0, of_keys)).await;
+    let mut reservation = reserve_temporary(&permit, bytes).await;
+    let found =
+        handle.time_to_live(permit.flow(), request.id, request.keys).await.map_err(|error| status_of(&error))?;
     check_keys(&mut permit, &found.keys).await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.revision());
     let response = LeaseTimeToLiveResponse {
@@ -125,7 +129,8 @@ pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiv
         granted_ttl: found.granted_ttl,
         keys: found.keys,
     };
-    let response = blocking_if(response.keys.len() > ELEMENTS_INLINE_MAX, move || encoded(&response)).await;
+    let is_long = response.keys.len() > ELEMENTS_INLINE_MAX;
+    let response = permit.read_reserved(is_long, &mut reservation, move || encoded(&response)).await;
     Ok(with_reservation(response, reservation))
 }
 
@@ -145,10 +150,10 @@ async fn check_keys(permit: &mut Permit<'_>, keys: &[Bytes]) -> Result<(), Error
 pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
     let bytes = handle.view().lease_count() * ELEMENT_BYTES;
-    let reservation = reserve_temporary(handle, bytes).await;
-    let leases = handle.leases().await.map_err(|error| status_of(&error))?;
+    let mut reservation = reserve_temporary(&permit, bytes).await;
+    let leases = handle.leases(permit.flow()).await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.revision());
-    let response = blocking_if(leases.len() > ELEMENTS_INLINE_MAX, move || {
+    let response = permit.read_reserved(leases.len() > ELEMENTS_INLINE_MAX, &mut reservation, move || {
         let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
         encoded(&LeaseLeasesResponse { header: Some(wire_header(&header)), leases })
     });

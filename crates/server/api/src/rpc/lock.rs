@@ -29,7 +29,7 @@ pub(super) async fn unlock(permit: Permit<'_>, request: UnlockRequest) -> Result
     let delete = DeleteRangeRequest { key: request.key, ..Default::default() };
     let command = InternalRaftRequest { delete_range: Some(delete), ..Default::default() };
     let Reply::DeleteRange(deleted) =
-        handle.propose_as(permit.caller(), command).await.map_err(|error| without_code(&error))?
+        handle.propose_as(permit.origin(), command, 0).await.map_err(|error| without_code(&error))?
     else {
         unreachable!("a deletion has a DeleteRange reply");
     };

@@ -7,13 +7,13 @@ use super::answer::{encoded, refused, status_of, wire_header};
 use super::gate::Permit;
 use auth::PASSWORD_BYTES_MAX;
 use bytes::Bytes;
+use fair::Flow;
 use grpc::Status;
 use node::access::log_failed_login;
-use node::{Error, Handle, Unavailable};
+use node::{Error, Handle, Origin, Unavailable};
 use proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
 };
-use std::net::IpAddr;
 use store::auth::{Caller, NAME_BYTES_MAX};
 use store::{Refusal, Reply};
 
@@ -25,9 +25,9 @@ pub(super) async fn authenticate(permit: Permit<'_>, request: AuthenticateReques
         return log_in_locally(&permit, request).await;
     }
     let request = shortened(request);
-    let response = log_in(permit.handle(), permit.address(), &request).await;
+    let response = log_in(permit.handle(), permit.flow(), &request).await;
     if let Err(error @ Error::Refused(Refusal::AuthFailed | Refusal::NoPasswordUser)) = &response {
-        log_failed_login(permit.handle(), permit.address(), &request.name, error);
+        log_failed_login(permit.handle(), permit.flow().address(), &request.name, error);
     }
     Ok(encoded(&response.map_err(|error| status_of(&error))?))
 }
@@ -47,22 +47,22 @@ async fn log_in_locally(permit: &Permit<'_>, request: AuthenticateRequest) -> Re
 /// Checks a password against this member's users, without a quorum and without a token. Returns the user, which is
 /// nobody while authentication is off.
 pub(super) async fn check_password(permit: &Permit<'_>, name: String, password: String) -> Result<String, Status> {
-    let (handle, address) = (permit.handle(), permit.address());
+    let (handle, flow) = (permit.handle(), permit.flow());
     let AuthenticateRequest { name, password } = shortened(AuthenticateRequest { name, password });
     if !handle.is_auth_enabled() {
         return Ok(String::new());
     }
     let stored = || handle.with_auth(|auth| auth.password_hash(&name)).ok().flatten();
     let (passwords, hash) = (handle.passwords(), stored());
-    if hash.as_ref().is_some_and(|hash| passwords.recalls(address, &name, &password, hash)) {
+    if hash.as_ref().is_some_and(|hash| passwords.recalls(flow, &name, &password, hash)) {
         return Ok(name);
     }
-    let matches = passwords.verify_and_remember(address, &name, password, hash.clone()).await;
+    let matches = passwords.verify_and_remember(flow, &name, password, hash.clone()).await;
     if matches.map_err(|error| status_of(&error.into()))? && stored() == hash {
         return Ok(name);
     }
     let error = Refusal::AuthFailed.into();
-    log_failed_login(handle, address, &name, &error);
+    log_failed_login(handle, flow.address(), &name, &error);
     Err(status_of(&error))
 }
 
@@ -75,21 +75,22 @@ fn shortened(AuthenticateRequest { name, password }: AuthenticateRequest) -> Aut
 
 async fn log_in(
     handle: &Handle,
-    address: Option<IpAddr>,
+    flow: &Flow,
     AuthenticateRequest { name, password }: &AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Error> {
     handle.linearizable().await?;
     for _ in 0..ATTEMPTS_MAX {
         let (hash, checked_revision) = handle.with_auth(|auth| (auth.password_hash(name), auth.revision()));
         let hash = hash?;
-        if !handle.passwords().verify(address, name, password.clone(), hash.clone()).await? {
+        if !handle.passwords().verify(flow, name, password.clone(), hash.clone()).await? {
             break;
         }
         let prefix = handle.tokens().new_prefix();
         let login =
             InternalAuthenticateRequest { name: name.clone(), simple_token: prefix.clone(), ..Default::default() };
         let command = InternalRaftRequest { authenticate: Some(login), ..Default::default() };
-        let Reply::Login(reply) = handle.propose_for_client(&Caller::default(), command).await? else {
+        let origin = Origin { caller: &Caller::default(), flow };
+        let Reply::Login(reply) = handle.propose_for_client(origin, command, 0).await? else {
             unreachable!("a login has a Login reply");
         };
         // The password may have changed before the entry was applied. Other changes of users and roles do not matter.

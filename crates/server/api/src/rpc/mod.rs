@@ -86,9 +86,12 @@ impl Router {
         Router { admission: Admission::new(handle.clone()), failover: Failover::default(), handle, client, http }
     }
 
+    fn access<'a>(&'a self, metadata: &'a Metadata) -> Access<'a> {
+        Access { handle: &self.handle, flow: &self.client.flow, credentials: credentials(metadata, &self.client) }
+    }
+
     fn gate<'a>(&'a self, metadata: &'a Metadata) -> Gate<'a> {
-        let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
-        Gate::new(access, &self.client)
+        Gate::new(self.access(metadata), &self.client)
     }
 
     /// The check of a call during an outage. It is boxed, to keep it out of the future of every call.
@@ -98,8 +101,7 @@ impl Router {
         metadata: &'a Metadata,
         message: Option<&'a Bytes>,
     ) -> Pending<'a, ()> {
-        let access = Access { handle: &self.handle, credentials: credentials(metadata, &self.client) };
-        Box::pin(self.failover.check(access, &self.client, path, metadata, message))
+        Box::pin(self.failover.check(self.access(metadata), &self.client, path, metadata, message))
     }
 
     /// As [`Router::start`], with spans if the call is sampled. They are boxed, so the future of every call is unchanged.
@@ -139,7 +141,8 @@ impl Router {
                     .check(metadata, matches!(path, path::STATUS | path::USAGE | path::SURVEY | path::ACTIVITY))?;
                 match credentials(metadata, &self.client) {
                     Credentials::None if self.client.may_list_members && path == path::MEMBER_LIST => {
-                        let access = Access { handle: &self.handle, credentials: Credentials::MemberListCertificate };
+                        let access =
+                            Access { credentials: Credentials::MemberListCertificate, ..self.access(metadata) };
                         start(Gate::new(access, &self.client), message)
                     }
                     Credentials::None => start(self.gate(metadata), message),
@@ -186,8 +189,7 @@ impl Router {
         if let Some(traced) = traced {
             served = traced.scope(served);
         }
-        let access = Access { handle, credentials: credentials(metadata, &self.client) };
-        if access.has_local_token() && failover::awaits_events(path) {
+        if self.access(metadata).has_local_token() && failover::awaits_events(path) {
             served = Box::pin(failover::with_local_token(handle, served));
         }
         tokio::select! {

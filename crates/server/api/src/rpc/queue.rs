@@ -17,13 +17,13 @@
 //! Each call runs in its own task, which deletes the key if the client disconnects.
 
 use super::actor::Actor;
-use super::answer::{blocking_if, without_code};
+use super::answer::without_code;
 use super::budget::WORK_INLINE_MAX;
 use super::watch_long::Pieces;
 use bytes::Bytes;
 use grpc::{Code, Status};
 use member::hub::Response;
-use node::{Error, Handle, Unavailable, View};
+use node::{Error, Unavailable, View};
 use prost::Message;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
@@ -128,16 +128,16 @@ async fn run_candidate(actor: Actor, candidate: Candidate, mut sender: oneshot::
             let acquired = Acquired { key: key.clone(), created: *created, lease: *lease, revision };
             // An existing key stays, because an earlier call may have acquired it.
             if sender.send(Ok(acquired)).is_err() && entry.is_new {
-                leave(&actor.handle, &entry, true).await;
+                leave(&actor, &entry, true).await;
             }
         }
         // The key stays. A deletion could take effect after the client has acquired it through another member.
         Err(status) if status == stalled() => {
             drop(sender.send(Err(status)));
-            entry.session.discard(&actor.handle).await;
+            entry.session.discard(&actor).await;
         }
         Err(status) => {
-            leave(&actor.handle, &entry, sender.is_closed()).await;
+            leave(&actor, &entry, sender.is_closed()).await;
             drop(sender.send(Err(status)));
         }
     }
@@ -173,11 +173,11 @@ impl Session {
     }
 
     /// After a failed call, revokes the lease if the server granted it. If that fails too, the lease expires.
-    pub(super) async fn discard(self, handle: &Handle) {
+    pub(super) async fn discard(self, actor: &Actor) {
         if self.is_implicit {
             let revoke = LeaseRevokeRequest { id: self.lease };
             let command = InternalRaftRequest { lease_revoke: Some(revoke), ..Default::default() };
-            drop(Actor::member(handle).propose(command).await);
+            drop(actor.as_member().propose(command).await);
         }
     }
 }
@@ -215,7 +215,7 @@ async fn join(actor: &Actor, candidate: &Candidate) -> Result<Entry, Status> {
     let session = Session::open(actor, candidate.lease).await?;
     let joined = join_with(actor, candidate, session).await;
     if joined.is_err() {
-        session.discard(&actor.handle).await;
+        session.discard(actor).await;
     }
     joined.map_err(|error| without_code(&error))
 }
@@ -303,17 +303,17 @@ struct Predecessor {
 async fn check_position(actor: &Actor, purpose: &Purpose, entry: &Entry) -> Result<Option<Predecessor>, Status> {
     let view = actor.view(entry.queue.read()).map_err(|error| without_code(&error))?;
     check_exists(&view, purpose, entry)?;
-    Ok(predecessor(view, entry).await)
+    Ok(predecessor(actor, view, entry).await)
 }
 
-async fn predecessor(view: View, entry: &Entry) -> Option<Predecessor> {
+async fn predecessor(actor: &Actor, view: View, entry: &Entry) -> Option<Predecessor> {
     let (queue, before) = (entry.queue.clone(), entry.created);
     let is_long = view.count(queue.keys()) > WORK_INLINE_MAX;
     let find = move || {
         let (key, created) = view.created_before(queue.keys(), before)?;
         Some(Predecessor { key, created, seen: view.revision() })
     };
-    blocking_if(is_long, find).await
+    actor.handle.shares().read(&actor.flow, is_long, find).await
 }
 
 /// Fails if the entry's key was deleted or recreated.
@@ -338,7 +338,7 @@ async fn wait_behind(actor: &Actor, purpose: &Purpose, entry: &Entry, first: Pre
 
 /// Waits until one of `keys` is deleted at revision `from` or later, or the watch is cancelled.
 async fn until_deleted(actor: &Actor, keys: &[&Bytes], from: i64) -> Result<(), Status> {
-    let mut watching = Pieces::open(&actor.handle);
+    let mut watching = Pieces::open(actor);
     for &key in keys {
         watching.stream.create(
             actor.caller.clone(),
@@ -365,10 +365,10 @@ async fn until_deleted(actor: &Actor, keys: &[&Bytes], from: i64) -> Result<(), 
 /// A client that retries with the same lease gets the same key, and may already have acquired it. The key is therefore
 /// deleted unconditionally only if this call created it, and only on the first attempt. In all other cases it is
 /// deleted only while it has a predecessor.
-async fn leave(handle: &Handle, entry: &Entry, is_disconnected: bool) {
-    let actor = &Actor::member(handle);
+async fn leave(actor: &Actor, entry: &Entry, is_disconnected: bool) {
+    let actor = &actor.as_member();
     // Revoking the lease deletes the key, unless the key has been overwritten.
-    entry.session.discard(&actor.handle).await;
+    entry.session.discard(actor).await;
     let own = (&entry.key, entry.created);
     let mut seen = entry.created;
     for attempt in 0..=if is_disconnected { LEAVE_RETRIES_MAX } else { 0 } {
@@ -386,7 +386,7 @@ async fn leave(handle: &Handle, entry: &Entry, is_disconnected: bool) {
         }
         let in_front = match attempt == 0 && entry.is_new {
             true => None,
-            false => match predecessor(view, entry).await {
+            false => match predecessor(actor, view, entry).await {
                 Some(predecessor) => Some(predecessor),
                 None => return,
             },

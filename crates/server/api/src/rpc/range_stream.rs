@@ -4,20 +4,19 @@
 //! client, so a stream buffers one part regardless of the size of the range. Only the last part has a header, `more`
 //! and `count`. Merging the parts gives the response of a Range.
 
-use super::answer::{blocking, blocking_if, exit_on_fault, linearizable, read_error, refused, status_of};
-use super::budget::measured;
+use super::answer::{exit_on_fault, linearizable, read_error, refused, status_of};
+use super::budget::{is_long, measured};
 use super::gate::Permit;
-use super::kv::read_range;
 use super::streams::Responses;
 use super::traced;
 use super::watch_wire::{delimited_len, put_delimited};
 use bytes::{BufMut, Bytes};
+use fair::Grant;
 use grpc::{Code, Limits, Status};
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use store::auth::Operation;
 use store::{RangePart, RangeReply, check};
-use tokio::time::timeout;
 
 /// A part ends when it reaches this size. Even with a last value of the default `--max-request-bytes`, it stays below
 /// the default limit of gRPC clients, 4 MiB.
@@ -47,8 +46,8 @@ pub(super) async fn range_stream(
     let mut from = request.key.clone();
     let mut keys_max = FIRST_PART_KEYS;
     // Validate the revision and count the keys before sending the first part.
-    let counted =
-        read_range(view.clone(), RangeRequest { count_only: true, ..request.clone() }).await.map_err(read_error)?;
+    let (counting, count) = (view.clone(), RangeRequest { count_only: true, ..request.clone() });
+    let counted = permit.read(is_long(&view, &count), move || counting.range(&count)).await.map_err(read_error)?;
     loop {
         let RangePart { kvs, rest } = if request.count_only {
             RangePart::default()
@@ -56,7 +55,7 @@ pub(super) async fn range_stream(
             let (view, request, keys_max) = (view.clone(), request.clone(), keys_max.min(left));
             let is_short = keys_max <= FIRST_PART_KEYS && request.revision <= 0;
             let read = move || view.range_part(&request, &from, keys_max, PART_BYTES);
-            blocking_if(!is_short, read).await.map_err(read_error)?
+            permit.read(!is_short, read).await.map_err(read_error)?
         };
         left -= kvs.len();
         outbound.ready().await?;
@@ -76,21 +75,21 @@ pub(super) async fn range_stream(
 }
 
 /// Streams a range that is not in key order. The whole range is sorted, whereas etcd sorts each part.
-async fn sorted(permit: Permit<'_>, request: RangeRequest, outbound: Responses<'_>) -> Result<(), Status> {
+async fn sorted(mut permit: Permit<'_>, request: RangeRequest, outbound: Responses<'_>) -> Result<(), Status> {
     let handle = permit.handle();
-    let (mut range, _reservation) = measured(permit, request).await?;
+    let (mut range, mut reservation) = measured(&mut permit, request).await?;
     let _reading = node::metrics::InFlight::reading();
     loop {
         let kvs;
-        (range, kvs) = blocking(move || {
+        let read = move || {
             let kvs = range.next_sorted(PART_BYTES);
             (range, kvs)
-        })
-        .await;
+        };
+        (range, kvs) = permit.read_reserved(true, &mut reservation, read).await;
         let kvs = kvs.unwrap_or_else(|fault| exit_on_fault(fault));
         // The sorted keys are not kept for a client that has stopped reading.
-        let ready = timeout(Limits::default().stall_timeout, outbound.ready()).await;
-        ready.map_err(|_| Status::canceled())??;
+        let delays_others = || reservation.as_ref().is_some_and(Grant::delays_others);
+        outbound.ready_unless_stalled(Limits::default().stall_timeout, delays_others).await?;
         if range.held_bytes() == 0 {
             let reply = RangeReply { kvs, ..range.summary() };
             return outbound.send(wrapped(&reply.encode(&handle.header(reply.revision))));

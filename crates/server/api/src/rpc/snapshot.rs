@@ -7,13 +7,12 @@
 //! The image is generated from one immutable View while it is sent, as fast as the client reads. Writes continue
 //! meanwhile. Memory holds a few pieces, however large the state is.
 
-use super::answer::{blocking, encoded, exit_on_fault, status_of};
+use super::answer::{encoded, exit_on_fault, status_of};
 use super::gate::Permit;
 use super::streams::Responses;
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use grpc::{Code, Status};
-use node::Unavailable;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -21,7 +20,7 @@ use store::ImagePlan;
 use store::auth::Operation;
 use store::roster::storage_version;
 use store::snapshot::WriteError;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 /// The most bytes of the image in one response. Sending it delays other clients of the edge thread.
@@ -30,26 +29,22 @@ const PIECE_BYTES: usize = 256 << 10;
 const GATEWAY_PIECE_BYTES: usize = 32 << 10;
 /// The capacity of each queue.
 const PIECES_MAX: usize = 4;
-/// The limit on concurrent snapshots. Each occupies two threads until it is sent.
-const SNAPSHOTS_MAX: usize = 8;
 /// A snapshot is cancelled if its client reads nothing for this long, because its View keeps deleted files on the disk.
 /// Clients that upload the snapshot while they read it can pause for minutes.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-
-static SLOTS: Semaphore = Semaphore::const_new(SNAPSHOTS_MAX);
 
 pub(super) async fn snapshot(
     mut permit: Permit<'_>,
     _: SnapshotRequest,
     outbound: Responses<'_>,
 ) -> Result<(), Status> {
-    let slot = SLOTS.try_acquire().map_err(|_| status_of(&Unavailable::TooManyRequests.into()))?;
+    let slot = permit.handle().shares().snapshots.acquire(permit.flow(), 1).await;
     let started = Instant::now();
     let view = permit.view(Operation::Admin).await.map_err(|error| status_of(&error))?;
     let version = storage_version(view.roster().cluster_version()).unwrap_or_default().to_owned();
     let _reading = node::metrics::InFlight::reading();
     // The blocking threads hold the slot, because they outlive a cancelled call.
-    let (plan, slot) = blocking(move || (view.image(), slot)).await;
+    let (plan, slot) = net::blocking(move || (view.image(), slot)).await;
     let plan = plan.unwrap_or_else(|fault| exit_on_fault(fault));
     let total = plan.size_bytes();
     tracing::info!("total-bytes" = total, "storage-version" = version, "sending database snapshot to client");

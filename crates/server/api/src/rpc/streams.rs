@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use grpc::{Code, Inbound, Outbound, Status};
 use prost::Message;
+use std::time::Duration;
 use telemetry::calls::CallMetrics;
 
 pub(super) struct Messages<'a> {
@@ -59,5 +60,14 @@ impl Responses<'_> {
             self.counted.sent(bytes);
         }
         self.outbound.send_piece(total_bytes, piece)
+    }
+
+    /// See [`Outbound::ready_unless_stalled`].
+    pub(super) async fn ready_unless_stalled(
+        &self,
+        limit: Duration,
+        delays_others: impl Fn() -> bool,
+    ) -> Result<(), Status> {
+        self.outbound.ready_unless_stalled(limit, delays_others).await
     }
 }

@@ -75,7 +75,7 @@ impl Timer<'_> {
             key: target.map(|target| target.key.into()).unwrap_or_default(),
             range_end: target.filter(|target| target.is_whole).map(|target| target.range_end.into()),
             bytes: self.size_bytes as usize + response_bytes,
-            client: self.client.describe(),
+            client: self.client.last_flow().to_string(),
             outcome: code.name(),
         };
         samples::record(sample, weight, is_slow);

@@ -13,8 +13,8 @@ use super::watch_wire::encode;
 use futures_util::FutureExt;
 use grpc::Status;
 use member::hub::Response;
-use node::access::Credentials;
-use node::{Error, Handle, Unavailable, WatchStream, metrics};
+use node::access::{Access, Credentials};
+use node::{Error, Unavailable, WatchStream, metrics};
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use std::time::Instant;
@@ -62,7 +62,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
             Step::Writable => is_writable = true,
             Step::Response(Some(first)) => {
                 is_writable = false;
-                send_batch(handle, &mut watching, &outbound, first).await?;
+                send_batch(access, &mut watching, &outbound, first).await?;
             }
             Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }
@@ -71,7 +71,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
 
 /// Sends `first`, and the responses that have arrived with it while flow control allows.
 async fn send_batch(
-    handle: &Handle,
+    Access { handle, flow, .. }: Access<'_>,
     watching: &mut WatchStream,
     outbound: &Responses<'_>,
     first: Response,
@@ -79,7 +79,7 @@ async fn send_batch(
     let (header, mut started, mut next) = (handle.header(0), Instant::now(), Some(first));
     while let Some(mut response) = next {
         if let Some(events) = response.long.take() {
-            return Box::pin(watch_long::send(handle, &watching.views, outbound, response, *events)).await;
+            return Box::pin(watch_long::send(handle, flow, &watching.views, outbound, response, *events)).await;
         }
         outbound.send(encode(&Header { revision: response.revision, ..header }, &response))?;
         let ended = Instant::now();

@@ -3,31 +3,32 @@
 //! A gRPC message starts with its length, so its events are read twice: to measure them, and to encode them in pieces.
 //! A stream that waits for its client holds one piece and no shared budget, so it delays nobody.
 
-use super::answer::{blocking, exit_on_fault};
+use super::actor::Actor;
+use super::answer::exit_on_fault;
 use super::streams::Responses;
 use super::watch_wire::{encode, field_len, put_event};
+use fair::Flow;
 use grpc::{Code, Status};
 use member::hub::{Delivered, LongEvents, Response, Stop};
 use node::{Handle, StreamViews, WatchStream, metrics};
 use std::time::Instant;
-use tokio::sync::Semaphore;
 
 /// The size of a piece. A single event may exceed it.
 const PIECE_BYTES: usize = 64 << 10;
 /// The bytes that one step measures.
 const MEASURED_BYTES: usize = 1 << 20;
 
-/// Limits the threads that read pieces. The streams take turns.
-static READERS: Semaphore = Semaphore::const_new(4);
-
 /// Sends `events` with the other fields of `head`, as one message or as fragments.
 pub(super) async fn send(
     handle: &Handle,
+    flow: &Flow,
     views: &StreamViews,
     outbound: &Responses<'_>,
     mut head: Response,
     mut events: LongEvents,
 ) -> Result<(), Status> {
+    // Events do not wait behind lists.
+    let flow = &flow.in_group("watches");
     let (started, header) = (Instant::now(), handle.header(head.revision));
     let mut count = 0;
     loop {
@@ -37,7 +38,7 @@ pub(super) async fn send(
                 *bytes += field_len(&event);
                 *count += 1;
             };
-            let ((bytes, more), stop) = read(views, &mut ahead, MEASURED_BYTES, measure).await?;
+            let ((bytes, more), stop) = read(handle, flow, views, &mut ahead, MEASURED_BYTES, measure).await?;
             missing += bytes;
             count += more;
             if stop != Stop::Piece {
@@ -50,7 +51,8 @@ pub(super) async fn send(
         outbound.send_piece(Some(fields.len() + missing), fields)?;
         while missing > 0 {
             outbound.ready().await?;
-            let (piece, stop) = read(views, &mut events, PIECE_BYTES, |piece, event| put_event(&event, piece)).await?;
+            let (piece, stop) =
+                read(handle, flow, views, &mut events, PIECE_BYTES, |piece, event| put_event(&event, piece)).await?;
             missing =
                 missing.checked_sub(piece.len()).filter(|&left| left == 0 || stop == Stop::Piece).ok_or_else(lost)?;
             if !piece.is_empty() {
@@ -68,15 +70,17 @@ pub(super) async fn send(
 
 /// Reads the next events, about `bytes` of them, and adds each to the result.
 async fn read<T: Default + Send + 'static>(
+    handle: &Handle,
+    flow: &Flow,
     views: &StreamViews,
     events: &mut LongEvents,
     bytes: usize,
     add: fn(&mut T, Delivered),
 ) -> Result<(T, Stop), Status> {
-    let turn = READERS.acquire().await.expect("the semaphore is never closed");
+    let turn = handle.shares().reads.acquire(flow, 1).await;
     let view = views.current().ok_or_else(lost)?;
     let mut rest = events.clone();
-    let (rest, result, stop) = blocking(move || {
+    let (rest, result, stop) = net::blocking(move || {
         let mut result = T::default();
         let stop = rest.read(&view, bytes, |event| add(&mut result, event));
         drop(turn);
@@ -94,13 +98,15 @@ fn lost() -> Status {
 /// A watch stream for the member's own services. They need no whole revisions, so each piece is a response.
 pub(super) struct Pieces {
     pub stream: WatchStream,
+    handle: Handle,
+    flow: Flow,
     /// The rest of a long response.
     rest: Option<Response>,
 }
 
 impl Pieces {
-    pub fn open(handle: &Handle) -> Pieces {
-        Pieces { stream: handle.watch(), rest: None }
+    pub fn open(Actor { handle, flow, .. }: &Actor) -> Pieces {
+        Pieces { stream: handle.watch(), handle: handle.clone(), flow: flow.clone(), rest: None }
     }
 
     /// The next response, which may have no events; `None` when the member stops. Not cancel safe.
@@ -110,7 +116,8 @@ impl Pieces {
             None => self.stream.next().await?,
         };
         let Some(mut long) = response.long.take() else { return Some(response) };
-        let Ok((events, stop)) = Box::pin(read(&self.stream.views, &mut long, PIECE_BYTES, Vec::push)).await else {
+        let piece = read(&self.handle, &self.flow, &self.stream.views, &mut long, PIECE_BYTES, Vec::push);
+        let Ok((events, stop)) = Box::pin(piece).await else {
             return Some(Response { canceled: true, ..response });
         };
         match stop {

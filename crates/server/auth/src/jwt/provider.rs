@@ -3,37 +3,40 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use fair::Flow;
 use store::auth::Caller;
 
 use super::Keys;
 use super::cache::Cache;
 use super::claims::Claims;
 use crate::Error;
-use crate::fair_queue::Flow;
-use crate::pool::Pool;
+use crate::pool::{Pool, processors};
 
 /// Limits the memory of a job in the queue.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
-/// Signing has its own turn and fills the cache, so forged tokens cannot block a client that logs in.
-const SIGNING: Flow = 0;
-const VERIFYING: Flow = 1;
+/// There is one thread per two processors, up to this number.
+const THREADS_MAX: usize = 4;
+const JOBS_PER_THREAD: usize = 8;
 
 pub(crate) struct Jwt {
     keys: Arc<Keys>,
     ttl: Duration,
     cache: RwLock<Cache>,
-    pool: Pool,
+    pub pool: Pool,
+    /// Signing has its own turn and fills the cache, so forged tokens cannot block a client that logs in.
+    signing: Flow,
 }
 
 impl Jwt {
     pub fn new(keys: Arc<Keys>, ttl: Duration) -> Jwt {
-        Jwt { keys, ttl, cache: RwLock::default(), pool: Pool::new("jwt") }
+        let pool = Pool::new("jwt", (processors() / 2).clamp(1, THREADS_MAX), JOBS_PER_THREAD);
+        Jwt { keys, ttl, cache: RwLock::default(), pool, signing: Flow::default().in_group("signing") }
     }
 
     pub async fn issue(&self, caller: Caller, now: Duration) -> Result<String, Error> {
         let claims = Claims { caller, valid: 0..now.saturating_add(self.ttl).as_secs() };
         let (keys, signed) = (self.keys.clone(), claims.clone());
-        let token = self.pool.run(SIGNING, move || signed.sign(&keys)).await??;
+        let token = self.pool.run(&self.signing, move || signed.sign(&keys)).await??;
         if token.len() > TOKEN_BYTES_MAX {
             return Err(Error::Failed("auth: the user name is too long for a token".to_owned()));
         }
@@ -41,8 +44,7 @@ impl Jwt {
         Ok(token)
     }
 
-    /// Also returns `None` if the queue is full. The client then logs in again.
-    pub async fn resolve(&self, token: &str, now: Duration) -> Option<Caller> {
+    pub async fn resolve(&self, flow: &Flow, token: &str, now: Duration) -> Option<Caller> {
         if token.len() > TOKEN_BYTES_MAX {
             return None;
         }
@@ -50,12 +52,12 @@ impl Jwt {
             return claims.caller_at(now);
         }
         // Boxed, so that this rare case does not enlarge the future of every request.
-        Box::pin(self.verify(token, now)).await
+        Box::pin(self.verify(flow, token, now)).await
     }
 
-    async fn verify(&self, token: &str, now: Duration) -> Option<Caller> {
+    async fn verify(&self, flow: &Flow, token: &str, now: Duration) -> Option<Caller> {
         let (keys, text) = (self.keys.clone(), token.to_owned());
-        let claims = self.pool.run(VERIFYING, move || Claims::verify(&text, &keys)).await.ok()??;
+        let claims = self.pool.run(flow, move || Claims::verify(&text, &keys)).await.ok()??;
         let caller = claims.caller_at(now)?;
         self.cache.write().unwrap_or_else(PoisonError::into_inner).insert(token, claims, now);
         Some(caller)

@@ -160,10 +160,10 @@ async fn cached_tokens_resolve_at_once_and_still_expire() {
     let keys = Arc::new(load("EdDSA", "ed25519.key", "").unwrap());
     let (issuer, other) = (Jwt::new(keys.clone(), TTL), Jwt::new(keys, TTL));
     let token = issuer.issue(root(), NOW).await.unwrap();
-    assert_eq!(other.resolve(&token, NOW + TTL).await, None);
-    assert_eq!(other.resolve(&token, NOW).await, Some(root()));
+    assert_eq!(other.resolve(&fair::Flow::default(), &token, NOW + TTL).await, None);
+    assert_eq!(other.resolve(&fair::Flow::default(), &token, NOW).await, Some(root()));
     for member in [issuer, other] {
-        assert_eq!(member.resolve(&token, NOW + TTL / 2).now_or_never(), Some(Some(root())));
-        assert_eq!(member.resolve(&token, NOW + TTL).now_or_never(), Some(None));
+        assert_eq!(member.resolve(&fair::Flow::default(), &token, NOW + TTL / 2).now_or_never(), Some(Some(root())));
+        assert_eq!(member.resolve(&fair::Flow::default(), &token, NOW + TTL).now_or_never(), Some(None));
     }
 }

@@ -26,9 +26,11 @@ fn one_connection_gets_the_shared_capacity_and_one_user_not_the_whole_reserve() 
     let scheduler = Scheduler::new("test", LIMITS);
     let connect = |user| take_all(&scheduler, &Flow::default().with_user(user));
     let first = connect("ann");
+    assert!(!scheduler.take_contended());
     let others: Vec<_> = (0..50).map(|_| connect("ann")).collect();
     assert_eq!((first.len(), others[0].len(), others[49].len(), scheduler.used()), (100, 2, 0, 130));
     assert_eq!(connect("bob").len(), 2);
+    assert_eq!([scheduler.take_contended(), scheduler.take_contended()], [true, false]);
 }
 
 #[test]

@@ -99,7 +99,6 @@ impl From<Unavailable> for Error {
 impl From<auth::Error> for Error {
     fn from(error: auth::Error) -> Error {
         match error {
-            auth::Error::Busy => Unavailable::TooManyRequests.into(),
             auth::Error::NoTokens => Refusal::AuthFailed.into(),
             auth::Error::Failed(text) => Error::Other(text),
         }

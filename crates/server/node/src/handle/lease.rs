@@ -3,6 +3,7 @@
 use super::{Error, Handle, Unavailable};
 use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
+use fair::Flow;
 use futures_util::future::try_join_all;
 use member::keeper::clock::reported_ttl;
 use member::keeper::{Millis, NotLeading, Remaining};
@@ -34,7 +35,7 @@ impl Handle {
     ///
     /// # Errors
     /// If no leader responds in time.
-    pub async fn keep_alive(&self, ids: &[i64]) -> Result<Vec<i64>, Error> {
+    pub async fn keep_alive(&self, flow: &Flow, ids: &[i64]) -> Result<Vec<i64>, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let leader = self.status().leader;
@@ -44,9 +45,11 @@ impl Handle {
                     renewed => return renewed,
                 }
             } else if leader != 0 {
+                // Renewals do not wait behind requests for the remaining time.
+                let flow = &flow.in_group("renewals");
                 let renew = |id: i64| async move {
                     let renewal = async { (Instant::now(), self.0.peers.lease_keep_alive(leader, id).await) };
-                    let renewed = self.forward(leader, deadline, renewal).await;
+                    let renewed = self.forward(flow, leader, deadline, renewal).await;
                     renewed.and_then(|(sent, ttl)| Some((sent, ttl.ok()?))).ok_or(())
                 };
                 if let Ok(renewed) = try_join_all(ids.iter().copied().map(renew)).await
@@ -105,7 +108,7 @@ impl Handle {
     ///
     /// # Errors
     /// If no leader responds in time.
-    pub async fn time_to_live(&self, id: i64, keys: bool) -> Result<TimeToLive, Error> {
+    pub async fn time_to_live(&self, flow: &Flow, id: i64, keys: bool) -> Result<TimeToLive, Error> {
         let deadline = Instant::now() + self.0.settings.request_timeout;
         loop {
             let leader = self.status().leader;
@@ -116,7 +119,7 @@ impl Handle {
                 }
             } else if leader != 0
                 && let Some(Ok(left)) =
-                    self.forward(leader, deadline, self.0.peers.lease_time_to_live(leader, id, keys)).await
+                    self.forward(flow, leader, deadline, self.0.peers.lease_time_to_live(leader, id, keys)).await
             {
                 return Ok(TimeToLive { ttl: left.ttl, granted_ttl: left.granted_ttl, keys: left.keys });
             }
@@ -152,9 +155,9 @@ impl Handle {
     ///
     /// # Errors
     /// When the member stops.
-    pub async fn leases(&self) -> Result<Vec<i64>, Error> {
+    pub async fn leases(&self, flow: &Flow) -> Result<Vec<i64>, Error> {
         let (reply, receiver) = oneshot::channel();
-        self.send_to_keeper(KeeperInput::List(reply))?;
+        self.send_to_keeper(KeeperInput::List(reply, self.shares().reads.acquire(flow, 1).await))?;
         Ok(receiver.await.map_err(|_| Unavailable::Stopped)?)
     }
 
@@ -177,9 +180,17 @@ impl Handle {
 
     /// Begins a request to `leader` when a connection is available. Returns `None` if there is none before the deadline,
     /// or if the leader changes.
-    async fn forward<T>(&self, leader: u64, deadline: Instant, request: impl Future<Output = T>) -> Option<T> {
+    async fn forward<T>(
+        &self,
+        flow: &Flow,
+        leader: u64,
+        deadline: Instant,
+        request: impl Future<Output = T>,
+    ) -> Option<T> {
         let reply = async {
-            let _permit = tokio::time::timeout_at(deadline.into(), FORWARDS.acquire()).await.ok()?;
+            // Promotions use the same connections, and are not scheduled.
+            let turn = async { (self.shares().forwards.acquire(flow, 1).await, FORWARDS.acquire().await) };
+            let _turn = tokio::time::timeout_at(deadline.into(), turn).await.ok()?;
             Some(request.await)
         };
         self.unless_leader_changes(leader, reply).await?

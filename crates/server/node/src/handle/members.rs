@@ -1,5 +1,6 @@
 //! Membership changes: adding, removing, updating and promoting members.
 
+use super::proposals::Turn;
 use super::{Error, Handle, Unavailable};
 use crate::metrics;
 use bytes::Bytes;
@@ -73,7 +74,7 @@ impl Handle {
         let request = self.next_id();
         let change = encoded_change(request, kind, id, context);
         let input = || Input::ProposeChange(request, raft::EntryKind::ConfChange, change.clone());
-        self.submit_and_wait(request, input(), || Some(input())).await
+        self.submit_and_wait(request, input(), Turn::unscheduled(), || Some(input())).await
     }
 
     /// A new voter counts towards the quorum size, but cannot vote until it has started.
@@ -217,8 +218,8 @@ impl Handle {
         let change =
             is_allowed.then(|| encoded_change(request, Kind::ConfChangeAddNode, id, roster::promotion_to_json(id)));
         let started = Instant::now();
-        let ticket = self.submit(request, Input::Promote(Promotion { request, member: id, change }))?;
-        let answer = tokio::time::timeout(self.0.settings.request_timeout, ticket.answer()).await;
+        let ticket = self.submit(request, Input::Promote(Promotion { request, member: id, change }), None, started)?;
+        let answer = tokio::time::timeout(self.0.settings.request_timeout, ticket.answer(&mut None)).await;
         match self.outcome(answer, started)? {
             Reply::Members(reply) => Ok(reply.members),
             other => Err(unexpected("a promotion", &other)),

@@ -33,8 +33,8 @@ pub enum KeeperInput {
     KeepAlive(Vec<LeaseId>, oneshot::Sender<Vec<Renewed>>),
     /// Requests the remaining time of a lease.
     Remaining(LeaseId, oneshot::Sender<Result<Option<Remaining>, NotLeading>>),
-    /// Lists all leases.
-    List(oneshot::Sender<Vec<LeaseId>>),
+    /// Lists all leases. The grant limits the lists that are ahead of a renewal.
+    List(oneshot::Sender<Vec<LeaseId>>, fair::Grant),
 }
 
 /// A batch of renewals. It is answered with the last of them.
@@ -100,7 +100,7 @@ fn process(driver: &mut LeaseDriver<Waiter>, input: KeeperInput, now: Millis) {
         }
         // The client may have disconnected.
         KeeperInput::Remaining(id, reply_to) => drop(reply_to.send(driver.remaining(id, now))),
-        KeeperInput::List(reply_to) => drop(reply_to.send(driver.leases())),
+        KeeperInput::List(reply_to, _grant) => drop(reply_to.send(driver.leases())),
     }
 }
 

@@ -18,7 +18,7 @@ use raft::{Append, AppendMark};
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -29,6 +29,8 @@ const INLINE_BYTES_MAX: usize = 4 << 10;
 /// reading while the disk is busy, which gives larger batches. Each millisecond of the last write adds twice this
 /// time. Otherwise a slow disk would sync the appends in the socket one by one, and fall ever further behind.
 const MIN_IDLE: Duration = Duration::from_micros(100);
+/// The duration of a longer write shows the disk's bandwidth rather than its latency.
+const TIMED_BYTES_MAX: usize = 512 << 10;
 /// An inline write takes no further jobs once it has this many appends.
 const INLINE_APPENDS_MAX: usize = 4;
 
@@ -86,6 +88,8 @@ pub struct LogExecutor<D: Disk = OsDisk> {
     min_idle: Duration,
     /// The duration of the last write with a sync, in milliseconds.
     write_ms: AtomicU16,
+    /// See [`LogExecutor::take_shortest_sync`]. In microseconds; `u32::MAX` stands for `None`.
+    shortest_sync: AtomicU32,
 }
 
 /// Ownership of Log, released on drop. A panic of the owner closes the executor.
@@ -111,6 +115,7 @@ impl<D: Disk> LogExecutor<D> {
             fatal,
             min_idle: MIN_IDLE,
             write_ms: AtomicU16::new(0),
+            shortest_sync: AtomicU32::new(u32::MAX),
         }
     }
 
@@ -237,14 +242,24 @@ impl<D: Disk> LogExecutor<D> {
         }
     }
 
+    /// The shortest duration of a write with a sync since the last call.
+    pub fn take_shortest_sync(&self) -> Option<Duration> {
+        let micros = self.shortest_sync.swap(u32::MAX, Ordering::Relaxed);
+        (micros < u32::MAX).then(|| Duration::from_micros(micros.into()))
+    }
+
     /// Appends a batch with one write and one sync.
     fn write(&self, batch: &[Append]) -> Result<Option<AppendMark>, Fault> {
         self.with_log(|log| {
             let mut timed = crate::metrics::disk::WalWrite::begin();
             let mark = log.append_with(batch, || timed.begin_sync())?;
             if batch.iter().any(|append| append.must_sync) {
-                self.write_ms
-                    .store(timed.started.elapsed().as_millis().try_into().unwrap_or(u16::MAX), Ordering::Relaxed);
+                let took = timed.started.elapsed();
+                self.write_ms.store(took.as_millis().try_into().unwrap_or(u16::MAX), Ordering::Relaxed);
+                let bytes: usize = batch.iter().flat_map(|append| &append.entries).map(|entry| entry.data.len()).sum();
+                if bytes <= TIMED_BYTES_MAX {
+                    self.shortest_sync.fetch_min(took.as_micros().try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
+                }
             }
             if mark.is_some() {
                 let entries = batch.iter().flat_map(|append| &append.entries).map(|entry| &entry.data[..]);

@@ -1,13 +1,17 @@
 //! The requests that are waiting for a result, by id.
 //!
-//! A waiter is registered before its request is submitted. It is removed when its result arrives, or when its ticket is
-//! dropped because the client has disconnected.
+//! A waiter is registered before its request is submitted, and removed when its result arrives. A proposal cannot be
+//! withdrawn. If its client has gone, the waiter therefore stays: it keeps the proposal's grant, and tells Store that no
+//! response is needed.
 
 use super::read_groups::ReadGroups;
+use fair::Grant;
 use foldhash::HashMap;
 use member::core::Rejection;
 use member::ids::RequestId;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 use store::Refusal;
 use store::reply::Reply;
 use tokio::sync::oneshot;
@@ -16,41 +20,73 @@ use tokio::sync::oneshot;
 pub type ProposalAnswer = Result<Result<Reply, Refusal>, Rejection>;
 const SHARDS: usize = 16;
 
+#[derive(Debug)]
+struct Waiter {
+    /// `None` if the proposal is abandoned. The grant is sent along, so that Store does not spend time on releasing it.
+    sender: Option<oneshot::Sender<(ProposalAnswer, Option<Grant>)>>,
+    grant: Option<Grant>,
+    since: Instant,
+}
+
 /// The waiters for proposals.
 #[derive(Debug, Default)]
 pub struct Waiters {
-    shards: [Mutex<HashMap<u64, oneshot::Sender<ProposalAnswer>>>; SHARDS],
+    shards: [Mutex<HashMap<u64, Waiter>>; SHARDS],
+    /// False only if the shard has no abandoned proposal. It saves Store a lock for each entry.
+    has_abandoned: [AtomicBool; SHARDS],
 }
 
 impl Waiters {
-    /// Registers a waiter. Dropping the ticket unregisters it.
-    pub fn register(self: &Arc<Self>, id: u64) -> Ticket {
+    /// Registers a waiter. Dropping the ticket abandons its proposal.
+    pub fn register(self: &Arc<Self>, id: u64, grant: Option<Grant>, since: Instant) -> Ticket {
         let (sender, receiver) = oneshot::channel();
-        self.shard(id).insert(id, sender);
+        self.shard(id).insert(id, Waiter { sender: Some(sender), grant, since });
         Ticket { id, waiters: self.clone(), receiver }
     }
 
-    /// Sends the result to a waiter. Returns false if no waiter has this id.
+    /// Sends the result to a waiter. Returns false if nobody waits for this id.
     pub fn answer(&self, id: u64, answer: ProposalAnswer) -> bool {
         let waiter = self.shard(id).remove(&id);
-        match waiter {
-            // The client may have just disconnected.
-            Some(sender) => {
-                let _ = sender.send(answer);
-                true
-            }
-            None => false,
+        let Some(Waiter { sender: Some(sender), grant, .. }) = waiter else { return false };
+        // The client may have just disconnected.
+        let _ = sender.send((answer, grant));
+        true
+    }
+
+    /// Whether the client of this proposal has gone.
+    pub fn is_abandoned(&self, id: u64) -> bool {
+        self.has_abandoned[id as usize % SHARDS].load(Ordering::Relaxed)
+            && self.shard(id).get(&id).is_some_and(|waiter| waiter.sender.is_none())
+    }
+
+    /// Removes the waiter of an abandoned proposal that is applied.
+    pub fn forget(&self, id: u64) {
+        let _waiter = self.shard(id).remove(&id);
+    }
+
+    /// Releases the grants of proposals that are older than `lost_after`, and removes abandoned ones that are older than
+    /// `kept_for`. A proposal that was lost on its way to the leader never gets a result.
+    pub fn expire(&self, now: Instant, lost_after: Duration, kept_for: Duration) {
+        // They are released without a lock.
+        let mut grants = Vec::new();
+        for (number, has_abandoned) in (0..).zip(&self.has_abandoned) {
+            let mut shard = self.shard(number);
+            shard.retain(|_, waiter| {
+                grants.extend(waiter.grant.take_if(|_| now - waiter.since > lost_after.min(kept_for)));
+                waiter.sender.is_some() || now - waiter.since <= kept_for
+            });
+            has_abandoned.store(shard.values().any(|waiter| waiter.sender.is_none()), Ordering::Relaxed);
         }
     }
 
     /// Drops all waiters at shutdown or in a stall. Their tickets resolve to `None`.
     pub fn clear(&self) {
-        for shard in &self.shards {
-            shard.lock().expect("the shard lock is not poisoned").clear();
+        for number in 0..SHARDS as u64 {
+            let _waiters = std::mem::take(&mut *self.shard(number));
         }
     }
 
-    fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<ProposalAnswer>>> {
+    fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, Waiter>> {
         self.shards[id as usize % SHARDS].lock().expect("the shard lock is not poisoned")
     }
 }
@@ -60,21 +96,26 @@ impl Waiters {
 pub struct Ticket {
     id: u64,
     waiters: Arc<Waiters>,
-    receiver: oneshot::Receiver<ProposalAnswer>,
+    receiver: oneshot::Receiver<(ProposalAnswer, Option<Grant>)>,
 }
 
 impl Ticket {
-    /// Waits for the result. Returns `None` if the member stops or stalls.
-    pub async fn answer(mut self) -> Option<ProposalAnswer> {
-        (&mut self.receiver).await.ok()
+    /// Waits for the result, and passes the grant back. Returns `None` if the member stops or stalls.
+    pub async fn answer(mut self, grant: &mut Option<Grant>) -> Option<ProposalAnswer> {
+        let answer;
+        (answer, *grant) = (&mut self.receiver).await.ok()?;
+        Some(answer)
     }
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        // The waiter was removed before its result was sent.
-        if !self.receiver.is_terminated() {
-            self.waiters.shard(self.id).remove(&self.id);
+        self.receiver.close();
+        if !self.receiver.is_terminated()
+            && let Some(waiter) = self.waiters.shard(self.id).get_mut(&self.id)
+        {
+            waiter.sender = None;
+            self.waiters.has_abandoned[self.id as usize % SHARDS].store(true, Ordering::Relaxed);
         }
     }
 }
@@ -92,5 +133,29 @@ impl AllWaiters {
     /// Completes a proposal with Store's outcome.
     pub fn outcome(&self, id: RequestId, outcome: Result<Reply, Refusal>) -> bool {
         self.proposals.answer(id, Ok(outcome))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use fair::{Flow, Limits, Scheduler};
+
+    #[test]
+    fn a_grant_lasts_until_its_proposal_is_applied_or_presumed_lost() {
+        let (waiters, start, second) = (Arc::<Waiters>::default(), Instant::now(), Duration::from_secs(1));
+        let scheduler = Scheduler::new("test", Limits { shared: 3, ..Limits::default() });
+        let register = |id| waiters.register(id, scheduler.try_acquire(&Flow::default(), 1), start);
+        let state = || (scheduler.used(), [1, 2, 3].map(|id| waiters.is_abandoned(id)));
+        let _awaited = register(1);
+        drop((register(2), register(3)));
+        waiters.expire(start + second, second, 2 * second);
+        assert_eq!(state(), (3, [false, true, true]));
+        waiters.forget(2);
+        assert_eq!(state(), (2, [false, false, true]));
+        waiters.expire(start + 2 * second, second, 2 * second);
+        assert_eq!(state(), (0, [false, false, true]));
+        waiters.expire(start + 3 * second, second, 2 * second);
+        assert_eq!([1, 3].map(|id| waiters.shard(id).len()), [1, 0]);
     }
 }

@@ -159,7 +159,7 @@ impl Local for LocalMember {
         Box::pin(async move {
             let handle = handle.upgrade().map_err(|error| PromoteError::Other(error.to_string()))?;
             let credentials = token.as_ref().map_or(Credentials::None, Credentials::Token);
-            let access = Access { handle: &handle, credentials };
+            let access = Access { handle: &handle, credentials, flow: &fair::Flow::default() };
             access
                 .authorize(Operation::Admin, Freshness::Confirmed)
                 .await

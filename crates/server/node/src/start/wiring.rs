@@ -1,7 +1,6 @@
 //! The steps of starting a member. Each one builds a part from the shared state and the parts that it sends to.
 
 use super::local::LocalMember;
-use crate::handle::budget::Budget;
 use crate::handle::{Parts, RetryBuffer, View, WeakHandle};
 use crate::run::deferred_commits::DeferredCommits;
 use crate::run::fail::Fatal;
@@ -13,6 +12,7 @@ use crate::run::store_executor::{self, StoreExecutor};
 use crate::run::waiters::AllWaiters;
 use crate::run::{core_loop, hub_loop, index_loop, store_worker};
 use crate::settings::Settings;
+use crate::shares::Shares;
 use arc_swap::ArcSwap;
 use auth::{self, Passwords, Tokens};
 use disk::OsDisk;
@@ -233,7 +233,7 @@ impl Wiring {
             leader_elected,
             raising_alarm: tokio::sync::Mutex::default(),
             disarm_threshold: AtomicU64::default(),
-            budget: Budget::default(),
+            shares: Shares::default(),
             retry_buffer: RetryBuffer::default(),
             tokens: self.tokens.clone(),
             passwords: Passwords::new(&self.options.auth),

@@ -206,28 +206,3 @@ async fn a_snapshot_is_streamed_with_its_hash() {
     let facts = reader.rows(count).expect("its rows");
     assert_eq!((rows, facts.revision), (30, 31));
 }
-
-/// Each snapshot stream holds a thread, even if its client does not read, so their number is limited.
-#[tokio::test]
-async fn the_ninth_snapshot_at_once_is_refused() {
-    const AT_ONCE: usize = 8;
-    let cluster = Cluster::start("many-snapshots", 1, &[]).await;
-    let client = cluster.client();
-    for number in 0..100 {
-        put(&client, &format!("big/{number}")).await.expect("a put");
-    }
-    let begin = async || {
-        let channel = grpc::channel(&cluster.members[0]);
-        let mut stream = grpc::stream::<_, SnapshotResponse>(&channel, path::SNAPSHOT, SnapshotRequest {}).await?;
-        let first = testkit::in_time("a response", stream.message()).await?;
-        Ok::<_, tonic::Status>((first.expect("a piece"), stream))
-    };
-    let mut unread = Vec::new();
-    for _ in 0..AT_ONCE {
-        unread.push(begin().await.expect("below the limit"));
-    }
-    let refused = begin().await.map(|_| ()).expect_err("there are eight already");
-    assert_eq!((refused.code(), refused.message()), (Code::Unknown, "etcdserver: too many requests"));
-    unread.pop();
-    testkit::until("a slot is free again", async || begin().await.ok()).await;
-}

@@ -47,7 +47,7 @@ impl<C: FnMut(usize, &KeyValue)> Decoder<C> {
 /// Reads all keys with one Range, then with RangeStream. Calls `check` with each key and its index.
 pub async fn read(member: &Member, all: &RangeRequest, keys: usize, check: impl Fn(usize, &KeyValue)) {
     let mut connection = slow::connect(member, WINDOW_BYTES).await;
-    let mut body = slow::ask(&mut connection, path::RANGE, all).body().await;
+    let mut body = connection.start(path::RANGE, all).body().await;
     let mut bytes = BytesMut::new();
     while bytes.len() < 5 {
         bytes.extend_from_slice(&data(&mut body).await.expect("a message"));
@@ -69,7 +69,7 @@ pub async fn read(member: &Member, all: &RangeRequest, keys: usize, check: impl 
     if memory::program().1 {
         return;
     }
-    let mut parts = Reader::new(slow::ask(&mut connection, path::RANGE_STREAM, all).body().await);
+    let mut parts = Reader::new(connection.start(path::RANGE_STREAM, all).body().await);
     let (mut streamed, mut count) = (0, 0);
     while let Some(part) = parts.next::<RangeStreamResponse>().await {
         let part = part.range_response.expect("a part");

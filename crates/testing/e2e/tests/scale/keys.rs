@@ -140,7 +140,7 @@ async fn leave_ranges_unread(member: &Member, client: &Client, keys: usize) {
         let is_sorted = number < 30 && number % 10 == 9;
         let part = RangeRequest { range_end: key(ANSWER_KEYS).into(), ..all() };
         let order = if is_sorted { RangeRequest { sort_order: 2, sort_target: 3, ..part } } else { part };
-        let call = slow::ask(&mut connections[number % CONNECTIONS], RANGE, &order);
+        let call = connections[number % CONNECTIONS].start(RANGE, &order);
         let sender = sender.clone();
         asking.spawn(async move {
             let head = call.response.await.expect("response headers");
@@ -195,7 +195,7 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     for number in 0..txns {
         let success = if number % 2 == 0 { vec![range.clone()] } else { vec![put.clone(), range.clone()] };
         let request = TxnRequest { success, ..TxnRequest::default() };
-        let call = slow::ask(&mut connections[number % CONNECTIONS], TXN, &request);
+        let call = connections[number % CONNECTIONS].start(TXN, &request);
         let sender = sender.clone();
         asking.spawn(async move {
             let head = call.response.await.expect("response headers");
@@ -231,7 +231,7 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     let whole = RequestOp { request: Some(Request::RequestRange(all())) };
     let too_much = vec![put, whole.clone(), whole.clone(), whole];
     let request = TxnRequest { success: too_much, ..TxnRequest::default() };
-    let (code, message) = slow::ask(&mut connections[0], TXN, &request).answer().await.grpc();
+    let (code, message) = connections[0].start(TXN, &request).answer().await.grpc();
     assert_eq!(code, "8", "{message}");
     assert!(message.contains("for a txn, put or delete"), "{message}");
     let refused = client.range(RangeRequest { key: "refused".into(), ..RangeRequest::default() }).await;

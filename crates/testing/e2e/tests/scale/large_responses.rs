@@ -262,7 +262,7 @@ async fn the_keys_of_a_lease_are_listed_within_the_budget() {
     let list = async |_| {
         let mut client = slow::connect(member, 64 << 10).await;
         let request = LeaseTimeToLiveRequest { id: LEASE, keys: true };
-        let mut reader = Reader::new(slow::ask(&mut client, path::LEASE_TIME_TO_LIVE, &request).body().await);
+        let mut reader = Reader::new(client.start(path::LEASE_TIME_TO_LIVE, &request).body().await);
         reader.next::<LeaseTimeToLiveResponse>().await.expect("a response").keys.len()
     };
     assert_eq!(join_all((0..50).map(list)).await, [KEYS; 50]);

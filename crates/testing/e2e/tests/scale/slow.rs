@@ -1,11 +1,9 @@
 //! Clients that read responses only when the test decides.
 
-use bytes::Bytes;
 use http_body_util::Full;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
-use prost::Message;
-use testkit::http2::{Call, Client, frame};
+use testkit::http2::Client;
 use testkit::{Member, http1};
 
 /// Connects with this flow-control window for each stream.
@@ -14,13 +12,6 @@ pub async fn connect(member: &Member, window_bytes: u32) -> Client {
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(window_bytes).initial_connection_window_size(1 << 30);
     Client::with(stream, &builder).await
-}
-
-/// Sends a request without reading the response.
-pub fn ask(client: &mut Client, path: &str, request: &impl Message) -> Call {
-    let mut call = client.begin(path, &[]);
-    call.send.send_data(Bytes::from(frame(&request.encode_to_vec())), true).expect("the connection is open");
-    call
 }
 
 /// The connection of a WebSocket at this path of the gateway.

@@ -97,7 +97,7 @@ async fn short_unread_responses_share_a_limit() {
     let mut open = Vec::new();
     for _ in 0..20 {
         let mut client = slow::connect(member, 0).await;
-        let mut calls: Vec<Call> = (0..12_000).map(|_| slow::ask(&mut client, path::RANGE, &range)).collect();
+        let mut calls: Vec<Call> = (0..12_000).map(|_| client.start(path::RANGE, &range)).collect();
         for call in &mut calls {
             open.push(call.body().await);
         }

@@ -46,13 +46,17 @@ impl Member {
                 if self.corrupts_next {
                     self.corrupts_next = !entries.iter_mut().any(mutations::flip_bit);
                 }
-                self.store.apply(&entries, |applied, _| {
-                    done.links.clone_from(&applied.links);
-                    assert!(
-                        applied.roster.iter().all(|change| !matches!(change.change, ClusterChange::Downgrade)),
-                        "no client asks for a downgrade"
-                    );
-                })?;
+                self.store.apply(
+                    &entries,
+                    |_| true,
+                    |applied, _| {
+                        done.links.clone_from(&applied.links);
+                        assert!(
+                            applied.roster.iter().all(|change| !matches!(change.change, ClusterChange::Downgrade)),
+                            "no client asks for a downgrade"
+                        );
+                    },
+                )?;
                 done.requests =
                     entries.iter().filter_map(|entry| Some((request_id(&entry.data)?, entry.index))).collect();
                 self.repropose(&entries);

@@ -40,7 +40,7 @@ pub(crate) async fn grpc_proxy(cluster: &Cluster, flags: &[&str]) -> Member {
 }
 
 /// The value of a metric, which is named with its labels.
-async fn metric(of: &Member, page: &str, name: &str) -> i64 {
+pub async fn metric(of: &Member, page: &str, name: &str) -> i64 {
     let text = http1::get(of.client_port, page).await.text();
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
     value.unwrap_or_else(|| panic!("no {name} in {text}"))

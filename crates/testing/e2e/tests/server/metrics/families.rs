@@ -124,6 +124,7 @@ async fn etcds_families_exist_or_are_listed_as_absent() {
         new,
         [
             "quorate_build_info",
+            "quorate_delayed_requests_total",
             "quorate_leader_transfers_total",
             "quorate_log_lines_dropped_total",
             "quorate_member_stalled"

@@ -1,0 +1,294 @@
+//! Proposes commands: checks the space, waits for the client's turn, submits the entry and waits for its result.
+
+use super::{DISK_FULL_TIMEOUT, Error, Handle, Unavailable};
+use crate::metrics;
+use crate::run::waiters::{ProposalAnswer, Ticket};
+use crate::shares::write_cost;
+use fair::{Flow, Grant, Scheduler};
+use member::core::{Input, Proposal, Rejection};
+use member::ids::RequestId;
+use prost::Message;
+use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
+use std::pin::pin;
+use std::time::{Duration, Instant};
+use store::auth::Caller;
+use store::{Alarm, AlarmKind, Refusal, Reply};
+use tokio::time::error::Elapsed;
+use tokio::time::timeout_at;
+
+/// The pause before a proposal is submitted again that did not fit into a queue of Core.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
+/// The interval at which a delayed request checks that the member applies entries.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The client of a proposal.
+#[derive(Clone, Copy)]
+pub struct Origin<'a> {
+    /// The user for the header of the entry.
+    pub caller: &'a Caller,
+    /// The flow that the proposal counts against.
+    pub flow: &'a Flow,
+}
+
+/// The permission to submit a proposal.
+pub(super) struct Turn {
+    grant: Option<Grant>,
+    /// The start of the request timeout.
+    started: Instant,
+}
+
+impl Turn {
+    /// For the member's own proposals, and for changes of the membership.
+    pub(super) fn unscheduled() -> Turn {
+        Turn { grant: None, started: Instant::now() }
+    }
+}
+
+impl Handle {
+    /// Proposes a command of the member itself, and waits until this member has applied it.
+    ///
+    /// The command is encoded before the future is created. `InternalRaftRequest` has a field for every kind of
+    /// request, and would make the future expensive to move.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the command is refused. [`Error::Unavailable`] on a temporary failure; the command may
+    /// then still take effect later.
+    pub fn propose(&self, request: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
+        self.propose_in_turn(request, None, 0)
+    }
+
+    fn propose_in_turn(
+        &self,
+        request: InternalRaftRequest,
+        flow: Option<Flow>,
+        response_bytes: usize,
+    ) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
+        let cost = store::request_cost_bytes(&request);
+        let work = self.0.view.load().command_work(&request);
+        let is_maintenance = request.compaction.is_some() || request.alarm.is_some();
+        let scheduler = if is_maintenance { &self.shares().maintenance } else { &self.shares().writes };
+        let prepared = self.prepare(request);
+        async move {
+            let prepared = prepared?;
+            if cost > 0 {
+                self.check_space(cost, prepared.data.len()).await?;
+            }
+            let pending = metrics::Pending::begin(&prepared.data);
+            let work = write_cost(work, prepared.data.len(), response_bytes);
+            let turn = match flow.as_ref().map(|flow| (flow, scheduler.try_acquire(flow, work))) {
+                None => Turn::unscheduled(),
+                Some((_, grant @ Some(_))) => Turn { grant, started: Instant::now() },
+                Some((flow, None)) => Box::pin(self.wait_for_turn(scheduler, flow, work)).await?,
+            };
+            let outcome = self.wait_for(prepared, turn).await;
+            match outcome {
+                // A request that Store refuses is still a successful proposal.
+                Ok(_) | Err(Error::Refused(_)) => pending.applied(),
+                Err(Error::Unavailable(Unavailable::TooManyRequests | Unavailable::Stopped)) => pending.withdrawn(),
+                Err(Error::Unavailable(_) | Error::Other(_)) => drop(pending),
+            }
+            if let (Err(Error::Refused(Refusal::NoSpace)), Some(quota)) = (&outcome, self.0.settings.quota_bytes) {
+                // Either an alarm is active, or the quota was reached after the check above.
+                let view = self.view();
+                if !view.alarms().any(AlarmKind::NO_SPACE) && view.size_in_use_bytes() + cost >= quota {
+                    Box::pin(self.raise_no_space(quota, cost)).await?;
+                }
+            }
+            outcome
+        }
+    }
+
+    /// Proposes a command in the turn and the name of a client. The future is boxed, because its size would otherwise be
+    /// added to every enclosing future. `response_bytes` is an estimate, and may be 0 for a short response.
+    ///
+    /// # Errors
+    /// As [`Handle::propose`].
+    pub fn propose_as<'a>(
+        &'a self,
+        Origin { caller, flow }: Origin<'_>,
+        mut request: InternalRaftRequest,
+        response_bytes: usize,
+    ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+        request.header = Some(caller.header());
+        Box::pin(self.propose_in_turn(request, Some(flow.clone()), response_bytes))
+    }
+
+    /// Like [`Handle::propose_as`], for a request that must not wait for a full disk.
+    ///
+    /// # Errors
+    /// Also if the disk stays full and the command has no quota cost, such as a deletion.
+    pub fn propose_for_client<'a>(
+        &'a self,
+        origin: Origin<'_>,
+        request: InternalRaftRequest,
+        response_bytes: usize,
+    ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
+        // Commands with a cost wait in `propose`.
+        let would_wait = self.is_full() && store::request_cost_bytes(&request) == 0;
+        let waiting_bytes = would_wait.then(|| request.encoded_len());
+        let proposed = self.propose_as(origin, request, response_bytes);
+        async move {
+            if let Some(bytes) = waiting_bytes {
+                Box::pin(self.wait_for_space(bytes)).await?;
+            }
+            proposed.await
+        }
+    }
+
+    /// Waits up to a second for disk space, then refuses the command. `bytes` is its encoded size. It does not refuse
+    /// immediately, because space may become free soon and etcd's client retries without a pause. Internal requests
+    /// without a quota cost skip this check and wait for the disk.
+    ///
+    /// # Errors
+    /// If the disk stays full. Fails immediately if the waiting commands exceed their size limit.
+    async fn wait_for_space(&self, bytes: usize) -> Result<(), Error> {
+        let _queued = self.0.fatal.queue(bytes).ok_or(Unavailable::DiskFull)?;
+        let space = tokio::time::timeout(DISK_FULL_TIMEOUT, self.0.fatal.until_space());
+        space.await.map_err(|_| Unavailable::DiskFull.into())
+    }
+
+    fn prepare(&self, request: InternalRaftRequest) -> Result<Proposal, Error> {
+        let proposal = Proposal::new(self.next_id(), request, None);
+        if proposal.data.len() > self.0.settings.max_request_bytes {
+            return Err(Refusal::RequestTooLarge.into());
+        }
+        Ok(proposal)
+    }
+
+    /// The wait counts towards the request timeout only while this member applies nothing.
+    async fn wait_for_turn(&self, scheduler: &Scheduler, flow: &Flow, cost: usize) -> Result<Turn, Error> {
+        let mut granted = pin!(async {
+            let grant = scheduler.acquire(flow, cost).await;
+            if !self.has_leader() && !self.is_stopping() {
+                // Core would hold the proposal beyond the timeout of its request.
+                let _stopped = self.status_changes().wait_for(|status| status.leader != 0).await.is_err();
+            }
+            grant
+        });
+        let (timeout, applied) = (self.0.settings.request_timeout, || self.0.view.load().applied());
+        let (mut started, mut seen) = (Instant::now(), applied());
+        loop {
+            let check = (started + timeout).min(Instant::now() + PROGRESS_INTERVAL);
+            let grant = timeout_at(check.into(), &mut granted).await.ok();
+            if seen < applied() {
+                (started, seen) = (Instant::now(), applied());
+            }
+            if self.is_stopping() || self.outage() == Some(Unavailable::Stalled) {
+                return Err(self.interruption().into());
+            } else if started.elapsed() >= timeout {
+                return Err(self.timed_out(started).into());
+            } else if grant.is_some() {
+                return Ok(Turn { grant, started });
+            }
+        }
+    }
+
+    async fn wait_for(&self, proposal: Proposal, turn: Turn) -> Result<Reply, Error> {
+        let retained = self.0.retry_buffer.retain(&proposal);
+        let retry = || retained.as_ref().map(|retained| Input::Propose(retained.proposal.clone()));
+        self.submit_and_wait(proposal.id, Input::Propose(proposal), turn, retry).await
+    }
+
+    /// Submits a proposal with this id to Core and waits for its outcome. If it was [lost in a leader
+    /// change](Rejection::Superseded) or a queue was full, the input from `retry` is submitted, if there is one. The
+    /// proposal takes effect at most once.
+    pub(super) async fn submit_and_wait(
+        &self,
+        id: RequestId,
+        first: Input,
+        Turn { mut grant, started }: Turn,
+        retry: impl Fn() -> Option<Input>,
+    ) -> Result<Reply, Error> {
+        let _traced = traces::proposal::Proposal::begin(id);
+        let deadline = started + self.0.settings.request_timeout;
+        let mut input = first;
+        loop {
+            let ticket = self.submit(id, input, grant.take(), started)?;
+            let reason = match timeout_at(deadline.into(), ticket.answer(&mut grant)).await {
+                Ok(Some(Err(Rejection::Superseded))) => Unavailable::TimeoutLeaderFailed,
+                Ok(Some(Err(Rejection::TooMany))) if Instant::now() + PROGRESS_INTERVAL < deadline => {
+                    Unavailable::TooManyRequests
+                }
+                answer => return self.outcome(answer, started),
+            };
+            if reason == Unavailable::TooManyRequests {
+                tokio::time::sleep(BACKLOG_PAUSE).await;
+            }
+            input = retry().ok_or(reason)?;
+        }
+    }
+
+    /// Registers a waiter for `id` and submits the input to Core.
+    pub(super) fn submit(
+        &self,
+        id: RequestId,
+        input: Input,
+        grant: Option<Grant>,
+        started: Instant,
+    ) -> Result<Ticket, Error> {
+        if self.is_stopping() {
+            return Err(Unavailable::Stopped.into());
+        }
+        let ticket = self.0.waiters.proposals.register(id, grant, started);
+        if self.0.inbox.request(input).is_err() {
+            self.0.waiters.proposals.answer(id, Err(Rejection::TooMany));
+        }
+        Ok(ticket)
+    }
+
+    /// Converts a waiter's result or timeout into the result for the client.
+    pub(super) fn outcome(
+        &self,
+        answer: Result<Option<ProposalAnswer>, Elapsed>,
+        started: Instant,
+    ) -> Result<Reply, Error> {
+        match answer {
+            Ok(Some(Ok(outcome))) => Ok(outcome?),
+            Ok(Some(Err(Rejection::TooMany))) => Err(Unavailable::TooManyRequests.into()),
+            Ok(Some(Err(Rejection::NotLeader | Rejection::Superseded))) => Err(Unavailable::NotLeader.into()),
+            Ok(Some(Err(Rejection::NoSuchMember))) => Err(Refusal::MemberNotFound.into()),
+            Ok(Some(Err(Rejection::LearnerNotReady))) => Err(Unavailable::LearnerNotReady.into()),
+            Ok(Some(Err(Rejection::TooFewStarted))) => Err(Refusal::MemberNotEnoughStarted.into()),
+            Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
+            Ok(None) => Err(self.interruption().into()),
+        }
+    }
+
+    /// Refuses a write that grows the database if it exceeds the quota or the disk is full. A full disk affects only
+    /// this member, so clients can fail over to another one.
+    async fn check_space(&self, cost: u64, bytes: usize) -> Result<(), Error> {
+        if self.is_full() {
+            self.wait_for_space(bytes).await?;
+        }
+        let Some(quota) = self.0.settings.quota_bytes else { return Ok(()) };
+        if self.0.view.load().size_in_use_bytes() + cost < quota {
+            return Ok(());
+        }
+        // Raise the alarm again if it was disarmed while the quota is still exceeded.
+        let alarm = Alarm { member: self.0.settings.member_id, kind: AlarmKind::NO_SPACE };
+        let is_raised = self.view().alarms().iter().any(|raised| raised == alarm);
+        if !is_raised {
+            Box::pin(self.raise_no_space(quota, cost)).await?;
+        }
+        Err(Refusal::NoSpace.into())
+    }
+
+    /// Raises this member's NOSPACE alarm, unless another request is already doing so.
+    async fn raise_no_space(&self, quota: u64, cost: u64) -> Result<(), Error> {
+        if let Ok(_raising) = self.0.raising_alarm.try_lock() {
+            let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id, alarm: 1 };
+            let raise = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
+            self.record_over_quota(cost);
+            tracing::warn!(quota_size_bytes = quota, "message exceeded backend quota; raising alarm");
+            // The client is refused even if raising the alarm fails.
+            match self.wait_for(self.prepare(raise)?, Turn::unscheduled()).await {
+                Ok(_) => tracing::warn!(
+                    "quota-bytes" = quota,
+                    "the database has reached its quota; raised the NOSPACE alarm"
+                ),
+                Err(error) => tracing::warn!("quota-bytes" = quota, %error, "cannot raise the NOSPACE alarm"),
+            }
+        }
+        Ok(())
+    }
+}
