@@ -70,6 +70,8 @@ pub struct Connection {
     /// A header block that awaits CONTINUATION frames, and the number of its frames.
     unfinished: Option<(BlockStart, Vec<u8>, usize)>,
     receive_window: ReceiveWindow,
+    /// The part of its receive window that a stream gets only when it is widened.
+    withheld_bytes: u32,
     /// The stream errors in the lifetime of the connection, and the consecutive DATA frames without content.
     stream_errors: usize,
     empty_frames: usize,
@@ -131,6 +133,7 @@ impl Connection {
             fields: Fields::default(),
             unfinished: None,
             receive_window: ReceiveWindow::new(config.connection_window_bytes),
+            withheld_bytes: 0,
             stream_errors: 0,
             empty_frames: 0,
             has_peer_settings: false,

@@ -61,6 +61,8 @@ pub struct Stream {
     pub is_scheduled: bool,
     /// The stream is reset when its queue is empty.
     pub is_abandoned: bool,
+    /// The stream has its whole receive window, although the initial window was narrowed.
+    pub is_widened: bool,
     pub turn: Turn,
 }
 
@@ -82,6 +84,7 @@ impl Stream {
             is_sending: true,
             is_scheduled: false,
             is_abandoned: false,
+            is_widened: false,
             turn: Turn::None,
         }
     }

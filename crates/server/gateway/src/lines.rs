@@ -5,7 +5,7 @@ use crate::exchange::Exchange;
 use crate::failure::Failure;
 use crate::incremental::IncrementalEncoder;
 use bytes::Bytes;
-use net::{Allowance, Share};
+use net::{Allowance, FairShare};
 use prost_reflect::MessageDescriptor;
 
 const LINE_START: &[u8] = b"{\"result\":";
@@ -28,7 +28,7 @@ pub(crate) struct Lines {
 /// JSON that counts against [`UNSENT`] until it is sent.
 struct Counted {
     json: Vec<u8>,
-    share: Share,
+    share: FairShare,
 }
 
 impl AsRef<[u8]> for Counted {
@@ -64,7 +64,7 @@ impl Lines {
             return Ok(Some(line.into()));
         }
         let mut encoder = IncrementalEncoder::new(self.kind.clone(), size);
-        let mut line = Counted { json: LINE_START.to_vec(), share: UNSENT.share() };
+        let mut line = Counted { json: LINE_START.to_vec(), share: UNSENT.fair_share() };
         while size <= WHOLE_BYTES_MAX && line.share.set(line.json.len()) && !encoder.is_complete() {
             line.json.extend(piece(&mut self.exchange, &mut encoder).await?);
         }

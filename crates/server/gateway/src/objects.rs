@@ -4,11 +4,11 @@
 
 use crate::failure::{Failure, INVALID_ARGUMENT, RESOURCE_EXHAUSTED};
 use bytes::{Buf, Bytes, BytesMut};
-use net::{Allowance, Share};
+use net::{Allowance, FairShare};
 
-/// The memory for incomplete objects and WebSocket messages, beyond [`INCOMPLETE_BYTES_MIN`] of each.
+/// The memory for objects and WebSocket messages that are incomplete or wait for the services.
 pub(crate) static INCOMPLETE: Allowance = Allowance::new(256 << 20);
-/// An incomplete object up to this size is always accepted.
+/// A buffer up to this size is kept for later objects, and does not count while it is empty.
 pub(crate) const INCOMPLETE_BYTES_MIN: usize = 64 << 10;
 
 /// The refusal of a body in the encoding that Windows PowerShell writes to files.
@@ -18,7 +18,7 @@ const MARK: &[u8] = "\u{feff}".as_bytes();
 
 pub(crate) struct Objects {
     received: BytesMut,
-    share: Share,
+    share: FairShare,
     /// The number of bytes of `received` that were scanned.
     scanned: usize,
     /// Objects and arrays that are open at `scanned`.
@@ -35,7 +35,7 @@ impl Objects {
     pub fn new(bytes_max: usize) -> Objects {
         Objects {
             received: BytesMut::new(),
-            share: INCOMPLETE.share(),
+            share: INCOMPLETE.fair_share(),
             scanned: 0,
             depth: 0,
             in_string: false,
@@ -50,6 +50,8 @@ impl Objects {
     }
 
     /// The next object, if it is complete. Fails if the input is not an object or is too long.
+    ///
+    /// An object counts against [`INCOMPLETE`] until the next call, because its message may have to wait.
     pub fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         if self.scanned == 0 {
             if self.received.starts_with(MARK) {
@@ -57,6 +59,11 @@ impl Objects {
             }
             let blank = self.received.iter().take_while(|byte| byte.is_ascii_whitespace()).count();
             self.received.advance(blank);
+        }
+        if !self.share.set(self.received.len()) {
+            *self = Objects::new(self.bytes_max);
+            let text = "too many bytes of unfinished requests on all connections; try again later";
+            return Err(Failure::new(RESOURCE_EXHAUSTED, text));
         }
         match self.received.first() {
             _ if MARK.starts_with(&self.received) => return Ok(None),
@@ -86,22 +93,14 @@ impl Objects {
                     // The rest would keep the large buffer alive.
                     self.received = BytesMut::from(&self.received[..]);
                 }
-                self.share.set(0);
                 return if object.len() > self.bytes_max { Err(self.too_long()) } else { Ok(Some(object)) };
             }
         }
-        let failure = if self.received.len() > self.bytes_max {
-            self.too_long()
-        } else if !self.share.set(self.received.len().saturating_sub(INCOMPLETE_BYTES_MIN)) {
-            Failure::new(
-                RESOURCE_EXHAUSTED,
-                "too many bytes of unfinished requests on all connections; try again later",
-            )
-        } else {
+        if self.received.len() <= self.bytes_max {
             return Ok(None);
-        };
+        }
         *self = Objects::new(self.bytes_max);
-        Err(failure)
+        Err(self.too_long())
     }
 
     /// Checks that the body did not end in the middle of an object.

@@ -161,7 +161,7 @@ fn within_allowance(
     mut incoming: impl Stream<Item = Result<Message, Error>> + Unpin,
     buffered: &AtomicUsize,
 ) -> impl Stream<Item = Message> {
-    let (mut share, mut peak) = (INCOMPLETE.share(), INCOMPLETE_BYTES_MIN);
+    let (mut share, mut peak) = (INCOMPLETE.fair_share(), INCOMPLETE_BYTES_MIN);
     stream::poll_fn(move |context| {
         let next = incoming.poll_next_unpin(context).map(|next| next?.ok());
         let bytes = buffered.load(Ordering::Relaxed);

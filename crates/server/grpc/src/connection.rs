@@ -2,7 +2,7 @@
 
 use std::future::{Future, poll_fn};
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
@@ -11,10 +11,11 @@ use http2::{Event, StreamId};
 use net::inline_poll::is_polling_inline;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::coop::has_budget_remaining;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Sleep, sleep, timeout};
 
 use super::exchange::exchange;
 use super::executor::Executor;
+use super::request_memory::RETRY_INTERVAL;
 use super::shared::{Shared, Stream, lock};
 use super::socket::Socket;
 use super::{Limits, Service};
@@ -45,12 +46,13 @@ pub async fn serve_connection<I, S>(
     I: AsyncRead + AsyncWrite + Unpin,
     S: Service,
 {
-    let shared = Arc::new(Mutex::new(Shared::new(http2::Connection::server(http2::Config {
+    let http2 = http2::Connection::server(http2::Config {
         stream_window_bytes: STREAM_WINDOW_BYTES,
         connection_window_bytes: CONNECTION_WINDOW_BYTES,
         head_bytes_max: HEAD_BYTES_MAX,
         streams_max: limits.streams_max,
-    }))));
+    });
+    let shared = Arc::new(Mutex::new(Shared::new(http2, limits)));
     let mut socket = Socket::new(stream, &first);
     let mut connection = Connection {
         socket: &mut socket,
@@ -58,8 +60,9 @@ pub async fn serve_connection<I, S>(
         calls: Executor::new(),
         unsent_bytes_max: limits.unsent_bytes_max,
         is_read_pending: false,
-        begin: |state: &mut Shared, id, calls| {
-            exchange(&*service, &limits, state, (id, Stream::new(&shared, id)), calls)
+        retry: None,
+        begin: |state: &mut Shared, id, is_end, calls| {
+            exchange(&*service, &limits, state, (id, Stream::new(&shared, id)), is_end, calls)
         },
     };
     let (mut watchdog, mut stop) = (pin!(watchdog(&shared, &limits)), pin!(stop));
@@ -107,14 +110,16 @@ struct Connection<'a, I, B, F> {
     unsent_bytes_max: usize,
     /// The last read was pending, so a waker is registered for new input.
     is_read_pending: bool,
-    /// Creates the call of a new stream, given the number of other calls.
+    /// Runs while messages wait for memory.
+    retry: Option<Pin<Box<Sleep>>>,
+    /// Creates the call of a new stream, given whether its request has ended, and the number of other calls.
     begin: B,
 }
 
 impl<I, B, F> Connection<'_, I, B, F>
 where
     I: AsyncRead + AsyncWrite + Unpin,
-    B: FnMut(&mut Shared, StreamId, usize) -> Option<F>,
+    B: FnMut(&mut Shared, StreamId, bool, usize) -> Option<F>,
     F: Future<Output = ()>,
 {
     /// Works in rounds: reads all requests, polls all calls that can make progress, and writes all responses at once.
@@ -136,6 +141,7 @@ where
             // Without this, the queues would stay as they are if the output was full before the write.
             let has_output = written.is_ready() && !shared.http2.output().is_empty();
             shared.wake_writers();
+            self.admit(&mut shared, context);
             shared.count_unsent();
             if shared.http2.is_finished() && written.is_ready() && !has_output {
                 return Poll::Ready(Ok(()));
@@ -164,8 +170,7 @@ where
                 while let Some(event) = shared.http2.receive(input).map_err(io::Error::other)? {
                     match event {
                         Event::Request { stream, is_end } => {
-                            shared.open(stream, is_end);
-                            match (self.begin)(&mut shared, stream, self.calls.count()) {
+                            match (self.begin)(&mut shared, stream, is_end, self.calls.count()) {
                                 Some(call) => self.calls.add(stream, call),
                                 None => _ = shared.close(stream),
                             }
@@ -210,6 +215,17 @@ where
         }
     }
 
+    /// Admits messages that wait for memory. If some remain, a timer wakes the task.
+    fn admit(&mut self, shared: &mut Shared, context: &mut Context<'_>) {
+        shared.wake_admitted();
+        while shared.memory.has_waiting()
+            && self.retry.get_or_insert_with(|| Box::pin(sleep(RETRY_INTERVAL))).as_mut().poll(context).is_ready()
+        {
+            self.retry = None;
+            shared.memory.tick();
+        }
+    }
+
     /// New calls wait while the client has left too much output unread.
     fn accepts_calls(&self, shared: &Shared) -> bool {
         shared.unsent_bytes() < self.unsent_bytes_max && !shared.http2.is_congested()
@@ -232,7 +248,6 @@ mod tests {
     use http::Request;
     use net::inline_poll::{InlineConnection, defer_poll, with_deferred_polls};
     use std::future::pending;
-    use std::pin::Pin;
     use testkit::TIMEOUT;
     use tokio::net::TcpStream;
     use tokio::runtime::{Builder, Runtime};

@@ -5,7 +5,6 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use http2::{Fields, Head, Reason, StreamId};
-use net::Share;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answer::{Answer, LongMessage};
@@ -15,13 +14,11 @@ use super::shared::{Shared, Stream, total_unsent_bytes};
 use super::status::{Code, Status};
 use super::stream::{Inbound, Outbound};
 use super::{Limits, Method, Service, plain};
-use crate::request_memory::{CALLS, EXEMPT_BYTES, EXEMPT_CALLS, EXHAUSTED, PLAIN_REQUESTS};
+use crate::request_memory::{CALL_BYTES, EXEMPT_BYTES, EXEMPT_CALLS, Overhead, exhausted};
 
 /// How many bytes a client may still send after the response before its stream is reset.
 const LINGER_BYTES_MAX: usize = 64 * 1024;
-/// The approximate memory of an open call without its headers, and of a request that is not gRPC. The latter has its own
-/// connection from the gateway to the services.
-const CALL_BYTES: usize = 2 * 1024;
+/// The approximate memory of a request that is not gRPC. It has its own connection from the gateway to the services.
 const PLAIN_BYTES: usize = 64 * 1024;
 
 /// What the headers of a request ask for.
@@ -39,30 +36,31 @@ pub(super) fn exchange<'a, S: Service>(
     limits: &'a Limits,
     shared: &mut Shared,
     (id, stream): (StreamId, Stream),
+    is_end: bool,
     calls: usize,
 ) -> Option<impl Future<Output = ()> + use<'a, S>> {
     let fields = shared.http2.fields();
     let (headers, head_bytes) = (Headers::find(fields.iter()), fields.size_bytes());
     let is_plain = limits.serves_http && !(S::HAS_GRPC && headers.mentions_grpc());
-    let mut share = if is_plain { PLAIN_REQUESTS.share() } else { CALLS.share() };
-    let fits = share.set(head_bytes + if is_plain { PLAIN_BYTES } else { CALL_BYTES })
-        && (if is_plain { 0 } else { CALLS.used_bytes() }) + total_unsent_bytes() <= limits.request_memory_bytes_max;
+    let mut overhead = Overhead { is_plain, bytes: head_bytes + if is_plain { PLAIN_BYTES } else { CALL_BYTES } };
+    let fits = shared.memory.has_space(overhead, shared.unsent_bytes(), total_unsent_bytes());
     let is_exempt =
         calls < EXEMPT_CALLS && head_bytes <= EXEMPT_BYTES / EXEMPT_CALLS && shared.unsent_bytes() <= EXEMPT_BYTES;
     if !is_exempt && !fits {
+        shared.open(id, is_end, Overhead::default());
         // The stream is closed without waiting for the end of the request, which would hold memory too.
         match is_plain {
             true => shared.reset(id, Reason::REFUSED_STREAM),
-            false => shared.finish(id, Err(Status::new(Code::ResourceExhausted, EXHAUSTED))),
+            false => shared.finish(id, Err(exhausted())),
         }
         return None;
     }
     let request = match is_plain {
         true => plain_request(service, limits, fields, stream),
-        false => grpc_request(service, limits, &headers, stream, &mut share),
+        false => grpc_request(service, limits, &headers, stream, &mut overhead),
     };
+    shared.open(id, is_end, overhead);
     Some(async move {
-        let _share = share;
         match request {
             Request::Other(call) => call.await,
             Request::Unary(method, metadata, mut inbound) => {
@@ -85,7 +83,8 @@ fn plain_request<'a, S: Service>(service: &'a S, limits: &'a Limits, fields: &Fi
     let head = plain::parse_head(fields);
     Request::Other(Box::pin(async move {
         let Some(head) = head else { return stream.with(|shared, id| shared.reset(id, Reason::PROTOCOL_ERROR)) };
-        plain::exchange(service, head, &stream).await;
+        let holder = stream.with(|shared, _| shared.holder.clone());
+        holder.scope(plain::exchange(service, head, &stream)).await;
         linger(&stream, limits.linger_timeout).await;
     }))
 }
@@ -95,10 +94,10 @@ fn grpc_request<'a, S: Service>(
     limits: &'a Limits,
     headers: &Headers<'_>,
     stream: Stream,
-    share: &mut Share,
+    overhead: &mut Overhead,
 ) -> Request<'a> {
     // An error may quote a field, and is held until the call starts.
-    let mut count = |status: &Status| share.set(share.bytes() + status.message().len());
+    let mut count = |status: &Status| overhead.bytes += status.message().len();
     if let Some((http, status)) = reject_non_grpc(headers) {
         count(&status);
         // curl 7.88 hangs if the response ends while it is still sending.
@@ -110,7 +109,7 @@ fn grpc_request<'a, S: Service>(
     }
     match parse_head(service, headers, limits.message_bytes_max) {
         Ok((method, metadata, decoder)) if method.streaming => {
-            let mut inbound = Inbound::new(stream.clone(), decoder, limits);
+            let mut inbound = Inbound::new(stream.clone(), decoder);
             Request::Other(Box::pin(async move {
                 let deadline = metadata.deadline;
                 let outcome = {
@@ -123,7 +122,7 @@ fn grpc_request<'a, S: Service>(
                 }
             }))
         }
-        Ok((method, metadata, decoder)) => Request::Unary(method, metadata, Inbound::new(stream, decoder, limits)),
+        Ok((method, metadata, decoder)) => Request::Unary(method, metadata, Inbound::new(stream, decoder)),
         Err(status) => {
             count(&status);
             Request::Other(Box::pin(async move {
@@ -158,9 +157,6 @@ async fn unary<S: Service>(
     inbound: &mut Inbound,
 ) -> Result<Answer, Status> {
     let message = inbound.next().await?.ok_or_else(|| Status::new(Code::Unknown, "EOF"))?;
-    // The call may hold its request while it waits. A short one is covered by the share of the call.
-    let mut share = CALLS.share();
-    share.set(message.len().saturating_sub(CALL_BYTES));
     service.unary(method, metadata, message).await
 }
 

@@ -24,9 +24,10 @@ pub struct Limits {
     pub unsent_bytes_max: usize,
     /// The limit on bytes of incomplete request messages per connection. The message that exceeds it is refused.
     pub partial_bytes_max: usize,
-    /// The limit on the memory of open calls, incomplete messages and unsent responses, over all connections.
+    /// The limit on the memory of open calls, their requests and unsent responses, over all connections.
     pub request_memory_bytes_max: usize,
-    /// A long response is cancelled, and its resources are freed, if the client reads nothing for this long.
+    /// A long response is cancelled, and its resources are freed, if the client reads nothing for this long. It
+    /// also limits how long the requests of a connection wait for memory while none of them gets any.
     pub stall_timeout: Duration,
     /// How long to wait for the end of a request after its response is sent.
     pub linger_timeout: Duration,
@@ -44,7 +45,7 @@ impl Default for Limits {
             stop_timeout: Duration::from_secs(2),
             unsent_bytes_max: 64 * 1024 * 1024,
             partial_bytes_max: 256 * 1024 * 1024,
-            request_memory_bytes_max: crate::request_memory::BYTES_MAX,
+            request_memory_bytes_max: 512 * 1024 * 1024,
             stall_timeout: Duration::from_secs(60),
             linger_timeout: Duration::from_secs(2),
         }

@@ -14,12 +14,17 @@ use std::io::Read;
 
 use bytes::{Buf, Bytes};
 
+use super::request_memory::SHORT_BYTES_MAX;
 use super::status::{Code, Status};
 
 /// The length of the prefix of every message.
 const PREFIX_BYTES: usize = 5;
 /// The size limit of an outgoing message (etcd's value).
 pub const MESSAGE_SENT_BYTES_MAX: usize = i32::MAX as usize;
+/// Deflate cannot compress by more than this factor.
+const RATIO_MAX: usize = 1032;
+/// The assumed length of a long compressed message after inflating, until its end arrives.
+const ASSUMED_BYTES: usize = 2 << 20;
 
 /// The client's compression, from `grpc-encoding`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +48,13 @@ impl Compression {
             }
         }
     }
+}
+
+/// A complete message.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Message {
+    Plain(Bytes),
+    Compressed(Box<Compressed>),
 }
 
 /// Extracts messages from DATA frames.
@@ -69,14 +81,14 @@ impl Decoder {
     }
 
     /// The next whole message; `None` when more data is needed.
-    pub fn take(&mut self) -> Result<Option<Bytes>, Status> {
+    pub fn take(&mut self) -> Result<Option<Message>, Status> {
         if self.partial.is_empty() {
             if let Some(header) = self.header(&self.piece)?
                 && self.piece.len() >= header.end()
             {
                 let mut framed = self.piece.split_to(header.end());
                 framed.advance(PREFIX_BYTES);
-                return self.finish(header, framed).map(Some);
+                return Ok(Some(self.finish(header, framed)));
             }
             self.partial.extend_from_slice(&self.piece);
             self.piece = Bytes::new();
@@ -91,12 +103,28 @@ impl Decoder {
         }
         let mut framed = Bytes::from(std::mem::take(&mut self.partial));
         framed.advance(PREFIX_BYTES);
-        self.finish(header, framed).map(Some)
+        Ok(Some(self.finish(header, framed)))
     }
 
     /// The buffered bytes of an incomplete message.
     pub fn partial_bytes(&self) -> usize {
         self.partial.len()
+    }
+
+    /// The memory of an incomplete message.
+    pub fn capacity_bytes(&self) -> usize {
+        self.partial.capacity()
+    }
+
+    /// The memory that the incomplete message will need, or 0 if that is not known yet.
+    pub fn expected_bytes(&self) -> Result<usize, Status> {
+        Ok(match self.header(&self.partial)? {
+            Some(header) if header.compressed && header.end() > SHORT_BYTES_MAX => {
+                header.end().max(ASSUMED_BYTES.min(self.size_bytes_max))
+            }
+            Some(header) => header.end(),
+            None => 0,
+        })
     }
 
     /// Whether the stream may end here: between messages, not inside one.
@@ -143,9 +171,13 @@ impl Decoder {
         Ok(Some(Header { compressed: flag == 1, length }))
     }
 
-    fn finish(&self, header: Header, message: Bytes) -> Result<Bytes, Status> {
+    fn finish(&self, header: Header, message: Bytes) -> Message {
         assert_eq!(message.len(), header.length);
-        if header.compressed { inflate(&message, self.size_bytes_max) } else { Ok(message) }
+        if header.compressed {
+            Message::Compressed(Box::new(Compressed::new(message, self.size_bytes_max)))
+        } else {
+            Message::Plain(message)
+        }
     }
 }
 
@@ -161,18 +193,47 @@ impl Header {
     }
 }
 
-fn inflate(message: &[u8], size_bytes_max: usize) -> Result<Bytes, Status> {
-    let mut inflated = Vec::new();
-    let limit = size_bytes_max as u64 + 1;
-    flate2::read::GzDecoder::new(message).take(limit).read_to_end(&mut inflated).map_err(|error| {
-        let text = format!("grpc: failed to decompress the received message: {error}");
-        Status::new(Code::Internal, text)
-    })?;
-    if inflated.len() > size_bytes_max {
-        let text = format!("grpc: received message after decompression larger than max {size_bytes_max}");
-        return Err(Status::new(Code::ResourceExhausted, text));
+/// A message in gzip.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Compressed {
+    gzip: Bytes,
+    expected_bytes: usize,
+    size_bytes_max: usize,
+}
+
+impl Compressed {
+    fn new(gzip: Bytes, size_bytes_max: usize) -> Compressed {
+        // The last field is the length (RFC 1952, section 2.3.1).
+        let declared = gzip.last_chunk().map_or(0, |field| u32::from_le_bytes(*field) as usize);
+        let expected_bytes = declared.min(gzip.len().saturating_mul(RATIO_MAX)).min(size_bytes_max);
+        Compressed { gzip, expected_bytes, size_bytes_max }
     }
-    Ok(Bytes::from(inflated))
+
+    pub fn size_bytes(&self) -> usize {
+        self.gzip.len()
+    }
+
+    /// The memory that [`Compressed::inflate`] allocates.
+    pub fn expected_bytes(&self) -> usize {
+        self.expected_bytes
+    }
+
+    /// Returns `None` if the message is longer than it declares. The next attempt then expects the size limit.
+    pub fn inflate(&mut self) -> Result<Option<Bytes>, Status> {
+        let (limit, max) = (self.expected_bytes + 1, self.size_bytes_max);
+        let mut inflated = Vec::with_capacity(limit);
+        let read = flate2::bufread::GzDecoder::new(&self.gzip[..]).take(limit as u64).read_to_end(&mut inflated);
+        if let Err(error) = read {
+            let text = format!("grpc: failed to decompress the received message: {error}");
+            return Err(Status::new(Code::Internal, text));
+        }
+        if inflated.len() > max {
+            let text = format!("grpc: received message after decompression larger than max {max}");
+            return Err(Status::new(Code::ResourceExhausted, text));
+        }
+        self.expected_bytes = max;
+        Ok((inflated.len() < limit).then(|| inflated.into_boxed_slice().into()))
+    }
 }
 
 /// The prefix of an uncompressed message of at most [`MESSAGE_SENT_BYTES_MAX`].
@@ -199,6 +260,14 @@ mod tests {
         bytes
     }
 
+    fn take(decoder: &mut Decoder) -> Result<Option<Bytes>, Status> {
+        match decoder.take()? {
+            Some(Message::Compressed(mut compressed)) => compressed.inflate(),
+            Some(Message::Plain(message)) => Ok(Some(message)),
+            None => Ok(None),
+        }
+    }
+
     /// The decoded messages do not depend on the boundaries of DATA frames.
     #[test]
     fn every_split_gives_the_same_messages() {
@@ -210,7 +279,7 @@ mod tests {
             let mut messages = Vec::new();
             for piece in stream.chunks(size) {
                 decoder.push(Bytes::copy_from_slice(piece));
-                while let Some(message) = decoder.take().unwrap() {
+                while let Some(message) = take(&mut decoder).unwrap() {
                     messages.push(message);
                 }
             }
@@ -226,17 +295,17 @@ mod tests {
         let (most, last) = stream.split_at(stream.len() - 1);
         for piece in most.chunks(16_384) {
             decoder.push(Bytes::copy_from_slice(piece));
-            assert_eq!(decoder.take().unwrap(), None);
+            assert_eq!(take(&mut decoder).unwrap(), None);
             assert!(decoder.partial.capacity() <= stream.len().min(2 * decoder.partial_bytes()));
         }
         decoder.push(Bytes::copy_from_slice(last));
-        assert_eq!(decoder.take().unwrap().unwrap(), stream[PREFIX_BYTES..]);
+        assert_eq!(take(&mut decoder).unwrap().unwrap(), stream[PREFIX_BYTES..]);
     }
 
     fn refused(compression: Compression, bytes: Vec<u8>) -> Status {
         let mut decoder = Decoder::new(compression, 10);
         decoder.push(Bytes::from(bytes));
-        decoder.take().unwrap_err()
+        take(&mut decoder).unwrap_err()
     }
 
     #[test]
@@ -255,7 +324,7 @@ mod tests {
     fn an_incomplete_message_is_detected() {
         let mut decoder = Decoder::new(Compression::Identity, 10);
         decoder.push(Bytes::from_static(&[0, 0, 0]));
-        assert_eq!(decoder.take().unwrap(), None);
+        assert_eq!(take(&mut decoder).unwrap(), None);
         assert!(!decoder.is_between_messages());
     }
 
@@ -268,10 +337,10 @@ mod tests {
         };
         let mut decoder = Decoder::new(Compression::Gzip, 100);
         decoder.push(Bytes::from(gzip(b"hello")));
-        assert_eq!(decoder.take().unwrap().unwrap(), "hello");
+        assert_eq!(take(&mut decoder).unwrap().unwrap(), "hello");
         decoder.push(Bytes::from(frame(0, b"plain")));
-        assert_eq!(decoder.take().unwrap().unwrap(), "plain");
+        assert_eq!(take(&mut decoder).unwrap().unwrap(), "plain");
         decoder.push(Bytes::from(gzip(&[0; 10_000])));
-        assert_eq!(decoder.take().unwrap_err().code(), Code::ResourceExhausted);
+        assert_eq!(take(&mut decoder).unwrap_err().code(), Code::ResourceExhausted);
     }
 }

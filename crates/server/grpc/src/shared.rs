@@ -8,8 +8,11 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Bytes, BytesMut};
 use foldhash::HashMap;
 use http2::{Head, Prepared, Reason, StreamId};
+use net::Holder;
 
+use super::limits::Limits;
 use super::message::{MESSAGE_SENT_BYTES_MAX, prefix, too_large};
+use super::request_memory::{Account, Overhead, SHORT_BYTES_MAX};
 use super::stall::Stall;
 use super::status::{Code, Status};
 
@@ -37,8 +40,8 @@ struct State {
     has_request_ended: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
-    /// Its share of [`Shared::partial_bytes`].
-    partial_bytes: usize,
+    has_read: bool,
+    overhead: Overhead,
     has_sent_head: bool,
     /// The remaining bytes of a message that is sent in pieces.
     missing: usize,
@@ -58,18 +61,19 @@ pub struct Shared {
     /// The connection's task, while it waits.
     pub task: Option<Waker>,
     pub stall: Stall,
+    pub memory: Account,
+    /// Counts what the handlers of requests other than gRPC hold.
+    pub holder: Holder,
     streams: HashMap<StreamId, State>,
     arena: BytesMut,
     response_head: Prepared,
     ok_trailers: Prepared,
-    /// The bytes of incomplete request messages. Each stream may have one such message.
-    partial_bytes: usize,
     /// This connection's part of `TOTAL_UNSENT_BYTES`.
     counted_bytes: usize,
 }
 
 impl Shared {
-    pub fn new(mut http2: http2::Connection) -> Shared {
+    pub fn new(mut http2: http2::Connection, limits: Limits) -> Shared {
         Shared {
             response_head: http2.prepare(&[(":status", b"200"), ("content-type", b"application/grpc")]),
             ok_trailers: http2.prepare(&[("grpc-status", b"0")]),
@@ -79,7 +83,8 @@ impl Shared {
             stall: Stall::default(),
             streams: HashMap::default(),
             arena: BytesMut::new(),
-            partial_bytes: 0,
+            memory: Account::new(limits),
+            holder: Holder::default(),
             counted_bytes: 0,
         }
     }
@@ -98,8 +103,9 @@ impl Shared {
     }
 
     /// Registers the stream of a new request.
-    pub fn open(&mut self, id: StreamId, is_end: bool) {
-        self.streams.insert(id, State { has_request_ended: is_end, ..State::default() });
+    pub fn open(&mut self, id: StreamId, is_end: bool, overhead: Overhead) {
+        self.memory.open(overhead);
+        self.streams.insert(id, State { has_request_ended: is_end, overhead, ..State::default() });
     }
 
     /// Forgets a stream. A complete response is still sent, and an incomplete one is cancelled. Returns whether
@@ -110,9 +116,7 @@ impl Shared {
         if let unread @ 1.. = state.latest.len() + state.pieces.iter().map(BytesMut::len).sum::<usize>() {
             self.http2.release(id, unread);
         }
-        self.partial_bytes -= state.partial_bytes;
-        // Another task may hold the stream.
-        state.reader.into_iter().chain(state.writer).for_each(Waker::wake);
+        self.forget(id, state);
         if self.streams.capacity() > 8 * self.streams.len() + 2 * STREAMS_KEPT {
             self.streams.shrink_to(2 * self.streams.len() + STREAMS_KEPT / 2);
         }
@@ -121,7 +125,15 @@ impl Shared {
 
     /// Forgets all streams, when the connection has ended.
     pub fn close_all(&mut self) {
-        self.streams.drain().flat_map(|(_, state)| [state.reader, state.writer]).flatten().for_each(Waker::wake);
+        for (id, state) in std::mem::take(&mut self.streams) {
+            self.forget(id, state);
+        }
+    }
+
+    fn forget(&mut self, id: StreamId, state: State) {
+        self.memory.close(id, state.overhead);
+        // Another task may hold the stream.
+        state.reader.into_iter().chain(state.writer).for_each(Waker::wake);
     }
 
     /// Resets a stream and drops its queued data.
@@ -158,18 +170,44 @@ impl Shared {
         let is_end = state.has_request_ended && state.pieces.is_empty() && state.latest.is_empty();
         if piece.is_empty() && !is_end {
             state.reader = Some(context.waker().clone());
+            // The first piece tells whether the message must wait.
+            if state.has_read && !self.memory.is_waiting(id) {
+                self.http2.widen_window(id);
+            }
             return Poll::Pending;
         }
+        state.has_read = true;
         self.http2.release(id, piece.len());
         Poll::Ready(Ok(Input { piece, is_end }))
     }
 
-    /// Sets the length of a stream's incomplete message, and returns the sum of all streams.
-    pub fn set_partial(&mut self, id: StreamId, bytes: usize) -> usize {
-        if let Some(state) = self.streams.get_mut(&id) {
-            self.partial_bytes = self.partial_bytes + bytes - std::mem::replace(&mut state.partial_bytes, bytes);
+    /// Reserves memory for an incomplete message. While there is none, flow control stops its stream.
+    ///
+    /// Data that arrives is still read, because it would block the connection's window for admitted messages.
+    pub fn expect(&mut self, id: StreamId, expected_bytes: usize) {
+        if !self.memory.reserve(id, expected_bytes) && self.http2.narrow_windows(SHORT_BYTES_MAX as u32) {
+            // The streams that do not wait widen their windows again.
+            self.streams.values_mut().filter_map(|state| state.reader.take()).for_each(Waker::wake);
         }
-        self.partial_bytes
+    }
+
+    /// Ready when a compressed message may be inflated to `bytes`.
+    pub fn poll_memory(&mut self, id: StreamId, bytes: usize, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        let state = self.streams.get_mut(&id).ok_or_else(Status::canceled)?;
+        if self.memory.reserve(id, bytes) {
+            return Poll::Ready(self.memory.hold(id, bytes, 0));
+        }
+        state.reader = Some(context.waker().clone());
+        Poll::Pending
+    }
+
+    /// Wakes the calls whose messages no longer wait for memory.
+    pub fn wake_admitted(&mut self) {
+        while let Some(id) = self.memory.next_admitted() {
+            if let Some(reader) = self.streams.get_mut(&id).and_then(|state| state.reader.take()) {
+                reader.wake();
+            }
+        }
     }
 
     /// The response bytes that wait for the client's window or for the socket.

@@ -7,15 +7,13 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use net::Share;
 use tokio::time::{Instant, timeout_at};
 
-use super::limits::Limits;
-use super::message::Decoder;
+use super::message::{Compressed, Decoder, Message};
 use super::shared::{Input, Shared, Stream};
 use super::stall::CHECK_INTERVAL;
 use super::status::{Code, Status};
-use crate::request_memory::{CALLS, EXEMPT_BYTES, EXHAUSTED};
+use crate::request_memory::CALL_BYTES;
 
 /// The client's messages.
 pub struct Inbound {
@@ -23,44 +21,61 @@ pub struct Inbound {
     decoder: Decoder,
     /// The decoder has the end of the request.
     is_end: bool,
-    /// The bytes of an incomplete message.
-    partial: Share,
-    partial_bytes_max: usize,
-    request_memory_bytes_max: usize,
+    /// A message that waits for memory.
+    compressed: Option<Box<Compressed>>,
+    /// The connection's account has a message of this stream.
+    is_counted: bool,
+    /// The latest poll has returned a message.
+    has_returned: bool,
 }
 
 impl Inbound {
-    pub(super) fn new(stream: Stream, decoder: Decoder, limits: &Limits) -> Inbound {
-        let &Limits { partial_bytes_max, request_memory_bytes_max, .. } = limits;
-        Inbound { stream, decoder, is_end: false, partial: CALLS.share(), partial_bytes_max, request_memory_bytes_max }
+    pub(super) fn new(stream: Stream, decoder: Decoder) -> Inbound {
+        Inbound { stream, decoder, is_end: false, compressed: None, is_counted: false, has_returned: false }
     }
 
     /// Drops an incomplete message. Returns the stream unless the request has ended.
-    pub(super) fn into_unread(self) -> Option<Stream> {
-        if self.partial.bytes() > 0 {
-            self.stream.with(|shared, id| shared.set_partial(id, 0));
-        }
+    pub(super) fn into_unread(mut self) -> Option<Stream> {
+        self.release();
         (!self.is_end).then_some(self.stream)
     }
 
     /// The next message, or `None` at the end of the request. Fails when a message is malformed, too large or
     /// truncated. Cancel safe.
+    ///
+    /// A message counts as request memory until the handler asks for the next one, or ends.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         poll_fn(|context| self.poll_next(context)).await
     }
 
     /// As [`Inbound::next`].
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
+        if self.has_returned {
+            self.release();
+            self.has_returned = false;
+        }
         loop {
-            let message = self.decoder.take()?;
-            if self.decoder.partial_bytes() != self.partial.bytes() {
-                self.count_partial()?;
+            while let Some(compressed) = &mut self.compressed {
+                ready!(self.stream.with(|shared, id| shared.poll_memory(id, compressed.expected_bytes(), context)))?;
+                if let Some(message) = compressed.inflate()? {
+                    self.compressed = None;
+                    return Poll::Ready(self.complete(message));
+                }
             }
-            match (message, self.is_end) {
-                (Some(message), _) => return Poll::Ready(Ok(Some(message))),
-                (None, true) if self.decoder.is_between_messages() => return Poll::Ready(Ok(None)),
-                (None, true) => return Poll::Ready(Err(Status::new(Code::Internal, "unexpected EOF"))),
-                (None, false) => {}
+            match self.decoder.take()? {
+                Some(Message::Plain(message)) => return Poll::Ready(self.complete(message)),
+                Some(Message::Compressed(compressed)) => {
+                    self.is_counted = true;
+                    self.stream.with(|shared, id| shared.memory.hold(id, compressed.size_bytes(), 0))?;
+                    self.compressed = Some(compressed);
+                    continue;
+                }
+                None => match (self.decoder.is_between_messages(), self.is_end) {
+                    (true, true) => return Poll::Ready(Ok(None)),
+                    (false, true) => return Poll::Ready(Err(Status::new(Code::Internal, "unexpected EOF"))),
+                    (false, false) => self.count_partial()?,
+                    (true, false) => {}
+                },
             }
             // The window limits only unread data. The decoder's buffer is bounded by the message size limit.
             let Input { piece, is_end } = ready!(self.stream.with(|shared, id| shared.poll_input(id, context)))?;
@@ -71,17 +86,28 @@ impl Inbound {
 
     /// Counts the incomplete message for the connection and for the process. Fails if it exceeds a limit.
     fn count_partial(&mut self) -> Result<(), Status> {
-        let (bytes, bytes_max) = (self.decoder.partial_bytes(), self.partial_bytes_max);
-        self.partial.set(bytes);
-        let total = self.stream.with(|shared, id| shared.set_partial(id, bytes));
-        if bytes > 0 && total > bytes_max {
-            let text = format!("grpc: more than {bytes_max} bytes of unfinished messages on one connection");
-            return Err(Status::new(Code::ResourceExhausted, text));
+        let expected_bytes = self.decoder.expected_bytes()?;
+        self.is_counted = true;
+        self.stream.with(|shared, id| {
+            shared.expect(id, expected_bytes);
+            shared.memory.hold(id, self.decoder.capacity_bytes(), self.decoder.partial_bytes())
+        })
+    }
+
+    /// Counts a message for the handler. A short one is covered by the overhead of the call.
+    fn complete(&mut self, message: Bytes) -> Result<Option<Bytes>, Status> {
+        self.has_returned = true;
+        self.is_counted |= message.len() > CALL_BYTES;
+        if self.is_counted {
+            self.stream.with(|shared, id| shared.memory.complete(id, message.len()))?;
         }
-        if bytes > 0 && total > EXEMPT_BYTES && CALLS.used_bytes() > self.request_memory_bytes_max {
-            return Err(Status::new(Code::ResourceExhausted, EXHAUSTED));
+        Ok(Some(message))
+    }
+
+    fn release(&mut self) {
+        if std::mem::take(&mut self.is_counted) {
+            self.stream.with(|shared, id| shared.memory.release(id));
         }
-        Ok(())
     }
 }
 

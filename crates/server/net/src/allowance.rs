@@ -1,6 +1,22 @@
 //! Limits the memory that the calls of all connections use for one purpose. Nothing waits for it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// A connection may hold this much in its [`FairShare`]s even above the limit.
+const EXEMPT_BYTES: usize = 64 << 10;
+
+tokio::task_local! {
+    static HOLDER: Holder;
+}
+
+/// Whether a connection may hold `held_bytes` while all connections together hold `used_bytes`.
+///
+/// The last eighth of a limit is a reserve. A connection may use it only while eight times its own bytes stay free, so
+/// the reserve goes to those that hold least.
+pub fn leaves_reserve(held_bytes: usize, used_bytes: usize, bytes_max: usize) -> bool {
+    used_bytes + held_bytes.saturating_mul(8).min(bytes_max / 8) <= bytes_max
+}
 
 /// A number of bytes that all calls share.
 #[derive(Debug)]
@@ -23,6 +39,11 @@ impl Allowance {
     /// A share of zero bytes.
     pub fn share(&'static self) -> Share {
         Share { of: self, bytes: 0 }
+    }
+
+    /// A share of zero bytes for the current [`Holder`]. Without one, the share counts as a connection of its own.
+    pub fn fair_share(&'static self) -> FairShare {
+        FairShare { share: self.share(), holder: HOLDER.try_with(Holder::clone).unwrap_or_default() }
     }
 }
 
@@ -51,6 +72,41 @@ impl Share {
 }
 
 impl Drop for Share {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+/// The sum of the [`FairShare`]s of a connection that has concurrent requests.
+#[derive(Clone, Debug, Default)]
+pub struct Holder(Arc<AtomicUsize>);
+
+impl Holder {
+    /// Runs a request of this connection.
+    pub fn scope<F: Future>(self, request: F) -> impl Future<Output = F::Output> {
+        HOLDER.scope(self, request)
+    }
+}
+
+/// A [`Share`] that leaves a reserve for connections that hold little.
+#[derive(Debug)]
+pub struct FairShare {
+    share: Share,
+    holder: Holder,
+}
+
+impl FairShare {
+    /// Records that the call holds `bytes`. Returns false if that is an increase which [`leaves_reserve`] does not allow.
+    pub fn set(&mut self, bytes: usize) -> bool {
+        let Share { of, bytes: before } = self.share;
+        let change = bytes.wrapping_sub(before);
+        let held = self.holder.0.fetch_add(change, Ordering::Relaxed).wrapping_add(change);
+        self.share.set(bytes);
+        bytes <= before || held <= EXEMPT_BYTES || leaves_reserve(held, of.used_bytes(), of.bytes_max)
+    }
+}
+
+impl Drop for FairShare {
     fn drop(&mut self) {
         self.set(0);
     }

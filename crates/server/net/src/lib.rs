@@ -28,7 +28,7 @@ mod write_timeout;
 
 pub use accept::{Endpoint, accept};
 pub use acceptor::TlsAcceptor;
-pub use allowance::{Allowance, Share};
+pub use allowance::{Allowance, FairShare, Holder, Share, leaves_reserve};
 pub use dial::{Dialer, resolve};
 pub use edge::{ELEMENTS_INLINE_MAX, Edge, blocking, blocking_if};
 pub use keepalive::enable_keepalive;

@@ -12,9 +12,8 @@ use node::Handle;
 use std::io;
 use std::time::Duration;
 
-/// The memory for bodies that are being received, beyond [`UNFINISHED_BYTES_MIN`] of each.
+/// The memory for bodies that are being received.
 static UNFINISHED: Allowance = Allowance::new(256 << 20);
-const UNFINISHED_BYTES_MIN: usize = 64 << 10;
 /// A request is refused if no part of its body arrives for this long. Nothing else ends it after a half-close.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -72,7 +71,7 @@ pub(crate) fn content_type(headers: &HeaderMap) -> String {
 
 /// Reads a request's body. The error is a message for the client.
 pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<Vec<u8>, String> {
-    let (mut received, mut share) = (Vec::new(), UNFINISHED.share());
+    let (mut received, mut share) = (Vec::new(), UNFINISHED.fair_share());
     let stalled = |_| "the rest of the request did not arrive".to_owned();
     while let Some(frame) = tokio::time::timeout(STALL_TIMEOUT, body.frame()).await.map_err(stalled)? {
         let data = frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default();
@@ -80,7 +79,7 @@ pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<Vec<u8>, St
         if length > bytes_max {
             return Err("http: POST too large".to_owned());
         }
-        if !share.set(length.saturating_sub(UNFINISHED_BYTES_MIN)) {
+        if !share.set(length) {
             return Err("too many bytes of unfinished requests on all connections; try again later".to_owned());
         }
         received.extend_from_slice(&data);

@@ -56,6 +56,30 @@ impl Connection {
         }
     }
 
+    /// Lowers the receive window of all present and future streams to `bytes`, until [`Connection::widen_window`].
+    /// Returns false, and does nothing, if it was lowered before.
+    ///
+    /// Only the configured window is enforced, because data may be in flight.
+    pub fn narrow_windows(&mut self, bytes: u32) -> bool {
+        assert!(bytes < self.config.stream_window_bytes);
+        if self.withheld_bytes > 0 || self.failure.is_some() {
+            return false;
+        }
+        self.withheld_bytes = self.config.stream_window_bytes - bytes;
+        self.output.frame(kind::SETTINGS, 0, 0, &[&setting::INITIAL_WINDOW_SIZE.to_be_bytes(), &bytes.to_be_bytes()]);
+        true
+    }
+
+    /// Restores the configured receive window of a stream, if it is narrowed.
+    pub fn widen_window(&mut self, id: StreamId) {
+        if self.withheld_bytes > 0
+            && let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_receiving && !stream.is_widened)
+        {
+            stream.is_widened = true;
+            self.output.frame(kind::WINDOW_UPDATE, 0, id, &[&self.withheld_bytes.to_be_bytes()]);
+        }
+    }
+
     fn next_event<'a>(&mut self, input: &mut &'a [u8]) -> Outcome<'a> {
         if !self.preface.is_empty() {
             let count = self.preface.len().min(input.len());

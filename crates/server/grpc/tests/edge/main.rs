@@ -5,5 +5,6 @@
 mod calls;
 mod late;
 mod limits;
+mod memory;
 mod service;
 mod stalls;

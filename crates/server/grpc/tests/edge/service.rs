@@ -13,10 +13,10 @@ use grpc::{
 use http_body_util::{BodyExt, Full};
 use testkit::in_time;
 use tokio::io::DuplexStream;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc};
 
 /// Paths of the test service, by index.
-pub const PATHS: [&str; 8] = [
+pub const PATHS: [&str; 9] = [
     "/test.Echo/Unary",
     "/test.Echo/Fail",
     "/test.Echo/Hang",
@@ -25,6 +25,7 @@ pub const PATHS: [&str; 8] = [
     "/test.Echo/Token",
     "/test.Echo/Long",
     "/test.Echo/Spin",
+    "/test.Echo/Queue",
 ];
 
 /// The size of each message of the Flood method.
@@ -33,7 +34,12 @@ pub const FLOOD_BYTES: usize = 16 * 1024;
 /// The bytes that a connection buffers in each direction.
 const BUFFER_BYTES: usize = 256 * 1024;
 
+/// The memory for the bodies of PATCH requests.
+static BODIES: net::Allowance = net::Allowance::new(256 << 20);
+
 pub struct Echo {
+    /// The Queue method holds its request until this is closed.
+    pub queue: Semaphore,
     /// Receives `true` when a hanging call begins, `false` when it is dropped.
     pub hanging: mpsc::UnboundedSender<bool>,
     /// Messages the flood has sent.
@@ -107,6 +113,11 @@ impl Service for Echo {
                 let (pieces, ended) = (self.pieces.clone(), self.long_ended.clone());
                 Ok(Answer::Long(Box::new(Long { left, size_bytes: left * FLOOD_BYTES, pieces, ended, kind })))
             }
+            "/test.Echo/Queue" => {
+                let _hanging = Hanging::begin(&self.hanging);
+                let _closed = self.queue.acquire().await;
+                Ok(Bytes::from(message.len().to_string()).into())
+            }
             // Always has work, like a watch of a key that changes all the time.
             "/test.Echo/Spin" => loop {
                 tokio::task::coop::consume_budget().await;
@@ -151,10 +162,16 @@ impl Service for Echo {
         }
     }
 
-    /// Echoes the body of a PUT. For other methods, returns the path without reading the body.
+    /// Echoes the body of a PUT. A PATCH hangs if it gets 1 MiB of [`BODIES`]. Otherwise returns the path without
+    /// reading the body.
     async fn plain(&self, request: http::Request<HttpBody>) -> http::Response<HttpBody> {
         if request.method() == http::Method::PUT {
             return http::Response::new(request.into_body());
+        }
+        let mut share = BODIES.fair_share();
+        if request.method() == http::Method::PATCH && share.set(1 << 20) {
+            let _hanging = Hanging::begin(&self.hanging);
+            return pending().await;
         }
         let body = Full::new(Bytes::from(format!("plain {}", request.uri().path())));
         http::Response::new(body.map_err(|never| match never {}).boxed_unsync())
@@ -188,6 +205,7 @@ impl Server {
     pub fn new(limits: Limits) -> Server {
         let (events, hanging) = mpsc::unbounded_channel();
         let service = Echo {
+            queue: Semaphore::new(0),
             hanging: events,
             flooded: AtomicUsize::new(0),
             flood_waits: Notify::new(),

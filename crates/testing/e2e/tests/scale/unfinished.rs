@@ -9,6 +9,8 @@ use tokio::io::AsyncWriteExt;
 
 /// The member's limit of 512 MiB, with an allowance for the allocator. Without the limit, each test exceeds this.
 const PEAK_BYTES_MAX: u64 = 900 << 20;
+/// A message that is not sent within this many round trips waits for memory.
+const ROUND_TRIPS: usize = 10;
 
 /// The member serves a small request, and has stayed within its memory.
 async fn check(cluster: &Cluster) {
@@ -20,11 +22,18 @@ async fn check(cluster: &Cluster) {
     assert!(peak < PEAK_BYTES_MAX, "{} MiB", peak >> 20);
 }
 
-/// Waits until the data of a call is sent, or the call is refused.
-async fn sent(call: &mut Call) {
+/// Waits until the data of a call is sent or refused, or the member has stopped it through flow control.
+async fn sent(client: &mut Client, call: &mut Call) {
     call.send.reserve_capacity(1);
-    let _capacity =
-        in_time("the data to be sent", std::future::poll_fn(|context| call.send.poll_capacity(context))).await;
+    let stopped = async {
+        for _ in 0..ROUND_TRIPS {
+            client.call("/unknown/Method", &[], Vec::new()).await;
+        }
+    };
+    tokio::select! {
+        _capacity = std::future::poll_fn(|context| call.send.poll_capacity(context)) => {}
+        () = stopped => {}
+    }
     call.send.reserve_capacity(0);
 }
 
@@ -39,7 +48,7 @@ async fn with_calls(title: &str, connections: usize, calls: usize, bytes: usize)
             let mut call = client.begin(path::PUT, &[]);
             call.send.send_data(begun.clone(), false).expect("the call is open");
             if bytes > 100 {
-                sent(&mut call).await;
+                sent(&mut client, &mut call).await;
             }
             open.push(call);
         }

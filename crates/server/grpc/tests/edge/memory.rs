@@ -1,0 +1,129 @@
+//! Floods that reach the limits on request memory, and their effect on other connections.
+
+use std::io::Write;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use bytes::Bytes;
+use grpc::Limits;
+use testkit::http2::{Call, Client, flagged, frame};
+use tokio::time::{Instant, sleep};
+
+use crate::service::Server;
+
+const MIB: usize = 1 << 20;
+const QUEUE: &str = "/test.Echo/Queue";
+
+/// All tests of the process share the memory. These run one at a time, and leave half of the default limit to others.
+fn run<F: Future<Output = ()>>(test: impl FnOnce(Server) -> F) {
+    static EXCLUSIVE: Mutex<()> = Mutex::new(());
+    let _exclusive = EXCLUSIVE.lock();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let limits = Limits { request_memory_bytes_max: 256 * MIB, serves_http: true, ..Limits::default() };
+    runtime.block_on(test(Server::new(limits)));
+}
+
+fn gzip(plain: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
+    encoder.write_all(plain).unwrap();
+    encoder.finish().unwrap()
+}
+
+fn flood(client: &mut Client, path: &str, count: usize, body: Vec<u8>) -> Vec<Call> {
+    let body = Bytes::from(body);
+    let mut calls: Vec<_> = (0..count).map(|_| client.begin(path, &[("grpc-encoding", "gzip")])).collect();
+    calls.iter_mut().for_each(|call| call.send.send_data(body.clone(), true).unwrap());
+    calls
+}
+
+/// The number of further handlers that have begun when both ends are idle.
+async fn begun(server: &mut Server) -> usize {
+    sleep(Duration::from_secs(1)).await;
+    std::iter::from_fn(|| server.hanging.try_recv().ok()).filter(|has_begun| *has_begun).count()
+}
+
+async fn check_bystander(server: &mut Server) {
+    let mut client = Client::new(server.connect()).await;
+    assert_eq!(client.call("/test.Echo/Unary", &[], frame(&vec![1; MIB])).await.body.len(), 5 + MIB);
+    let _calls = flood(&mut client, QUEUE, 200, frame(b"small"));
+    assert_eq!(begun(server).await, 200);
+}
+
+/// Sends more than the limit in messages of 1 MiB. None is refused.
+async fn check_flood_waits(mut server: Server, body: Vec<u8>) {
+    // With a small window, `h2` accepts only a few unread short frames.
+    let mut client =
+        Client::with(server.connect(), h2::client::Builder::new().initial_connection_window_size(10_000_000)).await;
+    let mut stream = client.begin("/test.Echo/Bidi", &[]);
+    stream.send.send_data(frame(&[0; 20_000]).into(), false).unwrap();
+    assert_eq!(begun(&mut server).await, 1);
+    let calls = flood(&mut client, QUEUE, 260, body);
+    let held = begun(&mut server).await;
+    assert!((64..=96).contains(&held), "{held} MiB");
+    check_bystander(&mut server).await;
+
+    // Short messages on the same connection do not wait.
+    assert_eq!(client.call("/test.Echo/Unary", &[], frame(b"a")).await.body, frame(b"a"));
+    stream.send.send_data(frame(&[0; 995]).repeat(50).into(), true).unwrap();
+    assert_eq!(stream.answer().await.body.len(), 70_005);
+
+    server.service.queue.close();
+    for call in calls {
+        assert_eq!(call.answer().await.body, frame(MIB.to_string().as_bytes()));
+    }
+}
+
+#[test]
+fn long_messages_wait_in_the_client() {
+    run(|server| check_flood_waits(server, frame(&vec![0; MIB])));
+}
+
+#[test]
+fn compressed_messages_wait_before_they_are_inflated_even_if_their_length_is_false() {
+    run(|server| check_flood_waits(server, flagged(1, &[gzip(&vec![0; MIB]), vec![0; 4]].concat())));
+}
+
+#[test]
+fn long_compressed_messages_wait_only_once() {
+    let padded = [gzip(&vec![0; MIB]), vec![0xff; MIB]].concat();
+    run(|server| check_flood_waits(server, flagged(1, &padded)));
+}
+
+#[test]
+fn inflated_messages_of_streams_count_and_wait_for_a_limited_time() {
+    run(async |mut server| {
+        let mut client = Client::with(server.connect(), h2::client::Builder::new().initial_window_size(0)).await;
+        let mut calls = flood(&mut client, "/test.Echo/Bidi", 260, flagged(1, &gzip(&vec![0; MIB])));
+        assert_eq!(begun(&mut server).await, 260);
+        let started = Instant::now();
+        assert_eq!(calls.pop().unwrap().response.await.unwrap().headers()["grpc-status"], "8");
+        assert!(started.elapsed() > Limits::default().stall_timeout / 2);
+        check_bystander(&mut server).await;
+    });
+}
+
+#[test]
+fn connections_that_fill_the_limit_leave_a_reserve() {
+    run(async |mut server| {
+        let mut open = Vec::new();
+        for count in [15_000, 2_000, 2_000] {
+            let mut client = Client::new(server.connect()).await;
+            open.push(flood(&mut client, QUEUE, count, frame(&[0; 16_000])));
+            assert!(begun(&mut server).await < count);
+        }
+        check_bystander(&mut server).await;
+    });
+}
+
+#[test]
+fn the_plain_requests_of_a_connection_count_together_and_leave_a_reserve() {
+    run(async |mut server| {
+        let mut open = Vec::new();
+        for expected in [224, 3, 3, 2] {
+            let mut client = Client::new(server.connect()).await;
+            let request = || http::Request::patch("http://localhost/").body(()).unwrap();
+            open.extend((0..300).map(|_| client.send(request(), true)));
+            assert_eq!(begun(&mut server).await, expected);
+        }
+    });
+}
