@@ -67,6 +67,8 @@ pub struct Connection {
 
     decoder: Decoder,
     fields: Fields,
+    /// The size of the header lists that may still be decoded.
+    head_budget: u64,
     /// A header block that awaits CONTINUATION frames, and the number of its frames.
     unfinished: Option<(BlockStart, Vec<u8>, usize)>,
     receive_window: ReceiveWindow,
@@ -131,6 +133,7 @@ impl Connection {
             resets: VecDeque::new(),
             decoder: Decoder::new(),
             fields: Fields::default(),
+            head_budget: u64::MAX,
             unfinished: None,
             receive_window: ReceiveWindow::new(config.connection_window_bytes),
             withheld_bytes: 0,

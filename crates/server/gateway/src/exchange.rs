@@ -54,6 +54,8 @@ impl Requests {
                 return Err(failure.clone());
             }
             if let Progress::Waiting(message) = &self.progress {
+                // One chunk of the body may have thousands of objects.
+                tokio::task::coop::consume_budget().await;
                 self.sender.ready().await;
                 self.sender.send(message);
                 self.progress = Progress::Reading;

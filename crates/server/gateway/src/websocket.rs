@@ -17,7 +17,9 @@ use hyper::body::Frame;
 use hyper::upgrade::{self, OnUpgrade};
 use hyper_util::rt::TokioIo;
 use net::page::{Body, full_body};
+use net::turn::take_turns;
 use sha1::{Digest, Sha1};
+use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use tokio::sync::mpsc;
@@ -72,7 +74,8 @@ pub(crate) fn accept<F: Future<Output = Response<Body>> + Send + 'static>(
         request.headers_mut().insert(AUTHORIZATION, token);
     }
     let upgraded = upgrade::on(&mut request);
-    tokio::spawn(serve(request.into_parts().0, upgraded, json_bytes_max, call));
+    let head = request.into_parts().0;
+    tokio::spawn(async move { take_turns(pin!(serve(head, upgraded, json_bytes_max, call))).await });
     response
 }
 

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use http2::{Event, StreamId};
 use net::inline_poll::is_polling_inline;
+use net::turn;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Sleep, sleep, timeout};
@@ -25,8 +26,9 @@ const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// The size limit of a request's header list, as HTTP/2 computes it.
 const HEAD_BYTES_MAX: u32 = 256 * 1024;
-/// A round stops reading after this many bytes.
+/// A round stops reading after this many bytes, or after header lists of this size (about 600 requests).
 const ROUND_INPUT_BYTES: usize = 64 * 1024;
+const ROUND_HEAD_BYTES: u64 = 256 * 1024;
 /// After this many rounds, the other connections of the thread have their turn.
 const ROUNDS_MAX: usize = 4;
 /// A connection is not polled inline if it has more than this many calls in flight.
@@ -152,6 +154,7 @@ where
                 shared.task = Some(context.waker().clone());
                 return Poll::Pending;
             }
+            turn::check();
             if (has_input && is_inline) || !has_budget_remaining() {
                 break;
             }
@@ -165,7 +168,12 @@ where
         let (mut total, mut cancelled) = (0, Vec::new());
         let mut shared = lock(self.shared);
         self.is_read_pending = false;
-        while total < ROUND_INPUT_BYTES && !self.is_read_pending && !shared.http2.is_congested() {
+        shared.http2.pause_after(ROUND_HEAD_BYTES);
+        while !shared.http2.is_paused()
+            && total < ROUND_INPUT_BYTES
+            && !self.is_read_pending
+            && !shared.http2.is_congested()
+        {
             let read = self.socket.poll_read(context, |input| {
                 while let Some(event) = shared.http2.receive(input).map_err(io::Error::other)? {
                     match event {
@@ -183,7 +191,7 @@ where
                         Event::GoAway { .. } => {}
                     }
                 }
-                Ok(())
+                Ok(shared.http2.is_paused())
             })?;
             match read {
                 Poll::Ready(bytes) => total += bytes,
@@ -199,18 +207,20 @@ where
     /// Polls woken calls and new ones in turns, so that neither kind can starve the other.
     ///
     /// Without budget, Tokio's channels and timers report no progress. The remaining calls then wait for the next poll.
+    /// The budget also ends with the connection's [`turn`].
     fn run_calls(&mut self, may_start: bool) {
         self.calls.collect_woken();
         while has_budget_remaining() {
             let can_start = may_start && self.calls.has_new() && self.accepts_calls(&lock(self.shared));
-            let turn = [self.calls.next_woken(), if can_start { self.calls.next_new() } else { None }];
-            if turn == [None, None] {
+            let next = [self.calls.next_woken(), if can_start { self.calls.next_new() } else { None }];
+            if next == [None, None] {
                 return;
             }
-            for stream in turn.into_iter().flatten() {
+            for stream in next.into_iter().flatten() {
                 if self.calls.poll(stream) {
                     lock(self.shared).close(stream);
                 }
+                turn::spend(0);
             }
         }
     }

@@ -223,6 +223,7 @@ impl Compressed {
         let (limit, max) = (self.expected_bytes + 1, self.size_bytes_max);
         let mut inflated = Vec::with_capacity(limit);
         let read = flate2::bufread::GzDecoder::new(&self.gzip[..]).take(limit as u64).read_to_end(&mut inflated);
+        net::turn::check();
         if let Err(error) = read {
             let text = format!("grpc: failed to decompress the received message: {error}");
             return Err(Status::new(Code::Internal, text));

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Bytes, BytesMut};
 use foldhash::HashMap;
 use http2::{Head, Prepared, Reason, StreamId};
-use net::Holder;
+use net::{Holder, turn};
 
 use super::limits::Limits;
 use super::message::{MESSAGE_SENT_BYTES_MAX, prefix, too_large};
@@ -264,6 +264,7 @@ impl Shared {
         if let Some(bytes) = total_bytes.filter(|bytes| *bytes > MESSAGE_SENT_BYTES_MAX) {
             return Err(too_large(bytes));
         }
+        turn::spend(piece.len());
         let missing = &mut self.responding(id)?.missing;
         let whole = total_bytes.unwrap_or(*missing);
         *missing = whole.checked_sub(piece.len()).expect("the pieces do not exceed the declared length");

@@ -1,6 +1,6 @@
 //! Moves bytes between a socket and the HTTP/2 state machine.
 //!
-//! All connections of a thread read into the same buffer. A connection keeps only the beginning of an incomplete frame.
+//! All connections of a thread read into the same buffer. A connection keeps only the input that it has not consumed.
 
 use std::cell::RefCell;
 use std::io;
@@ -24,6 +24,8 @@ thread_local! {
 pub struct Socket<I> {
     stream: I,
     unconsumed: Vec<u8>,
+    /// `unconsumed` may have whole frames.
+    is_paused: bool,
     /// False while the stream itself may buffer unsent bytes, as a TLS stream does.
     is_flushed: bool,
 }
@@ -32,16 +34,24 @@ impl<I: AsyncRead + AsyncWrite + Unpin> Socket<I> {
     /// `first` is put before the bytes of the first read.
     pub fn new(stream: I, first: &[u8]) -> Socket<I> {
         assert!(first.len() <= HEADROOM_BYTES, "only a part of the preface was read");
-        Socket { stream, unconsumed: first.to_vec(), is_flushed: true }
+        Socket { stream, unconsumed: first.to_vec(), is_paused: false, is_flushed: true }
     }
 
     /// Reads once, and lets `consume` remove whole frames from the input. Returns the number of new bytes. The end of the
     /// stream is an error.
+    ///
+    /// `consume` returns true if it has paused. The next call then passes it the rest, and does not read.
     pub fn poll_read(
         &mut self,
         context: &mut Context<'_>,
-        consume: impl FnOnce(&mut &[u8]) -> io::Result<()>,
+        consume: impl FnOnce(&mut &[u8]) -> io::Result<bool>,
     ) -> Poll<io::Result<usize>> {
+        if self.is_paused {
+            let mut input = &self.unconsumed[..];
+            self.is_paused = consume(&mut input)?;
+            self.unconsumed = input.to_vec();
+            return Poll::Ready(Ok(0));
+        }
         BUFFER.with_borrow_mut(|buffer| {
             let mut read = ReadBuf::new(&mut buffer[HEADROOM_BYTES..]);
             ready!(Pin::new(&mut self.stream).poll_read(context, &mut read))?;
@@ -52,7 +62,7 @@ impl<I: AsyncRead + AsyncWrite + Unpin> Socket<I> {
             let start = HEADROOM_BYTES - self.unconsumed.len();
             buffer[start..HEADROOM_BYTES].copy_from_slice(&self.unconsumed);
             let mut input = &buffer[start..HEADROOM_BYTES + count];
-            consume(&mut input)?;
+            self.is_paused = consume(&mut input)?;
             self.unconsumed = input.to_vec();
             Poll::Ready(Ok(count))
         })

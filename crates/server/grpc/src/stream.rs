@@ -7,6 +7,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use net::turn;
+use tokio::task::coop::poll_proceed;
 use tokio::time::{Instant, timeout_at};
 
 use super::message::{Compressed, Decoder, Message};
@@ -52,6 +54,7 @@ impl Inbound {
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         if self.has_returned {
             self.release();
+            ready!(poll_turn(context));
             self.has_returned = false;
         }
         loop {
@@ -96,6 +99,7 @@ impl Inbound {
 
     /// Counts a message for the handler. A short one is covered by the overhead of the call.
     fn complete(&mut self, message: Bytes) -> Result<Option<Bytes>, Status> {
+        turn::spend(message.len());
         self.has_returned = true;
         self.is_counted |= message.len() > CALL_BYTES;
         if self.is_counted {
@@ -109,6 +113,11 @@ impl Inbound {
             self.stream.with(|shared, id| shared.memory.release(id));
         }
     }
+}
+
+/// Pending if the connection's turn is over. It takes nothing from Tokio's budget, which would shorten batches.
+fn poll_turn(context: &mut Context<'_>) -> Poll<()> {
+    poll_proceed(context).map(drop)
 }
 
 /// The server's messages.
@@ -146,6 +155,7 @@ impl Outbound {
 
     /// As [`Outbound::ready`].
     pub fn poll_ready(&self, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        ready!(poll_turn(context));
         self.0.with(|shared: &mut Shared, id| {
             shared.begin_response(id)?;
             shared.poll_writable(id, context)

@@ -3,7 +3,9 @@
 //!
 //! This module never reads from a connection.
 
+use crate::turn::take_turns;
 use std::io;
+use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tls::Socket;
@@ -58,7 +60,7 @@ impl Edge {
         let thread = &self.threads[self.next.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
         thread.runtime.spawn(async move {
             match socket.attach() {
-                Ok(socket) => serve(socket).await,
+                Ok(socket) => take_turns(pin!(serve(socket))).await,
                 Err(error) => tracing::warn!(%error, "cannot poll a client's connection"),
             }
         });

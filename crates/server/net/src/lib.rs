@@ -24,6 +24,7 @@ pub mod page;
 mod protocol;
 mod rejected;
 mod shutdown;
+pub mod turn;
 mod write_timeout;
 
 pub use accept::{Endpoint, accept};

@@ -21,7 +21,7 @@ const WINDOW_OVERFLOW: Error = Error::new(Reason::FLOW_CONTROL_ERROR, "a flow-co
 type Outcome<'a> = Result<Option<Event<'a>>, Error>;
 
 impl Connection {
-    /// The limit on the input that [`Connection::receive`] leaves for its next call.
+    /// The limit on the input that [`Connection::receive`] leaves for its next call, unless it is paused.
     pub const UNCONSUMED_BYTES_MAX: usize = HEADER_BYTES + PAYLOAD_BYTES_MAX;
 
     /// Consumes frames from the front of `input` until one of them causes an event. Returns `None` when no whole frame
@@ -34,6 +34,17 @@ impl Connection {
             Some(error) => Err(error),
             None => self.next_event(input).inspect_err(|error| self.fail(*error)),
         }
+    }
+
+    /// Pauses [`Connection::receive`] after it has decoded header lists of `bytes`, until the next call of this method.
+    /// The length of the input does not bound that work, because one byte can refer to a field of 4 KiB.
+    pub fn pause_after(&mut self, bytes: u64) {
+        self.head_budget = bytes;
+    }
+
+    /// Whether [`Connection::receive`] returns `None` although whole frames may be left.
+    pub fn is_paused(&self) -> bool {
+        self.head_budget == 0
     }
 
     /// The fields of the latest [`Event::Request`] or [`Event::Headers`], until the next call of `receive`.
@@ -87,7 +98,9 @@ impl Connection {
                 return Err(Error::protocol("the connection does not begin with the HTTP/2 preface"));
             }
         }
-        while let Some(frame) = frame::parse(input)? {
+        while !self.is_paused()
+            && let Some(frame) = frame::parse(input)?
+        {
             if let Some(event) = self.on_frame(frame)? {
                 return Ok(Some(event));
             }
@@ -158,6 +171,7 @@ impl Connection {
         if self.decoder.decode(block, &mut self.fields, bytes_max).is_none() {
             return Err(Error::new(Reason::COMPRESSION_ERROR, "a header block cannot be decoded"));
         }
+        self.head_budget = self.head_budget.saturating_sub(self.fields.size_bytes() as u64);
         let is_too_large = self.fields.size_bytes() > bytes_max;
         if self.is_idle(id) {
             return self.on_request(start, is_too_large);

@@ -8,3 +8,4 @@ mod limits;
 mod memory;
 mod service;
 mod stalls;
+mod turns;
