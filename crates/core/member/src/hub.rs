@@ -35,6 +35,7 @@ mod response;
 mod select;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod watch;
 
 use crate::{Fault, limits};
@@ -42,10 +43,11 @@ use bytes::Bytes;
 use disk::Disk;
 use matching::Matching;
 use proto::etcdserverpb::WatchCreateRequest;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use store::auth::Caller;
 use store::{Events, Refusal, View};
+use turns::Turn;
 use watch::{End, Watcher, WatcherId};
 
 pub use event::{Delivered, EventKind};
@@ -127,10 +129,11 @@ pub struct Hub<D: Disk> {
     matching: Matching,
     behind: BTreeSet<WatcherId>,
     /// Includes every stream that has watchers in `behind` and can take their events. Stalled streams leave it, so that
-    /// they cause no work.
-    ready: BTreeSet<StreamId>,
-    /// The round-robin position after which the next catch-up batch begins.
-    round_robin: WatcherId,
+    /// they cause no work. The order is that of their turns.
+    ready: VecDeque<StreamId>,
+    /// Includes every synced watcher whose cursor is beyond the next revision to send. A progress request checks only
+    /// these, so its cost does not grow with the watchers of its stream.
+    ahead: BTreeSet<WatcherId>,
     /// Watchers by the time of their next progress notification.
     progress_timers: BTreeSet<(Millis, WatcherId)>,
     out: Vec<(StreamId, Response)>,
@@ -168,6 +171,7 @@ struct Stream {
     until_last_long: usize,
     watchers: usize,
     watcher_bytes: usize,
+    turn: Turn,
 }
 
 impl Stream {
@@ -194,8 +198,8 @@ impl<D: Disk> Hub<D> {
             watchers: BTreeMap::new(),
             matching: Matching::default(),
             behind: BTreeSet::new(),
-            ready: BTreeSet::new(),
-            round_robin: (0, 0),
+            ready: VecDeque::new(),
+            ahead: BTreeSet::new(),
             progress_timers: BTreeSet::new(),
             out: Vec::new(),
             sources: Vec::new(),
@@ -225,9 +229,7 @@ impl<D: Disk> Hub<D> {
 
     /// Returns credit for `responses` that were sent to the client, with `bytes` of events.
     pub fn credit(&mut self, stream: StreamId, responses: usize, bytes: usize) {
-        if self.behind.range(watchers_of(stream)).next().is_some() {
-            self.ready.insert(stream);
-        }
+        self.enqueue(stream);
         if let Some(stream) = self.streams.get_mut(&stream) {
             stream.in_flight =
                 stream.in_flight.checked_sub(responses).expect("credit does not exceed the responses in flight");
@@ -291,7 +293,9 @@ impl<D: Disk> Hub<D> {
         };
         let state = self.streams.get_mut(&stream).expect("it was found above");
         let (bytes, bytes_max) = (watcher.size_bytes(), self.settings.watcher_bytes);
-        if self.watcher_bytes + bytes > bytes_max || state.watcher_bytes + bytes > bytes_max / 2 {
+        let is_small = state.watcher_bytes + bytes <= limits::WATCHER_SHARE_BYTES;
+        let reserve = if is_small { bytes_max / limits::WATCHER_RESERVE_DIVISOR } else { 0 };
+        if self.watcher_bytes + bytes > bytes_max + reserve || state.watcher_bytes + bytes > bytes_max / 2 {
             return self.refuse(stream, REASON_TOO_MANY);
         }
         state.watchers += 1;
@@ -300,14 +304,23 @@ impl<D: Disk> Hub<D> {
         if let Some(due) = progress_due {
             self.progress_timers.insert((due, id));
         }
+        self.watchers.insert(id, watcher);
         if cursor > self.sent_revision {
-            self.matching.insert(id, &watcher.key, &watcher.end);
+            self.add_synced(id);
         } else {
             self.behind.insert(id);
-            self.ready.insert(stream);
+            self.enqueue(stream);
         }
-        self.watchers.insert(id, watcher);
         self.send(stream, Response { watch_id, revision: current, created: true, ..Response::default() });
+    }
+
+    /// From now on this watcher gets events as they are published.
+    fn add_synced(&mut self, id: WatcherId) {
+        let watcher = &self.watchers[&id];
+        self.matching.insert(id, &watcher.key, &watcher.end);
+        if watcher.cursor > self.sent_revision + 1 {
+            self.ahead.insert(id);
+        }
     }
 
     /// Cancels a watch. An unknown id gets no response.
@@ -322,14 +335,17 @@ impl<D: Disk> Hub<D> {
     /// Handles a progress request. Responds only if every watcher of the stream is synced, none starts in the future,
     /// and none was ended by a compaction without being cancelled. Otherwise drops the request, as etcd does.
     pub fn progress(&mut self, stream: StreamId) {
-        let mut watchers = self.watchers.range(watchers_of(stream)).peekable();
-        let ended = self.streams.get(&stream).is_some_and(|state| !state.ended.is_empty());
-        if ended || watchers.peek().is_none() {
+        let Some(state) = self.streams.get(&stream) else { return };
+        if !state.ended.is_empty() || state.watchers == 0 || self.is_behind(stream) {
             return;
         }
-        if watchers.all(|(id, watcher)| !self.behind.contains(id) && watcher.cursor <= self.sent_revision + 1) {
-            self.send(stream, Response { watch_id: -1, revision: self.sent_revision, ..Response::default() });
+        while let Some(&id) = self.ahead.range(watchers_of(stream)).next() {
+            if self.watchers[&id].cursor > self.sent_revision + 1 {
+                return;
+            }
+            self.ahead.remove(&id);
         }
+        self.send(stream, Response { watch_id: -1, revision: self.sent_revision, ..Response::default() });
     }
 
     /// Takes a new View from Store. `changes` are the changes since the previous View, in ascending order.
@@ -401,13 +417,14 @@ impl<D: Disk> Hub<D> {
     fn all_fall_behind(&mut self) {
         for (&id, watcher) in &mut self.watchers {
             if self.behind.insert(id) {
-                self.ready.insert(id.0);
                 self.matching.remove(id, &watcher.key, &watcher.end);
                 // A synced watcher has received all sent revisions. One that starts in the future keeps its cursor
                 // (etcd #15271, #20221).
                 watcher.cursor = watcher.cursor.max(self.sent_revision + 1);
             }
         }
+        let streams: Vec<StreamId> = self.streams.keys().copied().collect();
+        streams.into_iter().for_each(|stream| self.enqueue(stream));
     }
 
     /// Advances the time and sends the progress notifications that are due.
@@ -492,6 +509,7 @@ impl<D: Disk> Hub<D> {
             state.watchers -= 1;
             state.watcher_bytes -= watcher.size_bytes();
         }
+        self.ahead.remove(&id);
         if !self.behind.remove(&id) {
             self.matching.remove(id, &watcher.key, &watcher.end);
         }

@@ -100,6 +100,12 @@ pub const WATCH_INLINE_BYTES_MIN: usize = 4 << 10;
 /// The memory of all watchers, which is enough for two million. One stream may use half of it.
 pub const WATCHER_BYTES_MAX: usize = 1 << 30;
 
+/// The reserve beyond [`WATCHER_BYTES_MAX`] is that limit divided by this.
+pub const WATCHER_RESERVE_DIVISOR: usize = 16;
+
+/// A stream may use the reserve while its watchers take at most this much.
+pub const WATCHER_SHARE_BYTES: usize = 64 << 10;
+
 /// Published Views that are queued for Hub with their events. Beyond this Hub receives only the newest View, and
 /// watches read history. The limit is low because each View keeps a version of the key tree alive.
 pub const WATCH_QUEUED_VIEWS_MAX: usize = 128;

@@ -7,12 +7,11 @@
 use super::long::Span;
 use super::matching::Matching;
 use super::select::{Selected, Selector};
-use super::{Delivered, End, Hub, Response, StreamId, WatchId, WatcherId, watchers_of};
+use super::{Delivered, End, Hub, Response, WatchId, WatcherId};
 use crate::{Fault, limits};
 use bytes::Bytes;
 use disk::Disk;
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Included};
 use store::keys::KeyRange;
 use store::{History, Revision};
 
@@ -46,11 +45,6 @@ impl<D: Disk> Hub<D> {
     /// Whether [`Hub::catch_up`] has something to do now.
     pub fn has_work(&self) -> bool {
         self.lags() || self.ready.iter().any(|&stream| self.is_ready(stream))
-    }
-
-    /// Whether a stream has watchers that are behind, and can take their events.
-    fn is_ready(&self, stream: StreamId) -> bool {
-        self.behind.range(watchers_of(stream)).next().is_some() && self.streams[&stream].can_catch_up()
     }
 
     /// Advances all synced watchers, and some that are behind, by one slice of history. The slice is limited in
@@ -94,11 +88,23 @@ impl<D: Disk> Hub<D> {
     }
 
     fn catch_up_behind(&mut self) -> Result<(), Fault> {
+        let batch = self.next_batch();
+        let cursors: Vec<i64> = batch.iter().map(|id| self.watchers[id].cursor).collect();
+        let (served, unserved) = batch.split_at(self.serve(&batch)?);
+        self.end_turns(served, unserved);
+        // A shared pass begins at the oldest cursor. Without a pass of its own, a stream would wait for as long as
+        // others create older watchers.
+        let starved = self.take_starved(served, &cursors);
+        self.serve(starved).map(drop)
+    }
+
+    /// Reads history for `batch`. Returns how many of its first watchers were served before a limit was reached.
+    fn serve(&mut self, batch: &[WatcherId]) -> Result<usize, Fault> {
         let (compacted, current) = (self.view.compacted(), self.view.revision());
         let mut scanning = Vec::new();
         // The watchers of each range, in the order of the batch.
         let (mut groups, mut positions) = (Vec::<Vec<WatcherId>>::new(), BTreeMap::<(Bytes, End), usize>::new());
-        for id in self.next_batch() {
+        for &id in batch {
             let watcher = &self.watchers[&id];
             if watcher.cursor < compacted {
                 self.end_compacted(id, compacted);
@@ -112,11 +118,10 @@ impl<D: Disk> Hub<D> {
                 groups[at].push(id);
             }
         }
-        let (mut bytes, mut failed) = (0, 0);
-        for (at, group) in groups.iter().enumerate() {
+        let (mut bytes, mut failed, mut served) = (0, 0, batch.len());
+        for group in &groups {
             if bytes >= self.settings.catch_up_bytes || failed == FAILED_RANGES_MAX {
-                // The next batch begins with the ranges that are left.
-                self.round_robin = groups[at - 1][0];
+                served = batch.iter().take_while(|id| **id != group[0]).count();
                 break;
             }
             match self.history_of(group) {
@@ -134,7 +139,7 @@ impl<D: Disk> Hub<D> {
         if let Some(from) = self.first_cursor(&scanning) {
             self.read_slice(&scanning, self.view.history(from, from + self.settings.catch_up_revisions - 1))?;
         }
-        Ok(())
+        Ok(served)
     }
 
     fn first_cursor(&self, ids: &[WatcherId]) -> Option<i64> {
@@ -146,30 +151,6 @@ impl<D: Disk> Hub<D> {
         let watcher = &self.watchers[&group[0]];
         let keys = KeyRange::from_wire(&watcher.key, watcher.end.range_end());
         self.view.history_of(keys, self.first_cursor(group)?, self.settings.catch_up_revisions as usize)
-    }
-
-    /// Selects watchers whose stream has capacity, starting after the previous batch.
-    fn next_batch(&mut self) -> Vec<WatcherId> {
-        let (last, mut batch, mut stalled) = (self.round_robin, Vec::new(), Vec::new());
-        let whole = |&stream| (stream, Included((stream, WatchId::MIN)), Included((stream, WatchId::MAX)));
-        let others = self.ready.range(last.0 + 1..).chain(self.ready.range(..last.0)).map(whole);
-        let own = self.ready.get(&last.0).map(whole);
-        let after = own.map(|(stream, _, end)| (stream, Excluded(last), end));
-        let before = own.map(|(stream, start, _)| (stream, start, Included(last)));
-        for (stream, start, end) in after.into_iter().chain(others).chain(before) {
-            if batch.len() == limits::WATCH_CATCH_UP_BATCH {
-                break;
-            } else if self.is_ready(stream) {
-                batch.extend(self.behind.range((start, end)).take(limits::WATCH_CATCH_UP_BATCH - batch.len()));
-            } else {
-                stalled.push(stream);
-            }
-        }
-        for stream in stalled {
-            self.ready.remove(&stream);
-        }
-        self.round_robin = batch.last().copied().unwrap_or(last);
-        batch
     }
 
     /// Delivers one slice of `history` to these watchers. Returns its cost in bytes.
@@ -272,11 +253,9 @@ impl<D: Disk> Hub<D> {
         }
     }
 
-    /// From now on this watcher gets events as they are published.
     fn synced(&mut self, id: WatcherId) {
-        let watcher = &self.watchers[&id];
         assert!(self.behind.remove(&id), "watcher {id:?} was behind");
-        self.matching.insert(id, &watcher.key, &watcher.end);
+        self.add_synced(id);
     }
 
     /// Cancels a watcher whose next revision is compacted. As in etcd, the response has the compacted revision, no

@@ -1,5 +1,6 @@
 //! Tests of Hub with a real Store on a simulated disk.
 
+mod bystanders;
 mod catching_up;
 mod creating;
 mod delivery;
