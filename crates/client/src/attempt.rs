@@ -36,6 +36,13 @@ pub(crate) struct Failed {
     pub(crate) is_unprocessed: bool,
 }
 
+impl Failed {
+    /// A failure after the response headers.
+    pub(crate) fn processed(status: tonic::Status) -> Failed {
+        Failed { status, is_unprocessed: false }
+    }
+}
+
 /// Sends one message and reads one response. After the response headers, the call counts as processed. The message is
 /// not sent after the deadline.
 pub(crate) async fn send_unary<M, R>(
@@ -49,11 +56,10 @@ where
     R: Message + Default + 'static,
 {
     let mut response = open(grpc, path, request.map(once), deadline).await?.into_inner();
-    let processed = |status| Failed { status, is_unprocessed: false };
-    let message = response.message().await.map_err(processed)?;
-    let message = message.ok_or_else(|| processed(tonic::Status::internal("Missing response message.")))?;
+    let message = response.message().await.map_err(Failed::processed)?;
+    let message = message.ok_or_else(|| Failed::processed(tonic::Status::internal("Missing response message.")))?;
     // The trailers carry the status.
-    response.trailers().await.map_err(processed)?;
+    response.trailers().await.map_err(Failed::processed)?;
     Ok(message)
 }
 
@@ -69,12 +75,26 @@ where
     M: Message + 'static,
     R: Message + Default + 'static,
 {
+    let (metadata, extensions, messages) = request.into_parts();
+    attempt(messages, deadline, |messages| async move {
+        grpc.ready().await.map_err(|error| tonic::Status::from_error(error.into()))?;
+        let request = Request::from_parts(metadata, extensions, messages);
+        grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::<M, R>::default()).await
+    })
+    .await
+}
+
+/// Runs `send`, which waits for the response headers. If it fails, finds out whether the call is unprocessed.
+pub(crate) async fn attempt<S, T, F>(
+    messages: S,
+    deadline: Option<Instant>,
+    send: impl FnOnce(Withdrawable<S>) -> F,
+) -> Result<T, Failed>
+where
+    F: Future<Output = Result<T, tonic::Status>>,
+{
     let taken = Arc::new(AtomicBool::new(false));
-    let request = request.map(|messages| Withdrawable { messages, taken: taken.clone(), deadline, is_sent: false });
-    let opened = match grpc.ready().await {
-        Err(error) => Err(tonic::Status::from_error(error.into())),
-        Ok(()) => grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::<M, R>::default()).await,
-    };
+    let opened = send(Withdrawable { messages, taken: taken.clone(), deadline, is_sent: false }).await;
     opened.map_err(|status| {
         let was_taken = taken.swap(true, Ordering::AcqRel);
         // A GOAWAY or reset from the server takes precedence, even if it arrived before the message was sent. After the
@@ -93,7 +113,7 @@ pub(crate) fn is_past(deadline: Option<Instant>) -> bool {
 
 /// Request messages that can be withdrawn until the connection takes the first one. The side that sets `taken` first
 /// owns them.
-struct Withdrawable<S> {
+pub(crate) struct Withdrawable<S> {
     messages: S,
     taken: Arc<AtomicBool>,
     /// The first message is not released after this time.

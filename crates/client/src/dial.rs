@@ -34,6 +34,11 @@ use crate::resolver::Resolver;
 /// exhaust its stream window before that.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
+/// The window of a pooled connection exceeds those of all streams that a proxy leaves unread.
+const POOLED_WINDOW_BYTES: u32 = 512 << 20;
+/// The limit on response headers, as in Go's gRPC. An error may quote its request, and the h2 crate closes the
+/// connection at headers far above the limit.
+const HEAD_BYTES_MAX: u32 = 16 << 20;
 
 /// Hints appended to errors of the HTTP/2 handshake.
 const PLAINTEXT_HINT: &str = "; is it etcd, or does it expect TLS (https://)?";
@@ -78,6 +83,9 @@ impl Dialer {
             .keep_alive_while_idle(false)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .http2_max_header_list_size(HEAD_BYTES_MAX)
+            // The h2 crate counts each late frame of a cancelled call as an error, and would close the connection.
+            .http2_max_local_error_reset_streams(None)
             .user_agent(concat!("quorate-client/", env!("CARGO_PKG_VERSION")))
             .map_err(|error| bad(&error))?;
         Ok(Self { address, tls, transport, timeout: config.connect_timeout })
@@ -87,9 +95,13 @@ impl Dialer {
     ///
     /// The channel does not reconnect. When its connection is lost, calls fail with [`tonic::ConnectError`].
     pub(crate) async fn dial(&self) -> std::result::Result<Channel, String> {
-        let deadline = Instant::now() + self.timeout;
-        let stream = self.connect(deadline).await?;
-        self.handshake(stream, deadline).await
+        Ok(self.handshake(&self.transport).await?.0)
+    }
+
+    /// Like [`Dialer::dial`], with this window for each stream. Also returns the server's initial limit on streams.
+    pub(crate) async fn dial_pooled(&self, window_bytes: usize) -> std::result::Result<(Channel, usize), String> {
+        let transport = self.transport.clone().initial_stream_window_size(window_bytes as u32);
+        self.handshake(&transport.initial_connection_window_size(POOLED_WINDOW_BYTES)).await
     }
 
     /// Connects and performs the TLS handshake, if any. Sends no application data.
@@ -129,17 +141,19 @@ impl Dialer {
         }
     }
 
-    async fn handshake(&self, io: Stream, deadline: Instant) -> std::result::Result<Channel, String> {
+    async fn handshake(&self, transport: &Endpoint) -> std::result::Result<(Channel, usize), String> {
+        let deadline = Instant::now() + self.timeout;
+        let io = self.connect(deadline).await?;
         let hint = if io.is_tls() { TLS_HINT } else { PLAINTEXT_HINT };
         let (report, verdict) = oneshot::channel();
         let io = TokioIo::new(PrefaceCheck::new(io, Some(report), hint));
-        let channel = self.transport.connect_with_connector(Once(Some(io))).await;
+        let channel = transport.connect_with_connector(Once(Some(io))).await;
         let channel = channel.map_err(|error| innermost(&error))?;
         match timeout_at(deadline, verdict).await {
             Err(_) => Err(HANDSHAKE_TIMED_OUT.to_owned()),
             Ok(Err(_)) => Err(format!("the connection was lost during the handshake{hint}")),
             Ok(Ok(Err(reason))) => Err(reason),
-            Ok(Ok(Ok(()))) => Ok(channel),
+            Ok(Ok(Ok(streams_max))) => Ok((channel, streams_max)),
         }
     }
 }
@@ -195,6 +209,12 @@ const HEADER_BYTES: usize = 9;
 /// The offset of the frame type, and the type of SETTINGS.
 const TYPE_AT: usize = 3;
 const TYPE_SETTINGS: u8 = 4;
+/// Bytes of a setting: id (2), value (4). And the id of MAX_CONCURRENT_STREAMS.
+const SETTING_BYTES: usize = 6;
+const STREAMS_MAX_ID: [u8; 2] = [0, 3];
+
+/// The server's limit on concurrent streams, or why the handshake has failed.
+type Verdict = std::result::Result<usize, String>;
 
 /// The start of the alert record with which a TLS server responds to plaintext.
 const TLS_ALERT: [u8; 2] = [21, 3];
@@ -211,19 +231,19 @@ struct PrefaceCheck<I> {
     /// Reading has reached EOF or failed.
     is_eof: bool,
     /// Receives the result of the check. `None` once it is sent.
-    report: Option<oneshot::Sender<std::result::Result<(), String>>>,
-    /// How many bytes of the first frame header have been received.
-    received: usize,
+    report: Option<oneshot::Sender<Verdict>>,
+    /// The input until the first frame is complete. The h2 crate limits the length of a frame.
+    received: Vec<u8>,
     /// Appended to error messages.
     hint: &'static str,
 }
 
 impl<I> PrefaceCheck<I> {
-    fn new(io: I, report: Option<oneshot::Sender<std::result::Result<(), String>>>, hint: &'static str) -> Self {
-        Self { io, is_broken: false, is_eof: false, report, received: 0, hint }
+    fn new(io: I, report: Option<oneshot::Sender<Verdict>>, hint: &'static str) -> Self {
+        Self { io, is_broken: false, is_eof: false, report, received: Vec::new(), hint }
     }
 
-    fn report(&mut self, result: std::result::Result<(), String>) {
+    fn report(&mut self, result: Verdict) {
         if let Some(report) = self.report.take() {
             // The receiver is gone if the dial has timed out.
             drop(report.send(result));
@@ -234,18 +254,26 @@ impl<I> PrefaceCheck<I> {
         if bytes.is_empty() {
             return self.report(Err(format!("it closed the connection during the handshake{}", self.hint)));
         }
-        if self.received == 0 && bytes.starts_with(&TLS_ALERT) {
+        if self.received.is_empty() && bytes.starts_with(&TLS_ALERT) {
             return self.report(Err("it expects TLS; write https:// or unixs: in front of the endpoint".to_owned()));
         }
-        let kind = TYPE_AT.checked_sub(self.received).and_then(|at| bytes.get(at));
-        if kind.is_some_and(|kind| *kind != TYPE_SETTINGS) {
+        self.received.extend_from_slice(bytes);
+        if self.received.get(TYPE_AT).is_some_and(|kind| *kind != TYPE_SETTINGS) {
             return self.report(Err(format!("it does not speak HTTP/2{}", self.hint)));
         }
-        self.received += bytes.len();
-        if self.received >= HEADER_BYTES {
-            self.report(Ok(()));
+        if let Some(streams_max) = streams_max(&self.received) {
+            self.received = Vec::new();
+            self.report(Ok(streams_max));
         }
     }
+}
+
+/// The limit on streams in a SETTINGS frame, or `None` if the frame is incomplete.
+fn streams_max(input: &[u8]) -> Option<usize> {
+    let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| (sum << 8) | usize::from(*byte));
+    let (header, rest) = input.split_at_checked(HEADER_BYTES)?;
+    let (settings, _) = rest.get(..number(&header[..TYPE_AT]))?.as_chunks::<SETTING_BYTES>();
+    Some(settings.iter().rev().find_map(|setting| setting.strip_prefix(&STREAMS_MAX_ID)).map_or(usize::MAX, number))
 }
 
 impl<I: AsyncRead + Unpin> AsyncRead for PrefaceCheck<I> {
@@ -327,7 +355,7 @@ mod tests {
     use super::*;
 
     /// The result of the check after these reads.
-    fn verdict(reads: &[&[u8]]) -> Option<std::result::Result<(), String>> {
+    fn verdict(reads: &[&[u8]]) -> Option<Verdict> {
         let (report, mut verdict) = oneshot::channel();
         let mut checked = PrefaceCheck::new((), Some(report), PLAINTEXT_HINT);
         reads.iter().for_each(|bytes| checked.inspect(bytes));
@@ -337,10 +365,11 @@ mod tests {
     #[test]
     fn a_server_begins_with_settings() {
         const SETTINGS: &[u8] = &[0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 250];
-        assert_eq!(verdict(&[SETTINGS]), Some(Ok(())));
-        assert_eq!(verdict(&[&SETTINGS[..9]]), Some(Ok(())));
+        assert_eq!(verdict(&[SETTINGS]), Some(Ok(250)));
+        assert_eq!(verdict(&[&SETTINGS[..9]]), None);
+        assert_eq!(verdict(&[&[0, 0, 0, 4, 0, 0, 0, 0, 0]]), Some(Ok(usize::MAX)));
         assert_eq!(verdict(&[&SETTINGS[..3], &SETTINGS[3..8]]), None);
-        assert_eq!(verdict(&[&SETTINGS[..3], &SETTINGS[3..8], &SETTINGS[8..]]), Some(Ok(())));
+        assert_eq!(verdict(&[&SETTINGS[..3], &SETTINGS[3..8], &SETTINGS[8..]]), Some(Ok(250)));
         let refusal = |reads: &[&[u8]]| verdict(reads).unwrap().unwrap_err();
         for (reads, reason) in [
             (&[&b"HTTP/1.1 400 Bad Request\r\n"[..]][..], format!("it does not speak HTTP/2{PLAINTEXT_HINT}")),

@@ -13,8 +13,10 @@
 //!                   connection lost, or a call timed out
 //! ```
 
+pub(crate) mod slot;
+
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -26,6 +28,7 @@ use crate::backoff::pause;
 use crate::config::{Config, Tls};
 use crate::dial::{self, Dialer};
 use crate::error::{Error, Result, Status, Trouble, connection_error, is_stream_refused, not_ready};
+use crate::pool::Pool;
 
 /// The ALPN name of HTTP/2.
 const HTTP_2: &str = "h2";
@@ -40,6 +43,8 @@ pub(crate) struct Endpoints {
     next: AtomicUsize,
     /// Notified when a dial succeeds or fails.
     dial_done: Arc<Notify>,
+    /// The share of each pool in the limit of open files.
+    pool_size_max: OnceLock<usize>,
 }
 
 /// One endpoint with its connection.
@@ -69,7 +74,7 @@ struct Link {
 enum State {
     Down { until: Instant },
     Dialling,
-    Up(Channel),
+    Up(Channel, Pool),
 }
 
 /// A reference to one connection of an endpoint.
@@ -119,7 +124,7 @@ impl Endpoints {
                 has_trouble: AtomicBool::new(false),
             }));
         }
-        Ok(Self { all, next: AtomicUsize::new(0), dial_done: Arc::new(Notify::new()) })
+        Ok(Self { all, next: AtomicUsize::new(0), dial_done: Arc::new(Notify::new()), pool_size_max: OnceLock::new() })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -135,6 +140,16 @@ impl Endpoints {
         dials_max: usize,
         refused: &[ConnectionRef<'_>],
     ) -> Result<(ConnectionRef<'_>, Channel)> {
+        self.pick_with(dials_max, refused, |connection, channel, _| Some((connection, channel.clone()))).await
+    }
+
+    /// Offers the endpoints that are up to `select`, which may decline one only while it has a dial in progress.
+    async fn pick_with<'a, T>(
+        &'a self,
+        dials_max: usize,
+        refused: &[ConnectionRef<'_>],
+        select: impl Fn(ConnectionRef<'a>, &Channel, &mut Pool) -> Option<T>,
+    ) -> Result<T> {
         let count = self.all.len();
         let first = self.next.fetch_add(1, Ordering::Relaxed);
         let is_refused =
@@ -150,9 +165,12 @@ impl Endpoints {
             let mut failed = Vec::new();
             for target in candidates() {
                 let mut link = target.link();
-                match &link.state {
-                    State::Up(channel) => {
-                        return Ok((ConnectionRef { target, generation: link.generation }, channel.clone()));
+                let generation = link.generation;
+                match &mut link.state {
+                    State::Up(channel, pool) => {
+                        if let Some(selected) = select(ConnectionRef { target, generation }, channel, pool) {
+                            return Ok(selected);
+                        }
                     }
                     State::Dialling => {}
                     State::Down { until } if *until > Instant::now() => {
@@ -188,7 +206,7 @@ impl Endpoints {
     }
 
     pub(crate) fn is_any_up(&self) -> bool {
-        self.all.iter().any(|target| matches!(target.link().state, State::Up(_)))
+        self.all.iter().any(|target| matches!(target.link().state, State::Up(..)))
     }
 
     /// Records that a call timed out while waiting for a connection.
@@ -216,7 +234,7 @@ impl Target {
     fn on_connected(&self, channel: Channel) {
         {
             let mut link = self.link();
-            link.state = State::Up(channel);
+            link.state = State::Up(channel, Pool::default());
             link.generation += 1;
             link.failed_in_a_row = 0;
         }
@@ -239,7 +257,7 @@ impl Target {
     /// Releases a connection, unless it was already replaced. Calls in flight on it continue.
     fn disconnect(&self, generation: u64) {
         let mut link = self.link();
-        if link.generation == generation && matches!(link.state, State::Up(_)) {
+        if link.generation == generation && matches!(link.state, State::Up(..)) {
             link.state = State::Down { until: Instant::now() };
         }
     }
@@ -327,6 +345,14 @@ impl ConnectionHandle {
     /// Like [`ConnectionRef::failed`], without a deadline.
     pub(crate) fn failed(&self, status: &tonic::Status) -> Error {
         self.connection().failed(status, None)
+    }
+
+    /// Runs `work`, unless the connection has been released together with its pool.
+    fn with_pool<T>(&self, work: impl FnOnce(&mut Pool) -> T) -> Option<T> {
+        match &mut *self.target.link() {
+            Link { state: State::Up(_, pool), generation, .. } if *generation == self.generation => Some(work(pool)),
+            _ => None,
+        }
     }
 
     fn connection(&self) -> ConnectionRef<'_> {

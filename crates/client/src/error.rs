@@ -137,7 +137,12 @@ pub(crate) fn not_ready(status: &tonic::Status) -> Option<&str> {
 
 /// Whether only the call's stream was refused, and the connection is still usable.
 pub(crate) fn is_stream_refused(status: &tonic::Status) -> bool {
-    reported_unprocessed(status) == Some(true) && http2_error(status).is_some_and(h2::Error::is_reset)
+    reported_unprocessed(status) == Some(true) && is_stream_reset(status)
+}
+
+/// Whether only the call's stream has ended.
+pub(crate) fn is_stream_reset(status: &tonic::Status) -> bool {
+    http2_error(status).is_some_and(h2::Error::is_reset)
 }
 
 fn http2_error(status: &tonic::Status) -> Option<&h2::Error> {

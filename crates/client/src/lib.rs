@@ -62,6 +62,7 @@ mod login;
 mod maintenance;
 mod metrics;
 mod peer_urls;
+mod pool;
 pub mod range;
 pub mod relay;
 mod resolver;

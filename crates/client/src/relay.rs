@@ -1,9 +1,9 @@
 //! Calls on behalf of another client, for a proxy. Messages and metadata pass unchanged.
 //!
 //! The client's own credentials and timeout do not apply. A short deadline that passes does not release the
-//! connection, because other callers share it.
+//! connection, because other callers share it. The [`Route`] of a call determines which callers these are.
 
-use std::time::Duration;
+mod unary;
 
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::{DecodeContext, WireType, skip_field};
@@ -11,20 +11,18 @@ use prost::{DecodeError, Message};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 use tonic::{Code, Request, Streaming};
 
 use crate::Client;
-use crate::attempt::{Failed, is_past, open, send_unary};
+use crate::attempt::{Failed, is_past, open};
 use crate::backoff::back_off_after_loss;
 use crate::call::{ATTEMPTS_MAX, refused_by_learner, with_deadline};
-use crate::endpoints::{ConnectionHandle, ConnectionRef};
+use crate::endpoints::slot::{SILENCE_MIN, Slot};
 use crate::error::{Error, Result, Status};
+pub use crate::pool::{Kind, Route};
 
 /// The capacity of a stream's request queue.
 const QUEUED_REQUESTS_MAX: usize = 16;
-/// If a caller gives up after waiting this long, the endpoint is dialled again. A silent member then gets no calls.
-const SILENCE_MIN: Duration = Duration::from_secs(1);
 
 /// A call without its messages.
 #[derive(Clone)]
@@ -75,36 +73,103 @@ impl Requests {
 /// The receiving side of a stream. Unread responses use the flow-control window of the whole connection.
 #[derive(Debug)]
 pub struct Responses {
-    connection: ConnectionHandle,
     messages: Streaming<Encoded>,
+    slot: Slot,
 }
 
 impl Responses {
     /// The next response, or `None` when the server has ended the stream. Cancel safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
-        let received = self.messages.message().await.map_err(|status| self.connection.failed(&status))?;
+        let received = self.messages.message().await.map_err(|status| self.slot.failed(&status))?;
         Ok(received.map(|message| message.0))
+    }
+}
+
+/// The response of a unary call.
+#[derive(Debug)]
+pub enum Reply {
+    /// The complete message.
+    Whole(Bytes),
+    /// A message that the caller has declined to buffer.
+    Unread(Box<Unread>),
+}
+
+/// A response that is held back by flow control. Dropping it cancels the call.
+#[derive(Debug)]
+pub struct Unread {
+    incoming: unary::Incoming,
+    slot: Slot,
+}
+
+impl Unread {
+    /// The length of the unread part.
+    pub fn size_bytes(&self) -> usize {
+        self.incoming.missing
+    }
+
+    /// The first bytes of the unread part. There may be none.
+    pub fn peek(&self) -> &Bytes {
+        &self.incoming.start
+    }
+
+    /// Keeps later calls off the connection. A member delays the calls of a connection that leaves much unread.
+    pub fn isolate(&self) {
+        self.slot.isolate();
+    }
+
+    /// The next piece, or `None` after the last.
+    pub async fn next(&mut self) -> Result<Option<Bytes>> {
+        self.incoming.next().await.map_err(|status| self.slot.failed(&status))
+    }
+
+    /// All remaining pieces.
+    pub async fn rest(mut self) -> Result<Bytes> {
+        self.incoming.rest().await.map_err(|status| self.slot.failed(&status))
     }
 }
 
 impl Client {
     /// Makes a unary call with an encoded message.
     pub async fn relay(&self, call: &Call, message: Bytes) -> Result<Bytes> {
+        self.relay_on(Route { kind: Kind::Brief, owner: None }, call, message).await
+    }
+
+    /// Like [`Client::relay`], on a connection of this route.
+    pub async fn relay_on(&self, route: Route, call: &Call, message: Bytes) -> Result<Bytes> {
+        match self.relay_bounded(route, call, message, |_| true).await? {
+            Reply::Whole(response) => Ok(response),
+            Reply::Unread(_) => unreachable!("every length fits"),
+        }
+    }
+
+    /// Like [`Client::relay_on`], but reads the response only if its length `fits`. That is asked for each attempt.
+    pub async fn relay_bounded(
+        &self,
+        route: Route,
+        call: &Call,
+        message: Bytes,
+        mut fits: impl FnMut(usize) -> bool,
+    ) -> Result<Reply> {
         let message = Encoded(message);
         self.check_size(&message)?;
-        let mut attempts = 0;
+        let (mut attempts, bytes_max) = (0, self.config().response_bytes_max);
         loop {
-            let (connection, channel) = self.pick_for(call).await?;
-            let request = call.request(message.clone())?;
-            // Calls of other services may wait by design, as for a lock.
-            let mut wait = Wait { connection, since: call.path.starts_with("/etcdserverpb.KV/").then(Instant::now) };
-            let outcome = send_unary::<_, Encoded>(self.grpc(channel), call.path, request, call.deadline).await;
-            if outcome.is_ok() || !is_past(call.deadline) {
-                wait.since = None;
-            }
-            match outcome {
-                Ok(response) => return Ok(response.0),
-                Err(failed) => self.prepare_attempt(call, connection, &failed, &mut attempts).await?,
+            let slot = self.pick_for(call, route).await?;
+            let headers = call.request(())?.into_parts().0.into_headers();
+            let sent = wait(&slot, call, async {
+                let mut incoming = unary::send(slot.channel(), call.path, headers, &message.0, call.deadline).await?;
+                let bytes = incoming.missing;
+                if bytes > bytes_max {
+                    let message = format!("grpc: received message larger than max ({bytes} vs. {bytes_max})");
+                    return Err(Failed::processed(tonic::Status::resource_exhausted(message)));
+                }
+                let whole = if fits(bytes) { Some(incoming.rest().await.map_err(Failed::processed)?) } else { None };
+                Ok((whole, incoming))
+            });
+            match sent.await {
+                Ok((Some(response), _)) => return Ok(Reply::Whole(response)),
+                Ok((None, incoming)) => return Ok(Reply::Unread(Box::new(Unread { incoming, slot }))),
+                Err(failed) => self.prepare_attempt(call, slot, &failed, &mut attempts).await?,
             }
         }
     }
@@ -117,42 +182,45 @@ impl Client {
         first: Bytes,
         has_more: bool,
     ) -> Result<(Option<Requests>, Responses)> {
+        self.relay_stream_on(Route { kind: Kind::Lasting, owner: None }, call, first, has_more).await
+    }
+
+    /// Like [`Client::relay_stream`], on a connection of this route.
+    pub async fn relay_stream_on(
+        &self,
+        route: Route,
+        call: &Call,
+        first: Bytes,
+        has_more: bool,
+    ) -> Result<(Option<Requests>, Responses)> {
         let mut attempts = 0;
         loop {
-            let (connection, channel) = self.pick_for(call).await?;
+            let slot = self.pick_for(call, route).await?;
             let (sender, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
             let mut requests = Requests(sender);
             requests.send(first.clone());
             let requests = has_more.then_some(requests);
             // The client of the proxy limits the size of a streamed message.
-            let grpc = self.grpc(channel).max_decoding_message_size(usize::MAX);
-            match open(grpc, call.path, call.request(ReceiverStream::new(receiver))?, call.deadline).await {
-                Ok(response) => {
-                    let responses = Responses { connection: connection.to_handle(), messages: response.into_inner() };
-                    return Ok((requests, responses));
-                }
-                Err(failed) => self.prepare_attempt(call, connection, &failed, &mut attempts).await?,
+            let grpc = self.grpc(slot.channel()).max_decoding_message_size(usize::MAX);
+            let request = call.request(ReceiverStream::new(receiver))?;
+            match wait(&slot, call, open(grpc, call.path, request, call.deadline)).await {
+                Ok(response) => return Ok((requests, Responses { messages: response.into_inner(), slot })),
+                Err(failed) => self.prepare_attempt(call, slot, &failed, &mut attempts).await?,
             }
         }
     }
 
-    async fn pick_for(&self, call: &Call) -> Result<(ConnectionRef<'_>, Channel)> {
+    async fn pick_for(&self, call: &Call, route: Route) -> Result<Slot> {
         let dials_max = if call.deadline.is_some() { usize::MAX } else { ATTEMPTS_MAX };
-        with_deadline(call.deadline, self.shared_endpoints().pick(dials_max, &[])).await
+        with_deadline(call.deadline, self.shared_endpoints().pick_slot(dials_max, route)).await
     }
 
     /// Backs off if the call may be sent again. Returns its error otherwise.
-    async fn prepare_attempt(
-        &self,
-        call: &Call,
-        connection: ConnectionRef<'_>,
-        failed: &Failed,
-        attempts: &mut usize,
-    ) -> Result<()> {
+    async fn prepare_attempt(&self, call: &Call, slot: Slot, failed: &Failed, attempts: &mut usize) -> Result<()> {
         if is_past(call.deadline) {
             return Err(Error::deadline());
         }
-        let (error, endpoints) = (connection.failed(&failed.status, None), self.shared_endpoints().len());
+        let (error, endpoints) = (slot.failed(&failed.status), self.shared_endpoints().len());
         let attempts_max = match error.code() {
             _ if failed.is_unprocessed => ATTEMPTS_MAX,
             // Concurrent calls share the rotation, so one round may not reach every endpoint.
@@ -169,16 +237,32 @@ impl Client {
     }
 }
 
+/// Waits for an attempt, and records whether the member has answered or the caller has given up.
+async fn wait<T>(
+    slot: &Slot,
+    call: &Call,
+    attempt: impl Future<Output = std::result::Result<T, Failed>>,
+) -> std::result::Result<T, Failed> {
+    // Calls of other services may wait by design, as for a lock.
+    let mut wait = Wait { slot, since: call.path.starts_with("/etcdserverpb.KV/").then(Instant::now) };
+    let outcome = attempt.await;
+    if outcome.is_ok() || !is_past(call.deadline) {
+        wait.since.take();
+        slot.answered();
+    }
+    outcome
+}
+
 /// A call that has no response. It is dropped when its caller gives up.
 struct Wait<'a> {
-    connection: ConnectionRef<'a>,
+    slot: &'a Slot,
     since: Option<Instant>,
 }
 
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         if self.since.is_some_and(|since| since.elapsed() >= SILENCE_MIN) {
-            self.connection.timed_out();
+            self.slot.abandoned();
         }
     }
 }
