@@ -11,9 +11,11 @@ mod flights;
 use crate::metrics::METRICS;
 use crate::upstream::{Upstream, decode};
 use bytes::Bytes;
+use client::relay::Route;
 use entries::{Entries, Entry, Keys, STALE_MAX};
 use flights::Flights;
 use grpc::{Metadata, Status};
+use prost::Message;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest};
 use proto::methods::path;
@@ -27,9 +29,6 @@ pub(crate) struct Cache {
     flights: Flights<(Option<Bytes>, bool, Bytes), (Bytes, bool)>,
 }
 
-/// The outcome of a read, and whether it came from an entry.
-type Read = Result<(Bytes, bool), Status>;
-
 /// The first field of every response.
 #[derive(prost::Message)]
 struct Headed {
@@ -38,23 +37,37 @@ struct Headed {
 }
 
 impl Cache {
-    /// Answers any range.
-    pub async fn range(&self, upstream: &Upstream, metadata: &Metadata, message: Bytes) -> Result<Bytes, Status> {
+    /// Answers any range. `fetch` asks a member.
+    pub async fn range<E: From<Status>>(
+        &self,
+        upstream: (&Upstream, Route),
+        metadata: &Metadata,
+        message: &Bytes,
+        fetch: impl Future<Output = Result<Bytes, E>>,
+    ) -> Result<Bytes, E> {
         let request: RangeRequest = decode(message.clone())?;
         if !request.serializable {
-            return upstream.unary(path::RANGE, metadata, message).await;
+            return fetch.await;
         }
         let key = (metadata.token.clone(), metadata.require_leader, message.clone());
-        let read = self.flights.run(key, self.read(upstream, metadata, request, message)).await;
+        let read = Box::pin(self.flights.run(key, self.read(upstream, metadata, request, message, fetch))).await;
         let is_hit = read.as_ref().is_ok_and(|((_, is_cached), is_shared)| *is_cached || *is_shared);
         if is_hit { &METRICS.cache_hits } else { &METRICS.cache_misses }.inc();
         read.map(|((response, _), _)| response)
     }
 
-    async fn read(&self, upstream: &Upstream, metadata: &Metadata, request: RangeRequest, message: Bytes) -> Read {
-        let found = self.entries().get(&message);
+    /// Returns the response, and whether it came from an entry.
+    async fn read<E: From<Status>>(
+        &self,
+        (upstream, route): (&Upstream, Route),
+        metadata: &Metadata,
+        request: RangeRequest,
+        message: &Bytes,
+        fetch: impl Future<Output = Result<Bytes, E>>,
+    ) -> Result<(Bytes, bool), E> {
+        let found = self.entries().get(message);
         if let Some(entry) = found {
-            let revision = upstream.check_read(metadata, request.key.clone(), request.range_end.clone()).await?;
+            let revision = upstream.check_read(route, metadata, request.key.clone(), request.range_end.clone()).await?;
             // A compaction changes the response for a past revision without creating a new one.
             let is_current = revision == entry.revision && request.revision <= 0;
             if is_current || entry.requested_at.elapsed() < STALE_MAX {
@@ -66,12 +79,12 @@ impl Cache {
             let entries = self.entries();
             (entries.writes(), entries.written_revision())
         };
-        let response = upstream.unary(path::RANGE, metadata, message.clone()).await?;
+        let response = fetch.await?;
         let revision = revision_of(&response);
         // A member that lags must not hide a completed write from later callers.
         if revision >= written_revision {
             let entry = Entry { response: response.clone(), revision, requested_at };
-            self.entries().insert(&message, Keys::of(&request.key, &request.range_end), entry, writes);
+            self.entries().insert(message, Keys::of(&request.key, &request.range_end), entry, writes);
         }
         Ok((response, false))
     }
@@ -101,8 +114,11 @@ impl Cache {
     }
 }
 
+/// The beginning of a response is enough.
 fn revision_of(response: &Bytes) -> i64 {
-    decode::<Headed>(response.clone()).ok().and_then(|headed| headed.header).map_or(0, |header| header.revision)
+    let mut headed = Headed::default();
+    let _truncated = headed.merge(response.clone());
+    headed.header.map_or(0, |header| header.revision)
 }
 
 /// The keys that a txn may write, and those that it compares. A failed comparison suggests that the caller has read an

@@ -17,6 +17,7 @@ mod namespace;
 mod pages;
 mod registration;
 mod renewals;
+mod routes;
 mod service;
 mod state;
 mod streams;

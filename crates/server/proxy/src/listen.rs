@@ -3,6 +3,7 @@
 use crate::pages;
 use crate::service::Connection;
 use crate::state::Proxy;
+use fair::Flow;
 use grpc::Limits;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -25,7 +26,8 @@ pub async fn serve(endpoint: Endpoint, edge: &Edge, proxy: Arc<Proxy>, stopped: 
             slot.id().confirm();
             let serving = pin!(async {
                 if accepted.is_http2 {
-                    let (service, stopped) = (Arc::new(Connection::new(proxy)), shutdown_signal(stopped));
+                    let flow = Flow::new(accepted.stream.peer().map(|address| address.ip()));
+                    let (service, stopped) = (Arc::new(Connection::new(proxy, flow)), shutdown_signal(stopped));
                     grpc::serve_connection(accepted.stream, accepted.first, service, limits, stopped).await;
                 } else {
                     Box::pin(serve_pages(accepted, &proxy, true, stopped)).await;

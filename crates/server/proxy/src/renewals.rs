@@ -3,6 +3,7 @@
 use crate::streams::Messages;
 use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient, status};
 use bytes::Bytes;
+use client::relay::Route;
 use grpc::{Code, Metadata, Status};
 use proto::etcdserverpb::LeaseKeepAliveRequest;
 use proto::methods::path;
@@ -17,6 +18,7 @@ const FAILURES_MAX: u32 = 10;
 const PAUSE_STEP: Duration = Duration::from_millis(25);
 
 struct Renewals<'a> {
+    route: Route,
     messages: Messages<'a>,
     /// A member answers in the order of the requests.
     unanswered: VecDeque<LeaseKeepAliveRequest>,
@@ -24,14 +26,19 @@ struct Renewals<'a> {
     failures: u32,
 }
 
-pub(crate) async fn relay(upstream: &Upstream, metadata: &Metadata, messages: Messages<'_>) -> Result<(), Status> {
-    let mut renewals = Renewals { messages, unanswered: VecDeque::new(), has_more: true, failures: 0 };
+pub(crate) async fn relay(
+    upstream: &Upstream,
+    route: Route,
+    metadata: &Metadata,
+    messages: Messages<'_>,
+) -> Result<(), Status> {
+    let mut renewals = Renewals { route, messages, unanswered: VecDeque::new(), has_more: true, failures: 0 };
     loop {
         if renewals.unanswered.is_empty() && renewals.has_more {
             renewals.read_request().await?;
         }
         let Some(first) = renewals.unanswered.front().map(encode) else { return Ok(()) };
-        let Some(failure) = renewals.run(upstream, metadata, first).await? else { return Ok(()) };
+        let Some(failure) = renewals.run(upstream, metadata, first).await? else { continue };
         if !is_transient(&failure) || failure.message() == NO_LEADER || renewals.failures == FAILURES_MAX {
             return Err(failure);
         }
@@ -53,13 +60,15 @@ impl Renewals<'_> {
 
     /// Uses one stream to a member, and returns its failure. An error is that of the client's stream.
     async fn run(&mut self, upstream: &Upstream, metadata: &Metadata, first: Bytes) -> Result<Option<Status>, Status> {
-        let opened = upstream.client().relay_stream(&call(path::LEASE_KEEP_ALIVE, metadata), first, true).await;
+        let opened =
+            upstream.client().relay_stream_on(self.route, &call(path::LEASE_KEEP_ALIVE, metadata), first, true).await;
         let (mut sender, mut receiver) = match opened {
             Ok((sender, receiver)) => (sender.expect("the stream has more requests"), receiver),
             Err(error) => return Ok(Some(status(error))),
         };
         let mut sent = 1;
-        while self.has_more || !self.unanswered.is_empty() {
+        // The connections of one client are limited, so its idle streams are closed.
+        while (self.has_more && self.route.owner.is_none()) || !self.unanswered.is_empty() {
             let count = self.unanswered.len();
             tokio::select! {
                 biased;

@@ -1,55 +1,64 @@
 //! Routes the calls of one client connection.
 
+mod unary;
+
+use crate::routes::Routes;
 use crate::state::Proxy;
-use crate::streams::{self, CONNECTION_DOWNLOADS_MAX, Messages};
-use crate::unread::{Overflow, hold};
-use crate::upstream::{decode, encode};
+use crate::streams::{self, Messages};
+use crate::unread::Budget;
+use crate::upstream::encode;
 use crate::{pages, renewals};
 use bytes::Bytes;
+use client::relay::Kind;
+use fair::Flow;
 use grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
-use proto::etcdserverpb::TxnRequest;
-use proto::etcdserverpb::request_op::Request;
 use proto::methods::{self, METHODS, path};
 use std::sync::Arc;
 use telemetry::calls::CallMetrics;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
+use unary::{IN_FLIGHT_MAX, Unary};
+
+/// The concurrent member lists of one connection.
+const LISTINGS_MAX: usize = 4;
 
 pub(crate) struct Connection {
     proxy: Arc<Proxy>,
-    overflow: Overflow,
-    downloads: Semaphore,
+    flow: Flow,
+    routes: Routes,
+    budget: Budget,
+    in_flight: Semaphore,
+    /// Limits the member lists, which share a connection with the health checks.
+    listing: Semaphore,
+    /// Has a receiver for each write whose response is held back at a member.
+    unread_writes: watch::Sender<()>,
 }
 
 impl Connection {
-    pub fn new(proxy: Arc<Proxy>) -> Connection {
-        Connection { proxy, overflow: Overflow::default(), downloads: Semaphore::new(CONNECTION_DOWNLOADS_MAX) }
+    pub fn new(proxy: Arc<Proxy>, flow: Flow) -> Connection {
+        let (in_flight, unread_writes) = (Semaphore::new(IN_FLIGHT_MAX), watch::Sender::new(()));
+        Connection {
+            proxy,
+            flow,
+            routes: Routes::new(),
+            budget: Budget::new(),
+            in_flight,
+            listing: Semaphore::new(LISTINGS_MAX),
+            unread_writes,
+        }
+    }
+
+    fn flow(&self, metadata: &Metadata) -> Flow {
+        self.flow.with_user(&self.proxy.watches.user(metadata).unwrap_or_default())
     }
 
     async fn serve_unary(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
-        let Proxy { settings, namespace, upstream, cache, watches } = &*self.proxy;
-        let message = namespace.request(path, message)?;
-        let relay = || async {
-            let writing = cache.writing(path, &message);
-            let response = match path {
-                path::RANGE => cache.range(upstream, metadata, message.clone()).await?,
-                _ => upstream.unary(path, metadata, message.clone()).await?,
-            };
-            if let Some(writing) = writing {
-                writing.complete(&response);
-            } else if path == path::AUTHENTICATE {
-                watches.logged_in(message.clone(), response.clone())?;
-            }
-            namespace.response(path, response)
-        };
-        match path {
-            path::MEMBER_LIST if !settings.registration.address.is_empty() => {
-                Ok(encode(&Box::pin(settings.registration.members(upstream, namespace)).await).into())
-            }
-            path::RANGE | path::LEASE_LEASES | path::LEASE_TIME_TO_LIVE => self.overflow.read(relay).await,
-            path::TXN if decode(message.clone()).is_ok_and(|txn| only_reads(&txn)) => self.overflow.read(relay).await,
-            path::TXN | path::DELETE_RANGE | path::PUT => self.overflow.write(relay()).await,
-            _ => Ok(hold(relay().await?, None)),
+        let Proxy { settings, namespace, upstream, .. } = &*self.proxy;
+        if path == path::MEMBER_LIST && !settings.registration.address.is_empty() {
+            let _turn = self.listing.acquire().await;
+            return Ok(encode(&Box::pin(settings.registration.members(upstream, namespace)).await).into());
         }
+        let message = namespace.request(path, message)?;
+        Unary { connection: self, flow: self.flow(metadata), path, metadata, message }.serve().await
     }
 
     async fn serve_stream(
@@ -59,24 +68,18 @@ impl Connection {
         messages: Messages<'_>,
     ) -> Result<(), Status> {
         let Proxy { namespace, upstream, watches, .. } = &*self.proxy;
+        let routed = self.routes.begin(Kind::Lasting, metadata, 0)?;
         // The large futures are boxed, so that each stream holds only its own.
         match method.path {
-            path::WATCH => watches.serve(metadata, messages).await,
-            path::LEASE_KEEP_ALIVE => Box::pin(renewals::relay(upstream, metadata, messages)).await,
+            path::WATCH => watches.serve(routed.route, metadata, messages).await,
+            path::LEASE_KEEP_ALIVE => Box::pin(renewals::relay(upstream, routed.route, metadata, messages)).await,
             path::SNAPSHOT | path::RANGE_STREAM => {
-                let _permit = self.downloads.acquire().await;
-                Box::pin(streams::download((upstream, namespace), method.path, metadata, messages)).await
+                let budget = (&self.budget, self.flow(metadata));
+                Box::pin(streams::download((upstream, namespace), budget, method.path, metadata, messages)).await
             }
-            _ => Box::pin(streams::relay(upstream, method, metadata, messages)).await,
+            _ => Box::pin(streams::relay(upstream, routed.route, method, metadata, messages)).await,
         }
     }
-}
-
-fn only_reads(txn: &TxnRequest) -> bool {
-    txn.success.iter().chain(&txn.failure).all(|operation| match &operation.request {
-        Some(Request::RequestTxn(nested)) => only_reads(nested),
-        other => matches!(other, Some(Request::RequestRange(_))),
-    })
 }
 
 impl Service for Connection {

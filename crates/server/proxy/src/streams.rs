@@ -5,18 +5,15 @@
 //! client falls too far behind.
 
 use crate::namespace::Namespace;
+use crate::unread::{Budget, Cost, SHORT_BYTES_MAX, too_slow, unless_stalled};
 use crate::upstream::{Upstream, call, status};
 use bytes::Bytes;
+use client::relay::{Kind, Route};
+use fair::Flow;
 use grpc::{Code, Inbound, Limits, Metadata, Outbound, Status};
 use proto::methods::Method;
 use telemetry::calls::CallMetrics;
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
 
-/// The downloads of the process. Each buffers up to the 4 MiB of its flow-control window.
-static DOWNLOADS: Semaphore = Semaphore::const_new(64);
-/// The downloads of one connection.
-pub(crate) const CONNECTION_DOWNLOADS_MAX: usize = 8;
 /// The unread responses at which another stream ends.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
 
@@ -69,18 +66,18 @@ impl Responses<'_> {
 /// Relays a snapshot or a streamed range at the speed of its client.
 pub(crate) async fn download(
     (upstream, namespace): (&Upstream, &Namespace),
+    (budget, flow): (&Budget, Flow),
     path: &'static str,
     metadata: &Metadata,
     Messages { mut requests, responses }: Messages<'_>,
 ) -> Result<(), Status> {
     let request = namespace.request(path, requests.only().await?)?;
-    let _permit = DOWNLOADS.acquire().await;
-    let shared = upstream.client();
-    let own = shared.to(shared.endpoints()).map_err(status)?;
-    let (_, mut parts) = own.relay_stream(&call(path, metadata), request, false).await.map_err(status)?;
+    let reserved = budget.reserve(&flow, Cost::DOWNLOAD).await;
+    let (client, route) = (upstream.client(), Route { kind: Kind::Download, owner: None });
+    let (_, mut parts) = client.relay_stream_on(route, &call(path, metadata), request, false).await.map_err(status)?;
     while let Some(part) = parts.next().await.map_err(status)? {
         responses.send(namespace.response(path, part)?)?;
-        timeout(Limits::default().stall_timeout, responses.ready()).await.map_err(|_| too_slow())??;
+        unless_stalled(&reserved.grant, responses.ready()).await??;
     }
     Ok(())
 }
@@ -88,6 +85,7 @@ pub(crate) async fn download(
 /// Relays any other stream.
 pub(crate) async fn relay(
     upstream: &Upstream,
+    route: Route,
     method: Method,
     metadata: &Metadata,
     Messages { mut requests, responses }: Messages<'_>,
@@ -101,7 +99,7 @@ pub(crate) async fn relay(
     };
     let (client, call) = (upstream.client(), call(method.path, metadata));
     let (mut sender, mut receiver) =
-        client.relay_stream(&call, first, method.client_streaming).await.map_err(status)?;
+        client.relay_stream_on(route, &call, first, method.client_streaming).await.map_err(status)?;
     responses.ready().await?;
     let mut backlog_bytes = 0;
     loop {
@@ -116,7 +114,7 @@ pub(crate) async fn relay(
             response = receiver.next() => {
                 let Some(response) = response.map_err(status)? else { return Ok(()) };
                 let is_memory_short = grpc::total_unsent_bytes() > Limits::default().request_memory_bytes_max;
-                if backlog_bytes > if is_memory_short { 0 } else { BACKLOG_BYTES_MAX } {
+                if backlog_bytes > if is_memory_short { SHORT_BYTES_MAX } else { BACKLOG_BYTES_MAX } {
                     return Err(too_slow());
                 }
                 backlog_bytes += response.len() + 1;
@@ -128,8 +126,4 @@ pub(crate) async fn relay(
             },
         }
     }
-}
-
-fn too_slow() -> Status {
-    Status::new(Code::Unavailable, "grpc-proxy: the client does not read the responses of this stream")
 }

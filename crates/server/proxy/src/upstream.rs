@@ -2,7 +2,7 @@
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use client::relay::Call;
+use client::relay::{Call, Kind, Route};
 use client::{Client, Error, Trouble};
 use grpc::{Code, Metadata, Status};
 use prost::Message;
@@ -48,19 +48,21 @@ impl Upstream {
         Client::clone(&self.0.load()).with_timeout(Some(OWN_TIMEOUT))
     }
 
-    /// Relays a unary call.
-    pub async fn unary(&self, path: &'static str, metadata: &Metadata, message: Bytes) -> Result<Bytes, Status> {
-        self.client().relay(&call(path, metadata), message).await.map_err(status)
-    }
-
     /// Asks a member whether the caller may read a range. Returns the member's revision.
     ///
     /// The range is in the branch of a txn that is never executed, so the member reads no key.
-    pub async fn check_read(&self, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<i64, Status> {
+    pub async fn check_read(
+        &self,
+        route: Route,
+        metadata: &Metadata,
+        key: Bytes,
+        range_end: Bytes,
+    ) -> Result<i64, Status> {
         let range = RangeRequest { key, range_end, serializable: true, ..RangeRequest::default() };
         let failure = vec![RequestOp { request: Some(Request::RequestRange(range)) }];
         let call = Call { is_repeatable: true, ..call(path::TXN, metadata) };
-        let response = self.client().relay(&call, encode(&TxnRequest { failure, ..TxnRequest::default() })).await;
+        let request = encode(&TxnRequest { failure, ..TxnRequest::default() });
+        let response = Box::pin(self.client().relay_on(Route { kind: Kind::Brief, ..route }, &call, request)).await;
         Ok(decode::<TxnResponse>(response.map_err(status)?)?.header.unwrap_or_default().revision)
     }
 

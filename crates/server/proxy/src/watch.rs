@@ -19,6 +19,7 @@ use crate::namespace::Namespace;
 use crate::streams::{Messages, Responses};
 use crate::upstream::{OWN_TIMEOUT, Upstream, decode, encode, is_transient};
 use bytes::Bytes;
+use client::relay::Route;
 use grpc::{Code, Metadata, Status};
 use lru::LruCache;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -53,8 +54,8 @@ pub(crate) struct Watches {
     upstream: Arc<Upstream>,
     namespace: Namespace,
     users: Mutex<LruCache<Bytes, String>>,
-    /// By caller and `hasleader`. A session ends with its last stream.
-    sessions: Mutex<HashMap<(Caller, bool), WeakUnboundedSender<Command>>>,
+    /// By caller, `hasleader` and route. A session ends with its last stream.
+    sessions: Mutex<HashMap<(Caller, bool, Route), WeakUnboundedSender<Command>>>,
     next_stream: AtomicU64,
 }
 
@@ -94,13 +95,19 @@ impl Watches {
         Ok(())
     }
 
+    /// The caller's name, if its token was issued through this proxy.
+    pub fn user(&self, metadata: &Metadata) -> Option<String> {
+        metadata.token.as_ref().and_then(|token| lock(&self.users).get(token).cloned())
+    }
+
     /// Serves one stream. The next request is read when the client has received the response to the previous one.
-    pub async fn serve(&self, metadata: &Metadata, messages: Messages<'_>) -> Result<(), Status> {
+    pub async fn serve(&self, route: Route, metadata: &Metadata, messages: Messages<'_>) -> Result<(), Status> {
         let Messages { mut requests, responses } = messages;
         responses.ready().await?;
-        let user = metadata.token.as_ref().and_then(|token| lock(&self.users).get(token).cloned());
+        let user = self.user(metadata);
         let shares_token = user.is_some();
-        let membership = self.join(user.map_or_else(|| Caller::Token(metadata.token.clone()), Caller::User), metadata);
+        let membership =
+            self.join(route, user.map_or_else(|| Caller::Token(metadata.token.clone()), Caller::User), metadata);
         let (queue, mut deliveries) = Queue::new();
         membership.send(Command::Open(membership.stream, queue));
         let (mut has_more, mut is_waiting) = (true, false);
@@ -112,7 +119,7 @@ impl Watches {
                         continue;
                     };
                     // The check is large, and most streams never make it.
-                    match Box::pin(self.admit(request, metadata, shares_token)).await? {
+                    match Box::pin(self.admit(route, request, metadata, shares_token)).await? {
                         Ok(request) => {
                             membership.send(Command::Request(membership.stream, request, metadata.token.clone()));
                             is_waiting = true;
@@ -135,7 +142,7 @@ impl Watches {
                             Item::Done => is_waiting = false,
                             Item::Parked => {
                                 if shares_token {
-                                    Box::pin(self.check_token(metadata)).await?;
+                                    Box::pin(self.check_token(route, metadata)).await?;
                                 }
                                 membership.send(Command::Resume(membership.stream));
                             }
@@ -147,15 +154,17 @@ impl Watches {
         }
     }
 
-    fn join(&self, caller: Caller, metadata: &Metadata) -> Membership {
-        let (key, mut sessions) = ((caller, metadata.require_leader), lock(&self.sessions));
+    fn join(&self, route: Route, caller: Caller, metadata: &Metadata) -> Membership {
+        // A client can invent any number of tokens, so their sessions count as its own calls.
+        let route = Route { owner: route.owner.filter(|_| matches!(caller, Caller::Token(Some(_)))), ..route };
+        let (key, mut sessions) = ((caller, metadata.require_leader, route), lock(&self.sessions));
         let commands = sessions.get(&key).and_then(WeakUnboundedSender::upgrade).unwrap_or_else(|| {
             // Ended sessions are removed before the table would grow.
             if sessions.len() == sessions.capacity() {
                 sessions.retain(|_, commands| commands.strong_count() > 0);
             }
             let (commands, receiver) = mpsc::unbounded_channel();
-            tokio::spawn(Session::new(self.upstream.clone(), self.namespace.clone(), metadata).run(receiver));
+            tokio::spawn(Session::new(self.upstream.clone(), route, self.namespace.clone(), metadata).run(receiver));
             sessions.insert(key, commands.downgrade());
             commands
         });
@@ -163,14 +172,15 @@ impl Watches {
     }
 
     /// A stream has no deadline, so a silent member would block it forever.
-    async fn check_read(&self, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<i64, Status> {
-        let checked = tokio::time::timeout(OWN_TIMEOUT, self.upstream.check_read(metadata, key, range_end)).await;
+    async fn check_read(&self, route: Route, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<i64, Status> {
+        let checked =
+            tokio::time::timeout(OWN_TIMEOUT, self.upstream.check_read(route, metadata, key, range_end)).await;
         checked.unwrap_or_else(|_| Err(Status::new(Code::Unavailable, "etcdserver: request timed out")))
     }
 
     /// A member cannot end parked watchers. Their user may have been deleted, and the name given to another.
-    async fn check_token(&self, metadata: &Metadata) -> Result<(), Status> {
-        match self.check_read(metadata, client::range::FROM_KEY, Bytes::new()).await {
+    async fn check_token(&self, route: Route, metadata: &Metadata) -> Result<(), Status> {
+        match self.check_read(route, metadata, client::range::FROM_KEY, Bytes::new()).await {
             Err(status) if is_transient(&status) => Err(status),
             Err(status) if status.code() != Code::PermissionDenied => Err(expired_token()),
             _ => Ok(()),
@@ -181,6 +191,7 @@ impl Watches {
     /// token of the same user, so the caller's own token is checked here.
     async fn admit(
         &self,
+        route: Route,
         request: Bytes,
         metadata: &Metadata,
         shares_token: bool,
@@ -193,7 +204,7 @@ impl Watches {
         }
         if shares_token && create.start_revision >= 0 {
             let key = if create.key.is_empty() { client::range::FROM_KEY } else { create.key.clone() };
-            match self.check_read(metadata, key, create.range_end.clone()).await {
+            match self.check_read(route, metadata, key, create.range_end.clone()).await {
                 Ok(_) => {}
                 Err(status) if is_transient(&status) => return Err(status),
                 Err(status) => return Ok(Err(status.to_string())),

@@ -7,7 +7,7 @@ use super::table::{StaleToken, StreamId, Table};
 use crate::namespace::Namespace;
 use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient, status};
 use bytes::Bytes;
-use client::relay::{Requests, Responses};
+use client::relay::{Requests, Responses, Route};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use grpc::{Code, Metadata, Status};
@@ -27,6 +27,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The responses that are read before the queues are flushed, if they have arrived.
 const RESPONSES_PER_FLUSH_MAX: usize = 16;
+/// A longer `client-api-version` is not passed on.
+const VERSION_BYTES_MAX: usize = 32;
 
 pub(super) enum Command {
     Open(StreamId, Queue),
@@ -75,6 +77,7 @@ impl Link {
 
 pub(super) struct Session {
     upstream: Arc<Upstream>,
+    route: Route,
     namespace: Namespace,
     /// With the token of the latest request.
     metadata: Metadata,
@@ -89,11 +92,14 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub fn new(upstream: Arc<Upstream>, namespace: Namespace, first: &Metadata) -> Session {
-        let client_api_version = first.client_api_version.clone().filter(|version| version.is_ascii());
+    pub fn new(upstream: Arc<Upstream>, route: Route, namespace: Namespace, first: &Metadata) -> Session {
+        // The first client must not make the stream of all others invalid.
+        let is_valid = |version: &Bytes| version.len() <= VERSION_BYTES_MAX && version.iter().all(u8::is_ascii_graphic);
+        let client_api_version = first.client_api_version.clone().filter(is_valid);
         let metadata = Metadata { require_leader: first.require_leader, client_api_version, ..Metadata::default() };
         Session {
             upstream,
+            route,
             namespace,
             metadata,
             table: Table::default(),
@@ -141,13 +147,13 @@ impl Session {
             (self.silent_since, self.failures, self.failure) = (None, 0, None);
             return;
         };
-        let (upstream, call) = (self.upstream.clone(), call(path::WATCH, &self.metadata));
+        let (upstream, route, call) = (self.upstream.clone(), self.route, call(path::WATCH, &self.metadata));
         let pause = (PAUSE_STEP * self.failures.saturating_sub(1)).min(PAUSE_MAX);
         self.link = Link::Opening(Box::pin(async move {
             if !pause.is_zero() {
                 sleep(pause).await;
             }
-            upstream.client().relay_stream(&call, encode(&first), true).await
+            upstream.client().relay_stream_on(route, &call, encode(&first), true).await
         }));
         self.link_token = self.metadata.token.clone();
         self.silent_since.get_or_insert_with(Instant::now);

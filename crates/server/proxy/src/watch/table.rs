@@ -37,6 +37,9 @@ const NO_WATCHER: WatchId = -1;
 /// The memory of all watchers. One stream may use half of it.
 const WATCHERS_BYTES_MAX: usize = 256 << 20;
 static WATCHERS: Allowance = Allowance::new(WATCHERS_BYTES_MAX);
+/// Further memory for the streams that use little.
+const RESERVE_BYTES: usize = 64 << 20;
+const LITTLE_BYTES_MAX: usize = 64 << 10;
 /// The approximate memory of a watcher with its own feed, without its keys.
 const WATCHER_BYTES: usize = 512;
 
@@ -91,6 +94,12 @@ impl Stream {
     }
 }
 
+/// Whether the watchers of one stream, and those of all, may take this much memory.
+fn fits(stream_bytes: usize, total_bytes: usize) -> bool {
+    let reserve = if stream_bytes <= LITTLE_BYTES_MAX { RESERVE_BYTES } else { 0 };
+    stream_bytes <= WATCHERS_BYTES_MAX / 2 && total_bytes <= WATCHERS_BYTES_MAX + reserve
+}
+
 /// The response to a watch that is not created.
 pub(super) fn refusal(header: ResponseHeader, cancel_reason: String) -> WatchResponse {
     let (header, watch_id) = (Some(header), NO_WATCHER);
@@ -143,7 +152,8 @@ impl Table {
             Some(RequestUnion::CreateRequest(create)) => {
                 let (range, before) = (Range::of(&create), stream.share.bytes());
                 let bytes = before + WATCHER_BYTES + range.size_bytes();
-                if stream.share.set(bytes) && bytes <= WATCHERS_BYTES_MAX / 2 {
+                stream.share.set(bytes);
+                if fits(bytes, WATCHERS.used_bytes()) {
                     let WatchCreateRequest { start_revision, watch_id, progress_notify, .. } = create;
                     let feed = self.feeds.add(Arc::new(range), start_revision);
                     self.feeds.get(feed).creator = Some((id, watch_id, progress_notify));

@@ -366,3 +366,11 @@ fn a_stale_token_is_replaced_or_ends_the_streams() {
     let delivery = world.clients[0].deliveries.try_recv().expect("the end is flushed");
     assert!(matches!(&delivery.items[..], [Item::End(status)] if status.code() == Code::Unavailable));
 }
+
+#[test]
+fn streams_with_many_watchers_leave_memory_for_one_with_few() {
+    let total = WATCHERS_BYTES_MAX + WATCHER_BYTES;
+    assert!(!fits(WATCHERS_BYTES_MAX / 4, total));
+    assert!(fits(WATCHER_BYTES, total));
+    assert!(!fits(WATCHER_BYTES, total + RESERVE_BYTES));
+}

@@ -1,5 +1,6 @@
 //! `etcd gateway` and `etcd grpc-proxy`, in front of real members.
 
+mod bystanders;
 mod calls;
 mod gateway;
 mod permissions;
