@@ -98,7 +98,9 @@ impl Account {
     pub fn close(&mut self, id: StreamId, overhead: Overhead) {
         let share = if overhead.is_plain { &mut self.plain } else { &mut self.calls };
         share.set(share.bytes() - overhead.bytes);
-        self.release(id);
+        if !self.messages.is_empty() || self.has_waiting() {
+            self.release(id);
+        }
     }
 
     /// Counts a message that is not ready for its handler. `partial` is its length so far, if it is incomplete.

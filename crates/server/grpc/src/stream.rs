@@ -55,6 +55,7 @@ impl Inbound {
         if self.has_returned {
             self.release();
             ready!(poll_turn(context));
+            turn::spend(0);
             self.has_returned = false;
         }
         loop {
@@ -99,10 +100,10 @@ impl Inbound {
 
     /// Counts a message for the handler. A short one is covered by the overhead of the call.
     fn complete(&mut self, message: Bytes) -> Result<Option<Bytes>, Status> {
-        turn::spend(message.len());
         self.has_returned = true;
         self.is_counted |= message.len() > CALL_BYTES;
         if self.is_counted {
+            turn::spend(message.len());
             self.stream.with(|shared, id| shared.memory.complete(id, message.len()))?;
         }
         Ok(Some(message))

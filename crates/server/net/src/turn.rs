@@ -16,8 +16,10 @@ use tokio::task::yield_now;
 
 use crate::inline_poll::is_polling_inline;
 
-/// The length of a turn. It is enough for a batch of several hundred short requests.
+/// A task is paused when its polls add up to this.
 const TURN: Duration = Duration::from_millis(1);
+/// One poll is ended after this. It is longer than a turn, because ending a poll splits a batch of requests.
+const POLL_MAX: Duration = Duration::from_millis(2);
 /// The clock is read after this much work. Each step counts as [`STEP_BYTES`] more than the bytes that it handles.
 const UNCHECKED_BYTES_MAX: usize = 64 << 10;
 const STEP_BYTES: usize = 2 << 10;
@@ -32,20 +34,23 @@ thread_local! {
 /// Records a step of work on `bytes`, and calls [`check`] after enough of them.
 #[inline]
 pub fn spend(bytes: usize) {
-    UNCHECKED_BYTES.set(UNCHECKED_BYTES.get() + STEP_BYTES + bytes);
-    if UNCHECKED_BYTES.get() >= UNCHECKED_BYTES_MAX {
+    let unchecked_bytes = UNCHECKED_BYTES.with(|unchecked| {
+        unchecked.set(unchecked.get() + STEP_BYTES + bytes);
+        unchecked.get()
+    });
+    if unchecked_bytes >= UNCHECKED_BYTES_MAX {
         check();
     }
 }
 
-/// Uses up the task's budget if this poll has lasted for a turn. Tokio's channels, timers and sockets then yield.
+/// Uses up the task's budget if this poll has lasted too long. Tokio's channels, timers and sockets then yield.
 ///
 /// Outside [`take_turns`] the start of the poll is unknown, so this may happen early, but at most once in a turn.
 pub fn check() {
     UNCHECKED_BYTES.set(0);
     let now = Instant::now();
     // In an inline poll, the budget belongs to another task.
-    if now - STARTED.get() >= TURN && !is_polling_inline() {
+    if now - STARTED.get() >= POLL_MAX && !is_polling_inline() {
         STARTED.set(now);
         for _ in 0..BUDGET_MAX {
             let Poll::Ready(unit) = poll_proceed(&mut Context::from_waker(Waker::noop())) else { break };

@@ -37,7 +37,7 @@ impl Costly {
 impl Service for Costly {
     fn find(&self, path: &str) -> Result<Method, Status> {
         if path == "/reset" {
-            self.step(20);
+            self.step(50);
         }
         Ok(Method { index: usize::from(path == "/events"), streaming: path != "/unary" })
     }
@@ -93,19 +93,19 @@ fn call(path: &str, id: u32, messages: u32) -> Vec<u8> {
 #[tokio::test]
 async fn ready_calls_yield() {
     let steps = steps_before_bystander((0..STEPS).flat_map(|index| call("/unary", 2 * index + 1, 1)).collect()).await;
-    assert!(steps <= 50, "{steps}");
+    assert!(steps <= 64, "{steps}");
 }
 
 #[tokio::test]
 async fn a_stream_of_requests_yields() {
     let steps = steps_before_bystander(call("/requests", 1, STEPS)).await;
-    assert!(steps <= 50, "{steps}");
+    assert!(steps <= 64, "{steps}");
 }
 
 #[tokio::test]
 async fn a_stream_of_responses_yields() {
     let steps = steps_before_bystander(call("/events", 1, 0)).await;
-    assert!(steps <= 50, "{steps}");
+    assert!(steps <= 64, "{steps}");
 }
 
 #[tokio::test]
