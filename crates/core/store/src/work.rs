@@ -20,16 +20,22 @@ const SEARCH_WORK: usize = 4;
 const BYTES_PER_UNIT: usize = 4 << 10;
 /// The work of reading a value of unknown size.
 const VALUE_WORK: usize = (1 << 20) / BYTES_PER_UNIT;
+/// The same for a usual value. With the upper bound, cheap writes would be admitted one at a time.
+const USUAL_VALUE_WORK: usize = 4;
 /// The work of putting or deleting one key.
 const CHANGE_WORK: usize = 4;
 
 impl<D: Disk> View<D> {
     /// An upper bound for the work of a range request.
     pub fn range_work(&self, request: &RangeRequest) -> usize {
+        self.range_work_with(request, VALUE_WORK)
+    }
+
+    fn range_work_with(&self, request: &RangeRequest, value_work: usize) -> usize {
         let (context, keys) = (self.context(), KeyRange::from_wire(&request.key, &request.range_end));
         let Ok(options) = Options::of(&context, request) else { return 1 };
         let is_old = options.at < context.revision;
-        let per_key = if reads_more_than_it_returns(request, &options, is_old) { VALUE_WORK } else { 1 };
+        let per_key = if reads_more_than_it_returns(request, &options, is_old) { value_work } else { 1 };
         match keys {
             KeyRange::One(_) => per_key,
             // Every key may have changed since, or have been deleted.
@@ -43,19 +49,23 @@ impl<D: Disk> View<D> {
 
     /// An upper bound for the work of the compares and reads of a txn, in both branches.
     pub fn txn_work(&self, request: &TxnRequest) -> usize {
+        self.txn_work_with(request, VALUE_WORK)
+    }
+
+    fn txn_work_with(&self, request: &TxnRequest, value_work: usize) -> usize {
         let of = |operation: &RequestOp| match &operation.request {
-            Some(Request::RequestRange(range)) => self.range_work(range),
+            Some(Request::RequestRange(range)) => self.range_work_with(range, value_work),
             Some(Request::RequestDeleteRange(delete)) if delete.prev_kv => {
                 self.count(KeyRange::from_wire(&delete.key, &delete.range_end))
             }
-            Some(Request::RequestTxn(nested)) => self.txn_work(nested),
+            Some(Request::RequestTxn(nested)) => self.txn_work_with(nested, value_work),
             _ => 0,
         };
         let operations = request.success.iter().chain(&request.failure).map(of);
         request
             .compare
             .iter()
-            .map(|compare| self.compare_work(compare))
+            .map(|compare| self.compare_work(compare, value_work))
             .chain(operations)
             .fold(0, usize::saturating_add)
     }
@@ -63,7 +73,9 @@ impl<D: Disk> View<D> {
     /// The work of applying a command in this state, and of computing its response.
     pub fn command_work(&self, command: &InternalRaftRequest) -> usize {
         let (reads, changes) = match command {
-            InternalRaftRequest { txn: Some(txn), .. } => (self.txn_work(txn), self.txn_changes(txn)),
+            InternalRaftRequest { txn: Some(txn), .. } => {
+                (self.txn_work_with(txn, USUAL_VALUE_WORK), self.txn_changes(txn))
+            }
             InternalRaftRequest { delete_range: Some(delete), .. } => (0, self.deleted_keys(delete)),
             InternalRaftRequest { lease_revoke: Some(revoke), .. } => {
                 (0, self.lease(revoke.id).map_or(0, |lease| lease.key_count()))
@@ -91,14 +103,14 @@ impl<D: Disk> View<D> {
         }
     }
 
-    fn compare_work(&self, compare: &Compare) -> usize {
+    fn compare_work(&self, compare: &Compare, value_work: usize) -> usize {
         let reads = matches!(compare.target(), CompareTarget::Value | CompareTarget::Lease);
         match KeyRange::from_wire(&compare.key, &compare.range_end) {
             KeyRange::One(key) if reads => {
                 1 + self.context().keys.get(key).map_or(0, |head| head.location.size_bytes as usize / BYTES_PER_UNIT)
             }
             KeyRange::One(_) => 1,
-            keys => self.count(keys).saturating_mul(if reads { VALUE_WORK } else { 1 }),
+            keys => self.count(keys).saturating_mul(if reads { value_work } else { 1 }),
         }
     }
 }

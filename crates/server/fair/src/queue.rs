@@ -3,6 +3,8 @@
 //! Both levels use self-clocked fair queueing (Golestani, 1994). The first item of a lane is due at the virtual time at
 //! which it became the first, plus its cost. The virtual time is that of the item served last. So a cheap item passes
 //! costly ones, no item starves, and an empty lane needs no state. All changes take logarithmic time.
+//!
+//! A very costly item would miss its deadline that way. Only a part of its cost delays it, and the rest delays the next.
 
 use foldhash::HashMap;
 use std::collections::BTreeMap;
@@ -22,7 +24,10 @@ pub(crate) struct Lane {
 pub(crate) struct Ticket {
     pub lane: Lane,
     pub cost: usize,
-    sequence: u64,
+    /// The part of the cost that delays the item itself.
+    advance: usize,
+    /// Its number in the order of arrival.
+    pub sequence: u64,
 }
 
 /// One level: members in the order of their turns.
@@ -46,14 +51,15 @@ impl<K, V> Default for Turns<K, V> {
 }
 
 impl<K: Copy + Eq + Hash, V: Default> Turns<K, V> {
-    /// Changes a member, which may have had its turn. `change` returns its new first item.
-    fn update(&mut self, key: K, had_turn: bool, change: impl FnOnce(&mut V) -> Option<Ticket>) {
+    /// Changes a member, of which an item may have been `served`. `change` returns its new first item.
+    fn update(&mut self, key: K, served: Option<Ticket>, change: impl FnOnce(&mut V) -> Option<Ticket>) {
         let new = || Member { start: self.now, place: None, content: V::default() };
         let member = self.members.entry(key).or_insert_with(new);
-        if let Some((due, _)) = member.place.filter(|_| had_turn) {
-            (member.start, self.now) = (due, self.now.max(due));
+        if let Some(((due, _), served)) = member.place.zip(served) {
+            member.start += served.cost as u128;
+            self.now = self.now.max(due);
         }
-        let place = change(&mut member.content).map(|first| (member.start + first.cost as u128, first.sequence));
+        let place = change(&mut member.content).map(|first| (member.start + first.advance as u128, first.sequence));
         let before = std::mem::replace(&mut member.place, place);
         if before != place {
             before.and_then(|before| self.order.remove(&before));
@@ -101,19 +107,22 @@ fn oldest<T>(items: &Items<T>) -> Option<Ticket> {
 pub(crate) struct FairQueue<T> {
     groups: Turns<u64, Group<T>>,
     sequence: u64,
+    advance_max: usize,
     alternates: bool,
 }
 
 impl<T> FairQueue<T> {
+    /// At most `advance_max` of its own cost delays an item.
+    ///
     /// If it `alternates`, every second turn of a group goes to a new item.
-    pub fn new(alternates: bool) -> FairQueue<T> {
-        FairQueue { groups: Turns::default(), sequence: 0, alternates }
+    pub fn new(advance_max: usize, alternates: bool) -> FairQueue<T> {
+        FairQueue { groups: Turns::default(), sequence: 0, advance_max, alternates }
     }
 
     pub fn push(&mut self, lane: Lane, cost: usize, item: T) -> Ticket {
         self.sequence += 1;
-        let ticket = Ticket { lane, cost, sequence: self.sequence };
-        self.update(lane, false, |items| _ = items.insert(ticket.sequence, (ticket, item)));
+        let ticket = Ticket { lane, cost, advance: cost.min(self.advance_max), sequence: self.sequence };
+        self.update(lane, None, |items| _ = items.insert(ticket.sequence, (ticket, item)));
         ticket
     }
 
@@ -130,17 +139,17 @@ impl<T> FairQueue<T> {
     /// Removes an item if it is still queued. Only the result of [`FairQueue::next`] can have `had_turn`.
     pub fn remove(&mut self, ticket: Ticket, had_turn: bool) -> Option<T> {
         let mut removed = None;
-        self.update(ticket.lane, had_turn, |items| removed = items.remove(&ticket.sequence));
+        self.update(ticket.lane, had_turn.then_some(ticket), |items| removed = items.remove(&ticket.sequence));
         Some(removed?.1)
     }
 
-    fn update(&mut self, lane: Lane, had_turn: bool, change: impl FnOnce(&mut Items<T>)) {
-        self.groups.update(lane.group, had_turn, |group| {
-            group.lanes.update(lane, had_turn && !group.serves_newest, |items| {
+    fn update(&mut self, lane: Lane, served: Option<Ticket>, change: impl FnOnce(&mut Items<T>)) {
+        self.groups.update(lane.group, served, |group| {
+            group.lanes.update(lane, served.filter(|_| !group.serves_newest), |items| {
                 change(items);
                 oldest(items)
             });
-            group.serves_newest ^= had_turn && self.alternates;
+            group.serves_newest ^= served.is_some() && self.alternates;
             group.next()
         });
     }
@@ -158,7 +167,7 @@ mod tests {
 
     /// The digits of an item are its group, its connection and its number.
     fn served(alternates: bool, items: &[u64], cost: fn(u64) -> usize) -> Vec<u64> {
-        let mut queue = FairQueue::new(alternates);
+        let mut queue = FairQueue::new(3, alternates);
         for &item in items {
             queue.push(Lane { group: item / 100, connection: item / 10, is_costly: false }, cost(item), item);
         }
@@ -178,6 +187,13 @@ mod tests {
         let cost = |item| if item < 120 { 3 } else { 1 };
         let served = served(false, &[110, 111, 120, 121, 122, 123, 124, 125], cost);
         assert_eq!(served, [120, 121, 110, 122, 123, 124, 111, 125]);
+    }
+
+    #[test]
+    fn most_of_a_high_cost_delays_the_next_item() {
+        let cost = |item| if item < 120 { 1_000 } else { 1 };
+        let served = served(false, &[110, 111, 120, 121, 122, 123, 124, 125], cost);
+        assert_eq!(served, [120, 121, 110, 122, 123, 124, 125, 111]);
     }
 
     #[test]

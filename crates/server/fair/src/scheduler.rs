@@ -10,6 +10,7 @@ use crate::flow::Flow;
 use crate::metrics::Delays;
 use crate::queue::{FairQueue, Lane, Ticket};
 use foldhash::HashMap;
+use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
 use std::hash::Hash;
@@ -71,6 +72,8 @@ struct State {
     held: HashMap<Lane, usize>,
     reserved: HashMap<u64, usize>,
     queue: FairQueue<Waiter>,
+    /// The queued requests that wait only because the reserve is full, by sequence number.
+    entitled: BTreeMap<u64, Ticket>,
     delays: Delays,
     /// The connection of the latest request, and whether it has changed.
     latest: Option<u64>,
@@ -95,11 +98,14 @@ impl State {
         Some(pool)
     }
 
+    fn is_entitled(&self, lane: Lane) -> bool {
+        !lane.is_costly && self.held.get(&lane).unwrap_or(&0) < &self.limits.guarantee
+    }
+
     fn fits_reserve(&self, lane: Lane, cost: usize) -> bool {
         let Limits { reserve, guarantee, .. } = self.limits;
-        let is_little = |held: Option<&usize>| held.is_none_or(|held| *held < guarantee);
-        let limit = || if is_little(self.reserved.get(&lane.group)) { reserve } else { reserve - reserve / 4 };
-        !lane.is_costly && is_little(self.held.get(&lane)) && self.reserve_used + cost <= limit()
+        let withheld = || if self.reserved.get(&lane.group).unwrap_or(&0) < &guarantee { 0 } else { reserve / 4 };
+        self.is_entitled(lane) && self.reserve_used + cost <= reserve - withheld()
     }
 
     fn release(&mut self, lane: Lane, cost: usize, pool: Pool) {
@@ -122,7 +128,30 @@ impl State {
 
     fn take_queued(&mut self, ticket: Ticket, in_turn: bool) -> Option<(Ticket, Pool, Waiter)> {
         let pool = self.take(ticket.lane, ticket.cost, in_turn)?;
-        Some((ticket, pool, self.queue.remove(ticket, in_turn).expect("the ticket is from the queue")))
+        Some((ticket, pool, self.dequeue(ticket, in_turn).expect("the ticket is from the queue")))
+    }
+
+    fn dequeue(&mut self, ticket: Ticket, had_turn: bool) -> Option<Waiter> {
+        self.entitled.remove(&ticket.sequence);
+        self.queue.remove(ticket, had_turn)
+    }
+
+    /// Updates `entitled` after a change of a lane. Returns its first request if that is entitled.
+    fn review(&mut self, lane: Lane) -> Option<Ticket> {
+        let first = self.is_entitled(lane).then(|| self.queue.first_of(lane))??;
+        self.entitled.insert(first.sequence, first);
+        Some(first)
+    }
+
+    /// Takes capacity for a queued request, if one fits.
+    fn take_next(&mut self, changed: Option<Lane>) -> Option<(Ticket, Pool, Waiter)> {
+        let taken = self.take_queued(self.queue.next()?, true).or_else(|| {
+            let own = changed.and_then(|lane| self.review(lane));
+            let oldest = self.entitled.values().next().copied();
+            oldest.into_iter().chain(own).find_map(|ticket| self.take_queued(ticket, false))
+        })?;
+        self.review(taken.0.lane);
+        Some(taken)
     }
 
     fn lane(&self, flow: &Flow, cost: usize) -> Lane {
@@ -142,8 +171,8 @@ fn subtract<K: Eq + Hash>(sums: &mut HashMap<K, usize>, key: K, amount: usize) {
 impl Scheduler {
     /// `resource` is its name in metrics and reports.
     pub fn new(resource: &'static str, limits: Limits) -> Scheduler {
-        let (held, reserved) = Default::default();
-        let (queue, delays) = (FairQueue::new(limits.alternates), Delays::new(resource));
+        let (held, reserved, entitled) = Default::default();
+        let (queue, delays) = (FairQueue::new(limits.shared, limits.alternates), Delays::new(resource));
         let state = State {
             resource,
             limits,
@@ -152,6 +181,7 @@ impl Scheduler {
             held,
             reserved,
             queue,
+            entitled,
             delays,
             latest: None,
             is_contended: false,
@@ -182,7 +212,7 @@ impl Scheduler {
             state.delays.count(flow.address(), since);
             let ticket = state.queue.push(lane, cost, Waiter { flow: flow.clone(), since, sender });
             // It may be due before a costly request that does not fit.
-            self.dispatch(state, None);
+            self.dispatch(state, Some(lane));
             Queued { scheduler: self, ticket, receiver }
         };
         (&mut queued.receiver).await.expect("a waiter leaves the queue with a grant")
@@ -220,15 +250,7 @@ impl Scheduler {
 
     /// Grants the waiting requests that fit. The lane that has `changed` may be entitled to the reserve again.
     fn dispatch(&self, mut state: MutexGuard<'_, State>, changed: Option<Lane>) {
-        let mut granted = Vec::new();
-        while let Some(next) = state.queue.next()
-            && let Some(taken) = state.take_queued(next, true).or_else(|| {
-                let first = state.queue.first_of(changed?)?;
-                state.take_queued(first, false)
-            })
-        {
-            granted.push(taken);
-        }
+        let granted: Vec<_> = std::iter::from_fn(|| state.take_next(changed)).collect();
         // A grant for a request that has just been cancelled is dropped, which takes the lock.
         drop(state);
         for (Ticket { lane, cost, .. }, pool, waiter) in granted {
@@ -258,7 +280,7 @@ impl Drop for Queued<'_> {
     fn drop(&mut self) {
         if !self.receiver.is_terminated() {
             let mut state = self.scheduler.lock();
-            let _waiter = state.queue.remove(self.ticket, false);
+            let _waiter = state.dequeue(self.ticket, false);
             self.scheduler.dispatch(state, Some(self.ticket.lane));
         }
     }

@@ -188,8 +188,9 @@ async fn send_long(mut message: Box<dyn LongMessage>, stream: Stream, deadline: 
                 // Only a reset frees the queued piece. gRPC libraries report REFUSED_STREAM alone as Unavailable, but
                 // they also repeat any call after it, even a write.
                 return match status.code() {
+                    _ if !message.is_repeatable() => Ok(Some(Reason::CANCEL)),
                     Code::Unavailable if total_bytes.is_some() => Err(status),
-                    Code::Unavailable if message.is_repeatable() => Ok(Some(Reason::REFUSED_STREAM)),
+                    Code::Unavailable => Ok(Some(Reason::REFUSED_STREAM)),
                     _ => Ok(Some(Reason::CANCEL)),
                 };
             }

@@ -106,7 +106,7 @@ impl Shares {
 
 /// The cost of a proposal, from the work of its command and the sizes of its entry and response.
 pub(crate) fn write_cost(work: usize, entry_bytes: usize, response_bytes: usize) -> usize {
-    // An estimate is an upper bound. A far too high one must not postpone a request by more than about a second.
+    // The limit bounds how long a far too high estimate delays the client's next request.
     work.min(1_000_000) + ENTRY_WORK + entry_bytes / ENTRY_BYTES_PER_UNIT + response_bytes / RESPONSE_BYTES_PER_UNIT
 }
 

@@ -33,8 +33,10 @@ async fn serve(
     let has_form = matches!(head.method, Method::PUT | Method::POST)
         && response::content_type(&head.headers) == "application/x-www-form-urlencoded";
     let bytes_max = handle.settings().max_request_bytes.saturating_mul(FORM_FACTOR);
-    let form = if has_form { response::read(body, bytes_max).await } else { Ok(Vec::new()) };
-    let form = form.map_err(|cause| Error::new(Code::InvalidForm, cause))?;
+    let form = if has_form { Some(response::read(body, bytes_max).await) } else { None };
+    // A write holds its value while it waits for its turn.
+    let (form, _share) = form.transpose().map_err(|cause| Error::new(Code::InvalidForm, cause))?.unzip();
+    let form = form.unwrap_or_default();
     let request =
         request::parse(&head.method, path, &form, head.uri.query().unwrap_or_default().as_bytes(), time::now())?;
     drop(form);

@@ -116,7 +116,7 @@ async fn peer_urls(request: Request<Body>) -> Result<Vec<String>, Failure> {
         return Err(Failure::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, message));
     }
     let bad = |message: String| Failure::new(StatusCode::BAD_REQUEST, message);
-    let body = response::read(request.into_body(), BODY_BYTES_MAX).await.map_err(bad)?;
+    let (body, _share) = response::read(request.into_body(), BODY_BYTES_MAX).await.map_err(bad)?;
     let fields: Fields = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let urls: Result<Vec<Url>, String> = fields.urls.iter().flatten().map(|text| Url::parse(text)).collect();
     let mut urls = urls.map_err(bad)?;

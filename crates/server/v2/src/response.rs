@@ -6,13 +6,13 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use net::Allowance;
 use net::page::{self, Body, full_body};
+use net::{Allowance, FairShare};
 use node::Handle;
 use std::io;
 use std::time::Duration;
 
-/// The memory for bodies that are being received.
+/// The memory for bodies that are being received or served.
 static UNFINISHED: Allowance = Allowance::new(256 << 20);
 /// A request is refused if no part of its body arrives for this long. Nothing else ends it after a half-close.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -69,8 +69,8 @@ pub(crate) fn content_type(headers: &HeaderMap) -> String {
     value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
-/// Reads a request's body. The error is a message for the client.
-pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<Vec<u8>, String> {
+/// Reads a request's body, which counts until the share is dropped. The error is a message for the client.
+pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<(Vec<u8>, FairShare), String> {
     let (mut received, mut share) = (Vec::new(), UNFINISHED.fair_share());
     let stalled = |_| "the rest of the request did not arrive".to_owned();
     while let Some(frame) = tokio::time::timeout(STALL_TIMEOUT, body.frame()).await.map_err(stalled)? {
@@ -84,7 +84,7 @@ pub(crate) async fn read(mut body: Body, bytes_max: usize) -> Result<Vec<u8>, St
         }
         received.extend_from_slice(&data);
     }
-    Ok(received)
+    Ok((received, share))
 }
 
 #[cfg(test)]

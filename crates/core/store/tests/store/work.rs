@@ -182,6 +182,12 @@ fn the_work_of_a_request_counts_searches_and_compares() {
     let view = filled(&disk(), 300, 2).view();
     let list = range_request("k", "l", 0);
     assert_eq!(view.range_work(&list), 300);
+    let (key, range_end) = (list.key.clone(), list.range_end.clone());
+    let values = pb::Compare { key: key.clone(), range_end: range_end.clone(), target: 3, ..Default::default() };
+    let txn = Some(pb::TxnRequest { compare: vec![values], ..Default::default() });
+    let delete_range = Some(pb::DeleteRangeRequest { key, range_end, prev_kv: false });
+    assert_eq!(view.command_work(&pb::InternalRaftRequest { txn, ..Default::default() }), 1_200);
+    assert_eq!(view.command_work(&pb::InternalRaftRequest { delete_range, ..Default::default() }), 1_200);
     assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, ..list.clone() }), 6);
     assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, sort_target: 2, sort_order: 1, ..list.clone() }), 300);
     assert_eq!(view.range_work(&pb::RangeRequest { limit: 5, revision: 301, ..list.clone() }), 1_500);

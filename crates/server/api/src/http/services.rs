@@ -29,7 +29,7 @@ pub(super) fn gateway(handle: &Handle, client: Client, http: HttpHandler) -> Gat
         tokio::spawn(async move {
             let router = Arc::new(Router::new(handle.clone(), client, http));
             let mut serving = pin!(grpc::serve_connection(far, Bytes::new(), router, limits, pending()));
-            poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))).await;
+            net::turn::take_turns(pin!(poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))))).await;
         });
         near
     })

@@ -158,13 +158,13 @@ fn is_small(bytes: usize) -> bool {
     bytes <= INLINE_BYTES_MIN || (bytes <= INLINE_BYTES_MAX / 8 && inline_bytes_max() == INLINE_BYTES_MAX)
 }
 
-/// Attaches a reservation to an encoded response.
-pub(super) fn with_reservation(message: Bytes, reservation: Option<Grant>) -> Answer {
+/// Attaches a reservation to an encoded response. A call that `is_read` has changed nothing.
+pub(super) fn with_reservation(message: Bytes, reservation: Option<Grant>, is_read: bool) -> Answer {
     match reservation {
         None => Answer::Whole(message),
         Some(mut reservation) => {
             reservation.shrink(message.len());
-            Answer::Long(Box::new(BufferedResponse { size_bytes: message.len(), message, reservation }))
+            Answer::Long(Box::new(BufferedResponse { size_bytes: message.len(), message, reservation, is_read }))
         }
     }
 }
@@ -174,6 +174,7 @@ struct BufferedResponse {
     size_bytes: usize,
     message: Bytes,
     reservation: Grant,
+    is_read: bool,
 }
 
 impl LongMessage for BufferedResponse {
@@ -189,6 +190,10 @@ impl LongMessage for BufferedResponse {
     fn delays_others(&self) -> bool {
         self.reservation.delays_others()
     }
+
+    fn is_repeatable(&self) -> bool {
+        self.is_read
+    }
 }
 
 #[cfg(test)]
@@ -202,7 +207,7 @@ mod tests {
         let free = || BUDGET_BYTES - budget.used();
         let reservation = budget.acquire(&Flow::default(), BUDGET_BYTES).await;
         assert_eq!(free(), 0, "the peak size is reserved");
-        let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation));
+        let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation), true);
         assert_eq!(free(), BUDGET_BYTES - PIECE_BYTES - 1, "only the encoded size is reserved");
         let Answer::Long(message) = &mut answer else { panic!("the response has a reservation") };
         let mut pieces = Vec::new();

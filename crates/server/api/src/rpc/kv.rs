@@ -121,7 +121,7 @@ fn propose_with_budget<'a>(
             true => Box::pin(permit.read_reserved(true, &mut reservation, encode)).await,
             false => encode(),
         };
-        Ok(with_reservation(message, reservation))
+        Ok(with_reservation(message, reservation, false))
     }
 }
 
@@ -162,7 +162,7 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
         metrics::txn_read(request.compare.len() + reply.responses.len());
         Ok(Bytes::from(reply.encode(&handle.header(reply.revision))))
     };
-    Ok(with_reservation(permit.read_reserved(is_long, &mut reservation, read).await?, reservation))
+    Ok(with_reservation(permit.read_reserved(is_long, &mut reservation, read).await?, reservation, true))
 }
 
 pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> Result<Bytes, Status> {

@@ -131,7 +131,7 @@ pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiv
     };
     let is_long = response.keys.len() > ELEMENTS_INLINE_MAX;
     let response = permit.read_reserved(is_long, &mut reservation, move || encoded(&response)).await;
-    Ok(with_reservation(response, reservation))
+    Ok(with_reservation(response, reservation, true))
 }
 
 /// Checks the keys that the leader has reported. Some may have been attached after the permit was issued.
@@ -157,5 +157,5 @@ pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<
         let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
         encoded(&LeaseLeasesResponse { header: Some(wire_header(&header)), leases })
     });
-    Ok(with_reservation(response.await, reservation))
+    Ok(with_reservation(response.await, reservation, true))
 }

@@ -21,6 +21,7 @@ use super::answer::without_code;
 use super::budget::WORK_INLINE_MAX;
 use super::watch_long::Pieces;
 use bytes::Bytes;
+use fair::Grant;
 use grpc::{Code, Status};
 use member::hub::Response;
 use node::{Error, Unavailable, View};
@@ -105,17 +106,27 @@ struct Entry {
 
 /// Joins the queue and waits to reach its front. The entry is removed if the client disconnects.
 pub(super) async fn acquire(actor: Actor, candidate: Candidate) -> Result<Acquired, Status> {
+    let value_bytes = if let Purpose::Election(value) = &candidate.purpose { value.len() } else { 0 };
+    // The call waits, and not the task, so that a cancelled call does not join later. The txn names its key three times.
+    let turn = actor.handle.turn(&actor.flow, 3 * candidate.name.len() + value_bytes).await;
+    let turn = turn.map_err(|error| without_code(&error))?;
     let (sender, receiver) = oneshot::channel();
-    tokio::spawn(run_candidate(actor, candidate, sender));
+    tokio::spawn(run_candidate(Actor { is_scheduled: false, ..actor }, candidate, turn, sender));
     receiver.await.unwrap_or_else(|_| Err(without_code(&Unavailable::Stopped.into())))
 }
 
-async fn run_candidate(actor: Actor, candidate: Candidate, mut sender: oneshot::Sender<Result<Acquired, Status>>) {
+async fn run_candidate(
+    actor: Actor,
+    candidate: Candidate,
+    turn: Option<Grant>,
+    mut sender: oneshot::Sender<Result<Acquired, Status>>,
+) {
     let entry = match join(&actor, &candidate).await {
         Ok(entry) => entry,
         // The client may have disconnected.
         Err(status) => return drop(sender.send(Err(status))),
     };
+    drop(turn);
     let stalled = || without_code(&Unavailable::TimeoutStalled.into());
     let outcome = tokio::select! {
         outcome = Box::pin(wait(&actor, &candidate.purpose, &entry)) => outcome,

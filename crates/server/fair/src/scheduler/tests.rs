@@ -61,8 +61,18 @@ fn a_stream_of_cheap_requests_does_not_starve_a_costly_one() {
     let cheap: Vec<_> = (0..1_000).map(|_| queued(&scheduler, &busy, 1)).collect();
     let costly = queued(&scheduler, &other, 300);
     drop(held);
-    assert_eq!(cheap.into_iter().map_while(FutureExt::now_or_never).count(), 300, "as much as it costs");
+    assert_eq!(cheap.into_iter().map_while(FutureExt::now_or_never).count(), 100);
     assert!(costly.now_or_never().is_some());
+}
+
+#[test]
+fn a_freed_reserve_goes_to_a_request_behind_one_that_does_not_fit() {
+    let scheduler = Scheduler::new("test", Limits { shared: 1, reserve: 1, ..LIMITS });
+    let [slow, brief, quiet] = [(); 3].map(|()| Flow::default());
+    let (_slow, reserved) = (scheduler.try_acquire(&slow, 50), scheduler.try_acquire(&brief, 1).unwrap());
+    let (_blocked, cheap) = (queued(&scheduler, &slow, 50), queued(&scheduler, &quiet, 1));
+    drop(reserved);
+    assert!(cheap.now_or_never().is_some());
 }
 
 #[test]
@@ -100,6 +110,11 @@ fn random_requests_stay_within_the_limits_and_leave_no_state() {
         }
         assert!(requests.is_empty(), "seed {seed}");
         let state = scheduler.lock();
-        assert!(state.held.is_empty() && state.reserved.is_empty() && state.queue.next().is_none());
+        assert!(
+            state.held.is_empty()
+                && state.entitled.is_empty()
+                && state.reserved.is_empty()
+                && state.queue.next().is_none()
+        );
     }
 }

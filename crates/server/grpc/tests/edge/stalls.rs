@@ -44,10 +44,12 @@ async fn later_responses_on_a_stalled_connection_end_at_their_first_check() {
     let server = Server::new(Limits::default());
     let mut client = connect(&server, 0).await;
     for seconds in [2, 0] {
-        let (mut body, started) = (long(&mut client, b'w').await, Instant::now());
+        let (mut body, started) = (long(&mut client, b'r').await, Instant::now());
         assert_eq!(body.trailers().await.unwrap().unwrap()["grpc-status"], "14");
         assert_eq!(started.elapsed().as_secs(), seconds);
     }
+    let write = long(&mut client, b'w').await.trailers().await;
+    assert_eq!(write.unwrap_err().reason(), Some(Reason::CANCEL), "Unavailable would invite a repetition");
 }
 
 #[tokio::test(start_paused = true)]

@@ -218,7 +218,7 @@ impl Handle {
         let change =
             is_allowed.then(|| encoded_change(request, Kind::ConfChangeAddNode, id, roster::promotion_to_json(id)));
         let started = Instant::now();
-        let ticket = self.submit(request, Input::Promote(Promotion { request, member: id, change }), None, started)?;
+        let ticket = self.submit(request, Input::Promote(Promotion { request, member: id, change }), None)?;
         let answer = tokio::time::timeout(self.0.settings.request_timeout, ticket.answer(&mut None)).await;
         match self.outcome(answer, started)? {
             Reply::Members(reply) => Ok(reply.members),

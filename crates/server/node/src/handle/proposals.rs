@@ -20,6 +20,8 @@ use tokio::time::timeout_at;
 const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
 /// The interval at which a delayed request checks that the member applies entries.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The work that [`Handle::turn`] assumes.
+const FEW_COMMANDS_WORK: usize = 16;
 
 /// The client of a proposal.
 #[derive(Clone, Copy)]
@@ -76,11 +78,20 @@ impl Handle {
             let pending = metrics::Pending::begin(&prepared.data);
             let work = write_cost(work, prepared.data.len(), response_bytes);
             let turn = match flow.as_ref().map(|flow| (flow, scheduler.try_acquire(flow, work))) {
-                None => Turn::unscheduled(),
-                Some((_, grant @ Some(_))) => Turn { grant, started: Instant::now() },
-                Some((flow, None)) => Box::pin(self.wait_for_turn(scheduler, flow, work)).await?,
+                None => Ok(Turn::unscheduled()),
+                Some((_, grant @ Some(_))) => Ok(Turn { grant, started: Instant::now() }),
+                Some((flow, None)) => {
+                    let delayed = async {
+                        let turn = self.wait_for_turn(scheduler, flow, work).await?;
+                        self.check_space_again(cost, prepared.data.len()).await.map(|()| turn)
+                    };
+                    Box::pin(delayed).await
+                }
             };
-            let outcome = self.wait_for(prepared, turn).await;
+            let outcome = match turn {
+                Ok(turn) => self.wait_for(prepared, turn).await,
+                Err(error) => Err(error),
+            };
             match outcome {
                 // A request that Store refuses is still a successful proposal.
                 Ok(_) | Err(Error::Refused(_)) => pending.applied(),
@@ -155,6 +166,19 @@ impl Handle {
         Ok(proposal)
     }
 
+    /// Waits for a client's turn for a few short commands of `bytes` in all, which then go through [`Handle::propose`].
+    /// This is for work that cannot be cancelled once it has begun.
+    ///
+    /// # Errors
+    /// If this member stops, or applies nothing for the request timeout.
+    pub async fn turn(&self, flow: &Flow, bytes: usize) -> Result<Option<Grant>, Error> {
+        let (writes, cost) = (&self.shares().writes, write_cost(FEW_COMMANDS_WORK, bytes, 0));
+        match writes.try_acquire(flow, cost) {
+            None => Ok(Box::pin(self.wait_for_turn(writes, flow, cost)).await?.grant),
+            grant => Ok(grant),
+        }
+    }
+
     /// The wait counts towards the request timeout only while this member applies nothing.
     async fn wait_for_turn(&self, scheduler: &Scheduler, flow: &Flow, cost: usize) -> Result<Turn, Error> {
         let mut granted = pin!(async {
@@ -203,7 +227,7 @@ impl Handle {
         let deadline = started + self.0.settings.request_timeout;
         let mut input = first;
         loop {
-            let ticket = self.submit(id, input, grant.take(), started)?;
+            let ticket = self.submit(id, input, grant.take())?;
             let reason = match timeout_at(deadline.into(), ticket.answer(&mut grant)).await {
                 Ok(Some(Err(Rejection::Superseded))) => Unavailable::TimeoutLeaderFailed,
                 Ok(Some(Err(Rejection::TooMany))) if Instant::now() + PROGRESS_INTERVAL < deadline => {
@@ -219,17 +243,11 @@ impl Handle {
     }
 
     /// Registers a waiter for `id` and submits the input to Core.
-    pub(super) fn submit(
-        &self,
-        id: RequestId,
-        input: Input,
-        grant: Option<Grant>,
-        started: Instant,
-    ) -> Result<Ticket, Error> {
+    pub(super) fn submit(&self, id: RequestId, input: Input, grant: Option<Grant>) -> Result<Ticket, Error> {
         if self.is_stopping() {
             return Err(Unavailable::Stopped.into());
         }
-        let ticket = self.0.waiters.proposals.register(id, grant, started);
+        let ticket = self.0.waiters.proposals.register(id, grant, Instant::now());
         if self.0.inbox.request(input).is_err() {
             self.0.waiters.proposals.answer(id, Err(Rejection::TooMany));
         }
@@ -271,6 +289,20 @@ impl Handle {
             Box::pin(self.raise_no_space(quota, cost)).await?;
         }
         Err(Refusal::NoSpace.into())
+    }
+
+    /// The check after a delay. It also keeps a txn out of the log that [would now diverge](store::View::would_diverge).
+    async fn check_space_again(&self, cost: u64, bytes: usize) -> Result<(), Error> {
+        let has_alarm = || self.0.view.load().alarms().any(AlarmKind::NO_SPACE);
+        if cost == 0 {
+            return Ok(());
+        }
+        self.check_space(cost, bytes).await?;
+        if has_alarm() {
+            // The alarm may have been disarmed through another member.
+            Box::pin(self.linearizable()).await?;
+        }
+        if has_alarm() { Err(Refusal::NoSpace.into()) } else { Ok(()) }
     }
 
     /// Raises this member's NOSPACE alarm, unless another request is already doing so.

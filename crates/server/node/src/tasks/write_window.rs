@@ -20,16 +20,28 @@ pub(crate) async fn maintain(handle: Handle, log: Arc<LogExecutor>, waiters: Arc
         tokio::time::sleep(INTERVAL).await;
         // Only minimums count. Other times include the queue that the window itself has admitted.
         sync = log.take_shortest_sync().unwrap_or(sync);
-        let farthest_ms = handle.peers().link_stats().values().map(|link| link.round_trips.minimum).fold(0.0, f64::max);
-        let latency = sync + Duration::from_secs_f64(farthest_ms / 1e3);
+        let latency = sync + round_trip(&handle);
         let now = Instant::now();
         if writes.take_contended() {
             contended_until = now + ALONE_AFTER;
         }
         writes.set_shared(write_window(latency, contended_until <= now));
 
-        let keeps_up = handle.has_leader() && handle.view().applied() >= committed;
-        let lost_after = if keeps_up { 2 * INTERVAL + 4 * latency } else { timeout };
+        // Only a follower forwards proposals. If it is behind, they may be among the entries that it has not applied.
+        let may_be_lost = handle.has_leader() && !handle.leads() && handle.view().applied() >= committed;
+        let lost_after = if may_be_lost { 2 * INTERVAL + 4 * latency } else { timeout };
         waiters.proposals.expire(now, lost_after, 2 * timeout);
     }
+}
+
+/// The round trip to the nearest quorum, or to the leader if that is longer.
+fn round_trip(handle: &Handle) -> Duration {
+    let (links, voters) = (handle.peers().link_stats(), handle.view().conf_state().voters);
+    let to = |id: &u64| {
+        handle.peers().active_since(*id)?;
+        Duration::try_from_secs_f64(links.get(id)?.round_trips.minimum / 1e3).ok()
+    };
+    let mut others: Vec<_> = voters.iter().filter_map(to).collect();
+    others.sort_unstable();
+    others.into_iter().take(voters.len() / 2).chain(to(&handle.status().leader)).max().unwrap_or_default()
 }

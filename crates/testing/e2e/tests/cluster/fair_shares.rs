@@ -6,11 +6,12 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::*;
 use proto::methods::path;
 use proto::quoratepb::ActivityRequest;
+use proto::v3electionpb::CampaignRequest;
 use testkit::http2::{self, Call};
 use testkit::{Cluster, Member, SlowDisk, command, ours, until};
 
 /// The number of costly txns in a flood.
-const TXNS: u32 = 60;
+const TXNS: u32 = 20;
 
 /// A single member with `keys` keys below `k`.
 async fn start(title: &str, keys: usize, value_bytes: usize) -> (Cluster, SlowDisk) {
@@ -50,11 +51,11 @@ async fn until_pending(member: &Member, count: u32) {
     until("the proposals are pending", async || (pending().await == i64::from(count)).then_some(())).await;
 }
 
-/// Blocks the disk, and sends txns that put the key `busy` and search for the oldest key.
+/// Blocks the disk, and sends txns that put the key `busy` and search for the oldest key. Each exceeds the largest window.
 async fn flood(member: &Member, disk: &SlowDisk) -> (http2::Client, Vec<Call>) {
     let (sort_target, sort_order) = (SortTarget::Create.into(), SortOrder::Ascend.into());
     let oldest = Request::RequestRange(RangeRequest { sort_target, sort_order, limit: 1, ..all() });
-    let costly = txn([Request::RequestPut(put("busy"))].into_iter().chain(vec![oldest; 10]));
+    let costly = txn([Request::RequestPut(put("busy"))].into_iter().chain(vec![oldest; 30]));
     disk.hang(&member.data.join("member/log"));
     let mut connection = http2::Client::connect(member.client_port).await;
     let calls = (0..TXNS).map(|_| connection.start(path::TXN, &costly)).collect();
@@ -96,7 +97,7 @@ async fn a_put_and_maintenance_pass_a_flood_of_costly_txns() {
 
     let put = put.answer().await.message::<PutResponse>().header;
     for header in [put, compaction.answer().await.message::<CompactionResponse>().header] {
-        assert!(header.expect("a header").revision < i64::from(TXNS / 2), "{header:?}");
+        assert!(header.expect("a header").revision <= 4, "only the first txn is ahead: {header:?}");
     }
     for txn in txns {
         assert!(txn.answer().await.message::<TxnResponse>().succeeded);
@@ -104,18 +105,21 @@ async fn a_put_and_maintenance_pass_a_flood_of_costly_txns() {
 }
 
 #[tokio::test]
-async fn a_cancelled_txn_is_dropped_or_applied_without_its_ranges() {
+async fn a_cancelled_write_is_dropped_or_applied_without_its_ranges() {
     let (cluster, disk) = start("fair-cancelled", 4_000, 0).await;
     let member = &cluster.members[0];
     let ranges = async || metric(member, "/metrics", "etcd_mvcc_range_total").await;
     let before = ranges().await;
-    drop(flood(member, &disk).await);
+    let (mut busy, txns) = flood(member, &disk).await;
+    let campaign = CampaignRequest { name: "election".into(), lease: 0, value: vec![7; 200_000].into() };
+    let campaign = busy.start(path::ELECTION_CAMPAIGN, &campaign);
+    until_delayed(member, "writes", TXNS).await;
+    drop((busy, txns, campaign));
     until_pending(member, 0).await;
     disk.release();
 
     let previous = cluster.client().put(PutRequest { prev_kv: true, ..put("busy") }).await.expect("a put").prev_kv;
-    let applied = previous.expect("the first txn was proposed").version;
-    assert!(applied < i64::from(TXNS / 2), "{applied}");
+    assert_eq!(previous.expect("the first txn was proposed").version, 1);
     assert_eq!(ranges().await, before);
 }
 
@@ -130,4 +134,21 @@ async fn the_ninth_snapshot_of_a_connection_waits_and_that_of_another_does_not()
     let ninth = unread.pop().expect("there are nine");
     drop(unread);
     assert_eq!(ninth.answer().await.grpc().0, "0");
+}
+
+#[tokio::test]
+async fn a_delayed_write_is_not_proposed_during_an_alarm() {
+    let (cluster, disk) = start("fair-alarm", 4_000, 0).await;
+    let member = &cluster.members[0];
+    let index = async || member.status().await.expect("a status").raft_index;
+    let before = index().await;
+    let (mut busy, mut txns) = flood(member, &disk).await;
+    let _alarm = busy.start(path::ALARM, &AlarmRequest { action: 1, member_id: 1, alarm: 1 });
+    until_pending(member, TXNS + 1).await;
+    disk.release();
+    while let Some(txn) = txns.pop() {
+        txn.answer().await;
+    }
+    // The second txn may be proposed before the alarm is applied. The cluster's version may still have been missing.
+    assert!(index().await - before <= 4);
 }
