@@ -180,22 +180,27 @@ async fn send_long(mut message: Box<dyn LongMessage>, stream: Stream, deadline: 
     let outbound = Outbound(stream);
     let sent = pin!(async {
         let mut total_bytes = Some(message.size_bytes());
-        loop {
+        let status = loop {
             // The closure owns a unique reference, because the message is not `Sync`.
             let waiting = &mut *message;
             // Also wait after the last piece, so that the message keeps its resources until that piece fits the window.
             if let Err(status) = outbound.ready_unless_stalled(time_limit, move || waiting.delays_others()).await {
-                // Only a reset frees the queued piece. gRPC libraries report REFUSED_STREAM alone as Unavailable, but
-                // they also repeat any call after it, even a write.
-                return match status.code() {
-                    _ if !message.is_repeatable() => Ok(Some(Reason::CANCEL)),
-                    Code::Unavailable if total_bytes.is_some() => Err(status),
-                    Code::Unavailable => Ok(Some(Reason::REFUSED_STREAM)),
-                    _ => Ok(Some(Reason::CANCEL)),
-                };
+                break status;
             }
-            let Some(piece) = message.next().await? else { return Ok(None) };
-            outbound.send_piece(total_bytes.take(), piece)?;
+            match message.next().await {
+                Ok(Some(piece)) => outbound.send_piece(total_bytes.take(), piece)?,
+                Ok(None) => return Ok(None),
+                Err(status) if status.code() == Code::Unavailable => break status,
+                Err(status) => return Err(status),
+            }
+        };
+        // Only a reset frees the queued piece. gRPC libraries report REFUSED_STREAM alone as Unavailable, but they also
+        // repeat any call after it, even a write.
+        match status.code() {
+            _ if !message.is_repeatable() => Ok(Some(Reason::CANCEL)),
+            Code::Unavailable if total_bytes.is_some() => Err(status),
+            Code::Unavailable => Ok(Some(Reason::REFUSED_STREAM)),
+            _ => Ok(Some(Reason::CANCEL)),
         }
     });
     let outcome = with_deadline(deadline, sent).await;
