@@ -91,14 +91,14 @@ impl Dialer {
         Ok(Self { address, tls, transport, timeout: config.connect_timeout })
     }
 
-    /// Connects and completes the HTTP/2 handshake.
+    /// Connects and completes the HTTP/2 handshake. Also returns the server's initial limit on streams.
     ///
     /// The channel does not reconnect. When its connection is lost, calls fail with [`tonic::ConnectError`].
-    pub(crate) async fn dial(&self) -> std::result::Result<Channel, String> {
-        Ok(self.handshake(&self.transport).await?.0)
+    pub(crate) async fn dial(&self) -> std::result::Result<(Channel, usize), String> {
+        self.handshake(&self.transport).await
     }
 
-    /// Like [`Dialer::dial`], with this window for each stream. Also returns the server's initial limit on streams.
+    /// Like [`Dialer::dial`], with this window for each stream.
     pub(crate) async fn dial_pooled(&self, window_bytes: usize) -> std::result::Result<(Channel, usize), String> {
         let transport = self.transport.clone().initial_stream_window_size(window_bytes as u32);
         self.handshake(&transport.initial_connection_window_size(POOLED_WINDOW_BYTES)).await

@@ -140,15 +140,16 @@ impl Endpoints {
         dials_max: usize,
         refused: &[ConnectionRef<'_>],
     ) -> Result<(ConnectionRef<'_>, Channel)> {
-        self.pick_with(dials_max, refused, |connection, channel, _| Some((connection, channel.clone()))).await
+        self.pick_with(dials_max, refused, |connection, channel, _, _| Some((connection, channel.clone()))).await
     }
 
-    /// Offers the endpoints that are up to `select`, which may decline one only while it has a dial in progress.
+    /// Offers the endpoints that are up to `select`, which may decline one only while its pool has a dial in progress
+    /// or a failed one. If all pools have a failed one, they are offered again with `true`, as the last resort.
     async fn pick_with<'a, T>(
         &'a self,
         dials_max: usize,
         refused: &[ConnectionRef<'_>],
-        select: impl Fn(ConnectionRef<'a>, &Channel, &mut Pool) -> Option<T>,
+        select: impl Fn(ConnectionRef<'a>, &Channel, &mut Pool, bool) -> Option<T>,
     ) -> Result<T> {
         let count = self.all.len();
         let first = self.next.fetch_add(1, Ordering::Relaxed);
@@ -159,18 +160,22 @@ impl Endpoints {
             in_turn.filter(|target| !is_refused(target))
         };
         let mut failed_before: Option<Vec<usize>> = None;
+        let mut is_last_resort = false;
         loop {
             let dial_done = self.dial_done.notified();
             let mut soonest: Option<Instant> = None;
-            let mut failed = Vec::new();
+            let (mut failed, mut are_pools_failing) = (Vec::new(), None);
             for target in candidates() {
                 let mut link = target.link();
                 let generation = link.generation;
                 match &mut link.state {
                     State::Up(channel, pool) => {
-                        if let Some(selected) = select(ConnectionRef { target, generation }, channel, pool) {
+                        if let Some(selected) =
+                            select(ConnectionRef { target, generation }, channel, pool, is_last_resort)
+                        {
                             return Ok(selected);
                         }
+                        *are_pools_failing.get_or_insert(true) &= pool.failed_at.is_some();
                     }
                     State::Dialling => {}
                     State::Down { until } if *until > Instant::now() => {
@@ -182,6 +187,10 @@ impl Endpoints {
                     }
                 }
                 failed.push(link.failed);
+            }
+            is_last_resort = are_pools_failing == Some(true);
+            if is_last_resort {
+                continue;
             }
             let before = failed_before.get_or_insert_with(|| failed.clone());
             if failed.iter().zip(before).all(|(now, before)| *now - *before >= dials_max) {
@@ -219,7 +228,7 @@ impl Endpoints {
 /// Dials an endpoint and records the result.
 async fn dial(target: Arc<Target>, dial_done: Arc<Notify>) {
     match target.dialer.dial().await {
-        Ok(channel) => target.on_connected(channel),
+        Ok((channel, streams_max)) => target.on_connected(channel, streams_max),
         Err(reason) => target.on_dial_failed(reason),
     }
     dial_done.notify_waiters();
@@ -231,10 +240,10 @@ pub(crate) fn unreachable(endpoint: &str, reason: &str) -> Error {
 }
 
 impl Target {
-    fn on_connected(&self, channel: Channel) {
+    fn on_connected(&self, channel: Channel, streams_max: usize) {
         {
             let mut link = self.link();
-            link.state = State::Up(channel, Pool::default());
+            link.state = State::Up(channel, Pool::new(streams_max));
             link.generation += 1;
             link.failed_in_a_row = 0;
         }
