@@ -3,7 +3,7 @@
 use crate::streams::Messages;
 use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient, status};
 use bytes::Bytes;
-use client::relay::Route;
+use client::relay::{Kind, Route};
 use grpc::{Code, Metadata, Status};
 use proto::etcdserverpb::LeaseKeepAliveRequest;
 use proto::methods::path;
@@ -32,6 +32,8 @@ pub(crate) async fn relay(
     metadata: &Metadata,
     messages: Messages<'_>,
 ) -> Result<(), Status> {
+    // The Lock calls of a busy client may hold all streams of its lasting route.
+    let route = if route.owner.is_some() { Route { kind: Kind::Renewal, ..route } } else { route };
     let mut renewals = Renewals { route, messages, unanswered: VecDeque::new(), has_more: true, failures: 0 };
     loop {
         if renewals.unanswered.is_empty() && renewals.has_more {

@@ -6,9 +6,17 @@
 use client::relay::{Kind, Route};
 use grpc::{Code, Metadata, Status};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The limit on the brief calls of a client on shared connections, and on its lasting calls.
 const SHARED_CALLS_MAX: usize = 16;
+/// The limit on brief calls for [`SLOW_PERIOD`] after one that took [`SLOW_CALL`]. It is not zero, because a slow member
+/// would otherwise get a connection for every client.
+const SLOW_CALLS_MAX: usize = 2;
+const SLOW_CALL: Duration = Duration::from_millis(100);
+const SLOW_PERIOD: Duration = Duration::from_secs(5);
 /// A request counts as one more call for each of these.
 const CALL_BYTES: usize = 64 << 10;
 /// An intermediary may close a connection at longer metadata.
@@ -23,18 +31,25 @@ pub(crate) struct Routes {
     id: u64,
     brief: AtomicUsize,
     lasting: AtomicUsize,
+    slow_until: Mutex<Instant>,
 }
 
 /// Counts a call until it is dropped.
 pub(crate) struct Routed<'a> {
     pub route: Route,
-    load: &'a AtomicUsize,
+    routes: &'a Routes,
+    since: Instant,
     cost: usize,
 }
 
 impl Routes {
     pub fn new() -> Routes {
-        Routes { id: CLIENTS.fetch_add(1, Ordering::Relaxed), brief: 0.into(), lasting: 0.into() }
+        Routes {
+            id: CLIENTS.fetch_add(1, Ordering::Relaxed),
+            brief: 0.into(),
+            lasting: 0.into(),
+            slow_until: Instant::now().into(),
+        }
     }
 
     pub fn begin(&self, kind: Kind, metadata: &Metadata, request_bytes: usize) -> Result<Routed<'_>, Status> {
@@ -44,17 +59,29 @@ impl Routes {
             let message = format!("grpc-proxy: metadata larger than max ({bytes} vs. {METADATA_BYTES_MAX})");
             return Err(Status::new(Code::InvalidArgument, message));
         }
-        let load = if matches!(kind, Kind::Brief | Kind::Narrow) { &self.brief } else { &self.lasting };
-        let cost = 1 + request_bytes / CALL_BYTES;
-        let is_busy = load.fetch_add(cost, Ordering::Relaxed) >= SHARED_CALLS_MAX;
+        let (cost, since) = (1 + request_bytes / CALL_BYTES, Instant::now());
+        let is_slow = kind != Kind::Lasting && since < *self.slow_until();
+        let calls_max = if is_slow { SLOW_CALLS_MAX } else { SHARED_CALLS_MAX };
+        let is_busy = self.load(kind).fetch_add(cost, Ordering::Relaxed) >= calls_max;
         let owner = (is_busy || bytes > SHARED_METADATA_BYTES_MAX).then_some(self.id);
-        Ok(Routed { route: Route { kind, owner }, load, cost })
+        Ok(Routed { route: Route { kind, owner }, routes: self, since, cost })
+    }
+
+    fn load(&self, kind: Kind) -> &AtomicUsize {
+        if kind == Kind::Lasting { &self.lasting } else { &self.brief }
+    }
+
+    fn slow_until(&self) -> MutexGuard<'_, Instant> {
+        self.slow_until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Routed<'_> {
     fn drop(&mut self) {
-        self.load.fetch_sub(self.cost, Ordering::Relaxed);
+        self.routes.load(self.route.kind).fetch_sub(self.cost, Ordering::Relaxed);
+        if self.route.kind != Kind::Lasting && self.since.elapsed() >= SLOW_CALL {
+            *self.routes.slow_until() = Instant::now() + SLOW_PERIOD;
+        }
     }
 }
 
@@ -62,8 +89,8 @@ impl Drop for Routed<'_> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_flood_has_few_calls_on_shared_connections() {
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_has_few_calls_on_shared_connections() {
         let routes = Routes::new();
         let shared = |metadata: &Metadata, bytes| {
             let calls: Vec<_> = (0..3000).map(|_| routes.begin(Kind::Brief, metadata, bytes).unwrap()).collect();
@@ -71,5 +98,11 @@ mod tests {
         };
         assert_eq!([100, 1 << 20, 100].map(|bytes| shared(&Metadata::default(), bytes)), [16, 1, 16]);
         assert_eq!(shared(&Metadata { token: Some(vec![b'a'; 5000].into()), ..Metadata::default() }, 100), 0);
+        for (kind, expected) in [(Kind::Brief, SLOW_CALLS_MAX), (Kind::Lasting, SHARED_CALLS_MAX)] {
+            let slow = routes.begin(kind, &Metadata::default(), 100);
+            tokio::time::advance(SLOW_PERIOD).await;
+            drop(slow);
+            assert_eq!(shared(&Metadata::default(), 100), expected);
+        }
     }
 }

@@ -58,7 +58,7 @@ impl Connection {
             return Ok(encode(&Box::pin(settings.registration.members(upstream, namespace)).await).into());
         }
         let message = namespace.request(path, message)?;
-        Unary { connection: self, flow: self.flow(metadata), path, metadata, message }.serve().await
+        Unary::new(self, path, metadata, message).serve().await
     }
 
     async fn serve_stream(

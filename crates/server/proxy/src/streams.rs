@@ -5,7 +5,7 @@
 //! client falls too far behind.
 
 use crate::namespace::Namespace;
-use crate::unread::{Budget, Cost, SHORT_BYTES_MAX, too_slow, unless_stalled};
+use crate::unread::{Budget, DOWNLOAD_BYTES, SHORT_BYTES_MAX};
 use crate::upstream::{Upstream, call, status};
 use bytes::Bytes;
 use client::relay::{Kind, Route};
@@ -72,12 +72,12 @@ pub(crate) async fn download(
     Messages { mut requests, responses }: Messages<'_>,
 ) -> Result<(), Status> {
     let request = namespace.request(path, requests.only().await?)?;
-    let reserved = budget.reserve(&flow, Cost::DOWNLOAD).await;
+    let reserved = budget.downloads.reserve(&flow, DOWNLOAD_BYTES).await;
     let (client, route) = (upstream.client(), Route { kind: Kind::Download, owner: None });
     let (_, mut parts) = client.relay_stream_on(route, &call(path, metadata), request, false).await.map_err(status)?;
     while let Some(part) = parts.next().await.map_err(status)? {
         responses.send(namespace.response(path, part)?)?;
-        unless_stalled(&reserved.grant, responses.ready()).await??;
+        responses.0.ready_unless_stalled(Limits::default().stall_timeout, || reserved.grant.delays_others()).await?;
     }
     Ok(())
 }
@@ -115,7 +115,8 @@ pub(crate) async fn relay(
                 let Some(response) = response.map_err(status)? else { return Ok(()) };
                 let is_memory_short = grpc::total_unsent_bytes() > Limits::default().request_memory_bytes_max;
                 if backlog_bytes > if is_memory_short { SHORT_BYTES_MAX } else { BACKLOG_BYTES_MAX } {
-                    return Err(too_slow());
+                    let message = "grpc-proxy: the client does not read the responses of this stream";
+                    return Err(Status::new(Code::Unavailable, message));
                 }
                 backlog_bytes += response.len() + 1;
                 responses.send(response)?;

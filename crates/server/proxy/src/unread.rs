@@ -1,54 +1,69 @@
 //! The budget of long responses, and their delivery at the speed of the client.
 //!
 //! A buffered response costs its length. A *download* is held back at the member, and costs one flow-control window.
-//! A client that stalls loses its response if another client waits for the memory.
+//! Downloads, buffered reads and buffered writes have separate memory. The response of a write holds memory of its
+//! member, so it must never wait for a read, which may need that memory.
 
 use crate::upstream::status;
 use bytes::Bytes;
 use client::relay::{Kind, Reply};
 use fair::{Flow, Grant, Limits, Scheduler};
-use grpc::{Answer, Code, LongMessage, Piece, Status};
-use std::pin::pin;
+use grpc::{Answer, LongMessage, Piece};
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A shorter response is covered by the limits of the edge.
 pub(crate) const SHORT_BYTES_MAX: usize = 64 << 10;
-/// The quota of a connection, which keeps it from taking the memory that others wait for.
-const QUOTA_BYTES: usize = 32 << 20;
-/// The downloads that use up a quota.
-const DOWNLOADS_MAX: usize = 8;
-/// How long a client may read nothing while another waits for its memory.
-const CONTENDED_STALL_MAX: Duration = Duration::from_secs(5);
+/// The cost of a download.
+pub(crate) const DOWNLOAD_BYTES: usize = Kind::Download.window_bytes();
 
-/// 128 MiB. The reserve gives each connection one download.
-static MEMORY: LazyLock<Scheduler> = LazyLock::new(|| {
-    let one = Cost::DOWNLOAD.bytes;
-    let limits = Limits { shared: 64 << 20, reserve: 64 << 20, guarantee: one, cheap: one, ..Limits::default() };
-    Scheduler::new("proxy_responses", limits)
+static DOWNLOADS: LazyLock<Memory> = LazyLock::new(|| Memory {
+    bytes: scheduler("proxy_downloads", 32 << 20, 64 << 20, DOWNLOAD_BYTES),
+    overflow: None,
+    quota_bytes: 8 * DOWNLOAD_BYTES,
 });
+static READS: LazyLock<Memory> = LazyLock::new(|| Memory::buffers("proxy_read_buffers", "proxy_read_overflow"));
+static WRITES: LazyLock<Memory> = LazyLock::new(|| Memory::buffers("proxy_write_buffers", "proxy_write_overflow"));
 
-/// What a response takes of the budget, and of its connection's quota.
-#[derive(Clone, Copy)]
-pub(crate) struct Cost {
-    pub bytes: usize,
-    pub quota: u32,
+/// The memory for one kind of response.
+struct Memory {
+    bytes: Scheduler,
+    /// Slots for responses of any length, so that a few slow clients block no other.
+    overflow: Option<Scheduler>,
+    /// The limit of a connection, unless it has only one response.
+    quota_bytes: usize,
 }
 
-impl Cost {
-    pub const DOWNLOAD: Cost =
-        Cost { bytes: Kind::Download.window_bytes(), quota: (QUOTA_BYTES / DOWNLOADS_MAX) as u32 };
-
-    /// Of a response that must be buffered.
-    pub fn whole(bytes: usize) -> Cost {
-        Cost { bytes, quota: bytes.min(QUOTA_BYTES) as u32 }
+impl Memory {
+    fn buffers(name: &'static str, overflow: &'static str) -> Memory {
+        let (bytes, overflow) = (scheduler(name, 64 << 20, 16 << 20, 1 << 20), scheduler(overflow, 1, 7, 1));
+        Memory { bytes, overflow: Some(overflow), quota_bytes: 32 << 20 }
     }
 }
 
-/// The access of one connection to the budget.
-pub(crate) struct Budget(Arc<Semaphore>);
+fn scheduler(name: &'static str, shared: usize, reserve: usize, guarantee: usize) -> Scheduler {
+    Scheduler::new(name, Limits { shared, reserve, guarantee, cheap: guarantee, ..Limits::default() })
+}
+
+/// The quotas of one connection.
+pub(crate) struct Budget {
+    pub downloads: Quota,
+    pub reads: Quota,
+    pub writes: Quota,
+}
+
+impl Budget {
+    pub fn new() -> Budget {
+        let quota = |memory: &'static Memory| Quota { memory, free: Arc::new(Semaphore::new(memory.quota_bytes)) };
+        Budget { downloads: quota(&DOWNLOADS), reads: quota(&READS), writes: quota(&WRITES) }
+    }
+}
+
+/// The access of one connection to one kind of memory.
+pub(crate) struct Quota {
+    memory: &'static Memory,
+    free: Arc<Semaphore>,
+}
 
 /// The memory of one response.
 pub(crate) struct Reservation {
@@ -57,41 +72,29 @@ pub(crate) struct Reservation {
     pub quota: OwnedSemaphorePermit,
 }
 
-impl Budget {
-    pub fn new() -> Budget {
-        Budget(Arc::new(Semaphore::new(QUOTA_BYTES)))
+impl Quota {
+    pub fn try_reserve(&self, flow: &Flow, bytes: usize) -> Option<Reservation> {
+        let quota = self.free.clone().try_acquire_many_owned(self.permits(bytes)).ok()?;
+        Some(Reservation { bytes, grant: self.memory.bytes.try_acquire(flow, bytes)?, quota })
     }
 
-    pub fn try_reserve(&self, flow: &Flow, Cost { bytes, quota }: Cost) -> Option<Reservation> {
-        let quota = self.0.clone().try_acquire_many_owned(quota).ok()?;
-        Some(Reservation { bytes, grant: MEMORY.try_acquire(flow, bytes)?, quota })
+    pub async fn reserve(&self, flow: &Flow, bytes: usize) -> Reservation {
+        let quota = self.free.clone().acquire_many_owned(self.permits(bytes)).await;
+        let grant = tokio::select! {
+            biased;
+            grant = self.memory.bytes.acquire(flow, bytes) => grant,
+            Some(slot) = async { Some(self.memory.overflow.as_ref()?.acquire(flow, 1).await) } => slot,
+        };
+        Reservation { bytes, grant, quota: quota.expect("the semaphore is never closed") }
     }
 
-    pub async fn reserve(&self, flow: &Flow, Cost { bytes, quota }: Cost) -> Reservation {
-        let quota = self.0.clone().acquire_many_owned(quota).await.expect("the semaphore is never closed");
-        Reservation { bytes, grant: MEMORY.acquire(flow, bytes).await, quota }
+    fn permits(&self, bytes: usize) -> u32 {
+        bytes.min(self.memory.quota_bytes) as u32
     }
-}
-
-/// Waits until the client has read something.
-pub(crate) async fn unless_stalled<T>(grant: &Grant, read: impl Future<Output = T>) -> Result<T, Status> {
-    let (mut read, since) = (pin!(read), Instant::now());
-    loop {
-        if let Ok(result) = timeout(CONTENDED_STALL_MAX, &mut read).await {
-            return Ok(result);
-        }
-        if grant.delays_others() || since.elapsed() >= grpc::Limits::default().stall_timeout {
-            return Err(too_slow());
-        }
-    }
-}
-
-pub(crate) fn too_slow() -> Status {
-    Status::new(Code::Unavailable, "grpc-proxy: the client does not read the responses of this stream")
 }
 
 /// Sends a response, and keeps `grant` and `guard` until the client has read it.
-pub(crate) fn deliver(reply: Reply, mut grant: Grant, guard: impl Send + 'static) -> Answer {
+pub(crate) fn deliver(reply: Reply, is_read: bool, mut grant: Grant, guard: impl Send + 'static) -> Answer {
     let size_bytes = match reply {
         Reply::Whole(response) if response.len() <= SHORT_BYTES_MAX => return Answer::Whole(response),
         Reply::Whole(ref response) => response.len(),
@@ -101,77 +104,74 @@ pub(crate) fn deliver(reply: Reply, mut grant: Grant, guard: impl Send + 'static
         }
     };
     grant.shrink(size_bytes);
-    let (sender, pieces) = mpsc::channel(1);
-    // The edge does not poll the message of a stalled client, so a task owns the memory.
-    tokio::spawn(async move {
-        tokio::select! {
-            () = forward(reply, &grant, &sender) => {}
-            () = sender.closed() => {}
-        }
-        drop(guard);
-    });
-    Answer::Long(Box::new(Forwarded { size_bytes, pieces }))
+    Answer::Long(Box::new(Forwarded { size_bytes, reply, is_read, grant, _guard: guard }))
 }
 
-type Next = Result<Option<Bytes>, Status>;
-
-async fn forward(mut reply: Reply, grant: &Grant, sender: &mpsc::Sender<Next>) {
-    while let Ok(Ok(permit)) = unless_stalled(grant, sender.reserve()).await {
-        let next = match &mut reply {
-            Reply::Whole(rest) if rest.is_empty() => Ok(None),
-            // A slice would keep the whole response in memory.
-            Reply::Whole(rest) => Ok(Some(Bytes::copy_from_slice(&rest.split_to(rest.len().min(SHORT_BYTES_MAX))))),
-            Reply::Unread(unread) => unread.next().await.map_err(status),
-        };
-        let is_last = !matches!(next, Ok(Some(_)));
-        permit.send(next);
-        if is_last {
-            return;
-        }
-    }
-}
-
-struct Forwarded {
+struct Forwarded<G> {
     size_bytes: usize,
-    pieces: mpsc::Receiver<Next>,
+    reply: Reply,
+    is_read: bool,
+    grant: Grant,
+    _guard: G,
 }
 
-impl LongMessage for Forwarded {
+impl<G: Send + 'static> LongMessage for Forwarded<G> {
     fn size_bytes(&self) -> usize {
         self.size_bytes
     }
 
     fn next(&mut self) -> Piece<'_> {
-        Box::pin(async { self.pieces.recv().await.unwrap_or_else(|| Err(too_slow())) })
+        Box::pin(async {
+            match &mut self.reply {
+                Reply::Whole(rest) if rest.is_empty() => Ok(None),
+                // A slice would keep the whole response in memory.
+                Reply::Whole(rest) => Ok(Some(Bytes::copy_from_slice(&rest.split_to(rest.len().min(SHORT_BYTES_MAX))))),
+                Reply::Unread(unread) => unread.next().await.map_err(status),
+            }
+        })
+    }
+
+    fn delays_others(&self) -> bool {
+        self.grant.delays_others()
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.is_read
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt;
 
     #[test]
     fn forty_slow_connections_leave_a_download_for_another() {
         let downloads = |_| {
             let (budget, flow) = (Budget::new(), Flow::default());
-            (0..100).filter_map(|_| budget.try_reserve(&flow, Cost::DOWNLOAD)).collect::<Vec<_>>()
+            (0..100).filter_map(|_| budget.downloads.try_reserve(&flow, DOWNLOAD_BYTES)).collect::<Vec<_>>()
         };
         let all: Vec<_> = (0..=40).map(downloads).collect();
-        assert_eq!((all[0].len(), all[40].len()), (DOWNLOADS_MAX, 1));
+        assert_eq!((all[0].len(), all[40].len()), (8, 1));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_stalled_client_loses_its_response_only_if_another_waits() {
-        const BYTES: usize = 1 << 20;
-        let memory = Scheduler::new("test", Limits { shared: BYTES, ..Limits::default() });
-        let grant = memory.acquire(&Flow::default(), BYTES).await;
-        let Answer::Long(mut message) = deliver(Reply::Whole(vec![0; BYTES].into()), grant, ()) else {
-            panic!("short")
-        };
-        tokio::time::sleep(4 * CONTENDED_STALL_MAX).await;
-        assert_eq!(memory.used(), BYTES);
-        assert!(timeout(2 * CONTENDED_STALL_MAX, memory.acquire(&Flow::default(), BYTES)).await.is_ok());
-        assert!(message.next().await.is_ok());
-        assert_eq!(message.next().await.unwrap_err().code(), Code::Unavailable);
+    #[test]
+    fn a_few_slow_readers_block_no_read_and_many_block_no_write() {
+        let (budget, flow) = (Budget::new(), Flow::default());
+        let Reservation { grant, quota, .. } = budget.reads.try_reserve(&flow, 30 << 20).unwrap();
+        assert!(budget.reads.reserve(&flow, 30 << 20).now_or_never().is_none());
+        let read = async || Budget::new().reads.reserve(&Flow::default(), 100 << 20).await;
+        let slow: Vec<_> = (0..20).filter_map(|_| read().now_or_never()).collect();
+        assert!((7..=8).contains(&slow.len()));
+        assert!(budget.writes.try_reserve(&flow, 30 << 20).is_some());
+
+        let reply = Reply::Whole(vec![0; 1 << 20].into());
+        let Answer::Long(message) = deliver(reply, true, grant, quota) else { panic!("short") };
+        assert!(!message.delays_others());
+        let mut waiting = Box::pin(read());
+        assert!((&mut waiting).now_or_never().is_none());
+        assert!(message.delays_others());
+        drop(message);
+        assert!(waiting.now_or_never().is_some());
     }
 }

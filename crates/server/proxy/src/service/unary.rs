@@ -5,12 +5,12 @@
 //! reserves a small window before it is sent. A namespace changes the length of a response, which then waits for a buffer.
 
 use super::Connection;
-use crate::unread::{Cost, Reservation, SHORT_BYTES_MAX, deliver};
+use crate::unread::{DOWNLOAD_BYTES, Reservation, SHORT_BYTES_MAX, deliver};
 use crate::upstream::{call, decode, status};
 use bytes::Bytes;
 use client::relay::{Kind, Reply, Route, Unread};
 use fair::{Flow, Limits, Scheduler};
-use grpc::{Answer, Metadata, Status};
+use grpc::{Answer, Code, Metadata, Status};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};
 use proto::methods::path;
@@ -44,15 +44,21 @@ impl From<Status> for Unbuffered {
 
 /// A call whose request is in the namespace already.
 pub(super) struct Unary<'a> {
-    pub connection: &'a Connection,
-    pub flow: Flow,
-    pub path: &'static str,
-    pub metadata: &'a Metadata,
-    pub message: Bytes,
+    connection: &'a Connection,
+    flow: Flow,
+    path: &'static str,
+    metadata: &'a Metadata,
+    message: Bytes,
+    /// Whether the call is known to change nothing.
+    is_read: bool,
 }
 
-impl Unary<'_> {
-    pub async fn serve(&self) -> Result<Answer, Status> {
+impl<'a> Unary<'a> {
+    pub fn new(connection: &'a Connection, path: &'static str, metadata: &'a Metadata, message: Bytes) -> Unary<'a> {
+        Unary { connection, flow: connection.flow(metadata), path, metadata, message, is_read: false }
+    }
+
+    pub async fn serve(&mut self) -> Result<Answer, Status> {
         let message = self.message.clone();
         let (writes, returns_keys) = match self.path {
             path::RANGE | path::LEASE_LEASES | path::LEASE_TIME_TO_LIVE | path::ELECTION_LEADER => (false, true),
@@ -62,6 +68,7 @@ impl Unary<'_> {
             path::LOCK | path::ELECTION_CAMPAIGN => return self.short(Kind::Lasting).await,
             _ => return self.short(Kind::Brief).await,
         };
+        self.is_read = !writes;
         let turn = self.connection.in_flight.acquire().await.expect("the semaphore is never closed");
         match (writes, returns_keys) {
             (_, false) => self.short(Kind::Brief).await,
@@ -109,9 +116,10 @@ impl Unary<'_> {
             Ok(response) => response.len(),
             Err(Unbuffered::Unread(unread)) => {
                 if !self.must_buffer()
-                    && let Some(Reservation { grant, quota, .. }) = budget.try_reserve(&self.flow, Cost::DOWNLOAD)
+                    && let Some(Reservation { grant, quota, .. }) =
+                        budget.downloads.try_reserve(&self.flow, DOWNLOAD_BYTES)
                 {
-                    return Ok(deliver(Reply::Unread(unread), grant, quota));
+                    return Ok(deliver(Reply::Unread(unread), self.is_read, grant, quota));
                 }
                 unread.size_bytes()
             }
@@ -121,24 +129,27 @@ impl Unary<'_> {
     }
 
     /// Repeats a read when there is memory for its response, which had this length and may have grown.
-    async fn read_again(&self, route: Route, bytes: usize) -> Result<Answer, Status> {
-        let cost = if self.must_buffer() { Cost::whole(bytes + bytes / 16) } else { Cost::DOWNLOAD };
-        let mut reserved = Some(self.connection.budget.reserve(&self.flow, cost).await);
-        let reply = self.fetch(route, &mut reserved).await?;
-        let reserved = reserved.expect("a reservation is only replaced");
-        match reply {
-            Reply::Whole(response) => self.answer(response, Some(reserved)),
-            Reply::Unread(unread) if self.must_buffer() => {
-                drop(reserved);
-                self.buffer(*unread).await
+    async fn read_again(&self, route: Route, mut bytes: usize) -> Result<Answer, Status> {
+        let budget = &self.connection.budget;
+        // Each round needs a response that is longer by a sixteenth, and the length of a response is limited.
+        loop {
+            let mut reserved = Some(match self.must_buffer() {
+                true => budget.reads.reserve(&self.flow, bytes + bytes / 16).await,
+                false => budget.downloads.reserve(&self.flow, DOWNLOAD_BYTES).await,
+            });
+            let reply = self.fetch(route, &mut reserved).await?;
+            let reserved = reserved.expect("a reservation is only replaced");
+            match reply {
+                Reply::Whole(response) => return self.answer(response, Some(reserved)),
+                Reply::Unread(unread) if self.must_buffer() => bytes = unread.size_bytes(),
+                Reply::Unread(_) => return Ok(deliver(reply, self.is_read, reserved.grant, reserved.quota)),
             }
-            Reply::Unread(_) => Ok(deliver(reply, reserved.grant, reserved.quota)),
         }
     }
 
     /// A write that may return stored keys.
     async fn write(&self) -> Result<Answer, Status> {
-        let Connection { proxy, routes, unread_writes, .. } = self.connection;
+        let Connection { proxy, routes, budget, unread_writes, .. } = self.connection;
         let routed = routes.begin(Kind::Narrow, self.metadata, self.message.len())?;
         // Each further unread response could isolate another connection to a member.
         let window = loop {
@@ -159,27 +170,34 @@ impl Unary<'_> {
             Reply::Unread(unread) if self.must_buffer() => {
                 let _unread = unread_writes.subscribe();
                 drop(reserved);
-                self.buffer(*unread).await
+                unread.isolate();
+                let reserved = budget.writes.reserve(&self.flow, unread.size_bytes()).await;
+                self.answer(unread.rest().await.map_err(interrupted_write)?, Some(reserved))
             }
-            Reply::Unread(_) => Ok(deliver(reply, window, unread_writes.subscribe())),
+            Reply::Unread(_) => Ok(deliver(reply, self.is_read, window, unread_writes.subscribe())),
         }
     }
 
     async fn fetch(&self, route: Route, reserved: &mut Option<Reservation>) -> Result<Reply, Status> {
         let (client, call) = (self.connection.proxy.upstream.client(), call(self.path, self.metadata));
-        let fits = |bytes| self.fits(bytes, reserved);
-        Box::pin(client.relay_bounded(route, &call, self.message.clone(), fits)).await.map_err(status)
+        let mut is_applied = false;
+        let fits = |bytes| {
+            is_applied = !self.is_read;
+            self.fits(bytes, reserved)
+        };
+        let reply = Box::pin(client.relay_bounded(route, &call, self.message.clone(), fits)).await;
+        reply.map_err(if is_applied { interrupted_write } else { status })
     }
 
     /// Whether a response can be buffered now. Replaces a reservation that is too small.
     fn fits(&self, bytes: usize, reserved: &mut Option<Reservation>) -> bool {
-        let cost = match bytes {
+        let quota = match bytes {
             _ if bytes <= reserved.as_ref().map_or(SHORT_BYTES_MAX, |reserved| reserved.bytes) => return true,
-            _ if self.must_buffer() => Cost::whole(bytes),
-            ..=BUFFERED_BYTES_MAX => Cost { bytes, quota: 0 },
-            _ => return false,
+            _ if bytes > BUFFERED_BYTES_MAX && !self.must_buffer() => return false,
+            _ if self.is_read => &self.connection.budget.reads,
+            _ => &self.connection.budget.writes,
         };
-        let Some(larger) = self.connection.budget.try_reserve(&self.flow, cost) else { return false };
+        let Some(larger) = quota.try_reserve(&self.flow, bytes) else { return false };
         *reserved = Some(larger);
         true
     }
@@ -188,19 +206,23 @@ impl Unary<'_> {
         !self.connection.proxy.namespace.is_empty()
     }
 
-    /// Leaves a response at the member until there is memory for all of it.
-    async fn buffer(&self, unread: Unread) -> Result<Answer, Status> {
-        unread.isolate();
-        let reserved = self.connection.budget.reserve(&self.flow, Cost::whole(unread.size_bytes())).await;
-        self.answer(unread.rest().await.map_err(status)?, Some(reserved))
-    }
-
     fn answer(&self, response: Bytes, reserved: Option<Reservation>) -> Result<Answer, Status> {
         let response = self.connection.proxy.namespace.response(self.path, response)?;
         Ok(match reserved {
-            Some(Reservation { grant, quota, .. }) => deliver(Reply::Whole(response), grant, quota),
+            Some(Reservation { grant, quota, .. }) => deliver(Reply::Whole(response), self.is_read, grant, quota),
             None => response.into(),
         })
+    }
+}
+
+/// The status of a write whose response has begun. Clients may repeat a call after `Unavailable`.
+fn interrupted_write(error: client::Error) -> Status {
+    match status(error) {
+        lost if lost.code() == Code::Unavailable => {
+            let message = format!("grpc-proxy: the write was applied, but its response was lost: {}", lost.message());
+            Status::new(Code::Canceled, message)
+        }
+        other => other,
     }
 }
 

@@ -144,21 +144,28 @@ async fn unread_ranges_take_bounded_memory_and_block_no_other() {
     leave_ranges_unread(testkit::our_program(), &["--namespace", "n/"], 8).await;
 }
 
+/// A txn that writes the key `k`, and returns a range.
+fn put_and(range: &RangeRequest) -> TxnRequest {
+    let write = Request::RequestPut(PutRequest { key: "k".into(), ..PutRequest::default() });
+    let success = [write, Request::RequestRange(range.clone())].map(|request| RequestOp { request: Some(request) });
+    TxnRequest { success: success.into(), ..TxnRequest::default() }
+}
+
 #[tokio::test]
 async fn responses_above_the_budget_are_delayed_and_no_write_is_repeated() {
     let cluster = Cluster::start("proxy-budget", 1, &[]).await;
     let proxy = grpc_proxy(&cluster, &[]).await;
-    let (client, mut paused) = (proxy.client(), connect(&proxy).await);
+    let client = proxy.client();
     let range = megabytes(&client, 2).await;
-    let mut unread = Vec::new();
-    // 33 responses fill the buffers.
-    for _ in 0..33 {
-        let mut call = ask(&mut paused, path::RANGE, &range);
-        unread.push((call.body().await, call));
+    let (txn, mut unread) = (put_and(&range), Vec::new());
+    // 16 responses fill the quota of a connection, and two quotas fill the buffers.
+    for _ in 0..2 {
+        let mut paused = connect(&proxy).await;
+        for _ in 0..16 {
+            let mut call = ask(&mut paused, path::TXN, &txn);
+            unread.push((call.body().await, call));
+        }
     }
-    let write = Request::RequestPut(PutRequest { key: "k".into(), ..PutRequest::default() });
-    let success = [write, Request::RequestRange(range.clone())].map(|request| RequestOp { request: Some(request) });
-    let txn = TxnRequest { success: success.into(), ..TxnRequest::default() };
     let before = proxy.memory_bytes("RssAnon");
     for _ in 0..12 {
         let mut call = ask(&mut connect(&proxy).await, path::TXN, &txn);
@@ -171,7 +178,94 @@ async fn responses_above_the_budget_are_delayed_and_no_write_is_repeated() {
     for (range, txn) in futures_util::future::join_all((0..4).map(both)).await {
         assert!(range.kvs.len() == 2 && txn.encoded_len() > range.encoded_len());
     }
-    assert_eq!(client.range(serializable("k")).await.expect("a range").kvs[0].version, 16);
+    assert_eq!(client.range(serializable("k")).await.expect("a range").kvs[0].version, 48);
+}
+
+#[tokio::test]
+async fn a_held_back_write_in_a_namespace_waits_for_no_read() {
+    let cluster = Cluster::start("proxy-held", 1, &[]).await;
+    let proxy = grpc_proxy(&cluster, &["--namespace", "n/"]).await;
+    let (client, mut busy) = (proxy.client(), connect(&proxy).await);
+    // A quota is enough for one of these responses.
+    let range = megabytes(&client, 17).await;
+    let mut read = ask(&mut busy, path::RANGE, &range);
+    let _unread = read.body().await;
+    let mut first = ask(&mut busy, path::TXN, &put_and(&range));
+    let unread = first.body().await;
+    let second = busy.start(path::TXN, &put_and(&range));
+    let written = RangeRequest { key: "k".into(), ..RangeRequest::default() };
+    let version = async || client.range(written.clone()).await.expect("a range").kvs[0].version;
+    until("both writes are applied", async || (version().await == 2).then_some(())).await;
+
+    drop((first, unread));
+    assert!(second.answer().await.message::<pb::TxnResponse>().encoded_len() > 17_000_000);
+    assert_eq!(version().await, 2);
+}
+
+#[tokio::test]
+async fn an_interrupted_download_invites_the_repetition_of_a_read_only() {
+    let mut cluster = Cluster::start("proxy-interrupted", 1, &[]).await;
+    let proxy = grpc_proxy(&cluster, &[]).await;
+    let (range, mut paused) = (megabytes(&cluster.client(), 34).await, connect(&proxy).await);
+    let (mut read, mut write) = (paused.start(path::RANGE, &range), paused.start(path::TXN, &put_and(&range)));
+    let mut bodies = [(read.body().await, h2::Reason::REFUSED_STREAM), (write.body().await, h2::Reason::CANCEL)];
+    for (body, _) in &mut bodies {
+        testkit::http2::data(body).await;
+    }
+    cluster.members[0].kill();
+    for (mut body, reason) in bodies {
+        let error = loop {
+            match in_time("a piece", body.data()).await.expect("the response is incomplete") {
+                Ok(piece) => body.flow_control().release_capacity(piece.len()).expect("the bytes were received"),
+                Err(error) => break error,
+            }
+        };
+        assert_eq!(error.reason(), Some(reason));
+    }
+}
+
+/// Takes a lock, and starts calls that wait for it. Returns them when `arriving` of them are at the member.
+async fn wait_for_lock(direct: &Client, busy: &mut RawClient, count: usize, arriving: i64) -> Vec<Call> {
+    put(direct, "l/holder", "").await;
+    let leases = futures_util::future::join_all((0..count).map(|_| lease(direct))).await;
+    let lock = |lease| busy.start(path::LOCK, &v3lockpb::LockRequest { name: "l".into(), lease });
+    let calls = leases.into_iter().map(lock).collect();
+    let queued = RangeRequest { key: "l/".into(), range_end: "l0".into(), ..RangeRequest::default() };
+    until("the calls wait", async || (direct.range(queued.clone()).await.ok()?.count > arriving).then_some(())).await;
+    calls
+}
+
+#[tokio::test]
+async fn a_lease_is_renewed_while_locks_hold_all_streams_of_its_client() {
+    let cluster = single("proxy-renewal", testkit::our_program(), &["--max-concurrent-streams", "1"]).await;
+    let (proxy, direct) = (grpc_proxy(&cluster, &[]).await, cluster.client());
+    let mut busy = connect(&proxy).await;
+    // 16 calls are shared. The client has 64 connections, or 32 with a limit of 1,024 open files.
+    let _waiting = wait_for_lock(&direct, &mut busy, 90, 48).await;
+    let renewal = LeaseKeepAliveRequest { id: lease(&direct).await };
+    assert_eq!(busy.unary::<LeaseKeepAliveResponse>(path::LEASE_KEEP_ALIVE, renewal).await.ttl, 600);
+}
+
+#[tokio::test]
+async fn locks_block_no_other_call_if_a_balancer_accepts_one_connection() {
+    let cluster = single("proxy-dial", testkit::our_program(), &["--max-concurrent-streams", "10"]).await;
+    let balancer = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let endpoints = [balancer.local_addr().expect("an address").to_string()];
+    let port = cluster.members[0].client_port;
+    tokio::spawn(async move {
+        let (mut first, mut member) = (balancer.accept().await?.0, http1::connect(port).await?);
+        tokio::spawn(async move { while balancer.accept().await.is_ok() {} });
+        tokio::io::copy_bidirectional(&mut first, &mut member).await
+    });
+    let proxy =
+        Member::proxy("grpc-proxy", testkit::our_program(), &cluster.directory, cluster.ports.port(6), &endpoints);
+    let proxy = launch(proxy, &[]).await;
+    let _waiting = wait_for_lock(&cluster.client(), &mut connect(&proxy).await, 12, 7).await;
+
+    put(&proxy.client(), "k", "v").await;
+    until("the failure is logged", async || proxy.output().contains("cannot reach a member").then_some(())).await;
+    let health = async || http1::get(proxy.client_port, "/health").await.text().contains("true").then_some(());
+    until("the proxy is healthy", health).await;
 }
 
 mod with_etcd {
