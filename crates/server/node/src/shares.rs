@@ -53,7 +53,7 @@ impl Default for Shares {
         Shares {
             writes: Scheduler::new("writes", WRITES),
             maintenance: Scheduler::new("maintenance", Limits { shared: 1_024, reserve: 1_024, ..WRITES }),
-            reads: Scheduler::new("reads", slots(processors.clamp(2, 64), 8)),
+            reads: Scheduler::new("reads", slots((2 * processors).min(64), 8)),
             forwards: Scheduler::new("forwards", slots(forwards - forwards / 4, forwards / 4)),
             responses: Scheduler::new("responses", RESPONSES),
             snapshots: Scheduler::new("snapshots", slots(8, 4)),

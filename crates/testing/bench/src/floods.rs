@@ -8,6 +8,7 @@ mod kinds;
 mod quiet;
 
 use std::path::Path;
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -41,6 +42,8 @@ pub fn measure(flood: Flood, program: &Path, directory: &Path, plan: &Plan) -> R
     if flood == Flood::Logins {
         cluster.enable_auth()?;
     }
+    // Deleting the files of the previous cluster would otherwise delay the syncs of this one.
+    ensure!(Command::new("sync").status()?.success(), "sync has failed");
     cluster.settle();
 
     let endpoint = cluster.endpoint(leader);

@@ -2,20 +2,21 @@
 
 use super::answer::{exit_on_fault, linearizable, propose, read_error, refused, status_of};
 use super::budget::{
-    INLINE_BYTES_MAX, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range, reserve_response, reserve_temporary,
-    with_reservation,
+    INLINE_BYTES_MAX, INLINE_BYTES_MIN, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range, reserve_response,
+    reserve_temporary, with_reservation,
 };
 use super::gate::Permit;
 use bytes::Bytes;
+use futures_util::FutureExt;
 use grpc::{Answer, Status};
-use node::{Handle, View, metrics};
+use node::{Error, Handle, View, metrics};
 use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest,
 };
 use std::time::Instant;
 use store::auth::Operation;
 use store::keys::KeyRange;
-use store::{Refusal, check};
+use store::{Refusal, Reply, check};
 
 /// The fast path for a small serializable range while authentication is off. Returns `None` in any other case.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
@@ -57,7 +58,7 @@ async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<
         return read(handle, &view, request);
     }
     let (handle, request) = (handle.clone(), Box::new(request.clone()));
-    permit.read(true, move || read(&handle, &view, &request)).await
+    Box::pin(permit.read(true, move || read(&handle, &view, &request))).await
 }
 
 /// Returns the encoded response if it is small. A large one is read again, and is counted in the metrics then.
@@ -112,17 +113,20 @@ fn propose_with_budget<'a>(
 ) -> impl Future<Output = Result<Answer, Status>> + Send + use<'a> {
     let handle = permit.handle();
     let proposed = handle.propose_for_client(permit.origin(), command, bytes);
-    async move {
-        let mut reservation = reserve_response(&permit, bytes).await?;
-        let reply = proposed.await.map_err(|error| status_of(&error))?;
-        let header = handle.header(handle.revision());
-        let encode = move || Bytes::from(reply.encode(&header));
-        let message = match bytes > INLINE_BYTES_MAX {
-            true => Box::pin(permit.read_reserved(true, &mut reservation, encode)).await,
-            false => encode(),
-        };
-        Ok(with_reservation(message, reservation, false))
+    let encode = |reply: Result<Reply, Error>| {
+        let (reply, header) = (reply.map_err(|error| status_of(&error))?, handle.header(handle.revision()));
+        Ok::<_, Status>(move || Bytes::from(reply.encode(&header)))
+    };
+    if bytes <= INLINE_BYTES_MIN {
+        return proposed.map(move |reply| Ok(Answer::Whole(encode(reply)?()))).left_future();
     }
+    // Boxed, to keep the future of a small write small.
+    let reserved = Box::pin(async move {
+        let mut reservation = reserve_response(&permit, bytes).await?;
+        let message = permit.read_reserved(bytes > INLINE_BYTES_MAX, &mut reservation, encode(proposed.await)?).await;
+        Ok(with_reservation(message, reservation, false))
+    });
+    reserved.right_future()
 }
 
 /// Estimates the response size of a deletion, and passes the request back.

@@ -20,8 +20,10 @@ use tokio::time::timeout_at;
 const BACKLOG_PAUSE: Duration = Duration::from_millis(20);
 /// The interval at which a delayed request checks that the member applies entries.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The work of a put, which needs no View.
+const PUT_WORK: usize = 4;
 /// The work that [`Handle::turn`] assumes.
-const FEW_COMMANDS_WORK: usize = 16;
+const FEW_COMMANDS_WORK: usize = 4 * PUT_WORK;
 
 /// The client of a proposal.
 #[derive(Clone, Copy)]
@@ -59,6 +61,8 @@ impl Handle {
         self.propose_in_turn(request, None, 0)
     }
 
+    /// Inlined, because each call copies the command.
+    #[inline(always)]
     fn propose_in_turn(
         &self,
         request: InternalRaftRequest,
@@ -66,7 +70,7 @@ impl Handle {
         response_bytes: usize,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
         let cost = store::request_cost_bytes(&request);
-        let work = self.0.view.load().command_work(&request);
+        let work = if request.put.is_some() { PUT_WORK } else { self.0.view.load().command_work(&request) };
         let is_maintenance = request.compaction.is_some() || request.alarm.is_some();
         let scheduler = if is_maintenance { &self.shares().maintenance } else { &self.shares().writes };
         let prepared = self.prepare(request);
@@ -114,6 +118,7 @@ impl Handle {
     ///
     /// # Errors
     /// As [`Handle::propose`].
+    #[inline]
     pub fn propose_as<'a>(
         &'a self,
         Origin { caller, flow }: Origin<'_>,
@@ -128,6 +133,7 @@ impl Handle {
     ///
     /// # Errors
     /// Also if the disk stays full and the command has no quota cost, such as a deletion.
+    #[inline]
     pub fn propose_for_client<'a>(
         &'a self,
         origin: Origin<'_>,
@@ -158,6 +164,7 @@ impl Handle {
         space.await.map_err(|_| Unavailable::DiskFull.into())
     }
 
+    #[inline]
     fn prepare(&self, request: InternalRaftRequest) -> Result<Proposal, Error> {
         let proposal = Proposal::new(self.next_id(), request, None);
         if proposal.data.len() > self.0.settings.max_request_bytes {
@@ -236,7 +243,7 @@ impl Handle {
                 answer => return self.outcome(answer, started),
             };
             if reason == Unavailable::TooManyRequests {
-                tokio::time::sleep(BACKLOG_PAUSE).await;
+                Box::pin(tokio::time::sleep(BACKLOG_PAUSE)).await;
             }
             input = retry().ok_or(reason)?;
         }
@@ -276,7 +283,7 @@ impl Handle {
     /// this member, so clients can fail over to another one.
     async fn check_space(&self, cost: u64, bytes: usize) -> Result<(), Error> {
         if self.is_full() {
-            self.wait_for_space(bytes).await?;
+            Box::pin(self.wait_for_space(bytes)).await?;
         }
         let Some(quota) = self.0.settings.quota_bytes else { return Ok(()) };
         if self.0.view.load().size_in_use_bytes() + cost < quota {

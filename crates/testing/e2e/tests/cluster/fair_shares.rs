@@ -20,7 +20,8 @@ async fn start(title: &str, keys: usize, value_bytes: usize) -> (Cluster, SlowDi
     cluster.start_all();
     cluster.leader().await;
     let put = |number| PutRequest { value: vec![7; value_bytes].into(), ..put(&format!("k{number}")) };
-    cluster.client().txn(txn((0..keys).map(put).map(Request::RequestPut))).await.expect("the keys");
+    let mut connection = http2::Client::connect(cluster.members[0].client_port).await;
+    connection.unary::<TxnResponse>(path::TXN, txn((0..keys).map(put).map(Request::RequestPut))).await;
     (cluster, disk)
 }
 
