@@ -47,7 +47,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use store::auth::Caller;
 use store::{Events, Refusal, View};
-use turns::Turn;
 use watch::{End, Watcher, WatcherId};
 
 pub use event::{Delivered, EventKind};
@@ -172,6 +171,17 @@ struct Stream {
     watchers: usize,
     watcher_bytes: usize,
     turn: Turn,
+}
+
+/// The state of one stream in the rotation.
+#[derive(Debug, Default)]
+struct Turn {
+    /// Whether the stream is in `Hub::ready` or in the current batch.
+    is_queued: bool,
+    /// The stream's next turn begins after this watch.
+    last: Option<WatchId>,
+    /// Consecutive turns in which none of its watchers advanced.
+    missed: u64,
 }
 
 impl Stream {

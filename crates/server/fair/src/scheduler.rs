@@ -302,9 +302,12 @@ impl Grant {
         self.release(self.cost.saturating_sub(cost.max(1)));
     }
 
-    /// Whether a request of another connection is waiting.
+    /// Whether another connection waits although it holds nothing. One that holds a grant proceeds when it is done with
+    /// that, so paused connections do not count against each other.
     pub fn delays_others(&self) -> bool {
-        self.scheduler.lock().queue.lanes().any(|((ticket, _), _)| ticket.lane.connection != self.lane.connection)
+        let state = self.scheduler.lock();
+        let is_starved = |lane: &Lane| lane.connection != self.lane.connection && !state.held.contains_key(lane);
+        state.queue.lanes().any(|((ticket, _), _)| is_starved(&ticket.lane))
     }
 
     fn release(&mut self, cost: usize) {

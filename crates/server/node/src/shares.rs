@@ -6,17 +6,12 @@ use fair::{Backlog, Flow, Grant, Limits, Scheduler};
 use net::descriptors::FORWARDS;
 use std::time::Duration;
 
-/// The total memory for long responses.
+/// The memory for long responses, without the reserve.
 pub const BUDGET_BYTES: usize = 128 << 20;
 
 /// A txn on the largest value is cheap, and the guarantee covers two lists.
-const RESPONSES: Limits = Limits {
-    shared: BUDGET_BYTES / 4 * 3,
-    reserve: BUDGET_BYTES / 4,
-    guarantee: 1 << 20,
-    cheap: 4 << 20,
-    alternates: false,
-};
+const RESPONSES: Limits =
+    Limits { shared: BUDGET_BYTES, reserve: BUDGET_BYTES / 4, guarantee: 1 << 20, cheap: 4 << 20, alternates: false };
 
 /// In the store's unit of work, about a microsecond. A small put costs 8.
 const WRITES: Limits = Limits { shared: 10_240, reserve: 4_096, guarantee: 256, cheap: 256, alternates: false };

@@ -16,8 +16,9 @@ use proto::methods::{self, METHODS, path};
 use std::sync::Arc;
 use telemetry::calls::CallMetrics;
 use tokio::sync::{Semaphore, watch};
-use unary::{IN_FLIGHT_MAX, Unary};
 
+/// The reads and writes of one connection that are at the members. etcd refuses all writes at a backlog of 5,000.
+const IN_FLIGHT_MAX: usize = 1024;
 /// The concurrent member lists of one connection.
 const LISTINGS_MAX: usize = 4;
 
@@ -58,7 +59,7 @@ impl Connection {
             return Ok(encode(&Box::pin(settings.registration.members(upstream, namespace)).await).into());
         }
         let message = namespace.request(path, message)?;
-        Unary::new(self, path, metadata, message).serve().await
+        self.relay_unary(path, metadata, message).await
     }
 
     async fn serve_stream(

@@ -22,7 +22,8 @@ use crate::costs::{self, Costs};
 use crate::figure::{
     BACKUP, FAILOVER, FLOODS, MEMORY, Measurement, PROXY, RESTART, ROWS, Row, SIZE, Sample, Setup, Side, To, V2, lines,
 };
-use crate::floods::{self, Flood};
+use crate::flood_kind::Flood;
+use crate::floods;
 use crate::keyspace::Keyspace;
 use crate::load::{self, Extent, Load, Outcome};
 use crate::machine::Machine;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::floods::Flood;
+use crate::flood_kind::Flood;
 use crate::request::Kind;
 
 /// The program that was measured.

@@ -17,11 +17,10 @@ use tokio::sync::oneshot;
 
 use crate::cluster::{Cluster, Shape};
 use crate::figure::Measurement;
+use crate::flood_kind::Flood;
 use crate::load::{flood::Flooder, on_this_thread};
 use crate::plan::Plan;
 use crate::workloads::connect;
-
-pub use kinds::Flood;
 
 /// A flood is aborted when all members together have more resident bytes than this.
 const RESIDENT_BYTES_MAX: u64 = 7_000_000_000;

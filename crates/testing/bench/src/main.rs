@@ -23,6 +23,7 @@ mod costs;
 mod dataset;
 mod failover;
 mod figure;
+mod flood_kind;
 mod floods;
 mod grpc;
 mod histogram;

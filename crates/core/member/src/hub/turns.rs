@@ -1,20 +1,9 @@
 //! Decides whose watchers read history next. Streams take turns, however many watchers they have.
 
-use super::{Hub, StreamId, WatchId, WatcherId, watchers_of};
+use super::{Hub, StreamId, Turn, WatchId, WatcherId, watchers_of};
 use crate::limits;
 use disk::Disk;
 use std::ops::Bound::{Excluded, Included};
-
-/// The state of one stream in the rotation.
-#[derive(Debug, Default)]
-pub(super) struct Turn {
-    /// Whether the stream is in `Hub::ready` or in the current batch.
-    is_queued: bool,
-    /// The stream's next turn begins after this watch.
-    last: Option<WatchId>,
-    /// Consecutive turns in which none of its watchers advanced.
-    missed: u64,
-}
 
 impl<D: Disk> Hub<D> {
     /// Whether a stream has watchers that are behind.

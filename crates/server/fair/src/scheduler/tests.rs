@@ -43,7 +43,10 @@ fn a_request_above_the_capacity_runs_alone_and_blocks_no_cheap_one() {
 
     let held = take_all(&scheduler, &quiet);
     let next = queued(&scheduler, &quiet, 1);
+    assert!(!first.delays_others());
+    let costly = queued(&scheduler, &quiet, 50);
     assert!(first.delays_others());
+    drop(costly);
     drop(held);
     assert!(next.now_or_never().is_some());
 

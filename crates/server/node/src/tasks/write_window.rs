@@ -4,23 +4,27 @@ use crate::handle::Handle;
 use crate::run::log_executor::LogExecutor;
 use crate::run::waiters::AllWaiters;
 use crate::shares::write_window;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest sync of so many intervals counts. Large writes can slow down all syncs of a few.
+const SYNC_INTERVALS: usize = 40;
 /// A connection is alone when no other has written for this long.
 const ALONE_AFTER: Duration = Duration::from_secs(2);
 
 /// Sizes the window, and frees the part of it that lost proposals hold. Never returns.
 pub(crate) async fn maintain(handle: Handle, log: Arc<LogExecutor>, waiters: Arc<AllWaiters>) {
-    let (timeout, mut sync) = (handle.settings().request_timeout, Duration::ZERO);
+    let (timeout, mut syncs) = (handle.settings().request_timeout, VecDeque::new());
     let (writes, mut contended_until) = (&handle.shares().writes, Instant::now());
     loop {
         let committed = handle.status().commit;
         tokio::time::sleep(INTERVAL).await;
         // Only minimums count. Other times include the queue that the window itself has admitted.
-        sync = log.take_shortest_sync().unwrap_or(sync);
-        let latency = sync + round_trip(&handle);
+        syncs.extend(log.take_shortest_sync());
+        syncs.drain(..syncs.len().saturating_sub(SYNC_INTERVALS));
+        let latency = syncs.iter().min().copied().unwrap_or_default() + round_trip(&handle);
         let now = Instant::now();
         if writes.take_contended() {
             contended_until = now + ALONE_AFTER;

@@ -4,7 +4,7 @@
 //! there is no memory for that either, a read is cancelled, and repeated in its turn. A write cannot be repeated, so it
 //! reserves a small window before it is sent. A namespace changes the length of a response, which then waits for a buffer.
 
-use super::Connection;
+use super::{Connection, IN_FLIGHT_MAX};
 use crate::unread::{DOWNLOAD_BYTES, Reservation, SHORT_BYTES_MAX, deliver};
 use crate::upstream::{call, decode, status};
 use bytes::Bytes;
@@ -17,8 +17,6 @@ use proto::methods::path;
 use std::sync::LazyLock;
 use tokio::sync::SemaphorePermit;
 
-/// The reads and writes of one connection that are at the members. etcd refuses all writes at a backlog of 5,000.
-pub(super) const IN_FLIGHT_MAX: usize = 1024;
 /// A longer response is buffered only for a namespace.
 const BUFFERED_BYTES_MAX: usize = 32 << 20;
 
@@ -43,7 +41,7 @@ impl From<Status> for Unbuffered {
 }
 
 /// A call whose request is in the namespace already.
-pub(super) struct Unary<'a> {
+struct Unary<'a> {
     connection: &'a Connection,
     flow: Flow,
     path: &'static str,
@@ -53,12 +51,19 @@ pub(super) struct Unary<'a> {
     is_read: bool,
 }
 
-impl<'a> Unary<'a> {
-    pub fn new(connection: &'a Connection, path: &'static str, metadata: &'a Metadata, message: Bytes) -> Unary<'a> {
-        Unary { connection, flow: connection.flow(metadata), path, metadata, message, is_read: false }
+impl Connection {
+    pub(super) async fn relay_unary(
+        &self,
+        path: &'static str,
+        metadata: &Metadata,
+        message: Bytes,
+    ) -> Result<Answer, Status> {
+        Unary { connection: self, flow: self.flow(metadata), path, metadata, message, is_read: false }.serve().await
     }
+}
 
-    pub async fn serve(&mut self) -> Result<Answer, Status> {
+impl<'a> Unary<'a> {
+    async fn serve(&mut self) -> Result<Answer, Status> {
         let message = self.message.clone();
         let (writes, returns_keys) = match self.path {
             path::RANGE | path::LEASE_LEASES | path::LEASE_TIME_TO_LIVE | path::ELECTION_LEADER => (false, true),

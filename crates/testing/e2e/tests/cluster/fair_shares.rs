@@ -70,15 +70,15 @@ async fn a_paused_client_loses_responses_only_if_the_reserve_is_not_enough() {
     let (member, bystander) = (&cluster.members[0], cluster.client());
     let mut paused = http2::Client::connect(member.client_port).await;
     let _lists: Vec<_> = (0..300).map(|_| paused.start(path::RANGE, &all())).collect();
-    until_delayed(member, "responses", 108).await;
+    until_delayed(member, "responses", 44).await;
 
     assert_eq!(bystander.range(all()).await.expect("a list").kvs.len(), 8);
     let one = RangeRequest { key: "k0".into(), ..RangeRequest::default() };
     bystander.txn(txn([Request::RequestPut(put("a")), Request::RequestRange(one)])).await.expect("a txn");
     let series = r#"quorate_delayed_requests_total{client="127.0.0.1",resource="responses"}"#;
-    assert_eq!(metric(member, "/metrics", series).await, 108, "the bystander has not waited");
+    assert_eq!(metric(member, "/metrics", series).await, 44, "the bystander has not waited");
     let top = command::succeed(command::new(ours("etcdctl")).args(["--endpoints", &member.endpoint(), "top"]), &[]);
-    let has_row = |line: &str| line.trim_start().starts_with("108 ") && line.contains("responses");
+    let has_row = |line: &str| line.trim_start().starts_with("44 ") && line.contains("responses");
     assert!(top.lines().any(has_row), "{top}");
 
     let large = bystander.txn(txn(vec![Request::RequestRange(all()); 2])).await;

@@ -180,7 +180,8 @@ async fn leave_ranges_unread(member: &Member, client: &Client, keys: usize) {
     check_peak(member, before, "reading some of them");
 }
 
-/// 80 responses of 560 MB in total, from writing and read-only txns.
+/// 80 responses of 560 MB in total, from writing and read-only txns. They use one connection, because unread responses
+/// are cancelled when another one waits.
 async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     let txns = memory::number("TXNS", TXNS);
     let mut connections = connections(member).await;
@@ -195,7 +196,7 @@ async fn leave_txns_unread(member: &Member, client: &Client, keys: usize) {
     for number in 0..txns {
         let success = if number % 2 == 0 { vec![range.clone()] } else { vec![put.clone(), range.clone()] };
         let request = TxnRequest { success, ..TxnRequest::default() };
-        let call = connections[number % CONNECTIONS].start(TXN, &request);
+        let call = connections[0].start(TXN, &request);
         let sender = sender.clone();
         asking.spawn(async move {
             let head = call.response.await.expect("response headers");
