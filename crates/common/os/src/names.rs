@@ -14,15 +14,29 @@ const LOCALHOST: &str = "localhost";
 pub fn resolve(authority: &str) -> io::Result<Vec<SocketAddr>> {
     static CONFIGURE: Once = Once::new();
     CONFIGURE.call_once(crate::system::configure_resolver);
-    // RFC 6761: DNS is not asked for this name.
     if let Some((host, port)) = authority.rsplit_once(':')
-        && is_localhost(host)
         && let Ok(port) = port.parse()
-        && !has_localhost(&read_hosts())
     {
-        return Ok(vec![SocketAddr::from((Ipv4Addr::LOCALHOST, port))]);
+        let addresses = unknown_to_libc(read_hosts(), host);
+        if !addresses.is_empty() {
+            return Ok(addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect());
+        }
     }
     Ok(authority.to_socket_addrs()?.collect())
+}
+
+/// The addresses of a local name for which the C library would ask DNS. These are an unlisted `localhost` (RFC 6761),
+/// and names that differ from an entry by a final dot, which Go ignores.
+fn unknown_to_libc(hosts: Vec<(IpAddr, String)>, host: &str) -> Vec<IpAddr> {
+    if hosts.iter().any(|(_, name)| name.eq_ignore_ascii_case(host)) {
+        return Vec::new();
+    }
+    let matches = |name: &str| without_final_dot(name).eq_ignore_ascii_case(without_final_dot(host));
+    with_localhost(hosts).into_iter().filter(|(_, name)| matches(name)).map(|(address, _)| address).collect()
+}
+
+fn without_final_dot(name: &str) -> &str {
+    name.strip_suffix('.').unwrap_or(name)
 }
 
 /// Each address and name in `/etc/hosts`. `localhost` is 127.0.0.1 unless the file lists it.
@@ -31,7 +45,7 @@ pub fn hosts() -> Vec<(IpAddr, String)> {
 }
 
 fn with_localhost(mut hosts: Vec<(IpAddr, String)>) -> Vec<(IpAddr, String)> {
-    if !has_localhost(&hosts) {
+    if !hosts.iter().any(|(_, name)| name.eq_ignore_ascii_case(LOCALHOST)) {
         hosts.push((Ipv4Addr::LOCALHOST.into(), LOCALHOST.to_owned()));
     }
     hosts
@@ -52,14 +66,6 @@ fn parse_hosts(text: &str) -> Vec<(IpAddr, String)> {
     hosts
 }
 
-fn has_localhost(hosts: &[(IpAddr, String)]) -> bool {
-    hosts.iter().any(|(_, name)| is_localhost(name))
-}
-
-fn is_localhost(name: &str) -> bool {
-    name.eq_ignore_ascii_case(LOCALHOST)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -78,5 +84,18 @@ mod tests {
     #[test]
     fn a_line_has_any_number_of_names() {
         assert_eq!(entries("::ffff:10.0.0.1 a b # c"), ["10.0.0.1 a", "10.0.0.1 b", "127.0.0.1 localhost"]);
+    }
+
+    #[test]
+    fn a_final_dot_is_ignored_in_the_name_and_in_the_file() {
+        let hosts = parse_hosts("10.0.0.1 a.example\n::2 a.example\n10.0.0.2 b.example.\n");
+        let found = |host| format!("{:?}", unknown_to_libc(hosts.clone(), host));
+        assert_eq!(found("A.example."), "[10.0.0.1, ::2]");
+        assert_eq!(found("b.example"), "[10.0.0.2]");
+        assert_eq!(found("localhost"), "[127.0.0.1]");
+        assert_eq!(found("localhost."), "[127.0.0.1]");
+        for host in ["a.example", "b.example.", "a.example..", "c.example."] {
+            assert_eq!(found(host), "[]", "{host}");
+        }
     }
 }
