@@ -12,7 +12,7 @@ use net::inline_poll::is_polling_inline;
 use net::turn;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::coop::has_budget_remaining;
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::exchange::exchange;
 use super::executor::Executor;
@@ -90,18 +90,22 @@ pub async fn serve_connection<I, S>(
     let _closed = timeout(limits.stop_timeout, closed).await;
 }
 
-/// Returns when the client has not sent its preface, or has not answered a ping, in time.
+/// Returns when the client has not sent its preface in time, or stays silent after a ping. Any input counts as the
+/// response, because the acknowledgement may be queued behind a long request.
 ///
 /// It needs no waker for the input, because its task polls it after each poll of the connection.
 async fn watchdog(shared: &Mutex<Shared>, limits: &Limits) {
-    let until = |holds: fn(&Shared) -> bool| {
-        poll_fn(move |_| if holds(&lock(shared)) { Poll::Ready(()) } else { Poll::Pending })
-    };
-    let mut outcome = timeout(limits.handshake_timeout, until(|shared| shared.http2.is_established())).await;
+    let ready_if = |holds: bool| if holds { Poll::Ready(()) } else { Poll::Pending };
+    let last_input = || lock(shared).last_input;
+    let established = poll_fn(|_| ready_if(lock(shared).http2.is_established()));
+    let mut outcome = timeout(limits.handshake_timeout, established).await;
     while outcome.is_ok() {
-        sleep(limits.keepalive_interval).await;
-        lock(shared).ping();
-        outcome = timeout(limits.keepalive_timeout, until(|shared| !shared.awaits_pong)).await;
+        let since = last_input();
+        sleep(limits.keepalive_interval.saturating_sub(since.elapsed())).await;
+        if last_input() == since {
+            lock(shared).ping();
+            outcome = timeout(limits.keepalive_timeout, poll_fn(|_| ready_if(last_input() != since))).await;
+        }
     }
 }
 
@@ -186,9 +190,8 @@ where
                         Event::Data { stream, data, is_end } => shared.deliver(stream, data, is_end),
                         Event::Headers { stream, is_end } => shared.deliver(stream, &[], is_end),
                         Event::Reset { stream, .. } => cancelled.extend(shared.close(stream).then_some(stream)),
-                        Event::Pong => shared.awaits_pong = false,
-                        // The client closes the connection itself, as etcd expects.
-                        Event::GoAway { .. } => {}
+                        // After a GOAWAY, the client closes the connection itself, as etcd expects.
+                        Event::Pong | Event::GoAway { .. } => {}
                     }
                 }
                 Ok(shared.http2.is_paused())
@@ -197,6 +200,9 @@ where
                 Poll::Ready(bytes) => total += bytes,
                 Poll::Pending => self.is_read_pending = true,
             }
+        }
+        if total > 0 {
+            shared.last_input = Instant::now();
         }
         // A call may use its stream when it is dropped.
         drop(shared);

@@ -112,10 +112,11 @@ fn grpc_request<'a, S: Service>(
             let mut inbound = Inbound::new(stream.clone(), decoder);
             Request::Other(Box::pin(async move {
                 let deadline = metadata.deadline;
-                let outcome = {
+                let mut outcome = check_deadline(&metadata);
+                if outcome.is_ok() {
                     let served = pin!(service.stream(method, metadata, &mut inbound, Outbound(stream.clone())));
-                    with_deadline(deadline, served).await
-                };
+                    outcome = with_deadline(deadline, served).await;
+                }
                 stream.with(|shared, id| shared.finish(id, outcome));
                 if let Some(stream) = inbound.into_unread() {
                     linger(&stream, limits.linger_timeout).await;
@@ -157,7 +158,17 @@ async fn unary<S: Service>(
     inbound: &mut Inbound,
 ) -> Result<Answer, Status> {
     let message = inbound.next().await?.ok_or_else(|| Status::new(Code::Unknown, "EOF"))?;
+    check_deadline(metadata)?;
     service.unary(method, metadata, message).await
+}
+
+/// Fails if the deadline has passed. [`with_deadline`] does not suffice: it polls a handler once, which may propose a
+/// write.
+fn check_deadline(metadata: &Metadata) -> Result<(), Status> {
+    match metadata.deadline {
+        Some(deadline) if deadline <= Instant::now() => Err(Status::deadline_exceeded()),
+        _ => Ok(()),
+    }
 }
 
 /// Queues the response of a unary call. A long one is returned instead.

@@ -11,7 +11,7 @@ pub struct Limits {
     pub streams_max: u32,
     /// Whether requests that are not gRPC are answered too (`Service::plain`), or refused.
     pub serves_http: bool,
-    /// The interval between pings (`--grpc-keepalive-interval`). The connection is closed if a ping is not acknowledged
+    /// The time without input before a ping (`--grpc-keepalive-interval`). The connection is closed if no input follows
     /// within `keepalive_timeout`.
     pub keepalive_interval: Duration,
     /// `--grpc-keepalive-timeout`.

@@ -193,7 +193,7 @@ impl Header {
     }
 }
 
-/// A message in gzip.
+/// A message in gzip: one or more members, whose contents are joined.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Compressed {
     gzip: Bytes,
@@ -203,7 +203,7 @@ pub struct Compressed {
 
 impl Compressed {
     fn new(gzip: Bytes, size_bytes_max: usize) -> Compressed {
-        // The last field is the length (RFC 1952, section 2.3.1).
+        // The last field is the length of the last member (RFC 1952, section 2.3.1).
         let declared = gzip.last_chunk().map_or(0, |field| u32::from_le_bytes(*field) as usize);
         let expected_bytes = declared.min(gzip.len().saturating_mul(RATIO_MAX)).min(size_bytes_max);
         Compressed { gzip, expected_bytes, size_bytes_max }
@@ -222,7 +222,7 @@ impl Compressed {
     pub fn inflate(&mut self) -> Result<Option<Bytes>, Status> {
         let (limit, max) = (self.expected_bytes + 1, self.size_bytes_max);
         let mut inflated = Vec::with_capacity(limit);
-        let read = flate2::bufread::GzDecoder::new(&self.gzip[..]).take(limit as u64).read_to_end(&mut inflated);
+        let read = flate2::bufread::MultiGzDecoder::new(&self.gzip[..]).take(limit as u64).read_to_end(&mut inflated);
         net::turn::check();
         if let Err(error) = read {
             let text = format!("grpc: failed to decompress the received message: {error}");

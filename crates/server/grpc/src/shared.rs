@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use foldhash::HashMap;
 use http2::{Head, Prepared, Reason, StreamId};
 use net::{Holder, turn};
+use tokio::time::Instant;
 
 use super::limits::Limits;
 use super::message::{MESSAGE_SENT_BYTES_MAX, prefix, too_large};
@@ -56,8 +57,8 @@ pub struct Input {
 /// Methods that take a [`StreamId`] fail with [`Status::canceled`], or do nothing, if that stream is closed.
 pub struct Shared {
     pub http2: http2::Connection,
-    /// Whether a keepalive ping is unanswered.
-    pub awaits_pong: bool,
+    /// When the latest bytes were read from the client.
+    pub last_input: Instant,
     /// The connection's task, while it waits.
     pub task: Option<Waker>,
     pub stall: Stall,
@@ -78,7 +79,7 @@ impl Shared {
             response_head: http2.prepare(&[(":status", b"200"), ("content-type", b"application/grpc")]),
             ok_trailers: http2.prepare(&[("grpc-status", b"0")]),
             http2,
-            awaits_pong: false,
+            last_input: Instant::now(),
             task: None,
             stall: Stall::default(),
             streams: HashMap::default(),
@@ -92,7 +93,6 @@ impl Shared {
     /// Sends a keepalive ping.
     pub fn ping(&mut self) {
         self.http2.ping();
-        self.awaits_pong = true;
         self.wake_task();
     }
 

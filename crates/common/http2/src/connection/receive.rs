@@ -236,11 +236,9 @@ impl Connection {
             self.release(id, counted as usize);
             return if self.is_discarded(id) { Ok(None) } else { self.stream_error(id, Reason::STREAM_CLOSED) };
         };
-        if !stream.is_receiving {
-            return Err(Error::new(Reason::STREAM_CLOSED, "data follows the end of its stream"));
-        }
-        if !stream.receive_window.take(counted) {
-            let reset = self.stream_error(id, Reason::FLOW_CONTROL_ERROR);
+        if !stream.is_receiving || !stream.receive_window.take(counted) {
+            let reason = if stream.is_receiving { Reason::FLOW_CONTROL_ERROR } else { Reason::STREAM_CLOSED };
+            let reset = self.stream_error(id, reason);
             self.release(id, counted as usize);
             return reset;
         }

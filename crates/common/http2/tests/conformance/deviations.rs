@@ -32,8 +32,6 @@ fn section_8_some_fields_are_not_checked() {
 #[test]
 fn frames_in_the_wrong_state() {
     let rows = [
-        ("5.1 DATA on a half-closed stream", data(1, 1), "GOAWAY 1 CLOSED"),
-        ("5.1 HEADERS on a half-closed stream", open(1), "reset 1 CLOSED, RST 1 CLOSED"),
         ("5.1 HEADERS on a closed stream", [reset(1), open(1)].concat(), "reset 1 CANCEL, GOAWAY 1 PROTOCOL"),
         ("6.3 PRIORITY of the wrong length", frame(PRIORITY, 0, 1, &[0; 4]), "GOAWAY 1 FRAME_SIZE"),
         (

@@ -13,7 +13,6 @@
 //! - The client's first SETTINGS frame may be missing (3.4).
 //! - The values of `te`, `content-length`, `:authority` and `:scheme`, the form of `:path`, white space around a value,
 //!   and the fields of HTTP/1 connections other than `connection` are not checked (8.1.1, 8.2.1, 8.2.2, 8.3.1).
-//! - DATA on a half-closed stream is a connection error, whereas HEADERS is a stream error (5.1).
 //! - A PRIORITY frame of the wrong length (6.3) is a connection error, as 5.4.1 allows.
 //! - HEADERS on a closed stream has the code for an id that is too low (5.1, 5.1.1).
 //! - A client's GOAWAY changes no state (6.8).

@@ -28,6 +28,8 @@ fn section_5_1_idle_streams_and_their_ids() {
 fn section_5_1_half_closed_by_the_client() {
     let rows = [
         ("5.1 HEADERS", last_block(1, &[]), "reset 1 CLOSED, RST 1 CLOSED"),
+        ("5.1 DATA", [data(1, 1), data(1, 1)].concat(), "reset 1 CLOSED, RST 1 CLOSED"),
+        ("5.1 a second end", frame(DATA, END_STREAM, 1, &[]), "reset 1 CLOSED, RST 1 CLOSED"),
         ("5.1, 6.9 WINDOW_UPDATE and PRIORITY", [window(1, 1), priority(1, 0)].concat(), ""),
         ("5.1, 5.4.2 RST_STREAM is not answered", reset(1), "reset 1 CANCEL"),
     ];

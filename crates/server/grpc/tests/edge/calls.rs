@@ -1,13 +1,11 @@
 //! Single calls: successful, failed and cancelled.
 
-use std::io::Write;
-
 use bytes::Bytes;
 use grpc::Limits;
 use http::Request;
 use testkit::http2::{Client, data, flagged, frame};
 
-use crate::service::Server;
+use crate::service::{Server, gzip};
 
 async fn start() -> (Server, Client) {
     let server = Server::new(Limits { message_bytes_max: 1000, ..Limits::default() });
@@ -159,11 +157,25 @@ async fn metadata_reaches_the_service() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn all_members_of_a_gzip_message_are_read() {
+    let server = Server::new(Limits { message_bytes_max: 1_000, ..Limits::default() });
+    let mut client = Client::new(server.connect()).await;
+    let mut call = async |parts: &[Vec<u8>]| {
+        client.call("/test.Echo/Unary", &[("grpc-encoding", "gzip")], flagged(1, &parts.concat())).await
+    };
+    for parts in [["key", "=", "value"], ["", "", "key=value"], ["key=", "value", ""]] {
+        assert_eq!(call(&parts.map(gzip)).await.body, frame(b"key=value"), "{parts:?}");
+    }
+    for rest in [b"garbage".to_vec(), vec![0; 20], gzip("value")[..12].to_vec()] {
+        assert_eq!(call(&[gzip("key="), rest]).await.grpc().0, "13");
+    }
+    assert_eq!(call(&vec![gzip("x".repeat(400)); 3]).await.grpc().0, "8");
+}
+
+#[tokio::test(start_paused = true)]
 async fn gzip_is_accepted_and_other_encodings_are_refused() {
     let (_server, mut client) = start().await;
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
-    encoder.write_all(b"squeezed").unwrap();
-    let body = flagged(1, &encoder.finish().unwrap());
+    let body = flagged(1, &gzip("squeezed"));
     let fields = [("grpc-encoding", "gzip")];
     let answer = client.call("/test.Echo/Unary", &fields, body.clone()).await;
     assert_eq!(answer.body, frame(b"squeezed"));
@@ -182,6 +194,16 @@ async fn a_deadline_ends_a_call_and_its_handler() {
     assert!(!server.hangs().await);
     let answer = client.call("/test.Echo/Unary", &[("grpc-timeout", "1x")], frame(b"")).await;
     assert_eq!(answer.grpc(), status("13", "malformed grpc-timeout: \"1x\""));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_handler_starts_after_the_deadline() {
+    let (mut server, mut client) = start().await;
+    for path in ["/test.Echo/Unary", "/test.Echo/Hang", "/test.Echo/Bidi"] {
+        let answer = client.call(path, &[("grpc-timeout", "0n")], frame(b"")).await;
+        assert_eq!(answer.grpc(), status("4", "context deadline exceeded"), "{path}");
+    }
+    assert!(server.hanging.try_recv().is_err());
 }
 
 #[tokio::test(start_paused = true)]

@@ -155,3 +155,25 @@ async fn many_small_messages_are_buffered_for_a_slow_handler() {
     }
     assert!(flooded * 1024 <= 65_535 + FLOOD_BYTES, "the client's window of 64 KiB, in frames: {flooded}");
 }
+
+/// The client acknowledges no ping, as if the acknowledgement were queued behind the request.
+#[tokio::test(start_paused = true)]
+async fn a_slow_request_outlasts_the_keepalive_timeout() {
+    let time = Duration::from_secs(2);
+    let server = Server::new(Limits { keepalive_interval: time, keepalive_timeout: time, ..Limits::default() });
+    for (pause, has_pings) in [(time / 2, false), (time * 3 / 2, true)] {
+        let (mut reading, sender) = connected(server.connect()).await;
+        sender.send(raw(HEADERS, END_HEADERS, 1, &grpc_head("/test.Echo/Unary"))).unwrap();
+        for piece in raw(DATA, END_STREAM, 1, &frame(&[7; 9_000])).chunks(1_000) {
+            tokio::time::sleep(pause).await;
+            sender.send(piece.to_vec()).expect("the connection is open");
+        }
+        let (sent, mut kinds) = (tokio::time::Instant::now(), Vec::new());
+        while !kinds.contains(&DATA) {
+            kinds.push(next(&mut reading).await.kind);
+        }
+        assert_eq!(kinds.contains(&PING), has_pings);
+        in_time("the end of a silent connection", reading.read_to_end(&mut Vec::new())).await.unwrap();
+        assert_eq!(sent.elapsed().as_secs(), 4);
+    }
+}

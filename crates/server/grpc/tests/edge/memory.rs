@@ -1,6 +1,6 @@
 //! Floods that reach the limits on request memory, and their effect on other connections.
 
-use std::io::Write;
+use std::io::Read;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use grpc::Limits;
 use testkit::http2::{Call, Client, flagged, frame};
 use tokio::time::{Instant, sleep};
 
-use crate::service::Server;
+use crate::service::{Server, gzip};
 
 const MIB: usize = 1 << 20;
 const QUEUE: &str = "/test.Echo/Queue";
@@ -21,12 +21,6 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(Server) -> F) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     let limits = Limits { request_memory_bytes_max: 256 * MIB, serves_http: true, ..Limits::default() };
     runtime.block_on(test(Server::new(limits)));
-}
-
-fn gzip(plain: &[u8]) -> Vec<u8> {
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
-    encoder.write_all(plain).unwrap();
-    encoder.finish().unwrap()
 }
 
 fn flood(client: &mut Client, path: &str, count: usize, body: Vec<u8>) -> Vec<Call> {
@@ -79,21 +73,22 @@ fn long_messages_wait_in_the_client() {
 }
 
 #[test]
-fn compressed_messages_wait_before_they_are_inflated_even_if_their_length_is_false() {
-    run(|server| check_flood_waits(server, flagged(1, &[gzip(&vec![0; MIB]), vec![0; 4]].concat())));
+fn compressed_messages_wait_before_they_are_inflated_even_if_their_last_member_is_empty() {
+    run(|server| check_flood_waits(server, flagged(1, &[gzip(vec![0; MIB]), gzip("")].concat())));
 }
 
 #[test]
 fn long_compressed_messages_wait_only_once() {
-    let padded = [gzip(&vec![0; MIB]), vec![0xff; MIB]].concat();
-    run(|server| check_flood_waits(server, flagged(1, &padded)));
+    let mut stored = Vec::new();
+    flate2::read::GzEncoder::new(&vec![0; MIB][..], flate2::Compression::none()).read_to_end(&mut stored).unwrap();
+    run(|server| check_flood_waits(server, flagged(1, &stored)));
 }
 
 #[test]
 fn inflated_messages_of_streams_count_and_wait_for_a_limited_time() {
     run(async |mut server| {
         let mut client = Client::with(server.connect(), h2::client::Builder::new().initial_window_size(0)).await;
-        let mut calls = flood(&mut client, "/test.Echo/Bidi", 260, flagged(1, &gzip(&vec![0; MIB])));
+        let mut calls = flood(&mut client, "/test.Echo/Bidi", 260, flagged(1, &gzip(vec![0; MIB])));
         assert_eq!(begun(&mut server).await, 260);
         let started = Instant::now();
         assert_eq!(calls.pop().unwrap().response.await.unwrap().headers()["grpc-status"], "8");

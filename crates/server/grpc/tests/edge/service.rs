@@ -1,6 +1,7 @@
 //! A test service with one method for each call behaviour.
 
 use std::future::{Future, pending, poll_fn};
+use std::io::Write;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -233,4 +234,11 @@ impl Server {
         });
         near
     }
+}
+
+/// One gzip member.
+pub fn gzip(plain: impl AsRef<[u8]>) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
+    encoder.write_all(plain.as_ref()).unwrap();
+    encoder.finish().unwrap()
 }

@@ -80,7 +80,7 @@ fn invalid_inputs() -> Vec<(Outcome, &'static str, Vec<u8>)> {
         (StaysOpen, "a stream twice", twice(with(Vec::new()), open(1))),
         (Closed, "data without a head", frame(DATA, 0, 1, b"x")),
         (Closed, "data on stream 0", frame(DATA, 0, 0, b"x")),
-        (Closed, "data after the end", twice(with(Vec::new()), frame(DATA, 0, 1, b"x"))),
+        (StaysOpen, "data after the end", twice(with(Vec::new()), frame(DATA, 0, 1, b"x"))),
         (Closed, "more padding than frame", frame(HEADERS, END_HEADERS | PADDED, 1, &[255, 0, 0])),
         (Closed, "a field that no table has", frame(HEADERS, END_HEADERS, 1, &[0xff, 0xff, 0xff, 0xff, 0x7f])),
         (Closed, "a field cut off", frame(HEADERS, END_HEADERS, 1, &[0, 100, b'x'])),
