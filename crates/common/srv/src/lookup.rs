@@ -4,13 +4,9 @@ use crate::resolv_conf;
 use domain::base::Name;
 use domain::base::iana::{Rcode, Rtype};
 use domain::rdata::Srv;
-use domain::resolv::StubResolver;
 use domain::resolv::stub::Answer;
 use domain::resolv::stub::conf::ResolvConf;
 use std::cmp::Reverse;
-
-/// The limit of `options attempts:N`, as in glibc.
-const ATTEMPTS_MAX: usize = 5;
 
 /// One SRV record.
 pub struct Record {
@@ -41,10 +37,10 @@ pub async fn records(settings: &ResolvConf, name: &str) -> Result<Vec<Record>, S
 /// Asks one server after the other until a response is final. The error is `SERVER: REASON`.
 async fn query(settings: &ResolvConf, name: &Name<Vec<u8>>) -> Result<Vec<Record>, String> {
     let mut failure = String::new();
-    for _ in 0..settings.options.attempts.clamp(1, ATTEMPTS_MAX) {
+    for _ in 0..settings.options.attempts {
         for server in &settings.servers {
-            let one = ResolvConf { servers: vec![server.clone()], options: settings.options.clone() };
-            let reason = match StubResolver::from_conf(one).query((name, Rtype::SRV)).await {
+            let reason = match resolv_conf::resolver(settings, server).query((name, Rtype::SRV)).await {
+                Ok(answer) if is_referral(&answer) => "lame referral".to_owned(),
                 Ok(answer) if matches!(answer.header().rcode(), Rcode::NOERROR | Rcode::NXDOMAIN) => {
                     let records = Some(usable_records(&answer)).filter(|records| !records.is_empty());
                     return records.ok_or_else(|| format!("{}: no such host", server.addr));
@@ -56,6 +52,12 @@ async fn query(settings: &ResolvConf, name: &Name<Vec<u8>>) -> Result<Vec<Record
         }
     }
     Err(failure)
+}
+
+/// An empty response of a server that neither has the zone nor recurses says nothing about the name.
+fn is_referral(answer: &Answer) -> bool {
+    let header = answer.header();
+    header.rcode() == Rcode::NOERROR && !header.aa() && !header.ra() && answer.header_counts().ancount() == 0
 }
 
 fn usable_records(answer: &Answer) -> Vec<Record> {
@@ -74,4 +76,41 @@ fn usable_records(answer: &Answer) -> Vec<Record> {
 /// The root as a target means that the service is not offered. Other characters would change the meaning of a URL.
 fn is_host_name(host: &str) -> bool {
     !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use domain::base::{Header, Message, MessageBuilder};
+    use domain::resolv::stub::conf::{ServerConf, Transport};
+
+    /// A server that answers with a record for each of `ports`.
+    async fn server(ports: &'static [u16], edit: fn(&mut Header)) -> ServerConf {
+        let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let address = socket.local_addr().unwrap();
+        tokio::spawn(async move {
+            let mut bytes = [0; 1500];
+            while let Ok((length, client)) = socket.recv_from(&mut bytes).await {
+                let query = Message::from_octets(&bytes[..length]).unwrap();
+                let name = query.sole_question().unwrap().into_qname();
+                let mut answer = MessageBuilder::new_vec().start_answer(&query, Rcode::NOERROR).unwrap();
+                ports.iter().for_each(|port| answer.push((&name, 60, Srv::new(0, 0, *port, &name))).unwrap());
+                edit(answer.header_mut());
+                socket.send_to(&answer.finish(), client).await.unwrap();
+            }
+        });
+        ServerConf::new(address, Transport::UdpTcp)
+    }
+
+    #[tokio::test]
+    async fn an_empty_answer_is_final_only_with_authority_or_recursion() {
+        let port_after = async |edit: fn(&mut Header)| {
+            let servers = vec![server(&[], edit).await, server(&[2379], |_| {}).await];
+            records(&ResolvConf { servers, ..ResolvConf::new() }, "a.test").await.map(|found| found[0].port)
+        };
+        assert_eq!(port_after(|_| {}).await, Ok(2379));
+        assert_eq!(port_after(|header| header.set_rcode(Rcode::REFUSED)).await, Ok(2379));
+        assert!(port_after(|header| header.set_aa(true)).await.unwrap_err().ends_with("no such host"));
+        assert!(port_after(|header| header.set_ra(true)).await.unwrap_err().ends_with("no such host"));
+    }
 }

@@ -51,7 +51,7 @@ impl Socket {
     /// The remote address. `None` for a unix socket, whose clients are unnamed.
     pub fn peer(&self) -> Option<SocketAddr> {
         match self {
-            Socket::Tcp(stream) => stream.peer_addr().ok(),
+            Socket::Tcp(stream) => stream.peer_addr().ok().map(canonical),
             Socket::Unix(_) => None,
         }
     }
@@ -59,10 +59,16 @@ impl Socket {
     /// The local address. `None` for a unix socket.
     pub fn local(&self) -> Option<SocketAddr> {
         match self {
-            Socket::Tcp(stream) => stream.local_addr().ok(),
+            Socket::Tcp(stream) => stream.local_addr().ok().map(canonical),
             Socket::Unix(_) => None,
         }
     }
+}
+
+/// A dual-stack listener reports IPv4 addresses as `::ffff:a.b.c.d`.
+fn canonical(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
 }
 
 impl Detached {

@@ -2,7 +2,7 @@
 
 use config::Config;
 use net::{Endpoint, TlsAcceptor, TlsMode};
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -83,7 +83,8 @@ async fn one(config: &Config, url: &Url, flag: &str, files: &mut Files) -> Resul
         let made = unix(Path::new(url.authority()), files);
         Listener::Unix(made.map_err(|error| format!("--{flag} {url}: cannot listen there: {error}"))?)
     } else {
-        Listener::Tcp(port(url, config.socket_reuse_port).await.map_err(|reason| format!("--{flag} {url}: {reason}"))?)
+        let options = Options { reuse_port: config.socket_reuse_port, is_literal: shares_port(config, url) };
+        Listener::Tcp(port(url, options).await.map_err(|reason| format!("--{flag} {url}: {reason}"))?)
     };
     let address = match &listener {
         Listener::Tcp(listener) => listener.local_addr().map(|address| address.to_string()),
@@ -93,10 +94,49 @@ async fn one(config: &Config, url: &Url, flag: &str, files: &mut Files) -> Resul
     Ok(Bound { listener, address, is_plain: !url.is_secure(), is_secure: url.is_secure() })
 }
 
+/// Whether another address is bound with the same port, as in `0.0.0.0:2379,[::1]:2379`.
+fn shares_port(config: &Config, url: &Url) -> bool {
+    let clients = config.listen_client_urls.iter().chain(&config.listen_client_http_urls);
+    let mut all = clients.chain(&config.listen_peer_urls).chain(&config.listen_metrics_urls);
+    url.port() != "0" && all.any(|other| !other.is_unix() && other.port() == url.port() && other.host() != url.host())
+}
+
+/// How a TCP port is bound.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Options {
+    reuse_port: bool,
+    /// A wildcard address is not extended to the other address family.
+    is_literal: bool,
+}
+
 /// Binds the TCP port of a URL.
-pub(crate) async fn port(url: &Url, reuse_port: bool) -> Result<TcpListener, String> {
+///
+/// As in Go, `0.0.0.0` and `[::]` both accept IPv4 and IPv6. If that fails, the address is bound as it is written: the
+/// host may lack IPv6, or another program may have the port in the other family.
+pub(crate) async fn port(url: &Url, options: Options) -> Result<TcpListener, String> {
     let address = address(url).await?;
-    tcp(address, reuse_port).map_err(|error| format!("cannot listen on port {}: {error}", address.port()))
+    let literal = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+        let listener = socket.and_then(|socket| listen(socket, address, options));
+        listener.map_err(|error| format!("cannot listen on port {}: {error}", address.port()))
+    };
+    if options.is_literal || !address.ip().is_unspecified() {
+        return literal();
+    }
+    dual_stack(address.port(), options).or_else(|error| {
+        let listener = literal()?;
+        if error.kind() == io::ErrorKind::AddrInUse {
+            tracing::warn!(%address, "listening in one address family only; the port is in use in the other");
+        }
+        Ok(listener)
+    })
+}
+
+fn dual_stack(port: u16, options: Options) -> io::Result<TcpListener> {
+    let socket = TcpSocket::new_v6()?;
+    // The default depends on `net.ipv6.bindv6only`.
+    rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+    listen(socket, (Ipv6Addr::UNSPECIFIED, port).into(), options)
 }
 
 async fn address(url: &Url) -> Result<SocketAddr, String> {
@@ -107,10 +147,9 @@ async fn address(url: &Url) -> Result<SocketAddr, String> {
 }
 
 /// Sets `SO_REUSEADDR`, so that lingering connections of a previous process do not block the port.
-fn tcp(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+fn listen(socket: TcpSocket, address: SocketAddr, options: Options) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
-    if reuse_port {
+    if options.reuse_port {
         socket.set_reuseport(true)?;
     }
     socket.bind(address)?;

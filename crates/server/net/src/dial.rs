@@ -1,5 +1,6 @@
 //! Outgoing connections to members, over TCP or a unix socket, with TLS if the URL's scheme requires it.
 
+use crate::staggered::first_success;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -84,11 +85,7 @@ impl Dialer {
         let socket = if is_unix {
             Socket::Unix(UnixStream::connect(Path::new(authority)).await?)
         } else {
-            let targets = resolve(authority).await?;
-            Socket::Tcp(match self.from {
-                Some(address) => connect_from(address, targets).await?,
-                None => TcpStream::connect(targets.as_slice()).await?,
-            })
+            Socket::Tcp(connect(self.from, resolve(authority).await?).await?)
         };
         socket.set_nodelay()?;
         // The connection works without it.
@@ -125,18 +122,26 @@ pub async fn resolve(authority: &str) -> io::Result<Vec<SocketAddr>> {
     tokio::task::spawn_blocking(move || os::resolve(&authority)).await?
 }
 
-/// Connects from `address` to the first reachable target in the same address family.
-async fn connect_from(address: IpAddr, targets: Vec<SocketAddr>) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no address is reachable from {address}"));
-    for target in targets.into_iter().filter(|target| target.is_ipv4() == address.is_ipv4()) {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        socket.bind((address, 0).into())?;
-        match socket.connect(target).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last = error,
-        }
+/// Connects to the first target that responds. With a local address, only those of its family are tried.
+async fn connect(from: Option<IpAddr>, mut targets: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    targets.retain(|target| from.is_none_or(|from| from.is_ipv4() == target.is_ipv4()));
+    // A firewall may drop a whole family, so the other one comes second.
+    if let Some(other) = targets.iter().position(|target| target.is_ipv4() != targets[0].is_ipv4()) {
+        targets[1..=other].rotate_right(1);
     }
-    Err(last)
+    let attempts = targets.into_iter().map(|target| connect_one(from, target)).collect();
+    first_success(attempts).await.unwrap_or_else(|| {
+        let source = from.map(|from| format!(" from {from}")).unwrap_or_default();
+        Err(io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no address is reachable{source}")))
+    })
+}
+
+async fn connect_one(from: Option<IpAddr>, target: SocketAddr) -> io::Result<TcpStream> {
+    let socket = if target.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    if let Some(from) = from {
+        socket.bind((from, 0).into())?;
+    }
+    socket.connect(target).await
 }
 
 #[cfg(test)]
@@ -154,5 +159,18 @@ mod tests {
         }
         let error = Dialer::default().from("::1".parse().ok()).dial(&url).await.map(|_| ()).unwrap_err();
         assert_eq!(error.to_string(), "no address is reachable from ::1");
+    }
+
+    #[tokio::test]
+    async fn an_address_that_drops_packets_does_not_hide_the_next() {
+        // Linux drops new connections while the accept queue is full.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let full = socket.listen(0).unwrap();
+        let _queued = TcpStream::connect(full.local_addr().unwrap()).await.unwrap();
+        let open = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let targets = vec![full.local_addr().unwrap(), open.local_addr().unwrap()];
+        let stream = testkit::in_time("a connection", connect(None, targets)).await.unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), open.local_addr().unwrap());
     }
 }

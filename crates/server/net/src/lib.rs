@@ -24,6 +24,7 @@ pub mod page;
 mod protocol;
 mod rejected;
 mod shutdown;
+mod staggered;
 pub mod turn;
 mod write_timeout;
 

@@ -7,6 +7,7 @@
 //!   certificate of *.etcd.ns.svc ◀─ etcd-0.etcd.ns.svc ◀─ PTR ◀─ 10.0.0.7 ◀─ connection
 //! ```
 
+use crate::staggered::first_success;
 use domain::base::Name;
 use domain::resolv::StubResolver;
 use domain::resolv::stub::conf::ResolvConf;
@@ -46,7 +47,7 @@ pub struct AddressMismatch {
 /// When they do not match, or the DNS look-ups time out.
 pub async fn check(stream: &Stream) -> Result<(), AddressMismatch> {
     let (Some(certificate), Some(address)) = (stream.peer_certificate(), stream.peer()) else { return Ok(()) };
-    let address = address.ip().to_canonical();
+    let address = address.ip();
     let server_name = stream.server_name().map(str::to_owned);
     let (ip_addresses, dns_names) = match CertificateInfo::of(certificate) {
         Ok(facts) => (facts.ip_addresses, facts.dns_names),
@@ -92,9 +93,17 @@ impl Names {
         Names { hosts: os::hosts(), servers: resolv_conf::read() }
     }
 
-    /// Checks that the address belongs to one of the allowed hosts.
+    /// Checks that the address belongs to one of the allowed hosts, according to any server. A resolver with several
+    /// servers would accept a refusal or an empty referral as final.
     async fn check_address(&self, address: IpAddr, allowed: &[String]) -> Result<(), String> {
-        let resolver = StubResolver::from_conf(self.servers.clone());
+        let mut checks = Vec::new();
+        for server in &self.servers.servers {
+            checks.push(self.check_with(resolv_conf::resolver(&self.servers, server), address, allowed));
+        }
+        first_success(checks).await.expect("the settings have a server")
+    }
+
+    async fn check_with(&self, resolver: StubResolver, address: IpAddr, allowed: &[String]) -> Result<(), String> {
         let mut last_error = None;
         let found = self.names(&resolver, address).await.unwrap_or_else(|error| {
             last_error = Some(error);

@@ -44,7 +44,8 @@ impl Dns {
         tier::require("privileged");
         fs::write(directory.join("nsswitch.conf"), "hosts: files dns\n").expect("the directory can be written");
         fs::write(directory.join("resolv.conf"), "nameserver 127.0.0.1\n").expect("the directory can be written");
-        let script = "ip link set lo up && mount --bind resolv.conf /etc/resolv.conf \
+        fs::copy("/etc/hosts", directory.join("hosts")).expect("the directory can be written");
+        let script = "ip link set lo up && mount --bind resolv.conf /etc/resolv.conf && mount --bind hosts /etc/hosts \
                       && mount --bind nsswitch.conf /etc/nsswitch.conf && echo ready && exec cat";
         let mut unshare = Command::new("unshare");
         unshare.args(["--net", "--mount", "sh", "-c", script]).current_dir(directory);
@@ -81,6 +82,11 @@ impl Dns {
     /// Replaces the text of `resolv.conf`. The server is at 127.0.0.1.
     pub fn configure_resolver(&self, text: &str) {
         fs::write(self.directory.join("resolv.conf"), text).expect("the directory can be written");
+    }
+
+    /// Replaces the text of `/etc/hosts`.
+    pub fn configure_hosts(&self, text: &str) {
+        fs::write(self.directory.join("hosts"), text).expect("the directory can be written");
     }
 
     /// A command that asks this server. Its working directory is the root.

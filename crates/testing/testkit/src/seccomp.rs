@@ -60,8 +60,16 @@ impl Listener {
 
     /// Lets the kernel execute a call. Has no effect if a signal has interrupted it; it is then received again.
     pub fn resume(&self, call: &Call) {
-        let flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32;
-        let mut response = libc::seccomp_notif_resp { id: call.id, val: 0, error: 0, flags };
+        self.respond(call, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32);
+    }
+
+    /// Ends a call with an error number.
+    pub fn fail(&self, call: &Call, error: i32) {
+        self.respond(call, -error, 0);
+    }
+
+    fn respond(&self, call: &Call, error: i32, flags: u32) {
+        let mut response = libc::seccomp_notif_resp { id: call.id, val: 0, error, flags };
         // SAFETY: this request reads one `seccomp_notif_resp`.
         unsafe { libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut response) };
     }

@@ -78,7 +78,7 @@ impl TracedCall {
         server.set("rpc.method", name);
         server.set("rpc.system.name", "grpc");
         if let Some(address) = client.server_address {
-            server.set("server.address", address.ip().to_canonical().to_string());
+            server.set("server.address", address.ip().to_string());
             server.set("server.port", i64::from(address.port()));
         }
         let operation = message.and_then(|message| operation(handle, &server, path, message.clone()));

@@ -98,3 +98,12 @@ async fn the_hosts_file_takes_precedence_over_dns() {
         assert_eq!(check_address(&names, address, &[name]).await.is_ok(), expected, "{address} {name}");
     }
 }
+
+#[tokio::test]
+async fn the_next_server_is_asked_if_one_is_silent_or_has_no_records() {
+    let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let mut servers = serve(&[]).await;
+    servers.servers.push(ServerConf::new(silent.local_addr().unwrap(), Transport::UdpTcp));
+    servers.servers.extend(serve(&[("node1.example", "10.0.0.7")]).await.servers);
+    assert_eq!(check_address(&Names { hosts: Vec::new(), servers }, "10.0.0.7", &["node1.example"]).await, Ok(()));
+}

@@ -58,6 +58,19 @@ async fn search_domains_do_not_apply_to_targets() {
 }
 
 #[tokio::test]
+async fn the_hosts_file_resolves_names_with_a_final_dot_and_a_timeout_of_zero_is_raised() {
+    let (mut cluster, mut dns) = members(vec![our_program(), etcd_3_7("etcd")]);
+    let services = cluster.members.iter().map(|member| service("etcd-server", &member.name, member.peer_port));
+    dns.serve(&services.collect::<Vec<_>>());
+    dns.configure_hosts(&format!("127.0.0.1 m1.{DOMAIN} m2.{DOMAIN}.\n"));
+    dns.configure_resolver("nameserver 127.0.0.1\noptions timeout:0\n");
+    cluster.start_all();
+    assert_formed(&cluster).await;
+    let endpoint = format!("--endpoints=m1.{DOMAIN}.:{}", cluster.members[0].client_port);
+    assert_eq!(command::succeed(dns.command(ours("etcdctl")).args([&endpoint, "put", "a", "b"]), b""), "OK\n");
+}
+
+#[tokio::test]
 async fn a_member_joins_by_its_record() {
     let (mut cluster, mut dns) = members(vec![our_program(); 2]);
     dns.serve(&records("etcd-server", &cluster.members[..1]));
