@@ -22,11 +22,11 @@ use tokio::time::Instant;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::tokio_stream::{Stream, once};
-use tonic::transport::Channel;
 use tonic::{Request, Response, Streaming};
 use tonic_prost::ProstCodec;
 
 use crate::error::{connection_error, not_ready, reported_unprocessed};
+use crate::transport::Transport;
 
 /// An attempt that got no response, or an error response.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Failed {
 /// Sends one message and reads one response. After the response headers, the call counts as processed. The message is
 /// not sent after the deadline.
 pub(crate) async fn send_unary<M, R>(
-    grpc: Grpc<Channel>,
+    grpc: Grpc<Transport>,
     path: &'static str,
     request: Request<M>,
     deadline: Option<Instant>,
@@ -65,7 +65,7 @@ where
 
 /// Starts sending a stream of requests, and returns the stream of responses.
 pub(crate) async fn open<S, M, R>(
-    mut grpc: Grpc<Channel>,
+    mut grpc: Grpc<Transport>,
     path: &'static str,
     request: Request<S>,
     deadline: Option<Instant>,
@@ -77,7 +77,7 @@ where
 {
     let (metadata, extensions, messages) = request.into_parts();
     attempt(messages, deadline, |messages| async move {
-        grpc.ready().await.map_err(|error| tonic::Status::from_error(error.into()))?;
+        grpc.ready().await?;
         let request = Request::from_parts(metadata, extensions, messages);
         grpc.streaming(request, PathAndQuery::from_static(path), ProstCodec::<M, R>::default()).await
     })

@@ -29,6 +29,7 @@ use crate::config::{Config, Credentials, Tls};
 use crate::endpoints::{ConnectionRef, Endpoints};
 use crate::error::{Error, Result, Status, Trouble, connection_error};
 use crate::token::Token;
+use crate::transport::Transport;
 
 /// The maximum number of attempts of a call that was sent, and of dials per endpoint for a call without a deadline.
 pub(crate) const ATTEMPTS_MAX: usize = 100;
@@ -287,8 +288,8 @@ impl Client {
         request
     }
 
-    pub(crate) fn grpc(&self, channel: Channel) -> Grpc<Channel> {
-        Grpc::new(channel).max_decoding_message_size(self.shared.config.response_bytes_max)
+    pub(crate) fn grpc(&self, channel: Channel) -> Grpc<Transport> {
+        Grpc::new(Transport { channel, frames: None }).max_decoding_message_size(self.shared.config.response_bytes_max)
     }
 
     pub(crate) fn shared_endpoints(&self) -> &Endpoints {

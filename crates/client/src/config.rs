@@ -21,7 +21,7 @@ pub struct Config {
     pub connect_timeout: Duration,
     /// The idle time after which a connection in use is pinged, at least [`KEEP_ALIVE_TIME_MIN`]. Default: 10 s.
     pub keep_alive_time: Duration,
-    /// How long to wait for the response to a ping before closing the connection. Default: 6 s.
+    /// How long to wait for any input after a ping before closing the connection. Default: 6 s.
     pub keep_alive_timeout: Duration,
     /// The timeout of one call, including retries. It does not apply to streams. Default: `None`, which limits the
     /// number of attempts instead.

@@ -27,6 +27,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::address::{Address, Location};
 use crate::config::{Config, KEEP_ALIVE_TIME_MIN, Tls};
 use crate::error::{Error, Result, innermost};
+use crate::liveness::{HEADER_BYTES, Liveness};
 use crate::resolver::Resolver;
 
 /// HTTP/2 flow-control windows, large enough that a big range is not sent in 64 KiB steps. The h2 crate closes a
@@ -39,6 +40,9 @@ const POOLED_WINDOW_BYTES: u32 = 512 << 20;
 /// The limit on response headers, as in Go's gRPC. An error may quote its request, and the h2 crate closes the
 /// connection at headers far above the limit.
 const HEAD_BYTES_MAX: u32 = 16 << 20;
+
+/// Disables hyper's timeout of pings, which [`Liveness`] replaces.
+const NEVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Hints appended to errors of the HTTP/2 handshake.
 const PLAINTEXT_HINT: &str = "; is it etcd, or does it expect TLS (https://)?";
@@ -54,6 +58,8 @@ pub(crate) struct Dialer {
     tls: Option<Arc<tls::Client>>,
     transport: Endpoint,
     timeout: Duration,
+    ping_interval: Duration,
+    ping_timeout: Duration,
 }
 
 impl Dialer {
@@ -74,11 +80,13 @@ impl Dialer {
                 ("http://localhost".to_owned(), origin.unwrap_or(Uri::from_static("http://localhost")))
             }
         };
+        let (ping_interval, ping_timeout) =
+            (config.keep_alive_time.max(KEEP_ALIVE_TIME_MIN), config.keep_alive_timeout);
         let transport = Endpoint::from_shared(uri)
             .map_err(|error| bad(&error))?
             .origin(origin)
-            .http2_keep_alive_interval(config.keep_alive_time.max(KEEP_ALIVE_TIME_MIN))
-            .keep_alive_timeout(config.keep_alive_timeout)
+            .http2_keep_alive_interval(ping_interval)
+            .keep_alive_timeout(NEVER)
             // Servers respond to pings on idle connections with GOAWAY.
             .keep_alive_while_idle(false)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -88,7 +96,7 @@ impl Dialer {
             .http2_max_local_error_reset_streams(None)
             .user_agent(concat!("quorate-client/", env!("CARGO_PKG_VERSION")))
             .map_err(|error| bad(&error))?;
-        Ok(Self { address, tls, transport, timeout: config.connect_timeout })
+        Ok(Self { address, tls, transport, timeout: config.connect_timeout, ping_interval, ping_timeout })
     }
 
     /// Connects and completes the HTTP/2 handshake. Also returns the server's initial limit on streams.
@@ -127,12 +135,19 @@ impl Dialer {
 
     async fn socket(&self) -> std::result::Result<Socket, String> {
         match &self.address.location {
-            Location::Tcp(_) => {
+            Location::Tcp(host) => {
                 let mut connector = HttpConnector::new_with_resolver(Resolver);
                 connector.set_nodelay(true);
                 // The connector divides the timeout among the addresses of a host name.
                 connector.set_connect_timeout(Some(self.timeout));
-                let connected = connector.call(self.transport.uri().clone()).await;
+                let mut connected = connector.call(self.transport.uri().clone()).await;
+                // As in Go, the wildcard of IPv6 also reaches a server that has only IPv4.
+                if connected.is_err()
+                    && let Some(port) = host.strip_prefix("[::]:")
+                    && let Ok(uri) = format!("http://0.0.0.0:{port}").parse()
+                {
+                    connected = connector.call(uri).await;
+                }
                 connected.map(|io| Socket::Tcp(io.into_inner())).map_err(|error| innermost(&error))
             }
             Location::Unix(path) => {
@@ -146,6 +161,7 @@ impl Dialer {
         let io = self.connect(deadline).await?;
         let hint = if io.is_tls() { TLS_HINT } else { PLAINTEXT_HINT };
         let (report, verdict) = oneshot::channel();
+        let io = Liveness::new(io, self.ping_interval, self.ping_timeout);
         let io = TokioIo::new(PrefaceCheck::new(io, Some(report), hint));
         let channel = transport.connect_with_connector(Once(Some(io))).await;
         let channel = channel.map_err(|error| innermost(&error))?;
@@ -204,8 +220,6 @@ impl<I> Service<Uri> for Once<I> {
     }
 }
 
-/// Bytes of a frame's header: length (3), type (1), flags (1), stream (4).
-const HEADER_BYTES: usize = 9;
 /// The offset of the frame type, and the type of SETTINGS.
 const TYPE_AT: usize = 3;
 const TYPE_SETTINGS: u8 = 4;

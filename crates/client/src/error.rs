@@ -194,13 +194,18 @@ fn corrected_code(status: &tonic::Status) -> Code {
         }
         _ => {}
     }
-    // A status with a source is a local connection error. The member is unavailable, whatever the code.
-    let local = std::error::Error::source(status).is_some();
+    // A status with a source is a local connection error. As in Go, only the reset of a stream has other codes.
+    let is_local = std::error::Error::source(status).is_some();
+    let is_truncated = TRUNCATED.iter().any(|start| status.message().starts_with(start));
     match status.code() {
-        Code::Unknown | Code::Cancelled | Code::Internal if local => Code::Unavailable,
+        Code::Unknown | Code::Cancelled | Code::Internal if is_local || is_truncated => Code::Unavailable,
+        _ if is_local && !is_stream_reset(status) => Code::Unavailable,
         code => code,
     }
 }
+
+/// tonic's messages for a response that ends without a status: between two messages, and within one.
+const TRUNCATED: [&str; 2] = ["protocol error: missing grpc-status trailer", "Unexpected EOF decoding stream"];
 
 /// The code as Go prints it.
 fn code_name(code: Code) -> &'static str {

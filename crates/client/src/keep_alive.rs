@@ -9,9 +9,10 @@ use tonic::Code;
 
 use crate::Client;
 use crate::backoff::back_off;
-use crate::call::Pending;
+use crate::call::{Pending, refused_by_learner};
 use crate::error::{Error, LEASE_NOT_FOUND, Result, Status};
 use crate::streams::Bidi;
+use crate::transport::HTTP_ERROR;
 use crate::watch::is_transient;
 
 /// The first response may take the connect timeout plus this.
@@ -108,14 +109,25 @@ impl KeepAlive {
                     self.expires_at = Some(Instant::now() + left);
                     return Ok(Some(response));
                 }
-                Err(error) if is_transient(&error) => {
+                Err(error) if refreshes.should_retry(&error).await => self.stream = None,
+                Err(error) if self.may_recover(&error) => {
                     self.stream = None;
                     self.failures += 1;
                     back_off(self.failures - 1).await;
                 }
-                Err(error) if refreshes.should_retry(&error).await => self.stream = None,
                 Err(error) => return Err(error),
             }
+        }
+    }
+
+    /// etcd's client repeats a renewal after any error. Here, a member's lasting refusal is reported.
+    fn may_recover(&self, error: &Error) -> bool {
+        let Error::Status(status) = error else { return false };
+        match status.code {
+            _ if status.message.starts_with(HTTP_ERROR) => true,
+            Code::Cancelled | Code::DeadlineExceeded | Code::ResourceExhausted => true,
+            Code::Unknown => !status.is_known(),
+            _ => is_transient(error) || (refused_by_learner(error) && self.client.endpoints().len() > 1),
         }
     }
 }

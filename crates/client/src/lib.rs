@@ -58,6 +58,7 @@ mod inspect;
 mod keep_alive;
 mod kv;
 mod lease;
+mod liveness;
 mod login;
 mod maintenance;
 mod metrics;
@@ -69,6 +70,7 @@ mod resolver;
 mod snapshot;
 mod streams;
 mod token;
+mod transport;
 mod watch;
 
 pub use call::Client;

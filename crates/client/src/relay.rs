@@ -5,11 +5,16 @@
 
 mod unary;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::{DecodeContext, WireType, skip_field};
 use prost::{DecodeError, Message};
+use proto::methods::path;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use tonic::client::Grpc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Streaming};
 
@@ -17,9 +22,11 @@ use crate::Client;
 use crate::attempt::{Failed, is_past, open};
 use crate::backoff::back_off_after_loss;
 use crate::call::{ATTEMPTS_MAX, refused_by_learner, with_deadline};
+use crate::endpoints::ConnectionHandle;
 use crate::endpoints::slot::{SILENCE_MIN, Slot};
 use crate::error::{Error, Result, Status};
 pub use crate::pool::{Kind, Route};
+use crate::transport::Transport;
 
 /// The capacity of a stream's request queue.
 const QUEUED_REQUESTS_MAX: usize = 16;
@@ -74,6 +81,7 @@ impl Requests {
 #[derive(Debug)]
 pub struct Responses {
     messages: Streaming<Encoded>,
+    frames: Arc<AtomicUsize>,
     slot: Slot,
 }
 
@@ -82,6 +90,16 @@ impl Responses {
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let received = self.messages.message().await.map_err(|status| self.slot.failed(&status))?;
         Ok(received.map(|message| message.0))
+    }
+
+    /// Whether [`Responses::next`] has read anything since the last call, even a part of a response.
+    pub fn has_advanced(&mut self) -> bool {
+        self.frames.swap(0, Ordering::Relaxed) > 0
+    }
+
+    /// Ends a stream whose response is overdue. A member that is silent gets no further calls.
+    pub fn abandon(self) {
+        self.slot.abandoned();
     }
 }
 
@@ -128,6 +146,14 @@ impl Unread {
     }
 }
 
+/// The failed attempts of a call.
+#[derive(Default)]
+struct Attempts {
+    count: usize,
+    /// The learners that have refused it.
+    learners: Vec<ConnectionHandle>,
+}
+
 impl Client {
     /// Makes a unary call with an encoded message.
     pub async fn relay(&self, call: &Call, message: Bytes) -> Result<Bytes> {
@@ -152,9 +178,9 @@ impl Client {
     ) -> Result<Reply> {
         let message = Encoded(message);
         self.check_size(&message)?;
-        let (mut attempts, bytes_max) = (0, self.config().response_bytes_max);
+        let (mut attempts, bytes_max) = (Attempts::default(), self.config().response_bytes_max);
         loop {
-            let slot = self.pick_for(call, route).await?;
+            let slot = self.pick_for(call, route, &attempts).await?;
             let headers = call.request(())?.into_parts().0.into_headers();
             let sent = wait(&slot, call, async {
                 let mut incoming = unary::send(slot.channel(), call.path, headers, &message.0, call.deadline).await?;
@@ -193,46 +219,52 @@ impl Client {
         first: Bytes,
         has_more: bool,
     ) -> Result<(Option<Requests>, Responses)> {
-        let mut attempts = 0;
+        let mut attempts = Attempts::default();
         loop {
-            let slot = self.pick_for(call, route).await?;
+            let slot = self.pick_for(call, route, &attempts).await?;
             let (sender, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
             let mut requests = Requests(sender);
             requests.send(first.clone());
             let requests = has_more.then_some(requests);
+            let frames = Arc::new(AtomicUsize::new(0));
+            let transport = Transport { channel: slot.channel(), frames: Some(frames.clone()) };
             // The client of the proxy limits the size of a streamed message.
-            let grpc = self.grpc(slot.channel()).max_decoding_message_size(usize::MAX);
+            let grpc = Grpc::new(transport).max_decoding_message_size(usize::MAX);
             let request = call.request(ReceiverStream::new(receiver))?;
             match wait(&slot, call, open(grpc, call.path, request, call.deadline)).await {
-                Ok(response) => return Ok((requests, Responses { messages: response.into_inner(), slot })),
+                Ok(response) => return Ok((requests, Responses { messages: response.into_inner(), frames, slot })),
                 Err(failed) => self.prepare_attempt(call, slot, &failed, &mut attempts).await?,
             }
         }
     }
 
-    async fn pick_for(&self, call: &Call, route: Route) -> Result<Slot> {
+    async fn pick_for(&self, call: &Call, route: Route, attempts: &Attempts) -> Result<Slot> {
         let dials_max = if call.deadline.is_some() { usize::MAX } else { ATTEMPTS_MAX };
-        with_deadline(call.deadline, self.shared_endpoints().pick_slot(dials_max, route)).await
+        with_deadline(call.deadline, self.shared_endpoints().pick_slot(dials_max, route, &attempts.learners)).await
     }
 
     /// Backs off if the call may be sent again. Returns its error otherwise.
-    async fn prepare_attempt(&self, call: &Call, slot: Slot, failed: &Failed, attempts: &mut usize) -> Result<()> {
+    async fn prepare_attempt(&self, call: &Call, slot: Slot, failed: &Failed, attempts: &mut Attempts) -> Result<()> {
         if is_past(call.deadline) {
             return Err(Error::deadline());
         }
         let (error, endpoints) = (slot.failed(&failed.status), self.shared_endpoints().len());
         let attempts_max = match error.code() {
             _ if failed.is_unprocessed => ATTEMPTS_MAX,
-            // Concurrent calls share the rotation, so one round may not reach every endpoint.
-            _ if refused_by_learner(&error) => 2 * endpoints,
+            _ if refused_by_learner(&error) && attempts.learners.len() + 1 < endpoints => {
+                attempts.learners.push(slot.into_endpoint());
+                return Ok(());
+            }
+            // The last endpoint may be a load balancer with further members.
+            _ if refused_by_learner(&error) => 2,
             Some(Code::Unavailable) if call.is_repeatable => endpoints,
             _ => 1,
         };
-        *attempts += 1;
-        if *attempts >= attempts_max {
+        attempts.count += 1;
+        if attempts.count >= attempts_max {
             return Err(error);
         }
-        back_off_after_loss(*attempts, endpoints).await;
+        back_off_after_loss(attempts.count, endpoints).await;
         Ok(())
     }
 }
@@ -243,8 +275,10 @@ async fn wait<T>(
     call: &Call,
     attempt: impl Future<Output = std::result::Result<T, Failed>>,
 ) -> std::result::Result<T, Failed> {
-    // Calls of other services may wait by design, as for a lock.
-    let mut wait = Wait { slot, since: call.path.starts_with("/etcdserverpb.KV/").then(Instant::now) };
+    // Other calls may wait by design, as for a lock.
+    let is_prompt = call.path.starts_with("/etcdserverpb.KV/")
+        || (matches!(call.path, path::WATCH | path::LEASE_KEEP_ALIVE) && !slot.is_queued());
+    let mut wait = Wait { slot, since: is_prompt.then(Instant::now) };
     let outcome = attempt.await;
     if outcome.is_ok() || !is_past(call.deadline) {
         wait.since.take();

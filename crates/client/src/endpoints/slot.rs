@@ -32,11 +32,12 @@ pub(crate) struct Slot {
 
 impl Endpoints {
     /// Like [`Endpoints::pick`], for a relayed call.
-    pub(crate) async fn pick_slot(&self, dials_max: usize, route: Route) -> Result<Slot> {
+    pub(crate) async fn pick_slot(&self, dials_max: usize, route: Route, refused: &[ConnectionHandle]) -> Result<Slot> {
+        let refused: Vec<_> = refused.iter().map(ConnectionHandle::connection).collect();
         let size_max = *self.pool_size_max.get_or_init(|| (os::open_files_limit() / 8 / self.len()).max(1));
         loop {
             let dial_done = self.dial_done.notified();
-            let picked = self.pick_with(dials_max, &[], |endpoint, first, pool, is_last_resort| {
+            let picked = self.pick_with(dials_max, &refused, |endpoint, first, pool, is_last_resort| {
                 pool.size_max = size_max;
                 if let Some(connection) = pool.take(route) {
                     return Some((endpoint.to_handle(), connection, None));
@@ -82,6 +83,15 @@ async fn dial(endpoint: ConnectionHandle, route: Route, dial_done: Arc<Notify>) 
 impl Slot {
     pub(crate) fn channel(&self) -> Channel {
         self.connection.channel.clone()
+    }
+
+    pub(crate) fn into_endpoint(self) -> ConnectionHandle {
+        self.endpoint
+    }
+
+    /// Whether the call may have to wait for a stream.
+    pub(crate) fn is_queued(&self) -> bool {
+        self.connection.has_queue()
     }
 
     pub(crate) fn answered(&self) {

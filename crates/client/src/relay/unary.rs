@@ -9,12 +9,13 @@ use hyper::body::Frame;
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::codegen::Service;
-use tonic::codegen::http::{self, HeaderMap, HeaderValue, StatusCode, Uri};
+use tonic::codegen::http::{self, HeaderMap, HeaderValue, Uri};
 use tonic::codegen::tokio_stream::once;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::attempt::{Failed, attempt};
+use crate::transport::Transport;
 
 /// The flag for compression and the length, which precede a message.
 const PREFIX_BYTES: usize = 5;
@@ -31,7 +32,7 @@ pub(super) struct Incoming {
 
 /// Sends the request, and waits for the length of the response.
 pub(super) async fn send(
-    mut channel: Channel,
+    channel: Channel,
     path: &'static str,
     mut headers: HeaderMap,
     message: &[u8],
@@ -44,29 +45,11 @@ pub(super) async fn send(
         let mut request = http::Request::new(Body::new(StreamBody::new(frames)));
         (*request.method_mut(), *request.uri_mut()) = (http::Method::POST, Uri::from_static(path));
         (*request.version_mut(), *request.headers_mut()) = (http::Version::HTTP_2, headers);
-        let lost = |error: tonic::transport::Error| Status::from_error(error.into());
-        poll_fn(|context| channel.poll_ready(context)).await.map_err(lost)?;
-        let response = channel.call(request).await.map_err(lost)?;
-        match Status::from_header_map(response.headers()) {
-            Some(status) if status.code() != Code::Ok => Err(status),
-            _ if response.status() != StatusCode::OK => Err(http_error(response.status())),
-            _ => Ok(response.into_body()),
-        }
+        let mut transport = Transport { channel, frames: None };
+        poll_fn(|context| transport.poll_ready(context)).await?;
+        Ok(transport.call(request).await?.into_body())
     });
     Incoming::begin(body.await?).await.map_err(Failed::processed)
-}
-
-/// The error of an intermediary, by gRPC's "HTTP to gRPC Status Code Mapping".
-fn http_error(status: StatusCode) -> Status {
-    let code = match status.as_u16() {
-        400 => Code::Internal,
-        401 => Code::Unauthenticated,
-        403 => Code::PermissionDenied,
-        404 => Code::Unimplemented,
-        429 | 502..=504 => Code::Unavailable,
-        _ => Code::Unknown,
-    };
-    Status::new(code, format!("unexpected HTTP status code received from server: {status}"))
 }
 
 /// The next DATA frame, or `None` after the status OK.

@@ -2,6 +2,7 @@
 //! test that connects starts [`support::clock`].
 
 mod goaway;
+mod intermediaries;
 mod retries;
 mod silent;
 mod support;

@@ -18,6 +18,7 @@ const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
 const PING: u8 = 6;
 const GOAWAY: u8 = 7;
+const WINDOW_UPDATE: u8 = 8;
 
 const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
@@ -121,6 +122,20 @@ impl Connection {
         self.begin(stream, message).await;
         let end = literal("grpc-status", &i32::from(Code::Ok).to_string());
         self.write(&frame(HEADERS, END_HEADERS | END_STREAM, stream, &end)).await;
+    }
+
+    /// Ends a stream without trailers.
+    pub async fn end_with(&mut self, stream: u32, bytes: &[u8]) {
+        self.write(&frame(DATA, END_STREAM, stream, bytes)).await;
+    }
+
+    pub async fn error_page(&mut self, stream: u32, status: u16) {
+        self.write(&frame(HEADERS, END_HEADERS, stream, &literal(":status", &status.to_string()))).await;
+        self.end_with(stream, b"<html></html>").await;
+    }
+
+    pub async fn widen_window(&mut self) {
+        self.write(&frame(WINDOW_UPDATE, 0, 0, &1_u32.to_be_bytes())).await;
     }
 
     /// Sends GOAWAY: streams above `last` were not processed.

@@ -1,0 +1,195 @@
+//! The timeout of keep-alive pings.
+//!
+//! hyper sends the pings. Its own timeout accepts only their acknowledgement, which on a slow network follows all
+//! queued data. Here, as in Go's gRPC, any input shows that the server is alive. So does the end of a blocked write.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep, sleep};
+
+/// Bytes of a frame's header: length (3), type (1), flags (1), stream (4).
+pub(crate) const HEADER_BYTES: usize = 9;
+/// The bytes that precede a client's first frame.
+const PREFACE_BYTES: usize = 24;
+const TYPE_PING: u8 = 6;
+const FLAG_ACK: u8 = 1;
+
+/// The position in the frames of one direction.
+#[derive(Default)]
+struct Frames {
+    header: Vec<u8>,
+    /// The bytes before the next header.
+    skip: usize,
+}
+
+impl Frames {
+    /// Advances by these bytes. Returns whether they complete the header of a ping, or else of its acknowledgement.
+    fn find_ping(&mut self, mut bytes: &[u8], is_ack: bool) -> bool {
+        let mut is_found = false;
+        while let Some((byte, rest)) = bytes.get(self.skip..).and_then(<[u8]>::split_first) {
+            self.header.push(*byte);
+            (self.skip, bytes) = (0, rest);
+            if let Some(&[high, middle, low, kind, flags, ..]) = self.header.first_chunk::<HEADER_BYTES>() {
+                is_found |= kind == TYPE_PING && (flags & FLAG_ACK != 0) == is_ack;
+                self.skip = u32::from_be_bytes([0, high, middle, low]) as usize;
+                self.header.clear();
+            }
+        }
+        self.skip -= bytes.len();
+        is_found
+    }
+}
+
+/// A connection that fails if its server is silent while a ping or a write waits. Data passes through unchanged.
+pub(crate) struct Liveness<I> {
+    io: I,
+    interval: Duration,
+    timeout: Duration,
+    input: Frames,
+    output: Frames,
+    alive_at: Instant,
+    /// When the unacknowledged ping was written.
+    pinged_at: Option<Instant>,
+    /// Since when nothing can be written, not even a ping.
+    blocked_at: Option<Instant>,
+    /// Whether a flush is blocked. TLS then still buffers some writes, which is no progress.
+    is_flushing: bool,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl<I> Liveness<I> {
+    pub(crate) fn new(io: I, interval: Duration, timeout: Duration) -> Self {
+        Self {
+            io,
+            interval,
+            timeout,
+            input: Frames::default(),
+            output: Frames { skip: PREFACE_BYTES, ..Frames::default() },
+            alive_at: Instant::now(),
+            pinged_at: None,
+            blocked_at: None,
+            is_flushing: false,
+            timer: Box::pin(sleep(timeout)),
+        }
+    }
+
+    fn poll_timeout<T>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
+        let Some(since) = self.pinged_at.or(self.blocked_at) else { return Poll::Pending };
+        self.timer.as_mut().reset(since.max(self.alive_at + self.interval) + self.timeout);
+        ready!(self.timer.as_mut().poll(cx));
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "keep-alive timed out")))
+    }
+
+    fn on_write<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        is_flush: bool,
+        result: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if result.is_pending() {
+            self.blocked_at.get_or_insert_with(Instant::now);
+            self.is_flushing = is_flush;
+            let failure = ready!(self.poll_timeout(cx));
+            // The next read reports the failure.
+            cx.waker().wake_by_ref();
+            return Poll::Ready(failure);
+        }
+        if (is_flush || !self.is_flushing) && self.blocked_at.take().is_some() {
+            self.alive_at = Instant::now();
+        }
+        result
+    }
+}
+
+impl<I: AsyncRead + Unpin> AsyncRead for Liveness<I> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
+        if Pin::new(&mut self.io).poll_read(cx, buf)?.is_pending() {
+            return self.poll_timeout(cx);
+        }
+        self.alive_at = Instant::now();
+        if self.input.find_ping(&buf.filled()[before..], true) {
+            self.pinged_at = None;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<I: AsyncWrite + Unpin> AsyncWrite for Liveness<I> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        pieces: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let result = Pin::new(&mut self.io).poll_write_vectored(cx, pieces);
+        let written = ready!(self.on_write(cx, false, result))?;
+        let mut left = written;
+        for piece in pieces {
+            let piece = &piece[..piece.len().min(left)];
+            left -= piece.len();
+            if self.output.find_ping(piece, false) {
+                self.pinged_at = Some(Instant::now());
+                // The next read starts the timer.
+                cx.waker().wake_by_ref();
+            }
+        }
+        Poll::Ready(Ok(written))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.io.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let result = Pin::new(&mut self.io).poll_flush(cx);
+        self.on_write(cx, true, result)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let result = Pin::new(&mut self.io).poll_shutdown(cx);
+        self.on_write(cx, true, result)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    use super::*;
+
+    #[test]
+    fn a_ping_is_found_in_any_pieces_but_not_in_a_payload() {
+        let ping = [&[0, 0, 8, TYPE_PING][..], &[0; 13]].concat();
+        let bytes = [&[0, 0, 17, 0, 0, 0, 0, 0, 1][..], &ping, &[0; 9], &ping].concat();
+        for length in 1..=bytes.len() {
+            for (is_ack, count) in [(false, 1), (true, 0)] {
+                let mut frames = Frames::default();
+                assert_eq!(bytes.chunks(length).filter(|piece| frames.find_ping(piece, is_ack)).count(), count);
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_blocked_write_fails_only_when_the_server_stops_reading() {
+        let (second, start) = (Duration::from_secs(1), Instant::now());
+        let (ours, mut theirs) = duplex(1);
+        let mut ours = Liveness::new(ours, second, second);
+        let read = async {
+            for _ in 0..10 {
+                sleep(second).await;
+                theirs.read_u8().await.unwrap();
+            }
+        };
+        let (written, ()) = tokio::join!(ours.write_all(&[0; 100]), read);
+        assert_eq!((written.unwrap_err().kind(), start.elapsed().as_secs()), (io::ErrorKind::TimedOut, 12));
+        assert_eq!(ours.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+}
