@@ -121,8 +121,8 @@ pub async fn run(matches: &ArgMatches, mut signals: Signals) -> Result<SignalKin
     let settings = settings(matches, registration, config.request_bytes_max);
     let client = Client::new(config).map_err(|error| format!("--endpoints: {error}"))?;
     let listener = Listener::Tcp(common::listen(matches, &endpoints).await?);
-    let acceptor = security::acceptor(matches, protocol)?;
-    let metrics = metrics_endpoint(matches, acceptor.as_ref()).await?;
+    let (acceptor, for_metrics) = security::acceptors(matches, protocol)?.unzip();
+    let metrics = metrics_endpoint(matches, for_metrics).await?;
     let clients = Endpoint { listener, tls_mode: acceptor.map_or(TlsMode::Plain, TlsMode::Tls) };
     let address = LISTEN_ADDR.value(matches);
     tracing::info!(address, endpoints = ?client.endpoints(), "listening for gRPC proxy client requests");
@@ -223,7 +223,7 @@ fn settings(matches: &ArgMatches, registration: Registration, request_bytes_max:
     }
 }
 
-async fn metrics_endpoint(matches: &ArgMatches, acceptor: Option<&TlsAcceptor>) -> Result<Option<Endpoint>, String> {
+async fn metrics_endpoint(matches: &ArgMatches, acceptor: Option<TlsAcceptor>) -> Result<Option<Endpoint>, String> {
     let address = METRICS_ADDR.value(matches);
     if address.is_empty() {
         return Ok(None);
@@ -233,7 +233,7 @@ async fn metrics_endpoint(matches: &ArgMatches, acceptor: Option<&TlsAcceptor>) 
     let url = url.ok_or_else(|| failed("it takes a URL such as http://127.0.0.1:23791"))?;
     let tls_mode = match acceptor {
         _ if !url.is_secure() => TlsMode::Plain,
-        Some(acceptor) => TlsMode::Tls(acceptor.clone()),
+        Some(acceptor) => TlsMode::Tls(acceptor),
         None => return Err(failed("https needs --cert-file and --key-file, or --auto-tls")),
     };
     let listener = Listener::Tcp(bind::port(&url, bind::Options::default()).await.map_err(|reason| failed(&reason))?);

@@ -62,8 +62,8 @@ pub fn protocol(matches: &ArgMatches) -> Result<Protocol, String> {
     Ok(protocol)
 }
 
-/// TLS for clients, if a flag asks for it.
-pub fn acceptor(matches: &ArgMatches, protocol: Protocol) -> Result<Option<TlsAcceptor>, String> {
+/// TLS for the port of clients and for that of metrics, if a flag asks for it.
+pub fn acceptors(matches: &ArgMatches, protocol: Protocol) -> Result<Option<(TlsAcceptor, TlsAcceptor)>, String> {
     let (authorities, revoked) = (path(TRUSTED_CA_FILE, matches), path(CLIENT_CRL_FILE, matches));
     let pair = match pair_of(CERT_FILE, KEY_FILE, matches)? {
         Some(pair) => pair,
@@ -72,10 +72,16 @@ pub fn acceptor(matches: &ArgMatches, protocol: Protocol) -> Result<Option<TlsAc
         None => return Ok(None),
     };
     let clients = authorities.is_some().then(|| Trust { authorities, revoked, ..Trust::default() });
-    let server = Server::new(ServerSettings { pair, clients, protocol, alpn_protocols: vec!["http/1.1", "h2"] });
-    let server = Arc::new(server.map_err(|reason| format!("TLS for clients: {reason}"))?);
     let handshakes = Handshakes::start().map_err(|error| format!("cannot start threads for TLS: {error}"))?;
-    Ok(Some(TlsAcceptor { handshakes: Arc::new(handshakes), server, checks_address: false }))
+    let handshakes = Arc::new(handshakes);
+    let acceptor = |alpn_protocols| {
+        let settings =
+            ServerSettings { pair: pair.clone(), clients: clients.clone(), protocol: protocol.clone(), alpn_protocols };
+        let server = Arc::new(Server::new(settings).map_err(|reason| format!("TLS for clients: {reason}"))?);
+        Ok::<_, String>(TlsAcceptor { handshakes: handshakes.clone(), server, checks_address: false })
+    };
+    // The server's order decides. A load balancer offers both protocols, and gRPC needs the first.
+    Ok(Some((acceptor(vec!["h2", "http/1.1"])?, acceptor(vec!["http/1.1"])?)))
 }
 
 fn generate(matches: &ArgMatches) -> Result<Pair, String> {
