@@ -1,15 +1,15 @@
 //! The cache of serializable ranges.
 //!
 //! A member checks the caller's permission for every hit, with a request that begins after the caller's arrival.
-//! Concurrent callers with the same token and range share that request. Its response has the member's revision, so
-//! an entry stays valid while the cluster does not change. Otherwise it is served for [`STALE_MAX`], or until a write
-//! through this proxy may have changed it.
+//! Concurrent callers with the same token and range share that request. An entry is served for [`STALE_MAX`], or until
+//! a write through this proxy may have changed it. An unchanged revision does not extend that time: a restored cluster
+//! can have other keys with the same revision, term and ids.
 
 mod entries;
 mod flights;
 
 use crate::metrics::METRICS;
-use crate::upstream::{Upstream, decode};
+use crate::upstream::{ATTEMPT_TIMEOUTS, Upstream, decode};
 use bytes::Bytes;
 use client::relay::Route;
 use entries::{Entries, Entry, Keys, STALE_MAX};
@@ -21,6 +21,7 @@ use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, Response
 use proto::methods::path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
+use tokio::time::timeout;
 
 #[derive(Default)]
 pub(crate) struct Cache {
@@ -66,11 +67,10 @@ impl Cache {
         fetch: impl Future<Output = Result<Bytes, E>>,
     ) -> Result<(Bytes, bool), E> {
         let found = self.entries().get(message);
-        if let Some(entry) = found {
-            let revision = upstream.check_read(route, metadata, request.key.clone(), request.range_end.clone()).await?;
-            // A compaction changes the response for a past revision without creating a new one.
-            let is_current = revision == entry.revision && request.revision <= 0;
-            if is_current || entry.requested_at.elapsed() < STALE_MAX {
+        if let Some(entry) = found.filter(|entry| entry.requested_at.elapsed() < STALE_MAX) {
+            let check = upstream.check_read(route, metadata, request.key.clone(), request.range_end.clone());
+            // A learner, or a member that is not ready, refuses the check but serves the range.
+            if let Ok(Ok(())) = timeout(ATTEMPT_TIMEOUTS[0], check).await {
                 return Ok((entry.response, true));
             }
         }
@@ -80,10 +80,9 @@ impl Cache {
             (entries.writes(), entries.written_revision())
         };
         let response = fetch.await?;
-        let revision = revision_of(&response);
         // A member that lags must not hide a completed write from later callers.
-        if revision >= written_revision {
-            let entry = Entry { response: response.clone(), revision, requested_at };
+        if revision_of(&response) >= written_revision {
+            let entry = Entry { response: response.clone(), requested_at };
             self.entries().insert(message, Keys::of(&request.key, &request.range_end), entry, writes);
         }
         Ok((response, false))

@@ -7,13 +7,17 @@ use client::{Client, Error, Trouble};
 use grpc::{Code, Metadata, Status};
 use prost::Message;
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{MemberListRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse};
+use proto::etcdserverpb::{MemberListRequest, RangeRequest, RequestOp, TxnRequest};
 use proto::methods::path;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The timeout of the proxy's own calls.
-pub(crate) const OWN_TIMEOUT: Duration = Duration::from_secs(5);
+const OWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeouts of successive attempts of a short request. They grow, so that a slow member can answer. The first
+/// exceeds the second after which `client` avoids a silent member.
+pub(crate) const ATTEMPT_TIMEOUTS: [Duration; 4] =
+    [Duration::from_millis(1250), Duration::from_secs(2), Duration::from_secs(4), Duration::from_secs(8)];
 /// How often the connections are checked for failures to log.
 const LOG_INTERVAL: Duration = Duration::from_millis(500);
 /// The error of a call that requires a leader while there is none.
@@ -48,7 +52,7 @@ impl Upstream {
         Client::clone(&self.0.load()).with_timeout(Some(OWN_TIMEOUT))
     }
 
-    /// Asks a member whether the caller may read a range. Returns the member's revision.
+    /// Asks a member whether the caller may read a range.
     ///
     /// The range is in the branch of a txn that is never executed, so the member reads no key.
     pub async fn check_read(
@@ -57,13 +61,13 @@ impl Upstream {
         metadata: &Metadata,
         key: Bytes,
         range_end: Bytes,
-    ) -> Result<i64, Status> {
+    ) -> Result<(), Status> {
         let range = RangeRequest { key, range_end, serializable: true, ..RangeRequest::default() };
         let failure = vec![RequestOp { request: Some(Request::RequestRange(range)) }];
         let call = Call { is_repeatable: true, ..call(path::TXN, metadata) };
         let request = encode(&TxnRequest { failure, ..TxnRequest::default() });
         let response = Box::pin(self.client().relay_on(Route { kind: Kind::Brief, ..route }, &call, request)).await;
-        Ok(decode::<TxnResponse>(response.map_err(status)?)?.header.unwrap_or_default().revision)
+        response.map(drop).map_err(status)
     }
 
     /// Replaces the endpoints by the client URLs of the voters, at each interval. Never returns.
@@ -131,7 +135,7 @@ pub(crate) fn status(error: Error) -> Status {
 
 /// Whether a stream that ended with this status may succeed at another member, or later.
 pub(crate) fn is_transient(status: &Status) -> bool {
-    matches!(status.code(), Code::Unavailable | Code::Canceled)
+    matches!(status.code(), Code::Unavailable | Code::Canceled | Code::Internal)
 }
 
 pub(crate) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {

@@ -13,11 +13,12 @@
 mod batch;
 mod queue;
 mod session;
+mod silence;
 mod table;
 
 use crate::namespace::Namespace;
 use crate::streams::{Messages, Responses};
-use crate::upstream::{OWN_TIMEOUT, Upstream, decode, encode, is_transient};
+use crate::upstream::{ATTEMPT_TIMEOUTS, Upstream, decode, encode, is_transient};
 use bytes::Bytes;
 use client::relay::Route;
 use grpc::{Code, Metadata, Status};
@@ -172,10 +173,14 @@ impl Watches {
     }
 
     /// A stream has no deadline, so a silent member would block it forever.
-    async fn check_read(&self, route: Route, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<i64, Status> {
-        let checked =
-            tokio::time::timeout(OWN_TIMEOUT, self.upstream.check_read(route, metadata, key, range_end)).await;
-        checked.unwrap_or_else(|_| Err(Status::new(Code::Unavailable, "etcdserver: request timed out")))
+    async fn check_read(&self, route: Route, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<(), Status> {
+        for timeout in ATTEMPT_TIMEOUTS {
+            let check = self.upstream.check_read(route, metadata, key.clone(), range_end.clone());
+            if let Ok(checked) = tokio::time::timeout(timeout, check).await {
+                return checked;
+            }
+        }
+        Err(Status::new(Code::Unavailable, "etcdserver: request timed out"))
     }
 
     /// A member cannot end parked watchers. Their user may have been deleted, and the name given to another.
@@ -205,7 +210,7 @@ impl Watches {
         if shares_token && create.start_revision >= 0 {
             let key = if create.key.is_empty() { client::range::FROM_KEY } else { create.key.clone() };
             match self.check_read(route, metadata, key, create.range_end.clone()).await {
-                Ok(_) => {}
+                Ok(()) => {}
                 Err(status) if is_transient(&status) => return Err(status),
                 Err(status) => return Ok(Err(status.to_string())),
             }

@@ -9,7 +9,7 @@ use lru::LruCache;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// How long an entry is served although the cluster has a newer revision.
+/// How long an entry is served.
 pub(super) const STALE_MAX: Duration = Duration::from_secs(1);
 /// The number of entries, as in etcd.
 const ENTRIES_MAX: usize = 2048;
@@ -48,8 +48,6 @@ impl Keys {
 #[derive(Clone)]
 pub(super) struct Entry {
     pub response: Bytes,
-    /// The revision in its header.
-    pub revision: i64,
     pub requested_at: Instant,
 }
 
@@ -144,7 +142,7 @@ mod tests {
     use super::*;
 
     fn entry(bytes: usize) -> Entry {
-        Entry { response: vec![0; bytes].into(), revision: 1, requested_at: Instant::now() }
+        Entry { response: vec![0; bytes].into(), requested_at: Instant::now() }
     }
 
     #[test]

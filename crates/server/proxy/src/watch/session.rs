@@ -3,6 +3,7 @@
 //! The session never waits for a client, so it reads every response at once.
 
 use super::queue::Queue;
+use super::silence::{Action, Silence};
 use super::table::{StaleToken, StreamId, Table};
 use crate::namespace::Namespace;
 use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient, status};
@@ -25,6 +26,8 @@ const PAUSE_STEP: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How long other members are tried before a lasting error, or the lack of a leader, ends the clients' streams.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Streams that require a leader end after this time without a member, so that their clients can try another proxy.
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The responses that are read before the queues are flushed, if they have arrived.
 const RESPONSES_PER_FLUSH_MAX: usize = 16;
 /// A longer `client-api-version` is not passed on.
@@ -85,10 +88,16 @@ pub(super) struct Session {
     link: Link,
     /// The token with which the link was opened.
     link_token: Option<Bytes>,
-    /// Since when the link has had no response, its failures in that time, and the last of them.
-    silent_since: Option<Instant>,
+    silence: Silence,
+    outage: Option<Outage>,
+}
+
+/// The failures since the latest response.
+struct Outage {
+    since: Instant,
     failures: u32,
-    failure: Option<Status>,
+    /// The time of the first lasting error, or report that there is no leader.
+    refused_at: Option<Instant>,
 }
 
 impl Session {
@@ -105,9 +114,8 @@ impl Session {
             table: Table::default(),
             link: Link::Closed,
             link_token: None,
-            silent_since: None,
-            failures: 0,
-            failure: None,
+            silence: Silence::default(),
+            outage: None,
         }
     }
 
@@ -144,11 +152,11 @@ impl Session {
             return;
         }
         let Some(first) = self.table.restart() else {
-            (self.silent_since, self.failures, self.failure) = (None, 0, None);
+            self.outage = None;
             return;
         };
         let (upstream, route, call) = (self.upstream.clone(), self.route, call(path::WATCH, &self.metadata));
-        let pause = (PAUSE_STEP * self.failures.saturating_sub(1)).min(PAUSE_MAX);
+        let pause = (PAUSE_STEP * self.outage.as_ref().map_or(0, |outage| outage.failures - 1)).min(PAUSE_MAX);
         self.link = Link::Opening(Box::pin(async move {
             if !pause.is_zero() {
                 sleep(pause).await;
@@ -156,7 +164,7 @@ impl Session {
             upstream.client().relay_stream_on(route, &call, encode(&first), true).await
         }));
         self.link_token = self.metadata.token.clone();
-        self.silent_since.get_or_insert_with(Instant::now);
+        self.silence.restart();
     }
 
     fn on_command(&mut self, command: Command) {
@@ -182,18 +190,28 @@ impl Session {
             }
             Event::Response(response) => match decode(response) {
                 Ok(response) => self.on_response(response),
-                Err(status) => self.on_event(Event::Failed(status)),
+                Err(status) => self.on_failure(status),
             },
-            Event::Failed(status) => {
-                tracing::debug!(error = %status, "the watch stream to a member has ended");
-                (self.link, self.failure) = (Link::Closed, Some(status));
-                self.failures = self.failures.saturating_add(1);
-            }
+            Event::Failed(status) => self.on_failure(status),
+        }
+    }
+
+    fn on_failure(&mut self, status: Status) {
+        tracing::debug!(error = %status, "the watch stream to a member has ended");
+        self.link = Link::Closed;
+        let outage = self.outage.get_or_insert_with(|| Outage { since: Instant::now(), failures: 0, refused_at: None });
+        outage.failures = outage.failures.saturating_add(1);
+        let is_refusal = !is_transient(&status) || status.message() == NO_LEADER;
+        if is_refusal && outage.refused_at.get_or_insert_with(Instant::now).elapsed() >= FAILURE_TIMEOUT {
+            self.table.end_all(&status);
         }
     }
 
     fn on_response(&mut self, mut response: WatchResponse) {
-        (self.silent_since, self.failures, self.failure) = (None, 0, None);
+        self.outage = None;
+        if !response.created && !response.canceled && response.events.is_empty() {
+            self.silence.caught_up();
+        }
         let kvs = response.events.iter_mut().flat_map(|event| event.kv.iter_mut().chain(&mut event.prev_kv));
         self.namespace.strip(kvs);
         if let Err(StaleToken) = self.table.receive(response, self.link_token != self.metadata.token) {
@@ -203,15 +221,26 @@ impl Session {
 
     fn on_tick(&mut self) {
         self.table.tick();
-        if self.silent_since.is_none_or(|since| since.elapsed() < FAILURE_TIMEOUT) {
-            return;
-        }
-        let status = match self.failure.take() {
-            Some(status) if !is_transient(&status) && status.code() != Code::Internal => status,
-            _ if self.metadata.require_leader => Status::new(Code::Unavailable, NO_LEADER),
-            _ => return,
+        let has_input = match &mut self.link {
+            Link::Closed => return,
+            Link::Opening(_) => false,
+            Link::Open(_, responses) => responses.has_advanced(),
         };
-        self.table.end_all(&status);
-        self.link = Link::Closed;
+        match self.silence.tick(has_input) {
+            Some(Action::Probe) => self.table.probe(),
+            Some(Action::Leave) => {
+                if let Link::Open(_, responses) = std::mem::replace(&mut self.link, Link::Closed) {
+                    responses.abandon();
+                }
+                self.on_failure(Status::new(Code::Unavailable, "the member does not answer"));
+            }
+            None => {}
+        }
+        let is_unreachable = self.outage.as_ref().is_some_and(|outage| outage.since.elapsed() >= UNREACHABLE_TIMEOUT);
+        if is_unreachable && self.metadata.require_leader {
+            // Clients resume after this status. They would not after `NO_LEADER`.
+            self.table.end_all(&Status::new(Code::Unavailable, "grpc-proxy: no member answers; watch again"));
+            self.link = Link::Closed;
+        }
     }
 }

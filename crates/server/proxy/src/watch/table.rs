@@ -218,6 +218,11 @@ impl Table {
         self.progress.tick(&mut self.feeds);
     }
 
+    /// Adds a request without an effect. Unlike a progress request, it is always answered.
+    pub fn probe(&mut self) {
+        self.feeds.probes = true;
+    }
+
     /// Passes the new items to their streams.
     pub fn flush(&mut self) {
         for id in self.unflushed.drain(..) {

@@ -85,6 +85,7 @@ pub(super) struct Feeds {
     creating: VecDeque<FeedId>,
     to_cancel: Vec<FeedId>,
     pub asks_for_progress: bool,
+    pub probes: bool,
 }
 
 impl Feeds {
@@ -197,7 +198,7 @@ impl Feeds {
     }
 
     pub fn has_requests(&self) -> bool {
-        !self.to_cancel.is_empty() || !self.to_create.is_empty() || self.asks_for_progress
+        !self.to_cancel.is_empty() || !self.to_create.is_empty() || self.asks_for_progress || self.probes
     }
 
     pub fn next_request(&mut self) -> Option<WatchRequest> {
@@ -205,6 +206,11 @@ impl Feeds {
             RequestUnion::CancelRequest(WatchCancelRequest { watch_id })
         } else if std::mem::take(&mut self.asks_for_progress) {
             RequestUnion::ProgressRequest(WatchProgressRequest {})
+        } else if std::mem::take(&mut self.probes) {
+            // Every member refuses this range. No feed has the id 0, so the refusal is ignored.
+            self.creating.push_back(0);
+            let (key, range_end) = ("b".into(), "a".into());
+            RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, start_revision: -1, ..Default::default() })
         } else {
             let watch_id = self.to_create.pop_first()?;
             self.creating.push_back(watch_id);

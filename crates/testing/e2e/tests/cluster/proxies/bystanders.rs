@@ -7,13 +7,6 @@ use proto::etcdserverpb::{self as pb, LeaseKeepAliveRequest, LeaseKeepAliveRespo
 use proto::{v3electionpb, v3lockpb};
 use testkit::http2::{Call, Client as RawClient, Reader, frame};
 
-async fn single(title: &str, program: PathBuf, flags: &[&str]) -> Cluster {
-    let mut cluster = Cluster::plan_of(title, vec![program], flags);
-    cluster.start_all();
-    cluster.leader().await;
-    cluster
-}
-
 /// A connection on which an unread response blocks no other.
 async fn connect(proxy: &Member) -> RawClient {
     let stream = http1::connect(proxy.client_port).await.expect("the proxy listens");
@@ -30,10 +23,6 @@ fn ask(client: &mut RawClient, path: &str, request: &impl Message) -> Call {
     let mut call = client.begin(path, &[]);
     call.send.send_data(frame(&request.encode_to_vec()).into(), false).expect("the connection is open");
     call
-}
-
-async fn lease(client: &Client) -> i64 {
-    client.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await.expect("a lease").id
 }
 
 /// Writes values of 1 MB, and returns their range.
@@ -250,16 +239,14 @@ async fn a_lease_is_renewed_while_locks_hold_all_streams_of_its_client() {
 async fn locks_block_no_other_call_if_a_balancer_accepts_one_connection() {
     let cluster = single("proxy-dial", testkit::our_program(), &["--max-concurrent-streams", "10"]).await;
     let balancer = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let endpoints = [balancer.local_addr().expect("an address").to_string()];
+    let endpoint = balancer.local_addr().expect("an address").to_string();
     let port = cluster.members[0].client_port;
     tokio::spawn(async move {
         let (mut first, mut member) = (balancer.accept().await?.0, http1::connect(port).await?);
         tokio::spawn(async move { while balancer.accept().await.is_ok() {} });
         tokio::io::copy_bidirectional(&mut first, &mut member).await
     });
-    let proxy =
-        Member::proxy("grpc-proxy", testkit::our_program(), &cluster.directory, cluster.ports.port(6), &endpoints);
-    let proxy = launch(proxy, &[]).await;
+    let proxy = proxy_for(&cluster, endpoint).await;
     let _waiting = wait_for_lock(&cluster.client(), &mut connect(&proxy).await, 12, 7).await;
 
     put(&proxy.client(), "k", "v").await;

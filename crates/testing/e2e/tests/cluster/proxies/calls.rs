@@ -8,10 +8,6 @@ use proto::etcdserverpb::{self as pb, MemberListRequest, RequestOp, TxnRequest};
 use proto::{v3electionpb, v3lockpb};
 use rustix::process::Signal;
 
-async fn value(client: &Client, key: &'static str) -> Bytes {
-    client.range(serializable(key)).await.expect("a range").kvs.pop().unwrap_or_default().value
-}
-
 async fn client_urls(proxy: &Member) -> Vec<String> {
     let members = proxy.client().member_list(MemberListRequest::default()).await.expect("a list").members;
     members.into_iter().flat_map(|member| member.client_urls).collect()
@@ -49,18 +45,19 @@ async fn serializable_ranges_are_cached_until_their_keys_change() {
     let proxy = grpc_proxy(&cluster, &[]).await;
     let client = proxy.client();
     put(&client, "k", "1").await;
-    for _ in 0..3 {
+    let count = async |name| metric(&proxy, "/proxy/metrics", &format!("etcd_grpc_proxy_cache_{name}_total")).await;
+    until("two ranges are hits", async || {
         assert_eq!(value(&client, "k").await, "1");
-    }
-    for (name, count) in [("hits", 2), ("misses", 1), ("keys", 1)] {
-        assert_eq!(
-            metric(&proxy, "/proxy/metrics", &format!("etcd_grpc_proxy_cache_{name}_total")).await,
-            count,
-            "{name}"
-        );
-    }
+        (count("hits").await == 2).then_some(())
+    })
+    .await;
+    let misses = count("misses").await;
+    assert_eq!(count("keys").await, 1);
     let ranges = r#"grpc_server_started_total{grpc_method="Range",grpc_service="etcdserverpb.KV",grpc_type="unary"}"#;
-    assert_eq!((metric(&proxy, "/proxy/metrics", ranges).await, metric(&proxy, "/metrics", ranges).await), (3, 1));
+    assert_eq!(
+        (metric(&proxy, "/proxy/metrics", ranges).await, metric(&proxy, "/metrics", ranges).await),
+        (misses + 2, misses)
+    );
 
     let lease = client.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await.expect("a lease").id;
     client.put(PutRequest { key: "k".into(), value: "2".into(), lease, ..PutRequest::default() }).await.expect("a put");

@@ -3,16 +3,20 @@
 mod bystanders;
 mod calls;
 mod gateway;
+mod outages;
 mod permissions;
 mod privileged;
 mod start;
 mod watches;
+mod with_tools;
 
 use bytes::Bytes;
 use client::Client;
 use futures_util::stream;
 use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use proto::etcdserverpb::{
+    LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+};
 use proto::methods::path;
 use std::path::PathBuf;
 use testkit::{Cluster, Member, grpc, http1, in_time, until};
@@ -38,6 +42,27 @@ async fn launch(mut proxy: Member, flags: &[&str]) -> Member {
 
 pub(crate) async fn grpc_proxy(cluster: &Cluster, flags: &[&str]) -> Member {
     launch(plan("grpc-proxy", testkit::our_program(), cluster, 0), flags).await
+}
+
+/// A gRPC proxy for one endpoint, on the second port for proxies.
+async fn proxy_for(cluster: &Cluster, endpoint: String) -> Member {
+    let port = cluster.ports.port(7);
+    launch(Member::proxy("grpc-proxy", testkit::our_program(), &cluster.directory, port, &[endpoint]), &[]).await
+}
+
+async fn single(title: &str, program: PathBuf, flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::plan_of(title, vec![program], flags);
+    cluster.start_all();
+    cluster.leader().await;
+    cluster
+}
+
+async fn lease(client: &Client) -> i64 {
+    client.lease_grant(LeaseGrantRequest { ttl: 600, id: 0 }).await.expect("a lease").id
+}
+
+async fn value(client: &Client, key: &'static str) -> Bytes {
+    client.range(serializable(key)).await.expect("a range").kvs.pop().unwrap_or_default().value
 }
 
 /// The value of a metric, which is named with its labels.

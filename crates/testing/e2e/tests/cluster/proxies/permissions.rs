@@ -64,9 +64,12 @@ async fn check(program: PathBuf) {
     let (root, other) = (log_in(member, "root").await, log_in(&proxy, "other").await);
     let (first, second) = (log_in(&proxy, "reader").await, log_in(&proxy, "reader").await);
     assert_eq!(read("").await, Err(Code::InvalidArgument));
-    assert_eq!(read(&first).await, Ok(1));
-    assert_eq!(read(&other).await, Err(Code::PermissionDenied));
-    assert_eq!(metric(&proxy, "/proxy/metrics", "etcd_grpc_proxy_cache_hits_total").await, 1);
+    until("a cached range is refused to one user and served to another", async || {
+        assert_eq!(read(&other).await, Err(Code::PermissionDenied));
+        assert_eq!(read(&first).await, Ok(1));
+        (metric(&proxy, "/proxy/metrics", "etcd_grpc_proxy_cache_hits_total").await == 1).then_some(())
+    })
+    .await;
     assert_eq!(http1::get(proxy.client_port, "/health").await.status, 200);
 
     // Two logins of one user share a watch.

@@ -1,0 +1,147 @@
+//! The gRPC proxy in front of members that are down, hang, are learners, or have been restored.
+
+use super::*;
+use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use std::time::Duration;
+use testkit::command;
+
+#[tokio::test]
+async fn a_learner_serves_repeated_ranges_and_fails_no_write() {
+    let mut cluster = Cluster::plan("proxy-learner", 2, &[]);
+    cluster.start_first(1).await;
+    let voter = cluster.members[0].client();
+    put(&voter, "k", "v").await;
+    voter.member_add_as_learner(vec![cluster.members[1].peer_url()]).await.expect("a learner");
+    cluster.start_all();
+    cluster.leader().await;
+    let learner = &cluster.members[1];
+    until("the learner has the key", async || (value(&learner.client(), "k").await == "v").then_some(())).await;
+
+    let both = grpc_proxy(&cluster, &[]).await;
+    let client = both.client();
+    futures_util::future::join_all((0..100).map(|_| put(&client, "other", ""))).await;
+    let proxy = proxy_for(&cluster, learner.endpoint()).await;
+    for _ in 0..3 {
+        assert_eq!(value(&proxy.client(), "k").await, "v");
+    }
+}
+
+#[tokio::test]
+async fn a_cached_range_does_not_outlast_a_restore_to_the_same_revision() {
+    let mut cluster = Cluster::start("proxy-restore", 1, &[]).await;
+    let (proxy, backup) = (grpc_proxy(&cluster, &[]).await, cluster.directory.join("backup"));
+    let member = &mut cluster.members[0];
+    member.kill();
+    command::copy(&member.data, &backup);
+    member.start();
+    let revision = put(&member.client(), "k", "old").await;
+    assert_eq!(value(&proxy.client(), "k").await, "old");
+
+    member.kill();
+    member.flags(&["--data-dir", &backup.to_string_lossy()]);
+    member.start();
+    assert_eq!(put(&member.client(), "k", "new").await, revision);
+    until("the new value is served", async || (value(&proxy.client(), "k").await == "new").then_some(())).await;
+}
+
+const LEADER: [(&str, &str); 1] = [("hasleader", "true")];
+
+/// These tests wait for the timeouts of the proxy.
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn streams_wait_for_the_only_member() {
+        let mut cluster = Cluster::start("proxy-down", 1, &[]).await;
+        let (proxy, id) = (grpc_proxy(&cluster, &[]).await, lease(&cluster.client()).await);
+        let (mut stream, _) = watch(&proxy, &LEADER, create("k")).await;
+        cluster.kill_all();
+        let mut renewals: Stream<_, LeaseKeepAliveResponse> =
+            Stream::open(&proxy, path::LEASE_KEEP_ALIVE, &LEADER, LeaseKeepAliveRequest { id }).await;
+        let early = tokio::time::timeout(Duration::from_secs(3), stream.try_next()).await;
+        assert!(early.is_err(), "{early:?}");
+        cluster.start_all();
+        let revision = put(&cluster.client(), "k", "").await;
+        assert_eq!(revisions_until(&mut stream, revision).await, [revision]);
+        assert_eq!(renewals.next().await.ttl, 600);
+    }
+
+    #[tokio::test]
+    async fn streams_leave_a_member_that_hangs() {
+        let cluster = Cluster::start("proxy-hang", 3, &[]).await;
+        let (leader, proxy) = (cluster.leader().await, grpc_proxy(&cluster, &[]).await);
+        let (follower, direct) = (cluster.others(leader)[0], cluster.members[leader].client());
+        let (member_id, renewal) = (cluster.id(follower).await, LeaseKeepAliveRequest { id: lease(&direct).await });
+        let renew =
+            async || Stream::<_, LeaseKeepAliveResponse>::open(&proxy, path::LEASE_KEEP_ALIVE, &[], renewal).await;
+        let mut old = until("the follower serves a watch", async || {
+            let (stream, created) = watch(&proxy, &LEADER, create("k")).await;
+            (created.header?.member_id == member_id).then_some(stream)
+        })
+        .await;
+        let mut renewals = until("the follower serves renewals", async || {
+            let mut stream = renew().await;
+            (stream.next().await.header?.member_id == member_id).then_some(stream)
+        })
+        .await;
+
+        cluster.members[follower].pause();
+        let start_revision = put(&direct, "k", "").await;
+        renewals.send(renewal);
+        // Each token has its own stream to a member.
+        let begin = async |metadata| {
+            let (mut renewals, metadata) = (renew().await, [metadata]);
+            let (mut new, _) = watch(&proxy, &metadata, WatchCreateRequest { start_revision, ..create("k") }).await;
+            assert_eq!(revisions_until(&mut new, start_revision).await, [start_revision]);
+            assert_eq!(renewals.next().await.ttl, 600);
+        };
+        futures_util::future::join_all([LEADER[0], ("token", "a"), ("token", "b"), ("token", "c")].map(begin)).await;
+        assert_eq!(revisions_until(&mut old, start_revision).await, [start_revision]);
+        assert_eq!(renewals.next().await.ttl, 600);
+    }
+
+    #[tokio::test]
+    async fn a_long_pause_of_the_only_member_ends_only_watches_that_require_a_leader() {
+        let cluster = Cluster::start("proxy-pause", 1, &[]).await;
+        let (proxy, direct) = (grpc_proxy(&cluster, &[]).await, cluster.client());
+        let ids = [lease(&direct).await, lease(&direct).await, lease(&direct).await];
+        let (mut strict, _) = watch(&proxy, &LEADER, create("k")).await;
+        let (mut other, _) = watch(&proxy, &[], create("k")).await;
+        cluster.members[0].pause();
+        let mut renewals: Stream<_, LeaseKeepAliveResponse> =
+            Stream::open(&proxy, path::LEASE_KEEP_ALIVE, &[], LeaseKeepAliveRequest { id: ids[0] }).await;
+        ids[1..].iter().for_each(|&id| renewals.send(LeaseKeepAliveRequest { id }));
+        let status = strict.try_next().await.expect_err("the stream ends");
+        assert_eq!(status.message(), "grpc-proxy: no member answers; watch again");
+
+        cluster.members[0].signal(rustix::process::Signal::CONT);
+        for id in ids {
+            assert_eq!(renewals.next().await.id, id);
+        }
+        let revision = put(&direct, "k", "").await;
+        assert_eq!(revisions_until(&mut other, revision).await, [revision]);
+    }
+
+    /// A watch from a future revision gets no response to progress requests, and neither does a stream without watches.
+    #[tokio::test]
+    async fn a_quiet_member_keeps_its_streams() {
+        let check = async |program| {
+            let cluster = single("proxy-quiet", program, &[]).await;
+            let proxy = grpc_proxy(&cluster, &["--debug"]).await;
+            let (mut future, _) = watch(&proxy, &[], WatchCreateRequest { start_revision: 3, ..create("k") }).await;
+            let (mut empty, _) =
+                watch(&proxy, &LEADER, WatchCreateRequest { range_end: "a".into(), ..create("k") }).await;
+            assert!(tokio::time::timeout(Duration::from_secs(5), empty.try_next()).await.is_err());
+            assert!(!proxy.output().contains("the watch stream to a member has ended"));
+            empty.send(request(RequestUnion::CreateRequest(create("k"))));
+            assert!(!empty.next().await.canceled);
+            for _ in 0..2 {
+                put(&cluster.client(), "k", "").await;
+            }
+            assert_eq!(revisions_until(&mut future, 3).await, [3]);
+            assert_eq!(revisions_until(&mut empty, 3).await, [2, 3]);
+        };
+        let programs = [testkit::our_program(), testkit::etcd_3_5("etcd"), testkit::etcd_3_7("etcd")];
+        futures_util::future::join_all(programs.map(check)).await;
+    }
+}
