@@ -5,6 +5,7 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http2::{Event, StreamId};
@@ -33,6 +34,10 @@ const ROUND_HEAD_BYTES: u64 = 256 * 1024;
 const ROUNDS_MAX: usize = 4;
 /// A connection is not polled inline if it has more than this many calls in flight.
 const INLINE_CALLS_MAX: usize = 4;
+/// A client that has sent this much for this long without any output gets a ping. Its own keepalive would expire
+/// otherwise: its pings are queued behind the upload, and the large windows are rarely updated.
+const SLOW_UPLOAD_BYTES: usize = 16 * 1024;
+const SLOW_UPLOAD_TIME: Duration = Duration::from_millis(500);
 
 /// Serves one connection until the client disconnects or violates the protocol, or until `stop` resolves and the calls
 /// in flight have finished or timed out.
@@ -62,6 +67,7 @@ pub async fn serve_connection<I, S>(
         calls: Executor::new(),
         unsent_bytes_max: limits.unsent_bytes_max,
         is_read_pending: false,
+        unanswered: None,
         retry: None,
         begin: |state: &mut Shared, id, is_end, calls| {
             exchange(&*service, &limits, state, (id, Stream::new(&shared, id)), is_end, calls)
@@ -116,6 +122,8 @@ struct Connection<'a, I, B, F> {
     unsent_bytes_max: usize,
     /// The last read was pending, so a waker is registered for new input.
     is_read_pending: bool,
+    /// The start and the length of the input since the latest output.
+    unanswered: Option<(Instant, usize)>,
     /// Runs while messages wait for memory.
     retry: Option<Pin<Box<Sleep>>>,
     /// Creates the call of a new stream, given whether its request has ended, and the number of other calls.
@@ -144,6 +152,9 @@ where
             self.run_calls(!is_inline);
             let mut shared = lock(self.shared);
             let written = self.socket.poll_write(context, &mut shared.http2)?;
+            if written != Poll::Ready(false) {
+                self.unanswered = None;
+            }
             // Without this, the queues would stay as they are if the output was full before the write.
             let has_output = written.is_ready() && !shared.http2.output().is_empty();
             shared.wake_writers();
@@ -203,6 +214,12 @@ where
         }
         if total > 0 {
             shared.last_input = Instant::now();
+            let (since, bytes) = self.unanswered.get_or_insert((shared.last_input, 0));
+            *bytes += total;
+            if *bytes >= SLOW_UPLOAD_BYTES && shared.last_input - *since >= SLOW_UPLOAD_TIME {
+                self.unanswered = None;
+                shared.http2.ping();
+            }
         }
         // A call may use its stream when it is dropped.
         drop(shared);

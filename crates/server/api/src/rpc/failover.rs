@@ -188,7 +188,7 @@ fn is_served(access: Access<'_>, outage: Unavailable, path: &str, message: Optio
         path::RANGE => decode(message()).is_ok_and(|range: RangeRequest| range.serializable),
         path::USAGE => decode(message()).is_ok_and(|usage: UsageRequest| usage.serializable),
         path::MEMBER_LIST => decode(message()).is_ok_and(|list: MemberListRequest| !list.linearizable),
-        // The gRPC proxy asks for the current revision with a txn that executes nothing.
+        // The gRPC proxy checks permissions with a txn that executes nothing.
         path::TXN => decode_txn(message())
             .is_ok_and(|txn| !txn.success.is_empty() && check::is_read_only(&txn) && check::is_serializable(&txn)),
         _ => false,

@@ -177,3 +177,21 @@ async fn a_slow_request_outlasts_the_keepalive_timeout() {
         assert_eq!(sent.elapsed().as_secs(), 4);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_slow_upload_gets_pings_for_the_keepalive_of_its_client() {
+    let server = Server::new(Limits::default());
+    for (pause, expected) in [(1, 0), (600, 5)] {
+        let (mut reading, sender) = connected(server.connect()).await;
+        sender.send(raw(HEADERS, END_HEADERS, 1, &grpc_head("/test.Echo/Unary"))).unwrap();
+        for piece in frame(&[7; 100_000]).chunks(10_000) {
+            tokio::time::sleep(Duration::from_millis(pause)).await;
+            sender.send(raw(DATA, 0, 1, piece)).unwrap();
+        }
+        let mut kinds = Vec::new();
+        while !kinds.contains(&DATA) {
+            kinds.push(next(&mut reading).await.kind);
+        }
+        assert_eq!(kinds.iter().filter(|kind| **kind == PING).count(), expected);
+    }
+}
