@@ -9,8 +9,8 @@ use member::boot::dirs;
 use member::migration::{self, DATABASE, Found, Progress, Rules, Source, WAL, guard, import};
 use store::Settings;
 
-use crate::Error;
 use crate::location::{incomplete_etcd, open_for_etcd, open_image};
+use crate::{Error, advice};
 
 /// How often the files of a running etcd are read before an error is reported.
 const ATTEMPTS_WHILE_RUNNING: usize = 3;
@@ -78,14 +78,12 @@ fn check(dir: &Path, wal_dir: Option<&Path>, disk: &OsDisk) -> Result<(), Error>
         Found::Member => return Ok(()),
         Found::Importing if import::converted(disk)?.is_none() => return Ok(()),
         Found::Importing => "holds an import that is nearly complete: start Quorate on it".to_owned(),
-        Found::Exporting => "holds an export that was interrupted: run `etcdutl export` again".to_owned(),
+        Found::Exporting => format!("holds an export that was interrupted: run `{}`", advice::export(dir, wal_dir)),
         Found::Nothing if dir.join(dirs::STORE).is_dir() => {
             "is already Quorate's, so there is nothing to import".to_owned()
         }
         Found::Nothing => "holds no data of an etcd member, so there is nothing to import".to_owned(),
-        Found::Mixed(foreign) => {
-            format!("holds the data of a Quorate member and also that of an etcd member ({foreign})")
-        }
+        Found::Mixed(_) => advice::mixed(dir, wal_dir),
         Found::Incomplete { present, missing } => incomplete_etcd(present, missing, wal_dir),
     };
     Err(Error::Refused(format!("{} {problem}", dir.display())))

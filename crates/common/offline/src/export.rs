@@ -1,5 +1,6 @@
 //! Turns the data directory of a stopped member into one that etcd starts on (`member::migration::export`).
 
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -7,13 +8,13 @@ use disk::{OsDisk, is_same_directory};
 use member::boot::dirs;
 use member::log::Identity;
 use member::migration::export::{self, Staged};
-use member::migration::{self, Found, Progress, WAL};
+use member::migration::{self, DATABASE, Found, Progress, WAL};
 use store::HashKv;
 use store::keys::KeyRange;
 
-use crate::location::{LockTimeout, etcd_files, incomplete_etcd, open_for_etcd, wait_for_lock};
-use crate::ownership::give_to_owner;
-use crate::{Error, links};
+use crate::location::{LockTimeout, incomplete_etcd, open_for_etcd, wait_for_lock};
+use crate::ownership::AsOwner;
+use crate::{Error, advice, links, stray};
 
 /// What etcd gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,22 +65,36 @@ pub fn export(
         links::check_link(dir, part).map_err(Error::Refused)?;
         locks.push(wait_for_lock(&dir.join(part), lock_timeout, || OsDisk::lock(dir.join(part)))?);
     }
+    let _owner = AsOwner::of_member(dir, wal_dir);
     if found == Found::Nothing {
-        let staged = export::stage(&disk, report);
-        give_to_owner(dir, wal_dir)?;
-        verified(&summary(&staged?)?);
+        verified(&summary(&export::stage(&disk, report)?)?);
         export::commit(&disk)?;
     }
     let parts = [dirs::LOG, dirs::STORE].map(|part| dir.join(part).canonicalize().ok());
-    let archive = export::finish(&disk);
-    give_to_owner(dir, wal_dir)?;
-    let archive = dir.join(archive?);
+    let archive = finish(dir, &disk)?;
     if let Some(wal_dir) = wal_dir {
         // etcd warns about unknown names there. This fails if the archive is inside.
         let _ = std::fs::remove_dir(wal_dir.join("log"));
     }
     let elsewhere = parts.into_iter().flatten().filter_map(|part| Some(part.join(archive.file_name()?)));
     Ok(Exported::Now([archive.clone()].into_iter().chain(elsewhere.filter(|path| path.is_dir())).collect()))
+}
+
+/// Completes a committed export, also if the guard has stray files. Returns the archive.
+fn finish(dir: &Path, disk: &OsDisk) -> Result<PathBuf, Error> {
+    match export::finish(disk) {
+        Err(member::Fault::File { path, source })
+            if path == DATABASE && source.kind() == ErrorKind::DirectoryNotEmpty =>
+        {
+            let guard = dir.join(DATABASE);
+            let aside = stray::move_aside(&guard).map_err(Error::file("rename", &guard))?;
+            let archive = dir.join(export::finish(disk)?);
+            // If this fails, etcd only warns about the unknown name.
+            let _ = std::fs::rename(aside, archive.join("guard"));
+            Ok(archive)
+        }
+        archive => Ok(dir.join(archive?)),
+    }
 }
 
 fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> {
@@ -111,11 +126,7 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
         (Found::Importing, _) => {
             format!("{shown} holds an import that was interrupted: start Quorate on it once, stop it, and export then")
         }
-        (Found::Mixed(_), _) => format!(
-            "{shown} holds the data of a Quorate member, and there are also files of an etcd member. Check --wal-dir. \
-             If what that etcd wrote is not needed, move {} away",
-            etcd_files(dir, wal_dir)
-        ),
+        (Found::Mixed(_), _) => format!("{shown} {}", advice::mixed(dir, wal_dir)),
         (Found::Incomplete { present, missing }, _) => {
             format!("{shown} {}", incomplete_etcd(present, missing, wal_dir))
         }

@@ -4,34 +4,43 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::Path;
 
-use crate::Error;
+use crate::{Error, advice};
 
 /// How much of a file is inspected.
 const HEAD_BYTES: u64 = 512;
 /// The offset and the magic number of a bbolt database.
 const DATABASE: (usize, &[u8]) = (16, b"\xed\xda\x0c\xed");
 
-/// The offset and the magic number of a format, its name, and the remedy.
+/// The offset and the magic number of a format, its name, and the remedy, in which `{}` is the file. Unpackers get
+/// it as their input, because they refuse a name without their suffix.
 const FORMATS: [(usize, &[u8], &str, &str); 12] = [
-    (0, b"\x1f\x8b", "a gzip file", "unpack it with `gunzip`, or with `tar -xf` if it is a .tar.gz"),
-    (0, b"\xfd7zXZ\0", "an xz file", "unpack it with `unxz`, or with `tar -xf` if it is a .tar.xz"),
-    (0, b"\x28\xb5\x2f\xfd", "a zstd file", "unpack it with `unzstd`, or with `tar -xf` if it is a .tar.zst"),
-    (0, b"BZh", "a bzip2 file", "unpack it with `bunzip2`, or with `tar -xf` if it is a .tar.bz2"),
-    (0, b"\x04\x22\x4d\x18", "an lz4 file", "unpack it with `unlz4`"),
-    (0, b"PK\x03\x04", "a zip archive", "unpack it with `unzip`"),
-    (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", "unpack it with `7z x`"),
-    (257, b"ustar", "a tar archive", "unpack it with `tar -xf`"),
-    (0, b"Salted__", "a file encrypted by OpenSSL", "decrypt it with `openssl enc -d`"),
-    (0, b"age-encryption.org/", "a file encrypted by age", "decrypt it with `age -d`"),
-    (0, b"-----BEGIN PGP MESSAGE", "a file encrypted by PGP", "decrypt it with `gpg -d`"),
+    (0, b"\x1f\x8b", "a gzip file", "unpack it with `gunzip < {} > {}.db`, or with `tar -xf {}` if it is a .tar.gz"),
+    (0, b"\xfd7zXZ\0", "an xz file", "unpack it with `unxz < {} > {}.db`, or with `tar -xf {}` if it is a .tar.xz"),
+    (
+        0,
+        b"\x28\xb5\x2f\xfd",
+        "a zstd file",
+        "unpack it with `unzstd < {} > {}.db`, or with `tar -xf {}` if it is a .tar.zst",
+    ),
+    (0, b"BZh", "a bzip2 file", "unpack it with `bunzip2 < {} > {}.db`, or with `tar -xf {}` if it is a .tar.bz2"),
+    (0, b"\x04\x22\x4d\x18", "an lz4 file", "unpack it with `unlz4 < {} > {}.db`"),
+    (0, b"PK\x03\x04", "a zip archive", "unpack it with `unzip {}`"),
+    (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", "unpack it with `7z x {}`"),
+    (257, b"ustar", "a tar archive", "unpack it with `tar -xf {}`"),
+    (0, b"Salted__", "a file encrypted by OpenSSL", "decrypt it with the cipher and the password that encrypted it"),
+    (0, b"age-encryption.org/", "a file encrypted by age", "decrypt it with its identity file or passphrase"),
+    (0, b"-----BEGIN PGP MESSAGE", "a file encrypted by PGP", "decrypt it with its key or passphrase"),
     // The header of the first page and the magic number.
-    (0, b"AAAAAAAAAAAEAAAAAAAAAO3aDO", "base64 text", "decode it with `base64 -d`"),
+    (0, b"AAAAAAAAAAAEAAAAAAAAAO3aDO", "base64 text", "decode it with `base64 -d < {} > {}.db`"),
 ];
 
 /// Appends a line with the kind of file and the remedy, if `path` is evidently not a backup.
 pub(crate) fn explain(path: &Path, error: Error) -> Error {
     let extended = |text: String| match inspect(path) {
-        Some((kind, remedy)) => format!("{text}\n{} is {kind}, not an etcd snapshot: {remedy}", path.display()),
+        Some((kind, remedy)) => {
+            let remedy = remedy.replace("{}", &advice::argument(path));
+            format!("{text}\n{} is {kind}, not an etcd snapshot: {remedy}", path.display())
+        }
         None => text,
     };
     match error {

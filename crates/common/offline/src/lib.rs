@@ -11,6 +11,7 @@
 //! after the [`LockTimeout`]. Error messages match etcd's where it has an equivalent. This crate must never print, parse a
 //! command line, or use the network except to resolve the host names of members.
 
+pub mod advice;
 pub mod cluster;
 mod defrag;
 mod dry_run;
@@ -26,6 +27,7 @@ mod ownership;
 mod restore;
 mod source;
 mod status;
+pub mod stray;
 mod usage;
 
 pub use defrag::{Usage, defrag};
@@ -34,7 +36,7 @@ pub use error::Error;
 pub use export::{Exported, Summary, export};
 pub use freshest::{Survivor, freshest};
 pub use hash_kv::hash_kv;
-pub use location::{Location, LockTimeout, etcd_files, has_etcd_log, incomplete_etcd};
+pub use location::{Location, LockTimeout, has_etcd_log, incomplete_etcd};
 pub use member::migration::{Progress, Rules};
 pub use restore::{Restore, Restored, restore};
 pub use status::{Status, status};

@@ -88,8 +88,8 @@ fn created(data: &Path, part: &str) -> Option<SystemTime> {
 }
 
 fn last_write(dir: &Path) -> Option<SystemTime> {
-    let files = fs::read_dir(dir).ok()?.flatten().filter(|entry| !is_record(&entry.path()));
-    files.filter_map(|entry| entry.metadata().ok()?.modified().ok()).max()
+    let files = crate::stray::entries(dir).filter(|path| !is_record(path));
+    files.filter_map(|path| path.symlink_metadata().ok()?.modified().ok()).max()
 }
 
 /// Whether `data` is a copy on which no member has run. A member writes to both logs at each start, so an original is

@@ -12,6 +12,8 @@ use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN, WAL};
 use store::{Settings, Store};
 
 use crate::file::Backup;
+use crate::ownership::AsOwner;
+use crate::stray::entries;
 use crate::{Error, links};
 
 /// The interval between attempts to take a lock. The OS offers no blocking lock with a timeout.
@@ -50,25 +52,19 @@ impl Location {
 
 /// Whether Quorate's files are the valid ones in a data directory.
 fn is_ours(dir: &Path) -> bool {
-    let Ok(store) = std::fs::read_dir(dir.join(dirs::STORE)) else { return dir.join(dirs::STORE).is_dir() };
+    let store = dir.join(dirs::STORE);
+    if std::fs::read_dir(&store).is_err() {
+        return store.is_dir();
+    }
     // An export leaves the directory behind if it is a link or a mount point.
-    let is_exported = || !store.flatten().any(|entry| entry.path().is_file() && !links::is_record(&entry.path()));
+    let is_exported = || !entries(&store).any(|path| path.is_file() && !links::is_record(&path));
     let is_converting = [IMPORT_BEGUN, EXPORTED_DATABASE].iter().any(|marker| dir.join(marker).exists());
     !(is_converting || dir.join(DATABASE).is_file() && is_exported())
 }
 
 /// Whether a directory contains a log written by etcd.
 pub fn has_etcd_log(dir: &Path) -> bool {
-    let mut entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.any(|entry| entry.path().extension().is_some_and(|extension| extension == "wal"))
-}
-
-/// Names the files of etcd that a member with these directories would find, for an error message.
-pub fn etcd_files(dir: &Path, wal_dir: Option<&Path>) -> String {
-    let elsewhere = wal_dir.filter(|dir| has_etcd_log(dir)).map(|dir| format!("{}/*.wal", dir.display()));
-    let inside = [(WAL, has_etcd_log(&dir.join(WAL))), (DATABASE, dir.join(DATABASE).is_file())];
-    let inside = inside.into_iter().filter(|(_, exists)| *exists).map(|(path, _)| path.to_owned());
-    inside.chain(elsewhere).collect::<Vec<_>>().join(" and ")
+    entries(dir).any(|path| path.extension().is_some_and(|extension| extension == "wal"))
 }
 
 /// Says of a data directory that it lacks a part of an etcd member, for an error message.
@@ -133,18 +129,19 @@ pub(crate) fn open_for_etcd(dir: &Path, wal_dir: Option<&Path>) -> Result<OsDisk
 pub(crate) struct Locked<D: Disk> {
     /// Its store.
     pub(crate) store: Store<D>,
+    _owner: Option<AsOwner>,
     _locks: Vec<DirectoryLock>,
 }
 
 /// Opens the store of a Quorate data directory without modifying any file.
 pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<Overlay>, Error> {
-    lock_and_open(dir, lock_timeout, Overlay::new)
+    lock_and_open(dir, lock_timeout, |disk| (Overlay::new(disk), None))
 }
 
-/// Opens the store of a Quorate data directory for writing.
+/// Opens the store of a Quorate data directory for writing, as its owner.
 pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<OsDisk>, Error> {
     store_links(dir).try_for_each(|part| links::check_link(dir, part)).map_err(Error::Refused)?;
-    lock_and_open(dir, lock_timeout, |disk| disk)
+    lock_and_open(dir, lock_timeout, |disk| (disk, AsOwner::of_member(dir, None)))
 }
 
 /// The links on the way to the store. Copies of the data directory share their targets.
@@ -155,15 +152,16 @@ fn store_links(dir: &Path) -> impl Iterator<Item = &'static str> {
 fn lock_and_open<D: Disk>(
     dir: &Path,
     lock_timeout: LockTimeout,
-    wrap: impl FnOnce(OsDisk) -> D,
+    wrap: impl FnOnce(OsDisk) -> (D, Option<AsOwner>),
 ) -> Result<Locked<D>, Error> {
     let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
     let mut locks = vec![wait_for_lock(dir, lock_timeout, || disk.lock_directory(""))?];
     for part in store_links(dir) {
         locks.push(wait_for_lock(&dir.join(part), lock_timeout, || disk.lock_directory(part))?);
     }
-    let store = Store::open(wrap(disk), dirs::STORE, Settings::default())?;
-    Ok(Locked { store, _locks: locks })
+    let (disk, _owner) = wrap(disk);
+    let store = Store::open(disk, dirs::STORE, Settings::default())?;
+    Ok(Locked { store, _owner, _locks: locks })
 }
 
 /// Reads the write-ahead log of a locked data directory. The log may be a symlink, which copies of the data directory

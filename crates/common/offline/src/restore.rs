@@ -24,6 +24,7 @@ use store::{RestoredCluster, Settings};
 
 use crate::cluster::Cluster;
 use crate::location::{LockTimeout, lock};
+use crate::ownership::AsOwner;
 use crate::source::Source;
 use crate::{Error, foreign};
 use wal_dir::WalDir;
@@ -40,7 +41,7 @@ const FIRST_TERM: u64 = 1;
 pub struct Restore {
     /// The backup, an etcd database file, or a data directory.
     pub snapshot: PathBuf,
-    /// Must be missing or empty.
+    /// Must be missing or empty. If root restores into an existing one, the files get its owner.
     pub data_dir: PathBuf,
     /// The directory for the write-ahead log, if outside `data_dir`. Must not exist.
     pub wal_dir: Option<PathBuf>,
@@ -116,6 +117,9 @@ fn stage(
         disk.link_directory(dirs::LOG).map_err(Error::file("link", &dir.log()))?;
     }
     let image = source.into_image(&disk)?;
+    let log_dir = partial.wal_dir.as_ref().map(|dir| &dir.dir);
+    let created: Vec<PathBuf> = partial.created.iter().chain(log_dir).chain([&partial.path]).cloned().collect();
+    let _owner = AsOwner::of_created(data_dir, &created);
     let beginning = RestoredCluster {
         members: cluster.members.clone(),
         index: cluster.members.len() as u64,
@@ -139,7 +143,7 @@ fn stage(
     Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted() }))
 }
 
-/// Refuses a data directory that is not empty.
+/// Refuses a data directory that has more than stray files.
 fn check_free(data_dir: &Path) -> Result<(), Error> {
     let taken =
         || Error::Refused(format!("data-dir {:?} not empty or could not be read", data_dir.display().to_string()));
@@ -147,7 +151,8 @@ fn check_free(data_dir: &Path) -> Result<(), Error> {
         return Ok(());
     }
     for entry in fs::read_dir(data_dir).map_err(|_| taken())? {
-        if entry.map_err(|_| taken())?.file_name() != PARTIAL {
+        let name = entry.map_err(|_| taken())?.file_name();
+        if name != PARTIAL && !dirs::is_stray(&name.to_string_lossy()) {
             return Err(taken());
         }
     }

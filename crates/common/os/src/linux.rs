@@ -2,9 +2,11 @@
 
 mod routes;
 mod usage;
+mod user;
 
 pub use routes::{default_address, is_routing_table};
 pub use usage::usage;
+pub use user::set_thread_user;
 
 use rustix::fs::{Advice, FallocateFlags, MemfdFlags, SealFlags, fadvise, fallocate, fcntl_add_seals, memfd_create};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};

@@ -22,6 +22,10 @@ pub fn is_uncached(_file: &File, _offset: u64) -> bool {
 
 pub fn prefetch(_file: &File, _offset: u64, _len: NonZeroU64) {}
 
+pub fn set_thread_user(_user: u32, _group: u32) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 pub fn path_of(_file: &File) -> Option<PathBuf> {
     None
 }

@@ -5,7 +5,8 @@ use super::wal_dir;
 use config::Config;
 use disk::{DirectoryLock, Disk, OsDisk};
 use member::boot::dirs;
-use offline::links;
+use offline::{links, stray};
+use std::io::ErrorKind;
 
 /// Opens the data directory, and creates it if it is missing.
 pub fn open(config: &Config) -> Result<OsDisk, String> {
@@ -36,10 +37,17 @@ pub fn lock_all(config: &Config, disk: &OsDisk) -> Result<Vec<DirectoryLock>, St
 }
 
 fn link_log(config: &Config, disk: &OsDisk) -> Result<(), String> {
-    match config.wal_dir {
-        Some(_) => disk.link_directory(dirs::LOG).map_err(|error| unusable(config, &error)),
-        None => Ok(()),
+    if config.wal_dir.is_none() {
+        return Ok(());
     }
+    let inside = config.data_dir.join(dirs::LOG);
+    match disk.link_directory(dirs::LOG) {
+        Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty && stray::entries(&inside).next().is_none() => {
+            stray::move_aside(&inside).and_then(|_| disk.link_directory(dirs::LOG))
+        }
+        linked => linked,
+    }
+    .map_err(|error| unusable(config, &error))
 }
 
 /// Holds the parts of an opened data directory, and records it as the owner of those that are elsewhere.

@@ -4,6 +4,7 @@ use config::Config;
 use member::Fault;
 use member::fault::REPAIR_ADVICE;
 use node::DISK_FULL_ADVICE;
+use offline::advice::quoted;
 use std::io::{self, ErrorKind};
 use store::roster::Member;
 
@@ -55,13 +56,20 @@ pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
          mounted?), give that directory. If its data is lost \
          it must not rejoin under its old id, because it no longer knows what it has voted for and acknowledged, and \
          writes could be lost: replace it while a majority is left (docs/guides/repair.md, \"A member has lost its data\"): \
-         etcdctl member remove {:x}, then etcdctl member add {} --peer-urls={}, and start this member with \
-         --initial-cluster-state existing, after moving aside whatever the directory contains",
+         run `etcdctl member remove {:x}`, move aside whatever the directory contains, {}",
         me.id,
         config.data_dir.display(),
         me.id,
-        config.name,
-        me.peer_urls.join(",")
+        advice_to_add(config, &me.peer_urls)
+    )
+}
+
+/// How to add this member to a running cluster.
+pub fn advice_to_add(config: &Config, peer_urls: &[String]) -> String {
+    format!(
+        "run `etcdctl member add {} --peer-urls={}`, and start this member with the settings that it prints",
+        quoted(&config.name),
+        quoted(&peer_urls.join(","))
     )
 }
 

@@ -2,7 +2,7 @@
 //!
 //! This module writes nothing.
 
-use super::errors::{unreadable, with_cluster_hint};
+use super::errors::{advice_to_add, unreadable, with_cluster_hint};
 use super::learners::refuse_many_learners;
 use super::old_etcd::refuse_old_etcd;
 use super::refusals::{PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost};
@@ -208,24 +208,25 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
     let wanted = &cluster.members[&config.name];
     let mut wanted: Vec<String> = wanted.iter().map(Url::to_string).collect();
     wanted.sort();
-    if cluster.members.len() != remote.members.len() {
-        return Err(format!(
-            "error validating peerURLs: member count is unequal: {} names {}, the cluster has {}",
-            source_flag(config),
-            cluster.members.len(),
-            remote.members.len()
-        ));
-    }
     let me = remote.members.iter().find(|member| {
         let mut urls = member.peer_urls.clone();
         urls.sort();
         // A record has a host name, but the member may have been added with its address.
         urls == wanted || (uses_srv(config) && config.is_advertised(&urls, &resolve))
     });
+    let advice =
+        me.map_or_else(|| format!("; add this member first: {}", advice_to_add(config, &wanted)), |_| String::new());
+    if cluster.members.len() != remote.members.len() {
+        return Err(format!(
+            "error validating peerURLs: member count is unequal: {} names {}, the cluster has {}{advice}",
+            source_flag(config),
+            cluster.members.len(),
+            remote.members.len()
+        ));
+    }
     let me = me.ok_or_else(|| {
         format!(
-            "error validating peerURLs: the cluster has no member with the peer URLs {} of {}; \
-             add it first (etcdctl member add)",
+            "error validating peerURLs: the cluster has no member with the peer URLs {} of {}{advice}",
             wanted.join(","),
             source_flag(config)
         )

@@ -31,10 +31,12 @@ pub fn records(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'
         let urls: Vec<String> = config.initial_advertise_peer_urls.iter().map(Url::to_string).collect();
         let urls = urls.join(",");
         let reason = format!(
-            "according to the data directory, peers connect to this member at {}. If the cluster has not been updated yet, run: \
-             etcdctl member update {:x} --peer-urls={urls}",
+            "according to the data directory, peers connect to this member at {}. If the cluster has not been updated yet, run \
+             `etcdctl member update {:x} --peer-urls={}`. That needs a quorum: if a backup was restored with wrong URLs, \
+             restore it again",
             sorted(me).join(","),
-            me.id
+            me.id,
+            offline::advice::quoted(&urls)
         );
         records.push(record(Level::Warn, config, "initial-advertise-peer-urls", &urls).with("reason", reason));
     }

@@ -8,6 +8,7 @@ use config::Config;
 use disk::OsDisk;
 use member::log::Identity;
 use member::migration::{self, DATABASE, Found, Progress, Rules, Source, export, guard, import};
+use offline::advice;
 use std::cell::Cell;
 use std::fs::{File, TryLockError};
 use std::time::{Duration, Instant};
@@ -25,15 +26,13 @@ pub fn check(config: &Config) -> Result<(), String> {
     match migration::find(&disk).map_err(|fault| unreadable(config, &fault))? {
         Found::Nothing | Found::Member | Found::Importing => Ok(()),
         Found::Exporting => Err(format!(
-            "--data-dir {data_dir} holds an export that was interrupted: run `etcdutl export` again. Afterwards etcd \
-             or Quorate can start on it"
+            "--data-dir {data_dir} holds an export that was interrupted: run `{}`. Afterwards etcd or Quorate can start \
+             on it",
+            advice::export(&config.data_dir, config.wal_dir.as_deref())
         )),
-        Found::Mixed(_) => Err(format!(
-            "--data-dir {data_dir} holds the data of this member (member/log, member/store) and also files of an etcd \
-             member, as if etcd had been started on it: nothing was changed. If what that etcd wrote is not needed, \
-             move {} away and start again",
-            offline::etcd_files(&config.data_dir, config.wal_dir.as_deref())
-        )),
+        Found::Mixed(_) => {
+            Err(format!("--data-dir {data_dir} {}", advice::mixed(&config.data_dir, config.wal_dir.as_deref())))
+        }
         Found::Incomplete { present, missing } => Err(format!(
             "--data-dir {data_dir} {}",
             offline::incomplete_etcd(present, missing, config.wal_dir.as_deref())
@@ -77,7 +76,8 @@ pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Resu
         old_files = %config.data_dir.join(archive).display(),
         "took over the data of an etcd member; its old files are kept aside: remove them when you have a new backup, \
          and never start etcd on them again, because this member continues under the same identity. To return to etcd, \
-         use `etcdutl export`"
+         stop this member and run `{}`",
+        advice::export(&config.data_dir, config.wal_dir.as_deref())
     );
     Ok(())
 }

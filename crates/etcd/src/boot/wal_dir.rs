@@ -14,7 +14,7 @@ use member::boot::dirs;
 use member::fault::LOSS_ADVICE;
 use member::log::{Identity, Log};
 use member::migration::{self, import};
-use offline::links;
+use offline::{advice, links, stray};
 use std::path::{Path, PathBuf};
 
 /// The absolute path of `--wal-dir`.
@@ -134,8 +134,11 @@ fn check_log_exists(config: &Config, log: &str) -> Result<(), String> {
 /// complete. Only a log inside the data directory is then moved aside; another data directory may use any other.
 fn copy_command(from: &Path, to: &Path, is_inside: bool) -> String {
     let (all, new, parent) = (quoted(from, "/."), quoted(to, ".new"), quoted(to.parent().unwrap_or(to), ""));
+    // `mv` replaces only an empty directory.
+    let has_entries = std::fs::read_dir(to).is_ok_and(|mut entries| entries.next().is_some());
+    let rename = if has_entries { "mv -T --backup=numbered" } else { "mv -T" };
     let copy =
-        format!("mkdir -p {parent} && rm -rf {new} && cp -a {all} {new} && sync && mv -T {new} {}", quoted(to, ""));
+        format!("mkdir -p {parent} && rm -rf {new} && cp -a {all} {new} && sync && {rename} {new} {}", quoted(to, ""));
     if is_inside { format!("{copy} && {}", aside_command(from)) } else { copy }
 }
 
@@ -144,7 +147,7 @@ fn aside_command(log: &Path) -> String {
 }
 
 fn quoted(path: &Path, end: &str) -> String {
-    format!("'{}{end}'", path.display().to_string().replace('\'', r"'\''"))
+    advice::argument(path) + end
 }
 
 fn missing(config: &Config, log: &Path) -> String {
@@ -157,8 +160,7 @@ fn missing(config: &Config, log: &Path) -> String {
 }
 
 fn files(dir: &Path) -> impl Iterator<Item = PathBuf> {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).filter(|path| path.is_file() && !links::is_record(path))
+    stray::entries(dir).filter(|path| path.is_file() && !links::is_record(path))
 }
 
 fn holds_files(dir: &Path) -> bool {

@@ -3,6 +3,7 @@
 use super::keys::Keys;
 use super::member::{Member, PARENT_PID_VARIABLE};
 use super::workspace::Workspace;
+use offline::advice::quoted;
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -105,27 +106,5 @@ impl Commands {
         let arguments = self.arguments(member);
         let words = std::iter::once(self.program.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));
         words.map(|word| quoted(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
-    }
-}
-
-pub(super) fn quoted(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-./:=,+@%".contains(letter);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\\''")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn words_are_quoted_for_a_shell() {
-        assert_eq!(quoted("--initial-cluster"), "--initial-cluster");
-        assert_eq!(quoted("m1=http://127.0.0.1:2380,m2"), "m1=http://127.0.0.1:2380,m2");
-        assert_eq!(quoted("/my data/m1"), "'/my data/m1'");
-        assert_eq!(quoted("it's $HOME"), "'it'\\''s $HOME'");
-        assert_eq!(quoted(""), "''");
     }
 }

@@ -1,8 +1,9 @@
 //! The text that is printed when the cluster is ready: endpoints, files, and example commands that can be pasted into a
 //! shell.
 
-use super::commands::{Commands, quoted};
+use super::commands::Commands;
 use super::member::Member;
+use offline::advice::quoted;
 use std::path::Path;
 
 /// The whole greeting. `etcdctl` is the path of that program.

@@ -154,8 +154,7 @@ fn members_in(directory: &Path) -> Result<u16, String> {
         let is_directory = entry.path().is_dir();
         match name.strip_prefix('m').map(|rest| rest.strip_suffix(".log").unwrap_or(rest).parse::<u16>()) {
             Some(Ok(_)) if is_directory != name.ends_with(".log") => count += u16::from(is_directory),
-            // The root of a file system contains `lost+found`.
-            _ if [COMMANDS, "lost+found"].contains(&name.as_str()) => {}
+            _ if name == COMMANDS || member::boot::dirs::is_stray(&name) => {}
             _ if name == ETCDCTL && entry.path().is_symlink() => {}
             _ => others.push(name),
         }

@@ -57,7 +57,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         Ordering::Equal => {}
         Ordering::Less => out::warning(&format!(
             "nothing was changed: Quorate has one format for all versions, and etcd {target} cannot read it. To move \
-             to etcd, use `etcdutl export`"
+             to etcd, run `{}`",
+            offline::advice::export(&dir, None)
         )),
         Ordering::Greater => out::warning(&format!(
             "nothing was changed: version {target} is newer than this etcdutl. Check --target-version"

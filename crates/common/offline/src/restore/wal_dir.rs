@@ -21,7 +21,7 @@ const MARKER: &str = "restore.partial";
 
 /// The log directory of an unfinished restore. Removed when dropped.
 pub(super) struct WalDir {
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     is_kept: bool,
 }
 

@@ -258,7 +258,7 @@ fn damaged_and_foreign_files_are_refused() {
 fn every_command_names_the_kind_of_a_foreign_file() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("backup.db");
-    let hint = format!("\n{} is a gzip file, not an etcd snapshot: unpack it with `gunzip`", path.display());
+    let hint = format!("\n{} is a gzip file, not an etcd snapshot: unpack it with `gunzip < ", path.display());
     // The second length is that of a file with a checksum.
     for (length, first) in [(100, "snapshot missing hash but --skip-hash-check=false\n"), (544, "expected sha256 [")] {
         fs::write(&path, b"\x1f\x8b".repeat(length / 2)).unwrap();

@@ -14,3 +14,10 @@ pub const FIRST_START: &str = "member/first-start";
 pub const OWNER: &str = "owner";
 /// The marker of a join that was refused because etcd has keys of API version 2. It contains their number.
 pub const V2_KEYS: &str = "member/v2-keys";
+
+/// Whether file systems, file servers or file managers create an entry with this name by themselves. It is never data.
+pub fn is_stray(name: &str) -> bool {
+    const NAMES: [&str; 7] = ["lost+found", ".DS_Store", ".directory", ".zfs", "@eaDir", "Thumbs.db", "desktop.ini"];
+    const PREFIXES: [&str; 7] = ["._", ".nfs", ".fuse_hidden", ".smbdelete", ".Apple", ".Trash", ".@__"];
+    NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}

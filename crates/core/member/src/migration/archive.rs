@@ -79,7 +79,8 @@ fn move_files<D: Disk>(disk: &D, from: &str, to: &str) -> io::Result<()> {
     disk.create_dir(to)?;
     for name in disk.list(from)?.into_iter().filter(|name| name != dirs::OWNER) {
         match disk.rename(&format!("{from}/{name}"), &format!("{to}/{name}")) {
-            Err(error) if error.kind() == ErrorKind::IsADirectory => {}
+            // NFS refuses to move its own files.
+            Err(error) if error.kind() == ErrorKind::IsADirectory || dirs::is_stray(&name) => {}
             moved => moved?,
         }
     }

@@ -1,6 +1,7 @@
 //! Durable file operations with errors that name the path.
 
 use crate::Fault;
+use crate::boot::dirs::is_stray;
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OpenMode};
 use std::io::{self, ErrorKind};
@@ -14,11 +15,11 @@ pub fn exists<D: Disk>(disk: &D, path: &str) -> Result<bool, Fault> {
     disk.exists(path).map_err(at(path))
 }
 
-/// The names in a directory. `None` if `dir` is missing or a file.
+/// The names in a directory, without stray ones. `None` if `dir` is missing or a file.
 pub fn list<D: Disk>(disk: &D, dir: &str) -> Result<Option<Vec<String>>, Fault> {
     match disk.list(dir) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
-        listed => listed.map(Some).map_err(at(dir)),
+        listed => Ok(Some(listed.map_err(at(dir))?.into_iter().filter(|name| !is_stray(name)).collect())),
     }
 }
 

@@ -45,9 +45,11 @@ impl Registry {
         Registry { size_key: key("_config/size"), members_prefix: key("members"), own, has_registered: false }
     }
 
-    /// Parses the size key.
-    pub fn size(&self, found: Option<&KeyValue>) -> Result<usize, String> {
-        let advice = format!("set the number of members at the discovery service: etcdctl put {} 3", self.size_key);
+    /// Parses the size key of the service at `endpoints`.
+    pub fn size(&self, found: Option<&KeyValue>, endpoints: &[String]) -> Result<usize, String> {
+        // The flag `--endpoints` is refused in a shell that has the variable.
+        let [endpoints, key] = [&endpoints.join(","), &self.size_key].map(|word| offline::advice::quoted(word));
+        let advice = format!("set the number of members: `ETCDCTL_ENDPOINTS={endpoints} etcdctl put {key} 3`");
         let found = found.ok_or(format!("discovery: size key not found; check --discovery-token, or {advice}"))?;
         let text = String::from_utf8_lossy(&found.value);
         let size = text.parse().ok().filter(|size| *size > 0);

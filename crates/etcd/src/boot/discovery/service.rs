@@ -63,7 +63,7 @@ async fn round(
 ) -> Result<Option<InitialCluster>, Failure> {
     let size = RangeRequest { key: registry.size_key.clone().into(), ..RangeRequest::default() };
     let size = client.range(size).await.map_err(Failure::Request)?;
-    let size = registry.size(size.kvs.first()).map_err(Failure::Registry)?;
+    let size = registry.size(size.kvs.first(), client.endpoints()).map_err(Failure::Registry)?;
     let key = bytes::Bytes::from(registry.members_prefix.clone());
     let range_end = client::range::prefix_end(&key);
     let members = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };

@@ -222,9 +222,9 @@ async fn incomplete_directories() {
     }
     // The files that etcd creates if it is started on this directory.
     std::fs::write(data.join("member/wal/0000000000000000-0000000000000000.wal"), []).unwrap();
-    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "move member/wal"]);
+    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "member/wal/*.wal"]);
     std::fs::rename(data.join("member/log"), &aside).unwrap();
-    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "move member/wal"]);
+    fixture.expect(&["member/log, member/store", "as if etcd had been started on it", "member/wal/*.wal"]);
     std::fs::rename(&aside, data.join("member/log")).unwrap();
     std::fs::remove_dir_all(data.join("member/wal")).unwrap();
     let wal = data.join("member/log/0000000000000000.wal");

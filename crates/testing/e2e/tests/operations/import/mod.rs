@@ -3,6 +3,7 @@
 
 mod privileged;
 mod round_trip;
+mod stray;
 mod survivors;
 
 mod with_etcd {
@@ -74,14 +75,14 @@ fn expect_etcdutl(member: &Member, arguments: &[&str], code: i32, part: &str) {
 }
 
 /// Starts a member that must exit with an error. Returns its new output.
-async fn refused(member: &mut Member) -> String {
+pub async fn refused(member: &mut Member) -> String {
     let before = member.output().len();
     member.start();
     assert!(!member.ended().await.success());
     member.output().split_off(before)
 }
 
-async fn stop(member: &mut Member) {
+pub async fn stop(member: &mut Member) {
     member.signal(Signal::TERM);
     member.ended().await;
 }

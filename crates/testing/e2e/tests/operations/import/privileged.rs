@@ -1,6 +1,7 @@
-//! An export by root, of a directory that belongs to another user, with its log on another file system.
+//! Tools that root runs in a directory of another user.
 
 use crate::import::{expect_etcdutl, stop};
+use testkit::manual::Page;
 use testkit::{Cluster, command};
 
 const NOBODY: &str = "65534";
@@ -16,11 +17,74 @@ async fn the_new_files_get_the_owner_of_the_directory() {
     command::succeed(command::new("chown").args(["-R", NOBODY, &wal]).arg(&member.data), b"");
     expect_etcdutl(member, &["export", "--wal-dir", &wal], 0, "/wal/log/before-export");
     let mut find = command::new("find");
-    find.arg(&member.data).args([&wal, "!", "-uid", NOBODY, "!", "-name", "before-export"]);
+    find.arg(&member.data).args([&wal, "!", "-uid", NOBODY]);
     assert_eq!(command::succeed(&mut find, b""), "");
 
     // The operator deletes the archive with its parent.
     std::fs::remove_dir_all(format!("{wal}/log")).expect("it can be removed");
     member.start();
     cluster.leader().await;
+}
+
+/// A stopped member of another user, with space to reclaim, below a directory that only root can enter.
+async fn of_nobody(title: &str) -> (Cluster, Page) {
+    testkit::tier::require("privileged");
+    let mut cluster = Cluster::start(title, 1, &[]).await;
+    let page = Page::read(&cluster);
+    page.run(
+        "for n in 1 2 3; do seq 50000 | etcdctl put key; done; etcdctl compaction 4; etcdctl snapshot save backup.db",
+    )
+    .await;
+    stop(&mut cluster.members[0]).await;
+    page.run(&format!("mkdir new; chown -R {NOBODY}:{NOBODY} m1 new; chmod 700 .")).await;
+    (cluster, page)
+}
+
+async fn of_root(page: &Page, dirs: &str) -> String {
+    page.run(&format!("find {dirs} -uid 0 -o -gid 0")).await
+}
+
+#[tokio::test]
+async fn every_tool_keeps_the_owner() {
+    // A container may lack these capabilities.
+    for prefix in ["", "setpriv --bounding-set -dac_read_search", "setpriv --bounding-set -setuid"] {
+        let (_cluster, page) = of_nobody("tools-by-root").await;
+        for tool in [
+            "etcdutl hashkv m1",
+            "etcdutl du m1",
+            "etcdutl compare m1",
+            "etcdutl snapshot status m1",
+            "etcdutl migrate --data-dir m1 --target-version 3.7",
+            "etcdutl defrag --data-dir m1",
+            "etcdctl defrag --data-dir m1",
+            "etcdutl snapshot restore m1 --data-dir new --wal-dir logs/new",
+            "etcdutl export --data-dir m1",
+            "etcdutl import --dry-run --data-dir m1",
+        ] {
+            page.run(&format!("{prefix} {tool}")).await;
+            assert_eq!(of_root(&page, "m1 new").await, "", "{prefix} {tool}");
+        }
+        assert_eq!(of_root(&page, "logs").await, "");
+    }
+}
+
+#[tokio::test]
+async fn a_killed_tool_keeps_the_owner() {
+    let (_cluster, page) = of_nobody("killed-by-root").await;
+    // The test needs the capability to pass through this directory otherwise.
+    page.run("chmod 755 .").await;
+    for tool in ["export --data-dir m1", "defrag --data-dir m1", "snapshot restore backup.db --data-dir new"] {
+        let output = page.run(&format!("prlimit --core=0 --fsize=1000 etcdutl {tool} || kill -l $?")).await;
+        assert!(output.contains("XFSZ"), "{tool}: {output}");
+        assert_eq!(of_root(&page, "m1 new").await, "", "{tool}");
+    }
+}
+
+#[tokio::test]
+async fn earlier_files_of_root_change_their_owner_but_the_targets_of_links_do_not() {
+    let (_cluster, page) = of_nobody("links-by-root").await;
+    page.run("mkdir other; touch other/{a,b}; ln -s $PWD/other $PWD/other/a m1/member; ln other/b m1/member").await;
+    page.run("chown 0 m1/member/store/*; etcdutl defrag --data-dir m1; etcdutl export --data-dir m1").await;
+    assert_eq!(of_root(&page, "m1").await, "m1/member/b\n");
+    assert_eq!(page.run("find other ! -uid 0").await, "");
 }
