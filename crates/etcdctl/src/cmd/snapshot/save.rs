@@ -3,6 +3,7 @@
 //! The download goes to a `.part` file, which is renamed once it is complete, verified and synced. It is removed on any
 //! failure.
 
+mod freshness;
 mod part;
 mod progress;
 
@@ -13,6 +14,7 @@ use std::time::Instant;
 use clap::ArgMatches;
 use proto::status::CODE_NAMES;
 
+use self::freshness::Freshness;
 use self::part::Part;
 use super::checksum::{Checksum, Mismatch};
 use crate::cmd::cancellation::Cancellation;
@@ -29,6 +31,7 @@ pub const COMMAND: CommandSpec = CommandSpec {
 Stores an etcd node backend snapshot to a given file
 
 The file appears under its name when it is complete and matches its checksum. An existing file is replaced.
+A warning says if the member may lack recent writes.
 
 Examples:
   # Save the data of the member at the default endpoint
@@ -61,8 +64,18 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut cancellation = Cancellation::new(session.given_timeout(matches))?;
     let part = Part::create(OsString::from_vec(path.clone()).into()).await?;
     log::line("info", "created temporary db file", &[("path", &part.shown())]);
+    let checked = cancellation.or(freshness::check(&session)).await;
+    let mut freshness = checked.map_err(|cancelled| cancelled.failure(""))?;
     let version = download(&session, endpoint, part, &mut cancellation).await?;
     log::line("info", "saved", &[("path", &shown)]);
+    if freshness == Freshness::Unknown {
+        // The member may have started meanwhile.
+        freshness = cancellation.or(freshness::check(&session)).await.unwrap_or(Freshness::Unknown);
+    }
+    if let Freshness::Doubtful(cause) = freshness {
+        let text = format!("the snapshot may be stale: {endpoint} {cause}. Save another one from a healthy voter");
+        log::line("warn", &text, &[]);
+    }
     out::line(&format!("Snapshot saved at {shown}"))?;
     match version.as_str() {
         "" => Ok(()),

@@ -1,0 +1,75 @@
+//! Checks that a member has all writes that its cluster has acknowledged. It serves a snapshot even if it does not.
+
+use std::time::Duration;
+
+use client::{Client, Code};
+use proto::etcdserverpb::RangeRequest;
+
+use crate::global::Session;
+use crate::go;
+use crate::surveyor::Surveyor;
+
+/// The check takes at most this long, and at most half of `--command-timeout`.
+const TIMEOUT_MAX: Duration = Duration::from_secs(10);
+/// The interval at which a learner is asked for its position.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The result of the check.
+#[derive(PartialEq, Eq)]
+pub enum Freshness {
+    /// A snapshot that begins after the check has all writes from before it.
+    Current,
+    /// The member may lack writes. The cause continues a sentence that begins with the member.
+    Doubtful(String),
+    /// The member does not report its status.
+    Unknown,
+}
+
+/// Checks the only endpoint of the session.
+pub async fn check(session: &Session) -> Freshness {
+    let limit = TIMEOUT_MAX.min(session.command_timeout / 2);
+    let client = session.client.clone().with_timeout(Some(limit));
+    let Ok(status) = client.status().await else { return Freshness::Unknown };
+    let confirmed = match (status.leader, status.is_learner) {
+        (0, _) => Err("has no leader, so it is cut off or the cluster has no quorum".to_owned()),
+        (_, false) => confirm_voter(&client, limit).await,
+        (_, true) => confirm_learner(session, status.raft_applied_index, limit / 3).await,
+    };
+    confirmed.map_or_else(Freshness::Doubtful, |()| Freshness::Current)
+}
+
+/// A member reports its leader for an election timeout after it was cut off. Only a linearizable read is proof.
+async fn confirm_voter(client: &Client, limit: Duration) -> Result<(), String> {
+    match client.range(RangeRequest { key: "health".into(), count_only: true, ..RangeRequest::default() }).await {
+        Err(error) if error.code() == Some(Code::DeadlineExceeded) => Err(format!(
+            "has not confirmed its data with a leader and a quorum within {}, so it is cut off or lags behind",
+            go::Duration::from(limit)
+        )),
+        Err(error) if error.code() != Some(Code::PermissionDenied) => {
+            Err(format!("cannot confirm its data with a leader and a quorum ({error})"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A learner refuses linearizable reads, so it must reach the leader's commit index. `limit` applies to each step.
+async fn confirm_learner(session: &Session, mut applied: u64, limit: Duration) -> Result<(), String> {
+    let committed = commit_index(session, limit).await;
+    let committed = committed.ok_or("is a learner, and cannot be compared with its leader from here")?;
+    let catch_up = async {
+        while applied < committed {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            applied = session.client.status().await.map_or(applied, |status| status.raft_applied_index);
+        }
+    };
+    let caught_up = tokio::time::timeout(limit, catch_up).await;
+    caught_up.map_err(|_| format!("is a learner, and lags behind its leader (entry {applied} of {committed})"))
+}
+
+async fn commit_index(session: &Session, limit: Duration) -> Option<u64> {
+    let mut surveyor = Surveyor::new(session, limit).ok()?;
+    surveyor.discover().await.ok()?;
+    surveyor.survey().await;
+    let observations = surveyor.members.iter().filter_map(|member| member.observation.as_ref());
+    observations.filter(|member| member.is_leader).map(|leader| leader.committed).max()
+}
