@@ -1,6 +1,7 @@
 //! Log lines on stderr, one JSON object per line, as etcd's tools write them. A terminal gets sentences.
+//!
+//! Scripts search for the messages, so both forms contain them verbatim.
 
-use std::io::IsTerminal;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use client::Trouble;
@@ -12,7 +13,7 @@ use crate::out;
 pub fn troubles(all: &[Trouble]) {
     for Trouble { endpoint, answered, reason } in all {
         let message = if *answered { "an endpoint returned an error" } else { "an endpoint did not answer" };
-        match (std::io::stderr().is_terminal(), answered) {
+        match (out::is_decorated(), answered) {
             (false, _) => line("warn", message, &[("target", endpoint), ("error", reason)]),
             (true, true) => out::warning(&format!("{endpoint} returned an error: {reason}")),
             (true, false) => out::warning(&format!("{endpoint} did not answer: {reason}")),
@@ -31,7 +32,7 @@ pub fn info<'a>(message: &str, fields: impl IntoIterator<Item = (&'a str, Value)
 }
 
 fn write<'a>(level: &str, message: &str, fields: impl Iterator<Item = (&'a str, Value)>) {
-    if std::io::stderr().is_terminal() {
+    if out::is_decorated() {
         return out::error_line(format_args!("{}", sentence(level, message, fields)));
     }
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -50,9 +51,9 @@ fn sentence<'a>(level: &str, message: &str, fields: impl Iterator<Item = (&'a st
         other => format!("{name} {other}"),
     };
     let details = fields.map(plain).collect::<Vec<_>>().join(", ");
-    let text = format!("{}{}{details}.", message.trim_end_matches('.'), if details.is_empty() { "" } else { ": " });
+    let text = if details.is_empty() { message.to_owned() } else { format!("{message}: {details}.") };
     match level {
-        "info" => text.get(..1).map(|first| first.to_uppercase() + &text[1..]).unwrap_or(text),
+        "info" => text,
         "warn" => format!("Warning: {text}"),
         _ => format!("Error: {text}"),
     }

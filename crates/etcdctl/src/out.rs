@@ -6,10 +6,13 @@
 //!
 //! Names, URLs and error messages are untrusted text. On a terminal, their control characters are shown as escapes,
 //! so that the terminal does not interpret them. Pipes and files receive the bytes unchanged.
+//!
+//! Scripts also run on terminals, where both streams are one. A format for programs therefore gets no decoration.
 
 use std::fmt::Arguments;
 use std::io::{IsTerminal, Write};
 use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::fail::{Exit, Failure, Result};
@@ -22,6 +25,23 @@ const ERASE_LINE: &str = "\r\x1b[K";
 
 /// Whether a progress line is on the terminal.
 static HAS_PROGRESS: Mutex<bool> = Mutex::new(false);
+
+/// Whether the output has a format for programs.
+static IS_FOR_PROGRAM: AtomicBool = AtomicBool::new(false);
+
+/// Records that the output has a format for programs.
+pub fn disable_decoration() {
+    IS_FOR_PROGRAM.store(true, Ordering::Relaxed);
+}
+
+fn is_for_program() -> bool {
+    IS_FOR_PROGRAM.load(Ordering::Relaxed)
+}
+
+/// Whether standard error gets a progress line, and sentences in place of JSON.
+pub fn is_decorated() -> bool {
+    std::io::stderr().is_terminal() && !is_for_program()
+}
 
 /// The number of columns, if the stream is a terminal that knows it.
 pub fn width(stream: impl AsFd) -> Option<usize> {
@@ -44,7 +64,9 @@ pub fn is_terminal() -> bool {
 
 /// Writes text to standard output and flushes it.
 pub fn write(bytes: &[u8]) -> Result<()> {
-    if is_terminal() { data(escape_controls(bytes, &LAYOUT).as_bytes()) } else { data(bytes) }
+    // The escape of DEL is not valid JSON. Terminals ignore that character.
+    let kept: &[char] = if is_for_program() { &['\n', '\t', '\x7f'] } else { &LAYOUT };
+    if is_terminal() { data(escape_controls(bytes, kept).as_bytes()) } else { data(bytes) }
 }
 
 /// Writes keys, values or binary output to standard output and flushes it. Nothing is escaped.
@@ -82,7 +104,10 @@ pub fn error_line(text: Arguments<'_>) {
     let _ = stderr.write_all(text.as_bytes());
 }
 
-/// Warns on standard error about input that is accepted, but probably not read as it was meant.
+/// Warns on standard error about input that is accepted, but probably not read as it was meant. The warning is
+/// omitted if a terminal would mix it with a format for programs.
 pub fn warning(text: &str) {
-    error_line(format_args!("Warning: {text}."));
+    if !(is_for_program() && is_terminal() && std::io::stderr().is_terminal()) {
+        error_line(format_args!("Warning: {text}."));
+    }
 }

@@ -1,6 +1,5 @@
-//! A line on a terminal that shows what a long command is doing, and for how long. Scripts see none.
+//! A line on a terminal that shows what a long command is doing, and for how long. Formats for programs get none.
 
-use std::io::IsTerminal;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -30,7 +29,7 @@ impl Progress {
             }
             drop(out::erase_progress());
         };
-        let thread = std::io::stderr().is_terminal().then(|| std::thread::Builder::new().spawn(update).ok());
+        let thread = out::is_decorated().then(|| std::thread::Builder::new().spawn(update).ok());
         Progress { text, thread: thread.flatten().map(|thread| (stop, thread)) }
     }
 

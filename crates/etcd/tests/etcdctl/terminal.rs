@@ -71,3 +71,11 @@ fn long_work_shows_a_progress_line_only_on_a_terminal() {
     let piped = on_terminal(&format!("{} 2>&1 | cat", line.replace("60s", "700ms")), None);
     assert!(!piped.contains("compacting") && !piped.contains('\x1b'), "{piped}");
 }
+
+#[test]
+fn formats_for_programs_get_no_decoration() {
+    let line = r#""$0" endpoint hashkv extra --endpoints "$1" --command-timeout 900ms"#;
+    let script = format!("{line} -w json & {line} -w protobuf & ETCDCTL_WRITE_OUT=fields {line}; wait");
+    let shown = on_terminal(&script, None);
+    assert!(shown.starts_with("{\"level\"") && !shown.contains('\x1b') && !shown.contains("Warning"), "{shown}");
+}

@@ -1,7 +1,5 @@
 //! Finds a member by its id or its name.
 
-use std::io::IsTerminal;
-
 use inspect::words::list;
 use proto::etcdserverpb::{Member, MemberListRequest};
 
@@ -41,9 +39,6 @@ pub async fn id_of(session: &Session, typed: &[u8], invalid: impl FnOnce(String)
             };
             let known: Vec<String> = members.iter().map(known).collect();
             let text = format!("no member is called {}; the cluster has {}", name(typed), list(&known));
-            if std::io::stderr().is_terminal() {
-                return Err(Failure::arguments(text));
-            }
             out::warning(&text);
             id.map_err(invalid)
         }
