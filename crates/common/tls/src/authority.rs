@@ -53,6 +53,8 @@ impl Authority {
     /// If the certificate cannot be generated or written.
     pub fn sign(&self, name: &str, hosts: &[String]) -> Result<Pair, String> {
         let mut parameters = parameters(name, hosts)?;
+        // RFC 5280, section 4.2.1.1, requires it, and Python 3.13 enforces that.
+        parameters.use_authority_key_identifier_extension = true;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let key = KeyPair::generate().map_err(generation_error)?;
