@@ -100,6 +100,7 @@ impl Cluster {
         let endpoints = which.iter().map(|&number| self.members[number].endpoint());
         let mut config = Config::to(endpoints);
         config.timeout = Some(TIMEOUT);
+        config.tls = which.first().and_then(|&number| self.members[number].tls.clone());
         Client::new(config).expect("the endpoints are well-formed")
     }
 

@@ -47,14 +47,17 @@ pub struct Page {
     ports: Vec<[u16; 3]>,
     /// The working directory of commands. Its `bin` has the programs.
     directory: PathBuf,
+    /// The variables that the reader has exported.
+    pub environment: Vec<(String, String)>,
 }
 
 impl Page {
-    /// Reads the guides to repairs, members and backups as one page.
+    /// Reads the guides for operators as one page.
     pub fn read(cluster: &Cluster) -> Page {
         let mut page = Page::named("repair.md", cluster);
-        page.text.push_str(&guide("members.md"));
-        page.text.push_str(&guide("backup.md"));
+        page.text.extend(
+            ["members.md", "backup.md", "tls.md", "certificates.md", "authentication.md", "migration.md"].map(guide),
+        );
         page
     }
 
@@ -69,6 +72,7 @@ impl Page {
             text: guide(file),
             ports: cluster.members.iter().map(ports).collect(),
             directory: cluster.directory.clone(),
+            environment: Vec::new(),
         }
     }
 
@@ -152,7 +156,7 @@ impl Page {
         let mut shell = Command::new(arguments.next().expect("there is a program"));
         shell.args(arguments).current_dir(&self.directory).kill_on_drop(true);
         shell.env_clear().env("PATH", path).env("ETCDCTL_ENDPOINTS", format!("127.0.0.1:{}", self.ports[0][0]));
-        shell.envs(ETCDCTL_TIMEOUTS);
+        shell.envs(ETCDCTL_TIMEOUTS).envs(self.environment.iter().cloned());
         if commands.contains("--endpoints") {
             shell.env_remove("ETCDCTL_ENDPOINTS");
         }

@@ -4,6 +4,22 @@
 //! and `/var/lib/etcd` its data directory.
 
 mod repairs;
+mod secured;
+mod terminal;
+
+mod timed {
+    mod stale;
+}
+
+mod with_etcd {
+    mod migration;
+}
+
+mod with_tools {
+    mod advice;
+    mod backup;
+    mod certificates;
+}
 
 use client::Client;
 use proto::etcdserverpb::{MemberListRequest, PutRequest, RangeRequest};
@@ -21,7 +37,7 @@ async fn has(client: &Client, key: &str) -> bool {
 }
 
 fn set(member: &mut Member, flag: &str, value: &str) {
-    match member.arguments.iter().position(|argument| argument == flag) {
+    match member.arguments.iter().rposition(|argument| argument == flag) {
         Some(at) => value.clone_into(&mut member.arguments[at + 1]),
         None => member.flags(&[flag, value]),
     }
@@ -39,13 +55,17 @@ fn configure(member: &mut Member, output: &str) {
 
 #[tokio::test]
 async fn a_backup_is_restored_on_all_machines() {
-    let mut cluster = Cluster::start("guide-backup", 3, &[]).await;
+    let cluster = Cluster::start("guide-backup", 3, &[]).await;
     let page = Page::read(&cluster);
+    back_up_and_restore(cluster, &page, "Back up and restore").await;
+}
+
+async fn back_up_and_restore(mut cluster: Cluster, page: &Page, section: &str) -> Cluster {
     let client = cluster.client();
     put(&client, "before").await;
-    let [save, restore] = &page.commands("Back up and restore")[..] else { panic!("two blocks of commands") };
+    let [save, restore] = &page.commands(section)[..] else { panic!("two blocks of commands") };
     let output = page.run(save).await;
-    assert!(output.contains("Snapshot saved at backup.db"), "{output}");
+    assert!(output.contains("Snapshot saved at backup.db") && !output.contains("warn"), "{output}");
     let last = put(&client, "after").await;
 
     cluster.kill_all();
@@ -54,7 +74,7 @@ async fn a_backup_is_restored_on_all_machines() {
         let own = format!("10.0.0.{}", number + 1);
         let restore = restore
             .replace("--name m1", &format!("--name {}", member.name))
-            .replace("advertise-peer-urls http://10.0.0.1", &format!("advertise-peer-urls http://{own}"))
+            .replacen("10.0.0.1", &own, 1)
             .replace("/var/lib/etcd", &member.data.display().to_string());
         page.run(&restore).await;
     }
@@ -64,6 +84,7 @@ async fn a_backup_is_restored_on_all_machines() {
     assert!(has(&client, "before").await && !has(&client, "after").await);
     assert!(put(&client, "new").await > last + 1_000_000, "clients that have seen the old cluster see newer revisions");
     cluster.wait_until_consistent().await;
+    cluster
 }
 
 #[tokio::test]

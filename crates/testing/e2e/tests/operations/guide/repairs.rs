@@ -1,6 +1,6 @@
 //! Repairs of a single member: its disk is lost or full, it was removed, or its clock is wrong.
 
-use super::{configure, has, put};
+use super::{configure, has, put, secured};
 use testkit::Cluster;
 use testkit::manual::Page;
 
@@ -14,8 +14,11 @@ async fn all_are_healthy(page: &Page, check: &str, members: usize) {
 
 #[tokio::test]
 async fn lost_data() {
-    let mut cluster = Cluster::start("guide-lost", 3, &[]).await;
-    let page = Page::read(&cluster);
+    let cluster = Cluster::start("guide-lost", 3, &[]).await;
+    replace_lost(Page::read(&cluster), cluster, "http:").await;
+}
+
+async fn replace_lost(page: Page, mut cluster: Cluster, scheme: &str) {
     cluster.make_leader(0).await;
     put(&cluster.client(), "before").await;
     // The others must know that the member has run.
@@ -32,7 +35,7 @@ async fn lost_data() {
     let members = page.run(list).await;
     let lost = members.lines().find(|line| line.contains(&cluster.members[2].peer_url())).expect("it is listed");
     let id = lost.split(',').next().expect("an id");
-    let mut replacing = page.begin(&replace.replace("ID", id));
+    let mut replacing = page.begin(&replace.replace("ID", id).replace("http:", scheme));
     let output = replacing.until("Waiting: the new member has not started.").await;
     configure(&mut cluster.members[2], &output);
     page.run_at(&mut cluster.members[2], start).await;
@@ -44,8 +47,11 @@ async fn lost_data() {
 
 #[tokio::test]
 async fn removed_by_mistake() {
-    let mut cluster = Cluster::start("guide-removed", 3, &[]).await;
-    let page = Page::read(&cluster);
+    let cluster = Cluster::start("guide-removed", 3, &[]).await;
+    add_removed(Page::read(&cluster), cluster, "http:").await;
+}
+
+async fn add_removed(page: Page, mut cluster: Cluster, scheme: &str) {
     cluster.make_leader(0).await;
     put(&cluster.client(), "before").await;
     let id = cluster.id(2).await;
@@ -60,7 +66,7 @@ async fn removed_by_mistake() {
         panic!("five blocks")
     };
     page.run_at(&mut cluster.members[2], aside).await;
-    let output = testkit::until("it is added", async || page.try_run(add).await.ok()).await;
+    let output = testkit::until("it is added", async || page.try_run(&add.replace("http:", scheme)).await.ok()).await;
     configure(&mut cluster.members[2], &output);
     page.run_at(&mut cluster.members[2], start).await;
     let id = output.split_whitespace().nth(1).expect("the id of the new member");
@@ -123,6 +129,18 @@ mod with_tools {
     use std::path::Path;
     use testkit::certificates::Certificates;
     use testkit::manual::{self, metrics_port};
+
+    #[tokio::test]
+    async fn lost_data_with_tls_and_users() {
+        let (cluster, page) = secured::start(Cluster::plan("secured-lost", 3, &[])).await;
+        replace_lost(page, cluster, "https:").await;
+    }
+
+    #[tokio::test]
+    async fn removed_by_mistake_with_tls_and_users() {
+        let (cluster, page) = secured::start(Cluster::plan("secured-removed", 3, &[])).await;
+        add_removed(page, cluster, "https:").await;
+    }
 
     #[tokio::test]
     async fn the_volume_of_the_data_is_found() {

@@ -6,6 +6,6 @@ mod doctor;
 mod faults;
 mod handover;
 mod keys;
-mod relays;
+pub mod relays;
 mod support;
 mod terminal;

@@ -1,0 +1,45 @@
+//! A cluster with the certificates of tls.md and the user `root` of authentication.md.
+
+use client::{Pair, Tls};
+use testkit::Cluster;
+use testkit::manual::{self, Page};
+
+/// Creates the certificates in the directory of the page. Returns the lines for /etc/default/etcd.
+pub async fn create_certificates(page: &Page) -> String {
+    manual::require("openssl", "openssl");
+    let blocks = page.commands("Secure a cluster step by step");
+    let [authority, members, client, _, _, settings, _] = &blocks[..] else { panic!("seven blocks") };
+    let root = client.replace("client", "root").replace("rootAuth", "clientAuth");
+    page.run(&format!("{authority}{members}{client}{root}cp * ..")).await;
+    settings.clone()
+}
+
+/// Starts a planned cluster. The commands of the page log in with a password, and other clients with a certificate.
+pub async fn start(mut cluster: Cluster) -> (Cluster, Page) {
+    let mut page = Page::read(&cluster);
+    let settings = create_certificates(&page).await;
+    let file = |name: &str| cluster.directory.join(name).display().to_string();
+    for member in &mut cluster.members {
+        member.arguments.iter_mut().for_each(|argument| *argument = argument.replace("http:", "https:"));
+        let settings = settings.replace("/etc/etcd/member", &file(&member.name)).replace("/etc/etcd/", &file(""));
+        let settings = settings.lines().filter_map(|line| line.trim().split_once('='));
+        member.environment.extend(settings.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        member.flags(&["--bcrypt-cost", "4"]);
+        let pair = Pair { certificate: file("root.pem").into(), key: file("root-key.pem").into() };
+        member.tls = Some(Tls { authorities: Some(file("ca.pem").into()), pair: Some(pair), ..Tls::default() });
+    }
+    let variables = [("CACERT", "ca.pem"), ("CERT", "client.pem"), ("KEY", "client-key.pem")];
+    page.environment.extend(variables.map(|(name, value)| (format!("ETCDCTL_{name}"), file(value))));
+    cluster.start_all();
+    cluster.leader().await;
+    page.run(&page.commands("Enable authentication")[0]).await;
+    page.environment.push(("ETCDCTL_USER".to_owned(), "root:root-secret".to_owned()));
+    (cluster, page)
+}
+
+/// The last command between backquotes in `output` that contains `part`.
+#[track_caller]
+pub fn advised(output: &str, part: &str) -> String {
+    let commands = output.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
+    commands.filter(|command| command.contains(part)).last().unwrap_or_else(|| panic!("no {part}: {output}")).to_owned()
+}

@@ -1,0 +1,68 @@
+//! migration.md, and the advice during a migration, on clusters with TLS and users.
+
+use crate::guide::secured::{self, advised};
+use crate::guide::{has, put};
+use crate::import::{refused, stop};
+use std::path::PathBuf;
+use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, until};
+
+const V2_TLS: &str = "--ca-file ca.pem --cert-file client.pem --key-file client-key.pem";
+
+async fn start_as(cluster: &mut Cluster, program: PathBuf) {
+    cluster.members[0].program = program;
+    cluster.start_all();
+    cluster.leader().await;
+}
+
+#[tokio::test]
+async fn a_rollback_by_kubeadm_is_repaired() {
+    let (mut cluster, page) =
+        secured::start(Cluster::plan_of("rollback", vec![etcd_3_7("etcd")], &["--snapshot-count", "2"])).await;
+    // kubeadm copies the directory of the running member.
+    page.run("mkdir kubeadm && cp -r m1 kubeadm").await;
+    stop(&mut cluster.members[0]).await;
+    start_as(&mut cluster, our_program()).await;
+    put(&cluster.client(), "after the import").await;
+
+    for continues_with_etcd in [false, true] {
+        let member = &mut cluster.members[0];
+        stop(member).await;
+        page.try_run("cp -r kubeadm/m1/member m1").await.expect_err("the guard cannot be overwritten");
+        member.program = etcd_3_7("etcd");
+        refused(member).await;
+        member.program = our_program();
+        let refusal = refused(member).await;
+        assert!(refusal.contains("After a rollback by kubeadm"), "{refusal}");
+        if continues_with_etcd {
+            page.run_at(member, &page.commands("After a rollback by kubeadm").concat()).await;
+            start_as(&mut cluster, etcd_3_7("etcd")).await;
+        } else {
+            let export = page.try_run(&format!("etcdutl export --data-dir {}", member.data.display())).await;
+            assert_eq!(advised(&export.expect_err("it is refused"), "mv"), advised(&refusal, "mv"));
+            page.run(&advised(&refusal, "mv")).await;
+            start_as(&mut cluster, our_program()).await;
+        }
+        assert!(has(&cluster.client(), "after the import").await);
+    }
+}
+
+#[tokio::test]
+async fn a_migration_is_checked_and_finished() {
+    let (mut cluster, mut page) =
+        secured::start(Cluster::plan_of("secured-migration", vec![etcd_3_5("etcd")], &[testkit::v2::ENABLE])).await;
+    let saved = page.run(&page.commands("With TLS and users")[0]).await;
+    assert!(!saved.contains("stale"), "{saved}");
+    let source = "--from https://10.0.0.1:2379 --from-cacert ca.pem --from-cert client.pem --from-key client-key.pem";
+    page.run(&format!("ETCDCTL_API=2 etcdctl --endpoints https://10.0.0.1:2379 {V2_TLS} set key value")).await;
+    let refusal = page.try_run("etcdutl import --dry-run --data-dir m1").await.expect_err("there is a v2 key");
+    page.run(&format!("{} {source}", advised(&refusal, "copy-v2"))).await;
+    cluster.members[0].flags(&["--discard-v2-keys"]);
+    page.environment.push(("ETCD_DISCARD_V2_KEYS".to_owned(), "true".to_owned()));
+    stop(&mut cluster.members[0]).await;
+    page.run_at(&mut cluster.members[0], &page.commands("Before you begin")[0]).await;
+    start_as(&mut cluster, our_program()).await;
+    let held = async || Some(cluster.members[0].output()).filter(|log| log.contains("the cluster version is held"));
+    page.run(&advised(&until("the advice", held).await, "migration finish")).await;
+    let (Ok(status) | Err(status)) = page.try_run("etcdctl migration status").await;
+    assert!(status.contains("3.7") && !status.contains("3.5"), "{status}");
+}

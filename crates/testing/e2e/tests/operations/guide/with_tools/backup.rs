@@ -1,0 +1,25 @@
+//! backup.md on a cluster with TLS and users.
+
+use crate::guide::{back_up_and_restore, secured};
+use testkit::Cluster;
+
+#[tokio::test]
+async fn a_backup_is_restored_on_all_machines() {
+    let (cluster, mut page) = secured::start(Cluster::plan("secured-backup", 3, &[])).await;
+    // The commands must set all variables themselves.
+    let environment = std::mem::take(&mut page.environment);
+    let _cluster = back_up_and_restore(cluster, &page, "With TLS and users").await;
+    page.environment = environment;
+    assert!(page.run("etcdctl auth status").await.contains("Authentication Status: true"));
+}
+
+#[tokio::test]
+async fn without_a_quorum_a_certificate_or_a_restart_allows_a_backup() {
+    let (mut cluster, page) = secured::start(Cluster::plan("secured-minority", 2, &testkit::ELECTIONS)).await;
+    cluster.members[1].kill();
+    let as_root = "unset ETCDCTL_USER; ETCDCTL_CERT=root.pem ETCDCTL_KEY=root-key.pem etcdctl snapshot save backup.db";
+    assert!(page.run(as_root).await.contains("may be stale"));
+    cluster.members[0].kill();
+    cluster.members[0].start();
+    assert!(page.run(&page.commands("With TLS and users")[0]).await.contains("has no leader"));
+}
