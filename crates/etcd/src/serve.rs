@@ -173,6 +173,7 @@ async fn run_member(
     runtime.spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
     runtime.spawn(tasks::maintain_version(handle.clone()));
     runtime.spawn(tasks::compare_member_lists(handle.clone()));
+    runtime.spawn(tasks::compare_inherited_keys(handle.clone()));
     if config.auto_disarm_nospace {
         runtime.spawn(tasks::auto_disarm_nospace(handle.clone(), running.committed_at_start));
     }

@@ -166,6 +166,13 @@ impl<D: Disk> View<D> {
         self.inner.state.chain.report()
     }
 
+    /// Whether the hash chain continues from an import, a snapshot or the chain of a peer. Equal chains then do not
+    /// prove that the older keys are equal.
+    pub fn has_inherited_chain(&self) -> bool {
+        let chain = &self.inner.state.chain;
+        chain.base != crate::chain::GENESIS || chain.offset != 0
+    }
+
     /// The hash chain after the last entry.
     pub fn link(&self) -> Link {
         self.inner.state.link()

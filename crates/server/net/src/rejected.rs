@@ -1,9 +1,10 @@
 //! Logs connections that are rejected before their first request.
 
 use crate::origin::AddressMismatch;
+use std::collections::VecDeque;
 use std::error::Error;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
@@ -11,6 +12,8 @@ use tls::HandshakeError;
 
 /// The minimum interval between identical warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// The number of hosts whose latest rejection is kept.
+const HOSTS_MAX: usize = 64;
 
 /// A rejected connection.
 #[derive(Debug)]
@@ -46,6 +49,8 @@ pub struct Rejections {
     /// etcd's message, which tools search for.
     message: &'static str,
     throttle: Mutex<Throttle>,
+    /// The latest rejection of each host, newest first.
+    latest: Mutex<VecDeque<(IpAddr, Instant, String)>>,
 }
 
 impl Rejections {
@@ -59,7 +64,20 @@ impl Rejections {
     }
 
     fn new(message: &'static str) -> Rejections {
-        Rejections { message, throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)) }
+        Rejections { message, throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)), latest: Mutex::default() }
+    }
+
+    /// The hosts that were rejected after `time`, each with the latest reason. The newest comes first.
+    pub fn since(&self, time: Instant) -> Vec<(IpAddr, String)> {
+        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.iter().filter(|(_, at, _)| *at > time).map(|(host, _, reason)| (*host, reason.clone())).collect()
+    }
+
+    fn keep(&self, host: IpAddr, reason: String) {
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.retain(|(other, ..)| *other != host);
+        latest.push_front((host, Instant::now(), reason));
+        latest.truncate(HOSTS_MAX);
     }
 
     /// Logs one rejection, unless a similar one was logged recently.
@@ -71,6 +89,9 @@ impl Rejections {
             Reason::Handshake(error) => error.kind() == io::ErrorKind::UnexpectedEof,
             Reason::NoTls | Reason::OnlyPlain => false,
         };
+        if let Some(address) = address.filter(|_| !is_disconnect) {
+            self.keep(address.ip().to_canonical(), reason.to_string());
+        }
         // Go's name for a client of a unix socket.
         let address = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
         if is_disconnect {

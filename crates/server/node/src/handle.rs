@@ -34,6 +34,7 @@ use member::core::{Input, Rejection, Status};
 use member::corruption;
 use member::ids::{IdGenerator, MemberId, RequestId};
 use peer::Peers;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, Weak};
@@ -79,6 +80,8 @@ pub struct Parts {
     pub raising_alarm: tokio::sync::Mutex<()>,
     /// See [`Handle::disarm_threshold`]. Zero stands for `None`.
     pub disarm_threshold: AtomicU64,
+    /// See [`Handle::differences`].
+    pub differences: Mutex<BTreeMap<MemberId, i64>>,
     pub shares: Shares,
     /// Accounts for the proposals that are retained for a retry.
     pub retry_buffer: RetryBuffer,

@@ -4,6 +4,7 @@ pub(crate) mod chain;
 mod cluster;
 mod cluster_version;
 mod compactor;
+mod inherited_keys;
 mod leaderless;
 mod member_lists;
 mod upkeep;
@@ -14,6 +15,7 @@ pub use cluster::{
 };
 pub use cluster_version::maintain_version;
 pub use compactor::{Retention, auto_compact};
+pub use inherited_keys::compare_inherited_keys;
 pub use leaderless::report_missing_leader;
 pub use member_lists::compare_member_lists;
 pub use upkeep::{auto_disarm_nospace, promote_learners};

@@ -17,8 +17,9 @@
 //! - encoding: `wire`, [`frame`]
 //! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
-//! - other requests: `snapshot`, `lease`, `promotion`, `chain`, `membership`, `inspection`
+//! - other requests: `snapshot`, `lease`, `promotion`, `chain`, `hashes`, `membership`, `inspection`
 //! - the peer listener: `server`, `admission`
+//! - explanations for the operator: `refusals`, `tls_errors`
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -28,6 +29,7 @@ mod chunks;
 mod exchange;
 mod first_start_check;
 pub mod frame;
+mod hashes;
 mod headers;
 mod inspection;
 mod lease;
@@ -48,6 +50,7 @@ mod server;
 mod settings;
 mod snapshot;
 mod stats;
+mod tls_errors;
 mod transport;
 mod wire;
 
@@ -61,6 +64,7 @@ use proto::quoratepb::PeerRequest;
 use raft::{Message, MessageKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use hashes::PeerHash;
 pub use lease::ForwardError;
 pub use local::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink, SnapshotWriter,
@@ -104,6 +108,7 @@ impl Peers {
             changing: std::sync::Mutex::default(),
             sender_filter: SenderFilter::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
+            rejections: net::Rejections::for_peers(),
             receiving: std::sync::Mutex::default(),
             inspections: std::sync::OnceLock::new(),
         };
@@ -227,6 +232,11 @@ impl Peers {
         self.transport.remotes.load().members.get(&id)?.last_error()
     }
 
+    /// The members whose connections from or to this member fail because of TLS, each with the error.
+    pub async fn tls_errors(&self) -> Vec<(u64, String)> {
+        tls_errors::of_all(&self.transport).await
+    }
+
     /// Sets the metrics of the links for a scrape. `members` are all members of the cluster.
     pub fn refresh_metrics(&self, members: impl Iterator<Item = u64>) {
         let local = self.transport.identity.member_id;
@@ -258,6 +268,12 @@ impl Peers {
     /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.
     pub async fn chains(&self, timeout: Duration) -> BTreeMap<u64, store::chain::Report> {
         chain::fetch_all(&self.transport, timeout).await
+    }
+
+    /// Fetches HashKV at `revision` from a member, after it has applied all committed entries. Returns `None` if that
+    /// fails. The caller sets the timeout.
+    pub async fn hash_kv(&self, id: u64, revision: i64) -> Option<PeerHash> {
+        hashes::fetch(&self.transport, id, revision).await
     }
 
     /// Asks a member for its state or activity. Returns the encoded answer, or `None` if it runs etcd or an older

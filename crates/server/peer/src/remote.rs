@@ -62,6 +62,8 @@ pub(super) struct Remote {
     /// Queues of the streams that the remote has dialled.
     msgapp: Mutex<Option<Outbox>>,
     message: Mutex<Option<Outbox>>,
+    /// When the last such stream ended, or else when this link was created.
+    pub detached_at: Mutex<Instant>,
     pipeline: Outbox,
     active: Mutex<Active>,
     /// Rate-limits the log lines about requests that the peer has refused.
@@ -120,6 +122,7 @@ impl Remote {
             urls: Mutex::new(Urls { all: urls, next: 0 }),
             msgapp: Mutex::new(None),
             message: Mutex::new(None),
+            detached_at: Mutex::new(Instant::now()),
             pipeline,
             active: Mutex::new(Active::default()),
             refusals: Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
@@ -241,6 +244,7 @@ impl Remote {
         let mut slot = lock(self.slot(kind));
         if slot.as_ref().is_some_and(|current| current.is_same(ended)) {
             *slot = None;
+            *lock(&self.detached_at) = Instant::now();
         }
     }
 

@@ -32,11 +32,11 @@ use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
-use super::{admission, chain, inspection, pipeline, promotion, refusals, wire};
+use super::{admission, chain, hashes, inspection, pipeline, promotion, refusals, wire};
 use net::connections::{PEERS, PEERS_MAX, SlotId};
 use net::http1::{self, HalfClose};
 use net::inline_poll::InlineConnection;
-use net::{Rejections, TlsAcceptor, TlsMode, WriteTimeout, open_stream};
+use net::{TlsAcceptor, TlsMode, WriteTimeout, open_stream};
 use syntax::{hex, version};
 use telemetry::logging::throttle::Throttle;
 
@@ -56,7 +56,7 @@ static HASHES: Semaphore = Semaphore::const_new(2);
 pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Option<TlsAcceptor>) {
     let mut connections = JoinSet::new();
     let mut warnings = Throttle::new(REFUSAL_LOG_INTERVAL);
-    let shared = Arc::new((tls.map_or(TlsMode::Plain, TlsMode::Tls), Rejections::for_peers()));
+    let security = Arc::new(tls.map_or(TlsMode::Plain, TlsMode::Tls));
     loop {
         while connections.try_join_next().is_some() {}
         let socket = match listener.accept().await {
@@ -72,19 +72,18 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
             }
         };
         let mut slot = PEERS.admit(PEERS_MAX).await;
-        let (transport, shared, id) = (transport.clone(), shared.clone(), slot.id());
+        let (transport, security, id) = (transport.clone(), security.clone(), slot.id());
         connections.spawn(async move {
             let serving = pin!(async {
-                let (security, rejections): &(TlsMode, Rejections) = &shared;
                 let address = socket.peer();
                 // Messages are small and latency matters. The socket still works if the option cannot be set.
                 let _slower = socket.set_nodelay();
-                match timeout(HEAD_TIMEOUT, open_stream(security, socket, rejections)).await {
+                match timeout(HEAD_TIMEOUT, open_stream(&security, socket, &transport.rejections)).await {
                     Ok(Ok(stream)) => {
                         let stream = WriteTimeout::over(stream, transport.timeouts.write);
-                        serve_connection(transport, stream, address, Some(id)).await;
+                        serve_connection(transport.clone(), stream, address, Some(id)).await;
                     }
-                    Ok(Err(rejected)) => rejections.log(&rejected),
+                    Ok(Err(rejected)) => transport.rejections.log(&rejected),
                     Err(_) => {}
                 }
             });
@@ -135,7 +134,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         "/raft/snapshot" => (Method::POST, Path::Snapshot),
         "/raft/probing" => (Method::GET, Path::Probing),
         "/members" => (Method::GET, Path::Members),
-        "/members/hashkv" => (Method::GET, Path::HashKv),
+        hashes::PATH => (Method::GET, Path::HashKv),
         "/leases" => (Method::POST, Path::Leases),
         "/leases/internal" => (Method::POST, Path::LeasesInternal),
         "/version" => (Method::GET, Path::Version),

@@ -32,6 +32,8 @@ pub(super) struct Transport {
     pub sender_filter: SenderFilter,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
+    /// The connections that the peer listeners have rejected.
+    pub rejections: net::Rejections,
     /// The senders of the snapshots that are being received.
     pub receiving: Mutex<BTreeSet<Sender>>,
     pub inspections: std::sync::OnceLock<tokio::sync::mpsc::Sender<Inspection>>,

@@ -31,12 +31,12 @@ pub async fn serve_inspection(handle: Handle) {
         tokio::select! {
             _ = readings.tick() => blocking(move || observation::keep_reading(&handle)).await,
             Some((PeerRequest { activity, user }, sender)) = requests.recv() => {
-                let answer = blocking(move || match activity {
-                    Some(request) => activity::of_member(&handle, request, &user).encode_to_vec(),
-                    None => observation::observe(&handle).encode_to_vec(),
-                });
+                let answer = match activity {
+                    Some(request) => blocking(move || activity::of_member(&handle, request, &user).encode_to_vec()).await,
+                    None => observation::observe(handle).await.encode_to_vec(),
+                };
                 // The other member may have given up.
-                let _ = sender.send(answer.await);
+                let _ = sender.send(answer);
             }
         }
     }
@@ -47,8 +47,7 @@ pub(crate) async fn survey(handle: &Handle, is_local: bool) -> Vec<MemberSurvey>
     let observe = async |mut member: MemberSurvey| {
         let sent = inspect::seconds(SystemTime::now());
         if member.id == handle.settings().member_id {
-            let handle = handle.clone();
-            member.observation = Some(blocking(move || observation::observe(&handle)).await);
+            member.observation = Some(observation::observe(handle.clone()).await);
         } else if !is_local {
             match ask::<Observation>(handle, member.id, &PeerRequest::default()).await {
                 Ok(Some(other)) if other.id != member.id => member.error = "another member has its peer URL".to_owned(),

@@ -14,8 +14,15 @@ const READINGS_MAX: usize = 5;
 /// Oldest first.
 static READINGS: Mutex<VecDeque<Counters>> = Mutex::new(VecDeque::new());
 
+/// The observation, with what only Quorate knows about its peers.
+pub(super) async fn observe(handle: Handle) -> Observation {
+    let tls_errors = handle.peers().tls_errors().await.into_iter().collect();
+    let differences = handle.differences().clone().into_iter().collect();
+    Observation { tls_errors, differences, ..net::blocking(move || read(&handle)).await }
+}
+
 /// Takes a few milliseconds.
-pub(super) fn observe(handle: &Handle) -> Observation {
+fn read(handle: &Handle) -> Observation {
     // Observations take turns, so that an edge thread waits for at most one when it serves `/metrics`.
     let readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
     let (metrics, status) = (metrics::render(handle), status::status(handle));
@@ -25,7 +32,7 @@ pub(super) fn observe(handle: &Handle) -> Observation {
 }
 
 pub(super) fn keep_reading(handle: &Handle) {
-    let counters = observe(handle).counters;
+    let counters = read(handle).counters;
     let mut readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
     if readings.len() == READINGS_MAX {
         readings.pop_front();

@@ -4,7 +4,9 @@ use super::{Error, Handle, Unavailable};
 use crate::run::store_worker::StoreJob;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::DowngradeInfoSetRequest;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
+use std::sync::{MutexGuard, PoisonError};
 use store::Refusal;
 use syntax::Version;
 use tokio::sync::oneshot;
@@ -35,6 +37,11 @@ impl Handle {
         let (done, ended) = oneshot::channel();
         self.0.store.put(job(done)).map_err(|_| Unavailable::Stopped)?;
         ended.await.map_err(|_| Unavailable::Stopped.into())
+    }
+
+    /// The peers whose keys differ from this member's, each with the revision of the last comparison.
+    pub fn differences(&self) -> MutexGuard<'_, BTreeMap<u64, i64>> {
+        self.0.differences.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The size in use below which this member's NOSPACE alarm may be disarmed. `None` if the quota has not caused the

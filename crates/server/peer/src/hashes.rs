@@ -1,0 +1,50 @@
+//! Fetches HashKV from another member, through paths on the peer port that etcd has too.
+
+use http::{Method, StatusCode};
+use net::http_client;
+
+use super::exchange::exchange;
+use super::local::HashKv;
+use super::transport::Transport;
+
+/// Request and response are those of the RPC, in JSON.
+pub(super) const PATH: &str = "/members/hashkv";
+
+/// The answer of a member that has applied all committed entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PeerHash {
+    /// Its hash.
+    Hash(HashKv),
+    /// Its revision is below the requested one.
+    FutureRevision,
+}
+
+/// See [`Peers::hash_kv`](crate::Peers::hash_kv).
+pub(super) async fn fetch(transport: &Transport, id: u64, revision: i64) -> Option<PeerHash> {
+    // This path is answered after a linearizable read.
+    get(transport, id, "/downgrade/enabled", "").await.filter(|(status, _)| status.is_success())?;
+    let (status, body) = get(transport, id, PATH, &format!(r#"{{"revision":{revision}}}"#)).await?;
+    if status != StatusCode::OK {
+        return String::from_utf8_lossy(&body).contains("is a future revision").then_some(PeerHash::FutureRevision);
+    }
+    let json: serde_json::Value = serde_json::from_slice(&body).ok()?;
+    let current = json["header"]["revision"].as_i64()?;
+    // Zeros are omitted, and etcd 3.5 has no `hash_revision`.
+    Some(PeerHash::Hash(HashKv {
+        hash: json["hash"].as_u64().unwrap_or(0).try_into().ok()?,
+        compact_revision: json["compact_revision"].as_i64().unwrap_or(0),
+        hash_revision: if revision == 0 { current } else { revision },
+        revision: current,
+    }))
+}
+
+async fn get(transport: &Transport, id: u64, path: &str, body: &str) -> Option<(StatusCode, bytes::Bytes)> {
+    let remote = transport.member(id)?;
+    let url = remote.url()?;
+    let build = || {
+        let mut request = http_client::request(Method::GET, &url, path, http_client::full_body(body.to_owned().into()));
+        transport.add_identity(request.headers_mut(), Some(id));
+        request
+    };
+    exchange(transport, &remote, &url, build).await.ok()?
+}

@@ -1,0 +1,59 @@
+//! Finds the TLS error that keeps a member from connecting.
+//!
+//! A member that cannot join exits, so the only trace of it may be a rejected connection. That connection has no member
+//! id, and is attributed by its address.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use tokio::task::JoinSet;
+
+use super::frame::StreamKind;
+use super::remote::{Remote, lock};
+use super::transport::Transport;
+
+/// How long a rejected connection is reported.
+const REJECTION_AGE_MAX: Duration = Duration::from_secs(15 * 60);
+/// The limit for resolving a peer URL. A survey waits for it.
+const RESOLVE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// See [`Peers::tls_errors`](crate::Peers::tls_errors).
+pub(super) async fn of_all(transport: &Transport) -> Vec<(u64, String)> {
+    let (mut found, mut lookups) = (Vec::new(), JoinSet::new());
+    for (&id, remote) in &transport.remotes.load().members {
+        let rejected = rejections(transport, remote);
+        if let Some(error) = remote.last_error().filter(|error| is_about_tls(error)) {
+            found.push((id, error));
+        } else if let Some(url) = remote.url().filter(|_| !rejected.is_empty()) {
+            lookups.spawn(async move { Some((id, rejection_of(&url, rejected).await?)) });
+        }
+    }
+    found.extend(lookups.join_all().await.into_iter().flatten());
+    found
+}
+
+/// The recent rejections of any host, since `remote` has had no stream to this member.
+fn rejections(transport: &Transport, remote: &Remote) -> Vec<(IpAddr, String)> {
+    if remote.has_stream(StreamKind::Message) {
+        return Vec::new();
+    }
+    let detached = *lock(&remote.detached_at);
+    let since = Instant::now().checked_sub(REJECTION_AGE_MAX).map_or(detached, |oldest| oldest.max(detached));
+    transport.rejections.since(since).into_iter().filter(|(_, reason)| is_about_tls(reason)).collect()
+}
+
+async fn rejection_of(url: &str, rejected: Vec<(IpAddr, String)>) -> Option<String> {
+    let authority = url.split_once("://")?.1.trim_end_matches('/');
+    let addresses = tokio::time::timeout(RESOLVE_TIMEOUT, net::resolve(authority)).await.ok()?.ok()?;
+    // Connections on loopback come from 127.0.0.1, whatever address their process listens on.
+    let is_at = |host: IpAddr, own: &SocketAddr| own.ip() == host || (own.ip().is_loopback() && host.is_loopback());
+    let (host, reason) = rejected.into_iter().find(|(host, _)| addresses.iter().any(|own| is_at(*host, own)))?;
+    Some(format!("a connection from {host} failed: {reason}"))
+}
+
+/// Timeouts and closed connections do not count, because a member that hangs or stops causes them too.
+fn is_about_tls(error: &str) -> bool {
+    ["tls: ", "certificate of ", "does not speak TLS", "port for plain text", " in common"]
+        .iter()
+        .any(|words| error.contains(words))
+}
