@@ -75,7 +75,7 @@ function sections({ prefixes, clients, slow, is_filtered, missing }, depth) {
   return [
     h(
       "div.problem",
-      is_filtered && notice("info", "Only requests for keys that you may read are shown. Clients need the role root."),
+      is_filtered && notice("info", "Only requests for keys that you may read are shown. Only root sees the clients."),
       missing && notice("warn", `The figures below omit ${visible(missing.join(", "))}.`),
     ),
     card("Busiest prefixes", ["Depth", choices("switch", depth, depths)], loadTable("Prefix", prefixes, nameLink)),

@@ -117,6 +117,8 @@ pub struct Session {
     pub style: Style,
     /// How long a short command may take.
     pub command_timeout: Duration,
+    /// The flags that another command needs to reach the cluster in the same way, with their values. It has no secrets.
+    pub connection: Vec<(Flag, String)>,
     /// How long a login may take.
     dial_timeout: Option<Duration>,
     /// Values from environment variables, by flag name.
@@ -188,8 +190,18 @@ impl Session {
         let uses_tls = config.endpoints.iter().any(is_secure);
         let client = Client::new(config).map_err(bad_connection)?;
         let reporter = tokio::spawn(log_failing_endpoints(client.clone(), command_timeout)).abort_handle();
-        let session =
-            Self { client, credentials, uses_tls, reporter, style, command_timeout, dial_timeout, environment };
+        let connection = connection(matches);
+        let session = Self {
+            client,
+            credentials,
+            uses_tls,
+            reporter,
+            style,
+            command_timeout,
+            connection,
+            dial_timeout,
+            environment,
+        };
         OPENED.get_or_init(|| session.clone());
         Ok(session)
     }
@@ -224,6 +236,21 @@ impl Session {
         let values = Values { matches, environment };
         values.is_on(flag)
     }
+}
+
+/// See [`Session::connection`]. Without its password, `--user` prompts for it.
+fn connection(matches: &ArgMatches) -> Vec<(Flag, String)> {
+    let value = |flag: &Flag| match flag.kind {
+        _ if flag.name == AUTH_JWT_TOKEN.name => "TOKEN".to_owned(),
+        _ if flag.name == USER.name => flag.value(matches).split(':').next().unwrap_or_default().to_owned(),
+        Kind::Bool => flag.is_on(matches).to_string(),
+        Kind::Duration => flag.duration(matches).to_string(),
+        Kind::Texts => flag.list(matches).join(","),
+        _ => flag.value(matches),
+    };
+    let members = [ENDPOINTS, DISCOVERY_SRV, DISCOVERY_SRV_NAME, INSECURE_DISCOVERY, DIAL_TIMEOUT, COMMAND_TIMEOUT];
+    let security = [CACERT, CERT, KEY, INSECURE_TRANSPORT, INSECURE_SKIP_TLS_VERIFY, USER, AUTH_JWT_TOKEN];
+    members.into_iter().chain(security).filter(|flag| flag.is_given(matches)).map(|flag| (flag, value(&flag))).collect()
 }
 
 /// Whether the scheme of a URL asks for TLS.
@@ -321,7 +348,7 @@ impl Values<'_> {
 }
 
 /// The name of a flag's environment variable.
-fn variable(flag: &Flag) -> String {
+pub fn variable(flag: &Flag) -> String {
     format!("{PREFIX}{}", flag.name.to_uppercase().replace('-', "_"))
 }
 

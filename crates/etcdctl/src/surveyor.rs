@@ -15,6 +15,7 @@ use proto::etcdserverpb::Member;
 use proto::quoratepb::{Diagnosis, MemberSurvey, SurveyRequest};
 
 use self::probe::{Answer, probe};
+use crate::advice;
 use crate::fail::{Exit, Failure, Result};
 use crate::global::{Session, is_tls_url};
 
@@ -136,7 +137,10 @@ impl Surveyor {
                 failed => (None, failed.and_then(|result| result.err()).unwrap_or_default()),
             };
         }
-        let diagnosis = inspect::diagnose(&mut members, &self.members);
+        let mut diagnosis = inspect::diagnose(&mut members, &self.members);
+        for finding in &mut diagnosis.findings {
+            (finding.advice, finding.command) = (advice::text(&finding.advice), advice::command(&finding.command));
+        }
         self.members = members;
         diagnosis
     }

@@ -114,7 +114,10 @@ fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool, ha
     if !silent.is_empty() {
         parts.push(format!("{} {} unreachable", list(&silent), if silent.len() == 1 { "is" } else { "are" }));
     }
-    parts.extend(new.iter().map(|member| format!("member {} has not started", member.name)));
+    parts.extend(new.iter().map(|member| match findings::tls_error(members, member) {
+        Some(_) => format!("member {} cannot join because of a TLS error", member.name),
+        None => format!("member {} has not started", member.name),
+    }));
     match diagnosis.spare {
         _ if !has_leader || !has_list => {}
         0 => parts.push("the next failure stops the cluster".to_owned()),

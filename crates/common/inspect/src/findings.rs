@@ -1,11 +1,15 @@
 //! The findings of `etcdctl doctor`. `docs/guides/inspect.md` lists their thresholds.
+//!
+//! A command sets a global option as a variable, because `etcdctl` refuses a flag whose variable the user has set.
 
 mod availability;
 mod cluster;
+mod divergence;
 mod machines;
 mod space;
 
 pub(crate) use availability::transfers;
+pub use cluster::tls_error;
 pub(crate) use cluster::{Cluster, is_new};
 use proto::quoratepb::Finding;
 
@@ -15,12 +19,13 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         availability::leader,
         availability::silent_members,
         availability::links,
-        availability::even_size,
+        availability::membership,
         availability::lag,
         availability::stalled_writes,
         availability::stalled_members,
         availability::leader_changes,
         availability::failed_leaders,
+        divergence::differences,
         space::alarms,
         space::quota,
         space::compaction,

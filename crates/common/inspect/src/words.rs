@@ -1,4 +1,4 @@
-//! Numbers and lists in sentences.
+//! Numbers, lists and arguments in sentences.
 
 /// `a`, `a and b`, or `a, b and c`.
 pub fn list(names: &[impl AsRef<str>]) -> String {
@@ -30,6 +30,12 @@ pub fn duration(seconds: f64) -> String {
         ..172_800.0 => format!("{:.0} hours", seconds / 3600.0),
         _ => format!("{:.0} days", seconds / 86_400.0),
     }
+}
+
+/// Quotes text for a shell. Member names and URLs are untrusted input.
+pub fn shell_word(text: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.,:/".contains(&byte);
+    if text.bytes().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 pub mod add;
 pub mod lookup;
 mod peer_urls;
+mod promotion;
 pub mod replace;
 
 use clap::ArgMatches;
@@ -14,6 +15,7 @@ use crate::cmd::get::serializable;
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
+use crate::out;
 use crate::print::Answer;
 use crate::spec::{CommandSpec, arguments};
 
@@ -72,8 +74,11 @@ pub async fn promote(matches: &ArgMatches) -> Result<()> {
     let typed = argument(matches)?;
     let session = Session::open(matches).await?;
     let id = id(&session, &typed).await?;
-    let response = session.timed().member_promote(id).await?;
-    session.style.show(&Answer::MemberPromote(id, response))
+    let response = promotion::promote(&session, &session.timed(), id).await;
+    if response.as_ref().is_err_and(|error| error.has_message(promotion::NOT_LEADER)) {
+        out::warning(promotion::NEEDS_LEADER);
+    }
+    session.style.show(&Answer::MemberPromote(id, response?))
 }
 
 fn argument(matches: &ArgMatches) -> Result<Vec<u8>> {

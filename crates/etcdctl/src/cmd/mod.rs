@@ -113,6 +113,11 @@ pub async fn run_and_explain(path: &[&'static CommandSpec], matches: &ArgMatches
     {
         no_leader::explain(session, &mut failure.troubles).await;
     }
+    if let Err(failure) = &mut result
+        && matches!(path[0].name(), "member" | "migration")
+    {
+        failure.text = failure.text.as_deref().map(crate::advice::text);
+    }
     result
 }
 

@@ -3,8 +3,8 @@
 use client::Trouble;
 
 use crate::global::Session;
-use crate::log;
 use crate::surveyor::Surveyor;
+use crate::{advice, log};
 
 /// Each of the two steps may take this share of `--command-timeout`.
 const TIMEOUT_SHARE: u32 = 10;
@@ -32,5 +32,5 @@ pub async fn explain(session: &Session, troubles: &mut Vec<Trouble>) {
         (None, None) => return,
     };
     troubles.retain(|trouble| surveyor.endpoints.iter().all(|(endpoint, _)| *endpoint != trouble.endpoint));
-    log::line("warn", &format!("{summary}. `etcdctl doctor` has the details"), &[]);
+    log::line("warn", &format!("{summary}. `{}` has the details", advice::command("etcdctl doctor")), &[]);
 }

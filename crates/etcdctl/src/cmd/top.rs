@@ -29,7 +29,8 @@ const INTERVAL_MILLISECONDS_MIN: u128 = 100;
 pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Shows the rates, latencies, lag and watchers of each member. For Quorate, it also shows the busiest prefixes and clients
-of the last five seconds, and the latest slow requests. Clients need the role root, and a prefix the permission to read.
+of the last five seconds, and the latest slow requests. Without the role root, you see no clients, and only the keys
+that you may read.
 
 On a terminal, q quits, and + and - change the depth. With --count, -w json or a pipe, it prints samples.
 ",

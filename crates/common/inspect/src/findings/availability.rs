@@ -2,20 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use proto::quoratepb::finding::Severity::{self, Critical, Warning};
+use proto::quoratepb::finding::Severity::{self, Critical, Note, Warning};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
-use super::cluster::{Cluster, STATUS, argument, finding, is_new, shell_word};
+use super::cluster::{Cluster, STATUS, finding, is_new, replacement, tls_error, tls_error_at};
 use crate::rates::readings;
-use crate::words::{count, duration, grouped, list};
+use crate::words::{count, duration, grouped, list, shell_word};
 
 /// A member lags if it has not applied an entry that was committed this long ago.
 const LAG_SECONDS_MIN: f64 = 0.5;
 /// Leader changes are frequent from this number on, unless they are spread over more than an hour.
 const LEADER_CHANGES_MIN: f64 = 4.0;
 
+const START: &str = "systemctl start etcd";
 const READ_LOG: &str = "journalctl -u etcd -n 50";
+const CHECK_TLS: (&str, &str) = (
+    "Correct --peer-cert-file, --peer-trusted-ca-file or the scheme of the peer URLs, and restart that member. The logs \
+     of both sides have the error",
+    READ_LOG,
+);
 const CHECK_DISK: (&str, &str) = ("Check the free space and the latency of its disks, on its machine", "iostat -x 1");
 const CHECK_NETWORK: (&str, &str) =
     ("Check its links to the other members for delay, packet loss and a wrong MTU. On its machine", "ip -s link");
@@ -30,7 +36,7 @@ pub(super) fn leader(cluster: &Cluster<'_>) -> Vec<Finding> {
         let advice = "If the others run, the network is split: ask one of them. If their data is lost, see \"Repair a \
                       cluster\" in the manual. Otherwise start them, on their machines";
         let summary = "there is no quorum, so writes and linearizable reads fail".to_owned();
-        vec![finding("no-quorum", Critical, summary, evidence, (advice, "systemctl start etcd"))]
+        vec![finding("no-quorum", Critical, summary, evidence, (advice, START))]
     } else {
         let advice = "An election takes a few seconds. If this lasts, read the log of a member";
         let summary = "there is no leader, so writes and linearizable reads fail".to_owned();
@@ -50,35 +56,48 @@ fn severity_of_loss(cluster: &Cluster<'_>, member: &MemberSurvey) -> Severity {
 pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |member: &MemberSurvey| {
         let (name, error, severity) = (&member.name, &member.error, severity_of_loss(cluster, member));
-        Some(match member.state() {
-            State::Unreachable if is_new(member) => {
+        Some(match (member.state(), tls_error(cluster.members, member)) {
+            (_, Some(tls)) if is_new(member) => {
+                finding("tls", severity, format!("member {name} cannot join because of a TLS error"), tls, CHECK_TLS)
+            }
+            (State::Unreachable, _) if is_new(member) => {
                 let evidence = format!("it was added with {}, and has never joined", member.peer_urls.join(","));
-                let next = ("Start it, or remove it", &*format!("etcdctl member remove {}", syntax::hex(member.id)));
+                let remove = format!("etcdctl member remove {:x}", member.id);
+                // A removal needs a quorum.
+                let next = if cluster.has_leader {
+                    ("Start it, or remove it", &*remove)
+                } else {
+                    ("Start it, on its machine", START)
+                };
                 finding("not-started", severity, format!("member {name} has not started"), evidence, next)
             }
-            State::Unreachable => {
+            (State::Unreachable, Some(tls)) => {
+                finding("unreachable", severity, format!("{name} is unreachable"), tls, CHECK_TLS)
+            }
+            (State::Unreachable, None) => {
                 let evidence = if error.is_empty() { "no member is connected to it" } else { error }.to_owned();
                 let replace = format!(
-                    "It has stopped, hangs, or is cut off. If its data is lost, run `etcdctl member replace {}`. First \
-                     read its log, on its machine",
-                    argument(cluster, member)
+                    "It has stopped, hangs, or is cut off. If its data is lost, run `{}`. First read its log, on its \
+                     machine",
+                    replacement(member)
                 );
-                // A replacement needs a quorum.
+                // A replacement needs a quorum, and the URLs from the member list.
                 let without_quorum =
                     "It has stopped, hangs, is cut off, or is still starting. Read its log, on its machine";
-                let advice = if cluster.has_leader { &replace } else { without_quorum };
+                let advice = if cluster.has_leader && cluster.has_list { &replace } else { without_quorum };
                 finding("unreachable", severity, format!("{name} is unreachable"), evidence, (advice, READ_LOG))
             }
-            State::NoLeader if cluster.has_leader => {
+            (State::NoLeader, tls) if cluster.has_leader => {
                 let evidence = "it answers, but does not follow the leader of the others".to_owned();
                 let advice = "Check the network between its peer URL and the others. Its log names the failing links";
-                finding("cut-off", severity, format!("{name} is cut off from the leader"), evidence, (advice, READ_LOG))
+                let (evidence, next) = tls.map_or((evidence, (advice, READ_LOG)), |tls| (tls, CHECK_TLS));
+                finding("cut-off", severity, format!("{name} is cut off from the leader"), evidence, next)
             }
             _ if !error.is_empty() => {
                 let summary = format!("{name} does not answer, although other members are connected to it");
                 let advice = "It hangs, or a firewall or a certificate blocks the request. Try it from its own machine";
                 let url = shell_word(member.client_urls.first().map_or("127.0.0.1:2379", String::as_str));
-                let command = format!("etcdctl --endpoints {url} endpoint health");
+                let command = format!("ETCDCTL_ENDPOINTS={url} etcdctl endpoint health");
                 finding("no-answer", Warning, summary, error.clone(), (advice, &command))
             }
             _ => return None,
@@ -100,6 +119,8 @@ pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
                 let summary = format!("the link between {} and {} is down", a.name, b.name);
                 let evidence = format!("both answer, but the link is inactive at {}", list(&down));
                 let next = ("Check the firewall and the peer certificates. The logs of both have the error", READ_LOG);
+                let tls = tls_error_at(a, b.id).or_else(|| tls_error_at(b, a.id));
+                let (evidence, next) = tls.map_or((evidence, next), |tls| (tls, CHECK_TLS));
                 found.push(finding("link-down", Warning, summary, evidence, next));
             }
         }
@@ -107,15 +128,30 @@ pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
     found
 }
 
-pub(super) fn even_size(cluster: &Cluster<'_>) -> Vec<Finding> {
+/// An even number of voters and a learner both remain after an interrupted change of the membership.
+pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
+    const RESUME: &str = "If a replacement was interrupted, repeat its command.";
     let Diagnosis { voters, quorum, .. } = *cluster.diagnosis;
+    let learners = cluster.members.iter().filter(|member| member.is_learner);
+    let promotion = |learner: &MemberSurvey| format!("etcdctl member promote {:x}", learner.id);
     if voters % 2 == 1 || !cluster.has_list {
-        return Vec::new();
+        let of = |it: &MemberSurvey| {
+            let advice = format!("{RESUME} Otherwise promote it, unless it is meant to stay a learner");
+            let evidence = "it follows the leader, but does not vote".to_owned();
+            finding("learner", Note, format!("{} is a learner", it.name), evidence, (&advice, &promotion(it)))
+        };
+        return learners.filter(|it| it.state() == State::Learner).map(of).collect();
     }
     let failures = count(voters.saturating_sub(quorum).into(), "failure");
     let evidence = format!("{voters} voters survive {failures}, and so do {}", voters.saturating_sub(1));
-    let next = ("Add a member, or remove one", "etcdctl member add NAME --learner --peer-urls URL");
-    vec![finding("even-size", Warning, "the number of voters is even".to_owned(), evidence, next)]
+    let (advice, command) = match learners.min_by_key(|it| it.state() != State::Learner) {
+        Some(it) => (format!("Promote the learner {} when it runs and has caught up", it.name), promotion(it)),
+        None => (
+            format!("{RESUME} Otherwise remove a member, or add one while all voters run"),
+            "etcdctl member add NAME --learner --peer-urls URL".to_owned(),
+        ),
+    };
+    vec![finding("even-size", Warning, "the number of voters is even".to_owned(), evidence, (&advice, &command))]
 }
 
 pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {

@@ -3,10 +3,13 @@
 use proto::quoratepb::finding::Severity;
 use proto::quoratepb::{Counters, Diagnosis, Finding, MemberSurvey, Observation};
 
-use crate::words::duration;
+use crate::words::{duration, shell_word};
 
 /// The command that shows the state of all members.
 pub(super) const STATUS: &str = "etcdctl endpoint status --cluster -w table";
+
+/// The command that shows the hashes of all members.
+pub(super) const HASHES: &str = "etcdctl endpoint hashkv --cluster -w table";
 
 /// A survey with its derived states.
 pub(crate) struct Cluster<'a> {
@@ -70,14 +73,18 @@ pub(super) fn finding(
     Finding { code, severity: severity.into(), summary, evidence, advice, command }
 }
 
-/// Quotes text for a shell. Member names and URLs are untrusted input.
-pub(super) fn shell_word(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte);
-    if text.bytes().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+/// The command that replaces a member at its own URLs. Its name would be ambiguous there.
+pub(super) fn replacement(member: &MemberSurvey) -> String {
+    format!("etcdctl member replace {:x} {}", member.id, shell_word(&member.peer_urls.join(",")))
 }
 
-/// The argument that selects a member: its name, unless that is ambiguous or looks like a flag.
-pub(super) fn argument(cluster: &Cluster<'_>, member: &MemberSurvey) -> String {
-    let is_unique = cluster.members.iter().filter(|other| other.name == member.name).count() == 1;
-    if is_unique && !member.name.starts_with('-') { shell_word(&member.name) } else { syntax::hex(member.id) }
+/// What `reporter` says about TLS between itself and the member `id`.
+pub(super) fn tls_error_at(reporter: &MemberSurvey, id: u64) -> Option<String> {
+    Some(format!("{} reports: {}", reporter.name, reporter.observation.as_ref()?.tls_errors.get(&id)?))
+}
+
+/// A TLS error between `member` and any other.
+pub fn tls_error(members: &[MemberSurvey], member: &MemberSurvey) -> Option<String> {
+    let own = || members.iter().find_map(|other| tls_error_at(member, other.id));
+    members.iter().find_map(|other| tls_error_at(other, member.id)).or_else(own)
 }

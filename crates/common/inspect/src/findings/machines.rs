@@ -6,10 +6,10 @@ use proto::quoratepb::finding::Severity::{Critical, Note, Warning};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Certificate, Finding, MemberSurvey, Observation};
 
-use super::cluster::{Cluster, Period, STATUS, finding, shell_word};
+use super::cluster::{Cluster, Period, STATUS, finding};
 use crate::histogram::{quantile, since};
 use crate::rates::readings;
-use crate::words::{count, duration, list};
+use crate::words::{count, duration, list, shell_word};
 
 /// A disk is slow if it meets one of these: the minimum number of syncs, a share of them, and the seconds that they
 /// exceed. The seconds are bounds of buckets.
@@ -103,7 +103,7 @@ pub(super) fn certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
         let evidence = format!("\"{}\" in {} {when}", certificate.subject, certificate.source);
         let file = if certificate.source.contains("://") { "FILE".to_owned() } else { shell_word(&certificate.source) };
         let command = format!("openssl x509 -noout -subject -enddate -in {file}");
-        let advice = "Replace it on its machine, and check the new date";
+        let advice = "Replace it on its machine. This finding then ends within a minute. Check the new date";
         let summary = format!("a certificate of {} {verb}", member.name);
         Some(finding("certificate", severity, summary, evidence, (advice, &command)))
     };
@@ -136,7 +136,7 @@ pub(super) fn not_examined(cluster: &Cluster<'_>) -> Vec<Finding> {
         let evidence = "only the metrics of the given endpoints could be read".to_owned();
         let advice =
             "If authentication is on, give a user; etcd needs a quorum for the login. Otherwise name all members";
-        found.push(finding("not-examined", Note, summary, evidence, (advice, "etcdctl doctor --user NAME")));
+        found.push(finding("not-examined", Note, summary, evidence, (advice, "ETCDCTL_USER=NAME etcdctl doctor")));
     } else if !unasked.is_empty() {
         let evidence = "the links show that they run, but they do not tell their state on the peer port".to_owned();
         let next = ("Ask them at their client URLs", "etcdctl doctor");
@@ -144,8 +144,9 @@ pub(super) fn not_examined(cluster: &Cluster<'_>) -> Vec<Finding> {
     }
     for (member, it) in cluster.observed().filter(|(_, observation)| !observation.metrics_error.is_empty()) {
         let summary = format!("not examined: the disk, links, clock and certificates of {}", member.name);
-        let advice = "These checks need /metrics at its client URL. --listen-client-http-urls moves it to another port";
-        found.push(finding("not-examined", Note, summary, it.metrics_error.clone(), (advice, "curl URL/metrics")));
+        let advice = "These checks need /metrics at its client URL. --listen-client-http-urls moves it to another \
+                      port. Repeat them when it is served there";
+        found.push(finding("not-examined", Note, summary, it.metrics_error.clone(), (advice, "etcdctl doctor")));
     }
     found
 }

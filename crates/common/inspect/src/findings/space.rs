@@ -7,7 +7,7 @@ use proto::quoratepb::finding::Severity::{Critical, Warning};
 use proto::quoratepb::{Finding, Observation};
 use syntax::go::size::si;
 
-use super::cluster::{Cluster, finding};
+use super::cluster::{Cluster, HASHES, finding, replacement};
 use crate::words::{count, duration, list};
 
 /// The shares of the quota at which a warning begins, and at which it becomes critical.
@@ -22,23 +22,26 @@ const COMPACTION_SECONDS_MAX: f64 = 86_400.0;
 const DU: &str = "etcdctl du --depth 2";
 
 pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
-    let mut raised: BTreeMap<AlarmType, Vec<String>> = BTreeMap::new();
+    let mut raised: BTreeMap<AlarmType, Vec<u64>> = BTreeMap::new();
     // Alarms are replicated, so the member that has applied the most has the current ones.
     let newest = cluster.observed().map(|(_, observation)| observation).max_by_key(|observation| observation.applied);
     for alarm in newest.iter().flat_map(|observation| &observation.alarms) {
-        let name = if alarm.member_id == 0 { "the cluster".to_owned() } else { cluster.name(alarm.member_id) };
-        raised.entry(alarm.alarm()).or_default().push(name);
+        raised.entry(alarm.alarm()).or_default().push(alarm.member_id);
     }
-    let of_alarm = |(kind, names): (AlarmType, Vec<String>)| {
-        let next = match kind {
-            AlarmType::Nospace => (
+    let of_alarm = |(kind, ids): (AlarmType, Vec<u64>)| {
+        let name = |id: &u64| if *id == 0 { "the cluster".to_owned() } else { cluster.name(*id) };
+        let names: Vec<String> = ids.iter().map(name).collect();
+        let replace = cluster.members.iter().find(|member| ids.contains(&member.id)).map(replacement);
+        let next = match (kind, &replace) {
+            (AlarmType::Nospace, _) => (
                 "Delete keys, compact and defragment, or raise --quota-backend-bytes. Then run `etcdctl alarm disarm`",
                 DU,
             ),
-            _ => (
-                "Find the member whose hash differs, replace it, and run `etcdctl alarm disarm`",
-                "etcdctl endpoint hashkv --cluster -w table",
-            ),
+            _ if ids.contains(&0) || !cluster.has_list => {
+                ("Find the member whose hash differs, replace it, and run `etcdctl alarm disarm`", HASHES)
+            }
+            (_, Some(replace)) => ("Its data differs. Replace it, and disarm the alarm afterwards", replace.as_str()),
+            (_, None) => ("That member was removed. Disarm the alarm", "etcdctl alarm disarm"),
         };
         let summary = format!("the alarm {} is active, so writes are refused", kind.as_str_name());
         finding("alarm", Critical, summary, format!("it was raised for {}", list(&names)), next)

@@ -23,6 +23,7 @@ use self::liveness::Liveness;
 use self::plan::{Lookup, Step, describe};
 use self::waiting::{WaitReporter, Waiting};
 use super::peer_urls::split;
+use super::promotion;
 use crate::cmd::cancellation::{Cancellation, Cancelled};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
@@ -321,7 +322,7 @@ impl Replacement {
 
     async fn promote(&mut self, new: &Member, members: &[Member]) -> std::result::Result<(), StepError> {
         const BEHIND: &str = "etcdserver: can only promote a learner member which is in sync with leader";
-        let response = match self.client.member_promote(new.id).await {
+        let response = match promotion::promote(&self.session, &self.client, new.id).await {
             Err(error) if error.has_message(BEHIND) => return Err(self.lag_reason(new, members).await.into()),
             other => other?,
         };
@@ -332,6 +333,11 @@ impl Replacement {
     /// Why the new member cannot be promoted yet.
     async fn lag_reason(&self, new: &Member, members: &[Member]) -> Waiting {
         let link = link::observe(&self.client, members, new.id).await;
+        if matches!(link, Link::Down | Link::Unknown)
+            && let Some(error) = link::tls_error(&self.client, new.id).await
+        {
+            return Waiting::Tls(error);
+        }
         if new.name.is_empty() || matches!(link, Link::Snapshot { .. }) {
             return Waiting::on(link);
         }

@@ -7,6 +7,7 @@ use syntax::version::{self, OLDEST_ETCD, Version};
 
 use super::hashes::Hash;
 use super::survey::Survey;
+use crate::advice;
 
 /// The oldest release of each minor version that applies all entries as Quorate does (COMPAT.md).
 const REQUIRED: [Version; 3] = [
@@ -37,7 +38,8 @@ pub fn judge(survey: &Survey) -> Verdict {
     for (member, _) in survey.reachable().filter(|(_, answers)| answers.status.is_learner) {
         notes.push(format!("{} is a learner, so its hash and its member list cannot be read", name(member)));
     }
-    Verdict { next_step: next_step(survey, problems.is_empty()), problems, notes }
+    let next_step = advice::text(&next_step(survey, problems.is_empty()));
+    Verdict { next_step, problems: problems.iter().map(|it| advice::text(it)).collect(), notes }
 }
 
 /// The name of a member, or its id if it has not published one.

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use client::Code;
-use inspect::words::{duration, list};
+use inspect::words::{duration, grouped, list};
 use proto::quoratepb::{ActivityRequest, ActivityResponse, Delay, Diagnosis, Load, MemberSurvey, SlowRequest};
 use serde_json::{Value, json};
 
@@ -54,8 +54,9 @@ impl Sample {
         };
         let missing =
             (!activity.missing.is_empty()).then(|| format!("Without the requests to {}.", list(&activity.missing)));
-        let filtered =
-            activity.is_filtered.then(|| "Only keys that you may read; clients need the role root.".to_owned());
+        let filtered = activity
+            .is_filtered
+            .then(|| "Without the role root, you see no clients, and only keys that you may read.".to_owned());
         name(missing.into_iter().chain(filtered).collect::<Vec<_>>().join(" ").as_bytes())
     }
 
@@ -80,7 +81,7 @@ impl Sample {
         let slow = Table { titles, rows: activity.slow.iter().map(slow).collect() };
         let delay = |it: &Delay| {
             let texts = [&it.member, &it.resource, &it.client].map(|text| name(text.as_bytes()));
-            [it.requests.to_string(), duration(it.waited)].into_iter().chain(texts).collect()
+            [grouped(it.requests.into()), duration(it.waited)].into_iter().chain(texts).collect()
         };
         let titles = vec!["delayed", "oldest", "member", "waiting for", "client"];
         let delayed = Table { titles, rows: activity.delayed.iter().map(delay).collect() };
@@ -131,4 +132,17 @@ impl Sample {
 /// A range of all keys begins at the key 0.
 fn prefix(bytes: &[u8]) -> String {
     if bytes == [0] { "(all keys)".to_owned() } else { name(bytes) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delayed_requests_have_a_thousands_separator() {
+        let delayed = vec![Delay { requests: 12_345, ..Delay::default() }];
+        let activity = Ok(ActivityResponse { delayed, ..ActivityResponse::default() });
+        let sample = Sample { members: Vec::new(), diagnosis: Diagnosis::default(), activity, time: 0.0 };
+        assert!(sample.text(Format::Simple).contains("12,345"));
+    }
 }

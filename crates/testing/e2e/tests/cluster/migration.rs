@@ -70,7 +70,7 @@ async fn a_version_of_3_6_is_held_until_the_migration_is_finished() {
         cluster.make_leader(number).await;
         until("the leader logs it", async || cluster.members[number].output().contains(HELD).then_some(())).await;
     }
-    let fragments = ["leader, Quorate, 3.7", "Cluster version: 3.6", "one member: yes", "`etcdctl migration finish`"];
+    let fragments = ["leader, Quorate, 3.7", "Cluster version: 3.6", "one member: yes", "`etcdctl migration finish "];
     etcdctl(&cluster.members[0], "migration status", 0, &fragments).await;
 
     cluster.members[2].kill();
@@ -126,7 +126,9 @@ async fn the_migration_commands_need_root_and_report_alarms() {
     etcdctl(member, "migration finish --user root:secret", 0, &[]).await;
     let json = etcdctl(member, "migration status --user root:secret -w json", 1, &["fewer than three voters"]).await;
     let json: serde_json::Value = serde_json::from_str(&json).expect("only JSON is printed");
-    assert_eq!(json["problems"], serde_json::json!(["the alarm NOSPACE is active; see `etcdctl alarm list`"]));
+    let problem =
+        format!("the alarm NOSPACE is active; see `etcdctl alarm list --endpoints={} --user=root`", member.endpoint());
+    assert_eq!(json["problems"], serde_json::json!([problem]));
     assert!(json["safe"] == false && json["members"][0]["hash"].is_u64(), "{json}");
 }
 

@@ -1,5 +1,6 @@
 //! Error messages about members that a replacement must not change, with the next step for the operator.
 
+use inspect::words::shell_word;
 use proto::etcdserverpb::Member;
 
 use super::plan::describe;
@@ -7,10 +8,11 @@ use super::plan::describe;
 /// The named member already has the new URLs. Only its id identifies it unambiguously.
 pub fn ambiguous_name(member: &Member, urls: &str) -> String {
     format!(
-        "{} is at {urls} already. To replace it with a new member at the same URLs, give its id: etcdctl member replace \
-         {:x} {urls}",
+        "{} is at {urls} already. To replace it with a new member at the same URLs, give its id: `etcdctl member replace \
+         {:x} {}`",
         describe(member),
-        member.id
+        member.id,
+        shell_word(urls)
     )
 }
 

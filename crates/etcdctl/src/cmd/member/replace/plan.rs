@@ -4,6 +4,7 @@
 //! only if the old member exists and no other voter has the new URLs. Every other state requires a progress marker
 //! (`marker`); without one, nothing is changed.
 
+use inspect::words::shell_word;
 use proto::etcdserverpb::Member;
 
 use crate::go::number::parse_uint;
@@ -79,8 +80,9 @@ fn may_begin(old: Option<&Member>, new: Option<&Member>, urls: &str) -> Result<(
         )),
         (None, Some(new)) => Err(format!("{UNKNOWN}. {urls} belongs to {}", describe(new))),
         (None, None) => Err(format!(
-            "{UNKNOWN}. If it was removed already, use `etcdctl member add NAME --learner --peer-urls={urls}`, and `etcdctl \
-             member promote` when that member has started"
+            "{UNKNOWN}. If it was removed already, use `etcdctl member add NAME --learner --peer-urls={}`, and `etcdctl \
+             member promote NAME` when that member has started",
+            shell_word(urls)
         )),
     }
 }

@@ -7,15 +7,18 @@ use std::time::{Duration, Instant};
 use client::{Code, Error};
 
 use super::link::Link;
+use crate::cmd::member::promotion::{NEEDS_LEADER, NOT_LEADER};
 use crate::fail::Result;
 use crate::go::size::si;
-use crate::out;
+use crate::{advice, out};
 
 /// A reason to wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
     /// The new member has not published its name, and is not connected.
     NotStarted,
+    /// The connections of the new member fail with this TLS error.
+    Tls(String),
     /// The new member has not published its name. Whether it is connected is unknown.
     Unpublished,
     /// The leader has sent this many bytes of a snapshot of about this size.
@@ -67,6 +70,7 @@ impl Waiting {
         match error {
             error if error.has_message(TOO_FEW) => Some(Waiting::TooFewVoters),
             error if error.has_message("etcdserver: unhealthy cluster") => Some(Waiting::Unhealthy),
+            error if error.has_message(NOT_LEADER) => Some(Waiting::Cluster(NEEDS_LEADER.to_owned())),
             error if OUTDATED.iter().any(|text| error.has_message(text)) => Some(Waiting::Cluster(error.to_string())),
             error => match error.code() {
                 Some(Code::Unavailable | Code::DeadlineExceeded) => Some(Waiting::Cluster(error.to_string())),
@@ -80,6 +84,7 @@ impl fmt::Display for Waiting {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Waiting::NotStarted => out.write_str("the new member has not started"),
+            Waiting::Tls(error) => write!(out, "the new member cannot join because of a TLS error ({error})"),
             Waiting::Unpublished => out.write_str("the new member has not started, or is still catching up"),
             Waiting::Snapshot(0, size) => write!(out, "the new member is receiving a snapshot of about {}", si(*size)),
             Waiting::Snapshot(sent, size) => {
@@ -119,9 +124,10 @@ impl WaitReporter {
         if has_changed {
             let advice = match waiting {
                 Waiting::NotStarted => " If it is running, it is not connected to the cluster: see its log.",
+                Waiting::Tls(_) => " Correct its peer certificate, CA or URLs, and start it again.",
                 _ => "",
             };
-            out::line(&format!("Waiting: {waiting}.{advice}"))?;
+            out::line(&advice::text(&format!("Waiting: {waiting}.{advice}")))?;
             self.0 = Some((waiting, Instant::now()));
         }
         Ok(())

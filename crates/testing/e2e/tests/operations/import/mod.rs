@@ -21,7 +21,7 @@ use std::path::Path;
 use testkit::{Cluster, Member, TIMEOUT, command};
 
 /// Restores the backup for one member of an unstarted cluster, with etcd's or Quorate's etcdutl.
-fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Option<&Path>, bump: u64) {
+pub fn restore(cluster: &Cluster, number: usize, token: &str, backup: &Path, by: Option<&Path>, bump: u64) {
     let member = &cluster.members[number];
     let pairs: Vec<String> = cluster.members.iter().map(|member| member.pair()).collect();
     let (data, peer, pairs) = (member.data.display().to_string(), member.peer_url(), pairs.join(","));
@@ -69,7 +69,7 @@ fn etcdutl(member: &Member, arguments: &[&str]) -> (i32, String) {
 
 /// Asserts the exit code of [`etcdutl`], and a part of its output.
 #[track_caller]
-fn expect_etcdutl(member: &Member, arguments: &[&str], code: i32, part: &str) {
+pub fn expect_etcdutl(member: &Member, arguments: &[&str], code: i32, part: &str) {
     let (found, output) = etcdutl(member, arguments);
     assert!(found == code && output.contains(part), "{arguments:?} exited with {found}: {output}");
 }

@@ -1,12 +1,12 @@
 //! Findings whose causes need no further program. Those that take a `program` are caused in etcd too.
 
+use super::operator::{HASTY, Operator, Style, add_users, advised, plan, secured};
 use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, put, start};
-use client::Tls;
 use futures_util::future::join_all;
 use std::path::PathBuf;
-use testkit::certificates::{self, Certificates};
+use testkit::certificates;
 use testkit::load::Load;
-use testkit::{Cluster, Member, Ports, new_directory, our_program};
+use testkit::{Cluster, our_program};
 
 async fn losing_members(program: PathBuf) {
     let mut cluster = start("doctor-losses", vec![program; 3], &[]).await;
@@ -117,14 +117,15 @@ async fn a_new_member_without_a_quorum_is_examined_at_its_metrics_port() {
 
 #[tokio::test]
 async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
-    let mut cluster = Cluster::plan("doctor-membership", 2, &["--strict-reconfig-check=false"]);
-    let unused = |number| format!("http://127.0.0.1:{}", cluster.ports.port(number));
+    let (mut cluster, files) = plan("doctor-membership", vec![our_program(); 2], &[HASTY]);
+    let unused = |number| format!("https://127.0.0.1:{}", cluster.ports.port(number));
     let (wrong, new) = (unused(6), unused(7));
     // A name that is hexadecimal too.
     let pairs = format!("{},db2={}", cluster.members[0].pair(), cluster.members[1].peer_url());
     cluster.members[1].flags(&["--advertise-client-urls", &wrong, "--name", "db2"]);
     cluster.members.iter_mut().for_each(|member| member.flags(&["--initial-cluster", &pairs]));
     cluster.start_all();
+    add_users(&cluster).await;
     cluster.make_leader(1).await;
     let [first, second] = &cluster.members[..] else { unreachable!() };
     let patiently = async |member, line: &str| etcdctl(member, &format!("{line} {PATIENT}")).await;
@@ -138,13 +139,13 @@ async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
         has(&report, "even-size").and(has(&report, "not-started"))
     };
     let not_started = testkit::until("doctor finds three mistakes", all).await;
-    let command = not_started["command"].as_str().and_then(|line| line.strip_prefix("etcdctl ")).expect("a command");
-    patiently(first, command).await.expect(0, &["removed"]);
+    let command = not_started["command"].as_str().expect("a command");
+    Operator::at(first, &files, Style::Certificate).follow(&format!("`{command}`"), "member remove").await;
 
     patiently(first, "member remove m9")
         .await
         .expect(128, &["no member is called m9; the cluster has", "bad member ID"]);
-    patiently(first, "member promote db2").await.expect(1, &["can only promote a learner"]);
+    patiently(second, "member promote db2").await.expect(1, &["can only promote a learner"]);
     patiently(first, &format!("member update db2 --peer-urls {}", second.peer_url())).await.expect(0, &["updated"]);
     patiently(second, "move-leader m1").await.expect(0, &[&format!("to {:x}", cluster.id(0).await)]);
     patiently(first, "member remove db2").await.expect(0, &["removed"]);
@@ -152,11 +153,12 @@ async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
 }
 
 async fn changing_leaders(program: PathBuf) {
-    let cluster = start("doctor-changes", vec![program; 3], &[]).await;
+    let (cluster, files) = secured("doctor-changes", vec![program; 3], &[]).await;
     for _ in 0..4 {
         cluster.make_leader((cluster.leader().await + 1) % 3).await;
     }
-    diagnosed(&cluster.members[0], "", &["leader-changes: the leader changes often"]).await;
+    let operator = Operator::at(&cluster.members[0], &files, Style::Password);
+    operator.follow(&operator.finding("leader-changes", "changes often").await, "endpoint status").await;
 }
 
 #[tokio::test]
@@ -165,8 +167,8 @@ async fn frequent_leader_changes_are_found() {
 }
 
 async fn filling(program: PathBuf) {
-    let cluster = start("doctor-quota", vec![program], &["--quota-backend-bytes=2000000"]).await;
-    let (member, client) = (&cluster.members[0], cluster.client());
+    let (cluster, files) = secured("doctor-quota", vec![program], &["--quota-backend-bytes=2000000"]).await;
+    let (member, client) = (&cluster.members[0], cluster.members[0].client());
     for number in 0..17 {
         put(&client, format!("k{number}"), vec![7; 100_000]).await;
     }
@@ -175,7 +177,21 @@ async fn filling(program: PathBuf) {
     let more =
         proto::etcdserverpb::PutRequest { key: "more".into(), value: vec![7; 100_000].into(), ..Default::default() };
     testkit::until("the quota is exceeded", async || client.put(more.clone()).await.err()).await;
-    diagnosed(member, "", &["alarm: the alarm NOSPACE is active", "quota"]).await;
+    let operator = Operator::at(member, &files, Style::Password);
+    let alarm = operator.finding("alarm", "NOSPACE is active").await;
+    operator.follow(&alarm, "du").await.expect(0, &["k16"]);
+    operator.etcdctl("del k --prefix").await.expect(0, &[]);
+    let revision = &operator.etcdctl("del more -w json").await.json()["header"]["revision"];
+    operator.etcdctl(&format!("compaction {revision} --physical")).await.expect(0, &[]);
+    if member.program != our_program() {
+        // etcd frees the pages in later commits, and commits each new role.
+        for role in ["a", "b", "c"] {
+            operator.etcdctl(&format!("role add {role}")).await.expect(0, &[]);
+        }
+        operator.follow(&operator.finding("quota", "free pages").await, "defrag").await;
+    }
+    operator.follow(&alarm, "alarm disarm").await;
+    operator.ended("").await;
 }
 
 #[tokio::test]
@@ -184,14 +200,13 @@ async fn a_nearly_used_quota_and_its_alarm_are_found() {
 }
 
 async fn never_compacting(program: PathBuf) {
-    let cluster = start("doctor-history", vec![program], &[]).await;
-    let (member, client) = (&cluster.members[0], cluster.client());
+    let (cluster, files) = secured("doctor-history", vec![program], &[]).await;
+    let (member, client) = (&cluster.members[0], cluster.members[0].client());
     for _ in 0..100 {
         join_all((0..100).map(|_| put(&client, "key", ""))).await;
     }
-    let report = diagnosed(member, "", &["no-compaction: the history is not compacted"]).await;
-    assert_eq!(report["findings"][0]["command"], "etcdctl compaction 9001");
-    etcdctl(member, "compaction 9001").await.expect(0, &[]);
+    let operator = Operator::at(member, &files, Style::Variables);
+    operator.follow(&operator.finding("no-compaction", "is not compacted").await, "compaction 9001").await;
     diagnosed(member, "", &[]).await;
 }
 
@@ -200,24 +215,32 @@ async fn a_missing_compaction_is_found() {
     never_compacting(our_program()).await;
 }
 
-async fn expiring(program: PathBuf) {
-    let (directory, ports) = (new_directory("doctor-expiry"), Ports::reserve());
-    let files = Certificates::make(&directory);
-    let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
-    let members = Member::initial_members(vec![program], &directory, &ports, Some(&tls));
-    let mut cluster = Cluster { directory, members, ports };
-    cluster.members[0].disable_syncs();
-    cluster.members[0].add_mutual_tls_flags(&files.authority, &files.member);
+/// Returns the finding.
+async fn expiring(program: PathBuf) -> (Cluster, certificates::Certificates, String) {
+    let (mut cluster, files) = plan("doctor-expiry", vec![program], &[]);
     cluster.members[0].arguments.extend(certificates::flags("", &files.expiring));
     cluster.start_all();
-    cluster.leader().await;
-    let report = diagnosed(&cluster.members[0], "", &["certificate: a certificate of m1 expires soon"]).await;
-    assert!(report["findings"][0]["evidence"].as_str().is_some_and(|text| text.ends_with("in 3 days")), "{report}");
+    add_users(&cluster).await;
+    let finding = Operator::at(&cluster.members[0], &files, Style::Password).finding("certificate", "in 3 days").await;
+    assert!(finding.contains("a certificate of m1 expires soon"), "{finding}");
+    (cluster, files, finding)
 }
 
-#[tokio::test]
-async fn an_expiring_certificate_is_found() {
-    expiring(our_program()).await;
+mod with_tools {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_expiring_certificate_is_found() {
+        let (mut cluster, files, finding) = expiring(our_program()).await;
+        let operator = Operator::at(&cluster.members[0], &files, Style::Password);
+        std::fs::copy(&files.member.key, &files.expiring.key).expect("a new key");
+        std::fs::copy(&files.member.certificate, &files.expiring.certificate).expect("a new certificate");
+        operator.follow(&finding, "openssl").await.expect(0, &["notAfter"]);
+        // A running member reads the dates only once a minute.
+        cluster.kill_all();
+        cluster.start_all();
+        operator.ended("").await;
+    }
 }
 
 mod with_etcd {
@@ -244,13 +267,40 @@ mod with_etcd {
 
     #[tokio::test]
     async fn mixed_versions_are_found_by_etcdctl_and_do_not_alarm_the_console() {
-        let cluster = start("doctor-mixed", vec![our_program(), our_program(), etcd_3_7("etcd")], &[]).await;
+        let (cluster, files) = secured("doctor-mixed", vec![our_program(), our_program(), etcd_3_7("etcd")], &[]).await;
         cluster.make_leader(2).await;
-        let report = diagnosed(&cluster.members[0], "", &["mixed-versions"]).await;
-        assert_eq!(report["findings"][0]["command"], "etcdctl migration status");
+        let operator = Operator::at(&cluster.members[2], &files, Style::Variables);
+        operator.follow(&operator.finding("mixed-versions", "").await, "migration status").await;
+        operator.follow(&operator.etcdctl("migration finish").await.stderr, "migration status").await;
         let survey = cluster.members[0].client().survey(Default::default()).await.expect("a survey");
         let diagnosis = survey.diagnosis.expect("a diagnosis");
         assert_eq!(diagnosis.summary, "m3 is the leader; the cluster survives 1 more failure");
         assert_eq!(diagnosis.findings.iter().map(|it| &*it.summary).collect::<Vec<_>>(), ["not examined: m3"]);
+        let ran = operator.follow(&format!("`{}`", diagnosis.findings[0].command), "doctor").await;
+        assert!(!ran.stdout.contains("not examined"), "{ran:?}");
+    }
+
+    #[tokio::test]
+    async fn checks_that_were_not_possible_are_repeated() {
+        let (mut cluster, files) = plan("advice-examined", vec![etcd_3_7("etcd")], &[]);
+        cluster.members[0].flags(&[&format!("--listen-client-http-urls=https://127.0.0.1:{}", cluster.ports.port(3))]);
+        cluster.start_all();
+        add_users(&cluster).await;
+        let member = &mut cluster.members[0];
+        let operator = Operator::at(member, &files, Style::Certificate);
+        let without_metrics = operator.finding("not-examined", "/metrics").await;
+        crate::import::stop(member).await;
+        member.arguments.pop();
+        member.start();
+        cluster.leader().await;
+        operator.follow(&without_metrics, "doctor").await.expect(0, &["No findings."]);
+
+        // Without this flag, a certificate is no user.
+        crate::import::stop(&mut cluster.members[0]).await;
+        cluster.members[0].flags(&["--client-cert-auth=false"]);
+        cluster.members[0].start();
+        let without_user = operator.finding("not-examined", "give a user").await;
+        let line = advised(&without_user, "doctor").replace("=NAME ", "=root ");
+        operator.paste(&line).await.expect(0, &["No findings."]);
     }
 }

@@ -1,5 +1,6 @@
 //! Findings that need a faulty network, disk or clock.
 
+use super::operator::{Operator, Style, add_users, plan, secured};
 use super::relays::{Fault, Rule, behind_relays, sender};
 use super::support::{diagnosed, enable_auth, etcdctl, put, start};
 use std::process::Command;
@@ -107,6 +108,43 @@ mod with_tools {
     }
 
     #[tokio::test]
+    async fn a_member_that_lags_is_watched() {
+        let (mut cluster, files) = plan("advice-lag", vec![testkit::our_program(); 3], &[]);
+        let disk = cluster.members[2].slow_disk();
+        cluster.start_all();
+        add_users(&cluster).await;
+        cluster.make_leader(0).await;
+        let operator = Operator::at(&cluster.members[0], &files, Style::Certificate);
+        disk.hang(&cluster.members[2].data);
+        put(&cluster.members[0].client(), "key", "value").await;
+        operator.follow(&operator.finding("lag", "m3").await, "top").await.expect(0, &["LAG"]);
+        disk.release();
+        operator.ended("lag").await;
+    }
+
+    #[tokio::test]
+    async fn a_member_that_does_not_answer_is_tried_at_its_own_url() {
+        let (mut cluster, files) = secured("advice-answer", vec![testkit::our_program(); 3], &[]).await;
+        cluster.make_leader(0).await;
+        let operators =
+            [Style::Password, Style::Variables].map(|style| Operator::at(&cluster.members[0], &files, style));
+        let mut restart = |pair| {
+            cluster.members[2].kill();
+            cluster.members[2].arguments.extend(testkit::certificates::flags("", pair));
+            cluster.members[2].start();
+        };
+        restart(&files.foreign);
+        let findings =
+            futures_util::future::join_all(operators.iter().map(|it| it.finding("no-answer", "unknown authority")))
+                .await;
+        restart(&files.member);
+        operators[0].ended("").await;
+        for (operator, finding) in operators.iter().zip(findings) {
+            operator.follow(&finding, "endpoint health").await.expect(0, &[&cluster.members[2].client_url()]);
+        }
+    }
+
+    #[tokio::test]
     async fn a_wrong_clock_is_found() {
         let mut cluster = Cluster::plan("doctor-clock", 3, &[]);
         let file = cluster.directory.join("offset");
@@ -138,9 +176,9 @@ mod privileged {
             proto::etcdserverpb::PutRequest { key: "k".into(), value: vec![7; 100_000].into(), ..Default::default() };
         testkit::until("a put fails", async || client.put(large.clone()).await.err()).await;
         let found = async || {
-            Some(etcdctl(&cluster.members[0], "doctor").await)
+            Some(etcdctl(&cluster.members[0], "doctor -w json").await)
                 .filter(|ran| ran.stdout.contains("the disk of m1 is full"))
         };
-        testkit::until("doctor finds the full disk", found).await.expect(1, &["df -h"]);
+        testkit::until("doctor finds the full disk", found).await.expect(1, &["disk-full", "df -h"]);
     }
 }

@@ -22,6 +22,7 @@ async fn expect_transfer(member: &Member, reason: &str) {
     assert!(metrics.lines().any(|line| line.strip_prefix(&series).is_some_and(|count| count != "0")), "{metrics}");
     let report = etcdctl(member, &format!("doctor -w json {PATIENT}")).await.stdout;
     assert!(report.contains(&format!("with the reason {reason}")), "{report}");
+    assert!(reason == "priority" || report.contains("leader-transfer"), "{report}");
 }
 
 /// Starts members with the leader m1.
@@ -78,7 +79,9 @@ mod timed {
         disks[0].hang(&cluster.members[0].data.join("member/store"));
         expect_service(&cluster).await;
         expect_transfer(&cluster.members[0], "slow-store").await;
-        etcdctl(&cluster.members[1], "doctor").await.expect(1, &["m1 is stalled", "the next failure stops"]);
+        etcdctl(&cluster.members[1], "doctor -w json")
+            .await
+            .expect(1, &["member-stalled", "m1 is stalled", "the next failure stops"]);
     }
 
     #[tokio::test]

@@ -1,11 +1,17 @@
 //! `etcdctl doctor`, `top`, `du`, `history`, `diff` and `revert`, and the server side of the console.
 
 mod activity;
+mod advice;
 mod console;
+mod divergence;
 mod doctor;
 mod faults;
 mod handover;
 mod keys;
+mod messages;
+mod operator;
+mod peer_tls;
 pub mod relays;
+mod replacement;
 mod support;
 mod terminal;
