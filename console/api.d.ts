@@ -29,7 +29,7 @@ type WatchResponse = {
 type Permission = { permType?: "WRITE" | "READWRITE"; key?: Base64; range_end?: Base64 };
 type Lease = { ID: Int64; TTL?: Int64; grantedTTL?: Int64; keys?: Base64[] };
 type UsageRow = { name?: Base64; is_prefix?: boolean; keys?: Int64; bytes?: Int64; versions?: Int64 };
-type Usage = { rows?: UsageRow[]; total?: UsageRow; omitted?: Int64; next?: Base64 };
+type Usage = { rows?: UsageRow[]; total?: UsageRow; omitted?: Int64; next?: Base64; is_partial?: boolean };
 
 type Observation = {
   program?: string;

@@ -54,6 +54,17 @@ test("a prefix is paged, sorted by size and searched", async (t) => {
   assert.equal(await page.locator("tbody tr").count(), 1);
 });
 
+test("old versions are added up by prefix", async (t) => {
+  await cluster.put("/jobs/report", "x".repeat(50_000));
+  await cluster.put("/jobs/report", "done");
+  const page = await open(t, "keys");
+  await follow(page, "Old versions");
+  await sees(page, "of overwritten and deleted versions");
+  await follow(page, "/jobs/");
+  await follow(page, "report");
+  await sees(page.locator("ins"), "done");
+});
+
 test("keys and values that look like HTML stay text", async (t) => {
   const markup = `<img src=x onerror="alert(1)"><b>&amp;#?%20+`;
   await cluster.put(`/html/${markup}`, `<script>alert(1)</script>${markup}`);

@@ -31,39 +31,47 @@ function keyPager(summary, params, next) {
 }
 
 /** @param {Bytes} name @param {Bytes} prefix The part that is not shown. */
-const entry = (name, prefix, isPrefix = false) =>
+const entry = (name, prefix, isPrefix = false, href = isPrefix ? prefixLink(name) : keyLink(name)) =>
   h(
     `a.entry.${isPrefix ? "prefix" : ""}`,
-    { href: isPrefix ? prefixLink(name) : keyLink(name) },
+    { href },
     icon(isPrefix ? "folder" : "key"),
     ui.keyName(name.slice(prefix.length) || name),
   );
 
+/** A row of the history leads to more of the history. @param {UsageRow} row */
+const historyLink = ({ name, is_prefix }) =>
+  is_prefix ? link("keys", { prefix: escapeKey(decode(name)), sort: "history" }) : keyLink(decode(name), "history");
+
 /** @param {View} view @param {Bytes} prefix */
 async function usageTable({ params, signal }, prefix) {
   const contains = parseEscaped(params.search ?? "");
+  const isHistory = params.sort === "history";
   const request = {
     prefix: btoa(prefix),
     contains: btoa(contains),
     start: btoa(parseEscaped(params.start ?? "")),
     depth: contains ? 0 : 1,
     limit: ROWS_PER_PAGE,
-    largest_first: params.sort === "size",
+    largest_first: isHistory || params.sort === "size",
+    history: isHistory,
     serializable: true,
   };
-  const { rows, total, omitted, next } = await call("inspect/usage", request, signal);
+  const { rows, total, omitted, next, is_partial } = await call("inspect/usage", request, signal);
+  if (!rows && isHistory) return ui.empty("clock", "No old versions", "A compaction would free no space here.");
   const whole = contains.startsWith(prefix) ? contains : prefix + contains;
   const history = h("a", { href: keyLink(whole, "history") }, "history of ", ui.keyName(whole));
   if (!rows && contains) return ui.empty("search", "No key matches", "If the key was deleted, see the ", history, ".");
   if (!rows) return ui.empty("key", "No keys", prefix ? "No key has this prefix." : "Create the first one.");
   const cells = rows.map((row) => [
-    entry(decode(row.name), prefix, row.is_prefix),
+    entry(decode(row.name), prefix, row.is_prefix, isHistory ? historyLink(row) : undefined),
     row.is_prefix && count(row.keys),
     count(row.versions),
     size(row.bytes),
     ui.bar(number(row.bytes) / number(total?.bytes)),
   ]);
-  const sums = `${plural(total?.keys, "key")}, ${size(total?.bytes)}`;
+  const kind = isHistory ? `${is_partial ? " or more" : ""} of overwritten and deleted versions` : "";
+  const sums = `${plural(total?.keys, "key")}, ${size(total?.bytes)}${kind}`;
   const summary = request.largest_first && omitted ? `${sums}; ${plural(omitted, "smaller row")} omitted` : sums;
   return [
     ui.table(["Name", ">Keys", ">Versions", ">Size", "Share"], cells),
@@ -103,11 +111,16 @@ function toolbar({ prefix, search, sort }) {
     event.preventDefault();
     go(link("keys", { prefix, search: input.value, sort }));
   }
-  const orders = { Name: link("keys", { prefix, search }), Size: link("keys", { prefix, search, sort: "size" }) };
+  const orders = {
+    Name: link("keys", { prefix, search }),
+    Size: link("keys", { prefix, search, sort: "size" }),
+    "Old versions": link("keys", { prefix, search, sort: "history" }),
+  };
+  const order = sort === "history" ? "Old versions" : sort === "size" ? "Size" : "Name";
   return h(
     "header",
     h("form.search", { role: "search", onsubmit }, icon("search"), input, h("kbd", "/")),
-    h("div.row.muted", "Sort by", ui.choices("switch", sort === "size" ? "Size" : "Name", orders)),
+    h("div.row.muted", "Sort by", ui.choices("switch", order, orders)),
   );
 }
 

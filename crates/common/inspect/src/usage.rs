@@ -101,6 +101,8 @@ impl Usage {
             omitted: self.offered - self.rows.len() as u64,
             next: self.cutoff.filter(|_| !self.request.largest_first).map(|row| row.name).unwrap_or_default(),
             rows: self.rows,
+            is_history: self.request.history,
+            is_partial: false,
         }
     }
 

@@ -12,39 +12,45 @@ use crate::location::{Location, LockTimeout, read_member};
 use crate::status::{Row, each_pair};
 use crate::{Error, foreign};
 
-/// Adds up the current keys, as the RPC `Usage` does. For a backup, the keys below the prefix are held in memory.
+/// Adds up the current keys and their history, in this order, as the RPC `Usage` does. For a backup, the keys below the
+/// prefix are held in memory.
 ///
 /// # Errors
 /// [`Error::Damaged`] if the data is truncated or corrupt.
-pub fn usage(path: &Path, request: UsageRequest, lock_timeout: LockTimeout) -> Result<UsageResponse, Error> {
+pub fn usage(path: &Path, request: UsageRequest, lock_timeout: LockTimeout) -> Result<[UsageResponse; 2], Error> {
     read(path, request, lock_timeout).map_err(|error| foreign::explain(path, error))
 }
 
-fn read(path: &Path, request: UsageRequest, lock_timeout: LockTimeout) -> Result<UsageResponse, Error> {
+fn read(path: &Path, request: UsageRequest, lock_timeout: LockTimeout) -> Result<[UsageResponse; 2], Error> {
     let prefix = request.prefix.clone();
-    let mut usage = Usage::new(request);
+    let [mut usage, mut history] = [false, true].map(|history| Usage::new(UsageRequest { history, ..request.clone() }));
     let mut revision = 0;
     match Location::of(path) {
         Location::Member(dir) => {
             let view = read_member(&dir, lock_timeout)?.store.view();
             view.each_size(KeyRange::From(&prefix), |key, bytes, version| usage.add(key, bytes, version));
+            view.each_history_size(KeyRange::From(&prefix), usize::MAX, |key, bytes, old| history.add(key, bytes, old));
             revision = view.revision();
         }
         Location::Image(file) => {
-            let mut live = BTreeMap::new();
+            let (mut live, mut old) = (BTreeMap::<Vec<u8>, (u64, i64)>::new(), BTreeMap::new());
             each_pair(&file, lock_timeout, |bucket, pair| {
                 let (b"key", Some((key, value))) = (bucket, pair) else { return Ok(()) };
                 let row = Row::decode(key, value)?;
                 revision = row.revision;
-                if row.is_tombstone {
-                    live.remove(&row.kv.key[..]);
-                } else if row.kv.key.starts_with(&prefix) {
+                if let Some((key, (bytes, _))) = live.remove_entry(&row.kv.key[..]) {
+                    let sums: &mut (u64, i64) = old.entry(key).or_default();
+                    *sums = (sums.0 + bytes, sums.1 + 1);
+                }
+                if !row.is_tombstone && row.kv.key.starts_with(&prefix) {
                     live.insert(row.kv.key.to_vec(), (value.len() as u64, row.kv.version));
                 }
                 Ok(())
             })?;
             live.into_iter().for_each(|(key, (bytes, version))| usage.add(&key, bytes, version));
+            old.into_iter().for_each(|(key, (bytes, versions))| history.add(&key, bytes, versions));
         }
     }
-    Ok(UsageResponse { header: Some(ResponseHeader { revision, ..ResponseHeader::default() }), ..usage.finish() })
+    let header = Some(ResponseHeader { revision, ..ResponseHeader::default() });
+    Ok([usage, history].map(|usage| UsageResponse { header, ..usage.finish() }))
 }

@@ -1,4 +1,4 @@
-//! Past events, for watchers that are behind.
+//! Past events, for watchers that are behind, and their sizes.
 
 use std::iter::Peekable;
 
@@ -22,6 +22,9 @@ const SHORT_READ_BYTES: usize = 16 << 10;
 
 /// If a span of revisions has too many changes of some keys, one that is this many times shorter is tried.
 const SPAN_DIVISOR: i64 = 8;
+
+/// [`each_size`] follows this many changes of every key, so that one busy key does not hide the others.
+const CHANGES_PER_KEY_MIN: usize = 4;
 
 /// Events in revision order, from [`View::history`](crate::View::history) or
 /// [`View::history_of`](crate::View::history_of). Later changes and compactions do not affect the iterator.
@@ -130,6 +133,35 @@ fn changes_in<F: DiskFile>(log: &Log<F>, newest: &[Revision], from: i64, upto: i
     }
     changes.sort_unstable_by_key(|found| found.entry.revision);
     Some(changes)
+}
+
+/// See [`View::each_history_size`](crate::View::each_history_size).
+pub(crate) fn each_size<F: DiskFile>(
+    context: &ReadContext<'_, F>,
+    keys: KeyRange<'_>,
+    mut changes_left: usize,
+    mut visit: impl FnMut(&[u8], u64, i64),
+) -> bool {
+    let ReadContext { log, compacted, .. } = *context;
+    let earlier = |later: &Found| log.find(later.entry.previous.filter(|_| later.entry.revision.main > compacted)?);
+    let (mut scan, mut is_complete) = (context.keys.scan(keys).changed_after(compacted), true);
+    while let Some((key, head)) = scan.next() {
+        let mut changes = std::iter::successors(log.find(head.modified), earlier).skip(1);
+        let (mut bytes, mut versions) = (0, 0);
+        for Found { entry, .. } in changes.by_ref().take(changes_left.max(CHANGES_PER_KEY_MIN)) {
+            changes_left = changes_left.saturating_sub(1);
+            if !entry.tombstone {
+                bytes += entry.kv_bytes() as u64;
+                versions += 1;
+            }
+        }
+        is_complete &= changes.next().is_none();
+        // Changes without a key only raise the revision.
+        if versions > 0 && !key.is_empty() {
+            visit(key, bytes, versions);
+        }
+    }
+    is_complete
 }
 
 /// The events at and after `from`, one at a time, with their main revisions.

@@ -247,6 +247,18 @@ impl<D: Disk> View<D> {
         }
     }
 
+    /// Calls `visit` for each key of a range that has overwritten or deleted versions, in order, with the size of their
+    /// KeyValues and their number. It reads no record. After `changes_max` changes, only the latest few of each key are
+    /// counted. Returns whether all were.
+    pub fn each_history_size(
+        &self,
+        keys: KeyRange<'_>,
+        changes_max: usize,
+        visit: impl FnMut(&[u8], u64, i64),
+    ) -> bool {
+        history::each_size(&self.context(), keys, changes_max, visit)
+    }
+
     /// The create revision of a key; `None` if the key does not exist.
     pub fn created(&self, key: &[u8]) -> Option<i64> {
         let head = self.inner.state.keys.get(key)?;

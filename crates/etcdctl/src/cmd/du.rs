@@ -1,4 +1,4 @@
-//! `du`: sizes by prefix. Quorate adds them up itself. From etcd, all values are read.
+//! `du`: sizes by prefix. Quorate adds them up itself. From etcd, all values are read, and no history.
 
 use clap::ArgMatches;
 use client::{Client, Code};
@@ -14,12 +14,15 @@ use crate::fail::Result;
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
-use crate::print::usage;
+use crate::print::{Format, usage};
 use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 use crate::utl::du::{DEPTH, LIMIT, LONG, request};
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s), which needs no quorum");
+
+const NO_HISTORY: &str = "this server does not report the size of its history. To see it, run \
+                          `etcdctl snapshot save du.db` as the user root with one endpoint, then `etcdutl du du.db`";
 
 /// The progress line is updated after this many keys.
 const PROGRESS_KEYS: u64 = 1024;
@@ -41,12 +44,24 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let progress = Progress::new("adding up the keys");
     let response = match session.timed().usage(request.clone()).await {
         Err(error) if error.code() == Some(Code::Unimplemented) => {
-            by_reading(&session.timed(), request, &progress).await?
+            by_reading(&session.timed(), request.clone(), &progress).await?
         }
         response => response?,
     };
+    progress.set("adding up the history".to_owned());
+    let history = match session.timed().usage(UsageRequest { history: true, ..request }).await {
+        Ok(history) if history.is_history => Ok(history),
+        Err(error) if error.code() != Some(Code::Unimplemented) => Err(format!("the history is not shown: {error}")),
+        _ => Err(NO_HISTORY.to_owned()),
+    };
     drop(progress);
-    out::write(usage::text(&response, session.style.format).as_bytes())
+    out::write(usage::text(&response, history.as_ref().ok(), session.style.format).as_bytes())?;
+    if let Err(reason) = history
+        && session.style.format != Format::Json
+    {
+        out::warning(&reason);
+    }
+    Ok(())
 }
 
 async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress) -> Result<UsageResponse> {

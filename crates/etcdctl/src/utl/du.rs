@@ -21,8 +21,9 @@ pub const LIMIT: Flag = Flag::new("limit", Kind::Int, "20", "Maximum number of r
 /// The description of both commands.
 pub const LONG: &str = "\
 Lists the prefixes and keys below a prefix, largest first. Each / ends a level. The size is that of the current keys and
-values, with about 15 bytes of metadata each, and without the history. The versions count the puts since each key was
-created.
+values, with about 15 bytes of metadata each. The versions count the puts since each key was created.
+
+A second table has the history: the overwritten and deleted versions, which take space until a compaction.
 ";
 
 /// The command.
@@ -56,6 +57,6 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     };
     let format = format(matches)?;
     format.require_text_or_json()?;
-    let response = offline::usage(file, request(matches, arguments(matches).get(1))?, lock_timeout(matches))?;
-    out::write(usage::text(&response, format).as_bytes())
+    let [current, history] = offline::usage(file, request(matches, arguments(matches).get(1))?, lock_timeout(matches))?;
+    out::write(usage::text(&current, Some(&history), format).as_bytes())
 }

@@ -168,6 +168,18 @@ fn the_history_of_one_key_reads_only_its_changes() {
 }
 
 #[test]
+fn the_sizes_of_the_history_take_no_read_and_bounded_work() {
+    let disk = disk();
+    let view = filled(&disk, 3, 10).view();
+    for (changes_max, expected, is_complete) in [(27, [9, 9, 9], true), (15, [9, 6, 4], false)] {
+        let mut versions = Vec::new();
+        let add_up = || view.each_history_size(KeyRange::ALL, changes_max, |_, _, count| versions.push(count));
+        assert_eq!(reads(&disk, add_up), (0, is_complete));
+        assert_eq!(versions, expected);
+    }
+}
+
+#[test]
 fn sorting_similar_values_reads_each_a_few_times() {
     let disk = disk();
     let view = filled(&disk, 3_000, 1).view();

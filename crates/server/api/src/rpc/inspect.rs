@@ -18,6 +18,8 @@ use store::keys::KeyRange;
 
 /// A longer cursor is ignored. That of seven members has about 4 KiB.
 const CURSOR_BYTES_MAX: usize = 16 << 10;
+/// The number of changes that one call follows through the history.
+const HISTORY_CHANGES_MAX: usize = 4_000_000;
 
 /// The range of the keys with a prefix, as on the wire.
 pub(super) fn range_of(prefix: &Bytes) -> (Bytes, Bytes) {
@@ -36,11 +38,18 @@ pub(super) async fn usage(mut permit: Permit<'_>, request: UsageRequest) -> Resu
     let view = permit.range_view(Operation::Read { key: &key, range_end: &range_end }).await;
     let view = view.map_err(|error| status_of(&error))?;
     let header = header(handle, view.revision());
-    let is_long = view.count(KeyRange::from_wire(&key, &range_end)) > net::ELEMENTS_INLINE_MAX;
+    let is_history = request.history;
+    let is_long = is_history || view.count(KeyRange::from_wire(&key, &range_end)) > net::ELEMENTS_INLINE_MAX;
     let add_up = move || {
         let mut usage = ::inspect::Usage::new(request);
-        view.each_size(KeyRange::from_wire(&key, &range_end), |key, bytes, version| usage.add(key, bytes, version));
-        encoded(&UsageResponse { header, ..usage.finish() })
+        let keys = KeyRange::from_wire(&key, &range_end);
+        let add = |key: &[u8], bytes, versions| usage.add(key, bytes, versions);
+        let mut is_partial = false;
+        match is_history {
+            true => is_partial = !view.each_history_size(keys, HISTORY_CHANGES_MAX, add),
+            false => view.each_size(keys, add),
+        }
+        encoded(&UsageResponse { header, is_partial, ..usage.finish() })
     };
     Ok(permit.read(is_long, add_up).await)
 }
