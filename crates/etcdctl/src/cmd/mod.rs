@@ -30,6 +30,7 @@ pub mod move_leader;
 mod no_leader;
 pub mod options;
 mod pages;
+mod past;
 pub mod put;
 pub mod queue;
 mod revert;

@@ -3,12 +3,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use client::{Client, Code};
+use client::{Client, Code, Result};
 use prost::Message;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
-
-use crate::fail::{Exit, Failure, Result};
 
 /// The number of keys in a page grows from the first to the largest, as long as a page has about this many bytes. etcd
 /// counts the rest of the range for each page, so small pages take quadratic time.
@@ -56,7 +54,7 @@ impl Pages {
                     {
                         request.limit = KEYS_FIRST;
                     }
-                    response => break response.map_err(|error| explained(error, self.revision))?,
+                    response => break response?,
                 }
             };
             if self.revision == 0 {
@@ -87,15 +85,4 @@ pub fn range_of(key: &[u8], is_prefix: bool) -> (Bytes, Bytes) {
     let (mut key, mut range_end) = (Bytes::copy_from_slice(key), Bytes::new());
     client::range::widen(&mut key, &mut range_end, is_prefix, false);
     (key, range_end)
-}
-
-fn explained(error: client::Error, revision: i64) -> Failure {
-    let advice = if error.has_message("etcdserver: mvcc: required revision has been compacted") {
-        "has been compacted. `etcdctl history KEY` lists the revisions that remain; older ones are only in backups"
-    } else if error.has_message("etcdserver: mvcc: required revision is a future revision") {
-        "does not exist yet. `etcdctl history KEY` lists the revisions of a key"
-    } else {
-        return error.into();
-    };
-    Failure::new(Exit::Error, format!("revision {revision} {advice}"))
 }

@@ -2,6 +2,8 @@
 //!
 //! Each write is guarded by the revision that the preview has shown, so no concurrent change is overwritten.
 
+mod v2;
+
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
@@ -16,6 +18,7 @@ use serde_json::{Value, json};
 use super::diff::{Changes, is_json};
 use super::history;
 use super::pages::{Pages, range_of};
+use super::past::history_command;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -59,6 +62,7 @@ struct Plan {
     kept: u64,
     /// The keys whose lease has ended.
     expired: u64,
+    warnings: Vec<String>,
 }
 
 /// Runs the command.
@@ -68,9 +72,10 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let (is_prefix, is_dry) = (PREFIX.is_on(matches), DRY_RUN.is_on(matches));
     if REV.number(matches) < 1 && (is_prefix || REV.is_given(matches)) {
-        return Err(Failure::arguments(
-            "--rev needs a revision, which is 1 or more; `etcdctl history KEY` lists revisions",
-        ));
+        let history = history_command(&key, is_prefix);
+        return Err(Failure::arguments(format!(
+            "--rev needs a revision, which is 1 or more; {history} lists revisions"
+        )));
     }
     let session = Session::open(matches).await?;
     let is_json = is_json(&session)?;
@@ -79,6 +84,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     if !is_json {
         out::write(preview(&plan, is_prefix, is_dry).as_bytes())?;
     }
+    plan.warnings.iter().for_each(|warning| out::warning(warning));
     let (mut applied, mut result) = (0, Ok(()));
     if !is_dry && !plan.changes.is_empty() {
         result = if YES.is_on(matches) { Ok(()) } else { confirm(is_json, plan.changes.len()) };
@@ -87,7 +93,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
     }
     if is_json {
-        let Plan { revision, changes, kept, expired } = &plan;
+        let Plan { revision, changes, kept, expired, .. } = &plan;
         let changes: Value = changes.iter().map(Change::json).collect();
         let all =
             json!({ "revision": revision, "changes": changes, "applied": applied, "kept": kept, "expired": expired });
@@ -112,7 +118,7 @@ async fn previous_revision(session: &Session, key: &[u8]) -> Result<i64> {
 async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) -> Result<Plan> {
     let _progress = Progress::new("comparing the revisions");
     let is_prefix = PREFIX.is_on(matches);
-    let mut changes = Changes::open(client, range_of(key, is_prefix), 0, revision).await?;
+    let mut changes = Changes::open(client, key, is_prefix, 0, revision).await?;
     let mut plan = Plan { revision, ..Plan::default() };
     let mut has_ended = BTreeMap::from([(0, false)]);
     while let Some(mut change) = changes.next().await? {
@@ -140,11 +146,12 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
         }
         plan.changes.push(change);
     }
-    if changes.after.count == 0 && !DELETE_NEW.is_on(matches) {
+    if !changes.after.has_keys && !DELETE_NEW.is_on(matches) {
         let text = match (is_prefix, plan.kept) {
             (true, _) => format!(
                 "no key with this prefix existed at revision {revision}. To undo a deletion, give the revision before \
-                 it; `etcdctl history PREFIX --prefix` lists the changes"
+                 it; {} lists the changes",
+                history_command(key, true)
             ),
             (false, 0) => format!(
                 "the key did not exist at revision {revision}. To undo a deletion, give the revision before it. For \
@@ -154,6 +161,14 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
         };
         return Err(Failure::new(Exit::Error, text));
     }
+    if let Some(gap) = changes.after.gap().filter(|_| is_prefix) {
+        if plan.changes.iter().any(|change| change.after.is_none()) {
+            let advice = "--delete-new could delete a key that existed then; omit it, or give the later revision";
+            return Err(Failure::new(Exit::Error, format!("{gap}. {advice}")));
+        }
+        plan.warnings.push(gap);
+    }
+    plan.warnings.extend(v2::warnings(client, &plan.changes).await?);
     Ok(plan)
 }
 

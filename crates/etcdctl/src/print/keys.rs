@@ -2,11 +2,14 @@
 //!
 //! Control characters are always escaped, also in a pipe. JSON has the exact bytes.
 
+use std::time::{Duration, Instant};
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use inspect::words::count;
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
+use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
 
 use super::rows::Table;
 use super::style::Format;
@@ -15,10 +18,23 @@ use crate::go::quote::escape_controls;
 
 /// How much of a binary value is shown.
 const BINARY_BYTES_MAX: usize = 48;
+/// After this time, the lines of a value that remain to be compared count as changed.
+const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A key on one line.
 pub fn name(key: &[u8]) -> String {
     escape_controls(key, &[])
+}
+
+/// A key or a path as the last argument of an advised command line. Control characters need the syntax of bash.
+pub fn argument(key: &[u8]) -> String {
+    let is_plain = !key.is_empty() && key.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/".contains(byte));
+    let word = match name(key) {
+        word if is_plain => word,
+        word if word.as_bytes() == key => format!("'{}'", word.replace('\'', r"'\''")),
+        _ => format!("$'{}'", key.escape_ascii()),
+    };
+    if key.starts_with(b"-") { format!("-- {word}") } else { word }
 }
 
 /// Bytes in JSON.
@@ -80,7 +96,8 @@ impl Change {
         json!({ "key": base64(self.key()), "change": self.kind(), "before": before, "after": after })
     }
 
-    /// The key, and unless `is_short` the lines from the first to the last that differs.
+    /// The key, and unless `is_short` the lines that differ. If they are in several places, each has its number in the
+    /// old value.
     pub fn text(&self, is_short: bool) -> String {
         let mut text = format!("{} {}\n", self.kind(), name(self.key()));
         if is_short {
@@ -89,11 +106,20 @@ impl Change {
         let [before, after] = [&self.before, &self.after].map(|kv| kv.as_ref().map(lines).unwrap_or_default());
         // Two binary values can have the same description.
         let is_text = self.before.iter().chain(&self.after).all(|kv| self::text(&kv.value).is_some());
-        let is_same = |(a, b): &(&String, &String)| is_text && a == b;
-        let head = before.iter().zip(&after).take_while(is_same).count();
-        let tail = before[head..].iter().rev().zip(after[head..].iter().rev()).take_while(is_same).count();
-        for (sign, lines) in [('-', before), ('+', after)] {
-            text.extend(lines[head..lines.len() - tail].iter().map(|line| format!("  {sign} {line}\n")));
+        let places: Vec<_> = if is_text {
+            let edits =
+                capture_diff_slices_deadline(Algorithm::Myers, &before, &after, Some(Instant::now() + DIFF_TIMEOUT));
+            let differing = edits.iter().filter(|edit| edit.tag() != DiffTag::Equal);
+            differing.map(|edit| (edit.old_range(), edit.new_range())).collect()
+        } else {
+            vec![(0..before.len(), 0..after.len())]
+        };
+        let has_numbers = places.len() > 1;
+        for (old, new) in places {
+            text.extend(has_numbers.then(|| format!("  @ line {}\n", old.start + 1)));
+            for (sign, lines) in [('-', &before[old]), ('+', &after[new])] {
+                text.extend(lines.iter().map(|line| format!("  {sign} {line}\n")));
+            }
         }
         text
     }
@@ -111,6 +137,16 @@ fn lines(kv: &KeyValue) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn distant_edits_are_shown_without_the_lines_between_them() {
+        let old: String = (1..=5000).map(|number| format!("<{number}>\n")).collect();
+        let new = old.replace("<2>", "two").replace("<4999>\n", "");
+        let [before, after] =
+            [old, new].map(|value| Some(KeyValue { key: "k".into(), value: value.into(), ..KeyValue::default() }));
+        let expected = "changed k\n  @ line 2\n  - <2>\n  + two\n  @ line 4999\n  - <4999>\n";
+        assert_eq!(Change { before, after }.text(false), expected);
+    }
 
     #[test]
     fn a_change_shows_only_the_lines_that_differ_and_no_control_characters() {

@@ -34,7 +34,7 @@ const LAYERS: [(&str, &str); 41] = [
     ("gateway", "net proto"),
     ("config", "auth traces telemetry os syntax tls"),
     ("peer", "grpc net telemetry syntax tls member store raft proto"),
-    ("node", "peer auth fair traces net offline telemetry syntax member store raft disk proto"),
+    ("node", "peer auth fair traces net offline telemetry v2keys syntax member store raft disk proto"),
     ("v2", "node peer fair net telemetry v2keys syntax member store raft proto"),
     ("api", "inspect v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto tls"),

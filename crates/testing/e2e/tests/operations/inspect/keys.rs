@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use testkit::{command, keys_below, our_program, ours};
 
 async fn sizes(program: PathBuf) {
+    let is_ours = program == our_program();
     let cluster = start("du", vec![program], &[]).await;
     let (member, client) = (&cluster.members[0], cluster.client());
     // More than one page of a server that does not add them up.
@@ -24,9 +25,16 @@ async fn sizes(program: PathBuf) {
   16 B     1         1  /\\x1b\\xff/1
  14 kB    42        42  (total)
 ";
-    assert_eq!(etcdctl(member, "du --depth 2").await.stdout, expected);
+    let history = "
+Overwritten and deleted versions take this space until a compaction:
+HISTORY  KEYS  VERSIONS  PREFIX OR KEY
+  20 kB     1         1  gone
+  20 kB     1         1  (total)
+";
+    assert_eq!(etcdctl(member, "du --depth 2").await.stdout, [expected, if is_ours { history } else { "" }].concat());
     let report = etcdctl(member, "du /pods/a/ --limit 1 --consistency s -w json").await.json();
     assert_eq!((&report["total"]["bytes"], &report["omitted"]), (&4800.into(), &39.into()));
+    assert_eq!(report["history"].is_null(), !is_ours);
 
     let backup = cluster.directory.join("backup.db");
     etcdctl(member, &format!("snapshot save {}", backup.display())).await.expect(0, &[]);
@@ -36,13 +44,57 @@ async fn sizes(program: PathBuf) {
     for path in [&backup, &cluster.members[0].data] {
         let mut etcdutl = command::new(ours("etcdutl"));
         etcdutl.args(["du", "--depth", "2"]).arg(path);
-        assert_eq!(run(etcdutl).await.expect(0, &[]).stdout, expected);
+        assert_eq!(run(etcdutl).await.expect(0, &[]).stdout, [expected, history].concat());
     }
 }
 
 #[tokio::test]
 async fn du_adds_up_a_cluster_a_backup_and_a_directory_alike() {
     sizes(our_program()).await;
+}
+
+#[tokio::test]
+async fn du_shows_the_history_that_fills_the_quota_until_it_is_compacted() {
+    let cluster = start("du-history", vec![our_program()], &["--quota-backend-bytes=1000000"]).await;
+    let (member, client) = (&cluster.members[0], cluster.client());
+    for key in ["/jobs/a", "/jobs/a", "/jobs/b"] {
+        put(&client, key, vec![7; 300_000]).await;
+        etcdctl(member, "del /jobs/ --prefix").await.expect(0, &[]);
+    }
+    let excess = PutRequest { key: "k".into(), value: vec![7; 300_000].into(), ..PutRequest::default() };
+    client.put(excess).await.expect_err("the quota is reached");
+    etcdctl(member, "du").await.expect(0, &["900 kB     2         3  /jobs/\n"]);
+    assert!(!etcdctl(member, "du /other/").await.stdout.contains("HISTORY"));
+    for (revision, versions) in [(2, 3), (3, 2), (4, 2), (6, 1), (7, 0)] {
+        etcdctl(member, &format!("compaction {revision}")).await.expect(0, &[]);
+        assert_eq!(etcdctl(member, "du -w json").await.json()["history"]["total"]["versions"], versions);
+    }
+}
+
+async fn compacted(program: PathBuf) {
+    let cluster = start("revert-compacted", vec![program], &[]).await;
+    let (member, client) = (&cluster.members[0], cluster.client());
+    let etcdctl = async |line: &str| etcdctl(member, &format!("{line} {PATIENT}")).await;
+    for (key, value) in [("/a", "good"), ("/b", "lost"), ("/b", "kept"), ("/a", "bad")] {
+        put(&client, key, value).await;
+    }
+    etcdctl("compaction 4").await.expect(0, &[]);
+    etcdctl("history / --prefix").await.expect(0, &["/a\n       4        2   4 B  /b\n       2        1   4 B  /a\n"]);
+    etcdctl("history / --prefix --limit 2").await.expect(0, &["/b\nNot shown: 1 older version."]);
+    let gap = "keys that were deleted up to revision 4 are unknown";
+    etcdctl("diff / --from 2").await.expect(0, &["changed /a\n  - good\n  + bad\ncreated /b\n", gap]);
+    etcdctl("diff /a --from 2 --to 3").await.expect(0, &["0 changes from revision 2 to 3."]);
+    etcdctl("revert / --prefix --rev 2 --dry-run").await.expect(0, &["+ good", "Kept: 1 key", gap]);
+    etcdctl("revert / --prefix --rev 2 --delete-new -y").await.expect(1, &[gap, "omit it"]);
+    etcdctl("revert / --prefix --rev 3 -y").await.expect(1, &["compacted, including the value of /b"]);
+    etcdctl("revert /b --rev 2 --delete-new -y").await.expect(1, &["revision 2 has been compacted"]);
+    assert_eq!(etcdctl("revert /a --rev 2 -y").await.expect(0, &["Reverted 1 key to revision 2."]).stderr, "");
+    assert_eq!(testkit::appears(&client, "/a").await.value, "good");
+}
+
+#[tokio::test]
+async fn the_versions_that_a_compaction_keeps_are_compared_and_put_back() {
+    compacted(our_program()).await;
 }
 
 async fn one_key(program: PathBuf) {
@@ -170,6 +222,7 @@ mod with_etcd {
         for etcd in [testkit::etcd_3_7("etcd"), testkit::etcd_3_5("etcd")] {
             sizes(etcd.clone()).await;
             one_key(etcd.clone()).await;
+            compacted(etcd.clone()).await;
             prefix(etcd).await;
         }
     }

@@ -8,6 +8,7 @@ mod doctor;
 mod faults;
 mod handover;
 mod keys;
+mod keys_advice;
 mod messages;
 mod operator;
 mod peer_tls;
