@@ -118,6 +118,18 @@ def dead_holder(fixture: Fixture) -> None:
     assert time.monotonic() - started >= 1, "a lock does not expire early"
 
 
+def compacted_holder(fixture: Fixture) -> None:
+    """A compaction of API version 3 does not refuse the wait that a contender sends."""
+    holder = etcd.Lock(connect(fixture), "compacted")
+    assert_equal(holder.acquire(lock_ttl=600), True, "the first attempt")
+    index = holder.client.read(holder.lock_key).modifiedIndex + 1
+    gateway = fixture.client(1)
+    written = gateway.post(gateway.get_url("/kv/put"), json={"key": "YQ=="})
+    gateway.post(gateway.get_url("/kv/compaction"), json={"revision": written["header"]["revision"]})
+    holder.release()
+    assert_result(connect(fixture, 1).watch(holder.lock_key, index=index), "delete", holder.lock_key, None)
+
+
 def members(fixture: Fixture) -> None:
     index = fixture.leader()
     leader, follower = connect(fixture, index), connect(fixture, (index + 1) % 3)

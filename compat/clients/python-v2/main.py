@@ -17,6 +17,7 @@ runner.main(
         ("ttl", library.expiry),
         ("mutex", library.locks),
         ("mutex-expiry", library.dead_holder),
+        ("mutex-compaction", library.compacted_holder),
         ("members", library.members),
         # Patroni patches urllib3's connection code for the whole process, so its parts run last.
         ("patroni-keys", patroni_v2.keys),

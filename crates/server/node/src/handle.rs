@@ -11,6 +11,7 @@ mod members;
 mod outage;
 mod proposals;
 mod retry_buffer;
+mod v2_expiry;
 mod version;
 
 pub use error::{Error, Unavailable};

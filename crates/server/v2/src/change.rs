@@ -33,7 +33,9 @@ impl Change {
             return previous.map(|node| Change::removal(removal, revision, node));
         }
         let node = Node::decode(path, &event.kv);
-        Some(Change { action: node.record.action, revision, node, previous })
+        let change = Change { action: node.record.action, revision, node, previous };
+        // A client of version 3 can store any action.
+        Some(if change.is_removal() { Change { action: Action::Set, ..change } } else { change })
     }
 
     /// Whether the node no longer exists.

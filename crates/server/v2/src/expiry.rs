@@ -58,6 +58,11 @@ impl Deadlines {
         self.by_time.iter().take_while(move |(expires, _)| *expires <= now).map(|(_, path)| path)
     }
 
+    /// Ignores the TTL of a node until it is written again.
+    pub fn forget(&mut self, path: &Path) {
+        self.update(path.key(), None);
+    }
+
     /// Records the encoded `KeyValue` of a key, or its deletion.
     fn update(&mut self, key: &[u8], encoded: Option<&bytes::Bytes>) {
         let Some(path) = Path::of_key(key) else { return };

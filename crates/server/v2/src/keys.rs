@@ -30,13 +30,14 @@ async fn serve(
 ) -> Result<Response<Body>, Error> {
     let handle = credentials.handle;
     let (head, body) = request.into_parts();
-    let has_form = matches!(head.method, Method::PUT | Method::POST)
-        && response::content_type(&head.headers) == "application/x-www-form-urlencoded";
+    // A body that is no form is ignored, but must arrive. The request would otherwise store an empty value.
+    let has_body = matches!(head.method, Method::PUT | Method::POST);
+    let is_form = response::content_type(&head.headers) == "application/x-www-form-urlencoded";
     let bytes_max = handle.settings().max_request_bytes.saturating_mul(FORM_FACTOR);
-    let form = if has_form { Some(response::read(body, bytes_max).await) } else { None };
+    let form = if has_body { Some(response::read(body, bytes_max).await) } else { None };
     // A write holds its value while it waits for its turn.
     let (form, _share) = form.transpose().map_err(|cause| Error::new(Code::InvalidForm, cause))?.unzip();
-    let form = form.unwrap_or_default();
+    let form = form.filter(|_| is_form).unwrap_or_default();
     let request =
         request::parse(&head.method, path, &form, head.uri.query().unwrap_or_default().as_bytes(), time::now())?;
     drop(form);
@@ -56,7 +57,7 @@ async fn serve(
             let filter = Filter { path, is_recursive };
             let who = credentials.permit(|who| filter.is_allowed(who)).await?;
             let started = who.view.revision();
-            (wait::respond(credentials, who, filter, index, is_stream)?, started)
+            (wait::respond(credentials, who, filter, index, is_stream).await?, started)
         }
         Request::Write { write, omits_nodes } => change(credentials, &write, omits_nodes).await?,
     };

@@ -14,14 +14,14 @@ use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Mutex;
 use store::AlarmKind;
 use store::keys::KeyRange;
 use v2keys::{Action, Path, Record};
 
-/// The highest names of in-order keys that this member has proposed, by the hash of their directory. Concurrent
-/// requests thus get different names.
-static LAST_NAMES: [AtomicU64; 1024] = [const { AtomicU64::new(0) }; _];
+/// The hashes of directories, each with the highest name of an in-order key that this member has proposed in it.
+/// Concurrent requests thus get different names.
+static LAST_NAMES: [Mutex<(u64, u64)>; 1024] = [const { Mutex::new((0, 0)) }; _];
 /// After this many conflicts, a write compares no more than its request demands. It would otherwise always lose against
 /// a stream of other writes to the key.
 const STRICT_CONFLICTS_MAX: u32 = 2;
@@ -120,10 +120,7 @@ fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
     let next_index = tree::number(view, v2keys::OFFSET.as_bytes()).unwrap_or(0) + view.revision().cast_unsigned() + 1;
     // Without the skip, a follower would always lose against the newer names of a busy leader.
     let lowest = next_index.max(highest.unwrap_or(0) + 4u64.pow(conflicts.saturating_sub(1).min(SKIPS_MAX)));
-    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&write.path);
-    let last = &LAST_NAMES[hash as usize % LAST_NAMES.len()];
-    last.fetch_max(lowest - 1, Ordering::Relaxed);
-    let name = format!("{:020}", last.fetch_add(1, Ordering::Relaxed) + 1);
+    let name = format!("{:020}", next_name(&write.path, lowest));
     paths.insert(0, Path::new(&[write.path.text(), b"/", name.as_bytes()].concat()));
     let mut plan = create(write, &parent, paths);
     plan.txn.compare.push(match highest {
@@ -132,6 +129,14 @@ fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
     });
     plan.txn.success.push(put(order_key, name.into(), false));
     Ok(plan)
+}
+
+/// Reserves a name from `lowest` on. It does not depend on other directories, which may belong to other users.
+fn next_name(directory: &Path, lowest: u64) -> u64 {
+    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(directory);
+    let mut last = LAST_NAMES[hash as usize % LAST_NAMES.len()].lock().expect("no holder panics");
+    *last = (hash, if last.0 == hash { lowest.max(last.1 + 1) } else { lowest });
+    last.1
 }
 
 /// Writes over an existing node. A set makes a new node, and the other actions keep the created index.
@@ -230,4 +235,17 @@ fn value(key: Bytes, result: CompareResult, other: String) -> Compare {
 
 fn compare(key: Bytes, target: CompareTarget, result: CompareResult, other: TargetUnion) -> Compare {
     Compare { result: result.into(), target: target.into(), key, target_union: Some(other), range_end: Bytes::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn high_names_in_one_directory_do_not_raise_those_of_others() {
+        assert_eq!([(); 2].map(|()| next_name(&Path::new(b"high"), 1 << 63)), [1 << 63, (1 << 63) + 1]);
+        for number in 0..20 * LAST_NAMES.len() {
+            assert_eq!(next_name(&Path::new(number.to_string().as_bytes()), 5), 5);
+        }
+    }
 }

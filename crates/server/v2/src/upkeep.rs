@@ -24,6 +24,8 @@ const EXPIRY_BATCH_MAX: usize = 512;
 const FOLLOWER_DELAY: Duration = Duration::from_secs(1);
 /// The interval between checks for compaction, and the pause after a failed removal.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
+/// How much of a key is logged.
+const LOGGED_KEY_BYTES_MAX: usize = 128;
 
 /// Runs for as long as the member does. Without `compacts`, compaction is left to the operator.
 pub async fn upkeep(handle: Handle, compacts: bool) {
@@ -46,13 +48,29 @@ pub async fn upkeep(handle: Handle, compacts: bool) {
         let is_stalled = backlog.is_stalled(deadlines.due(now).next(), Instant::now());
         let due = deadlines.due(now).take(if handle.leads() || is_stalled { EXPIRY_BATCH_MAX } else { 0 });
         let nodes = due.filter_map(|path| tree::node_at(&view, path, view.revision()));
-        let plans: Vec<_> = nodes.map(|node| plan::expire(&view, &node)).collect();
+        let (plans, paths): (Vec<_>, Vec<_>) = nodes.map(|node| (plan::expire(&view, &node), node.path)).unzip();
         drop(view);
         let root = node::Origin { caller: &Caller::root(), flow: &fair::Flow::default().in_group("expiry") };
         let outcomes =
             join_all(plans.into_iter().map(|plan| write::propose(&handle, root, Action::Expire, plan))).await;
         outcomes.iter().flatten().for_each(|change| counts::of(Action::Expire).count(change.is_some()));
-        if let Some(error) = outcomes.iter().find_map(|outcome| outcome.as_ref().err()) {
+        let mut failure = None;
+        for (path, outcome) in paths.iter().zip(&outcomes) {
+            match outcome {
+                // A client of version 3 can store such a key. Retries would delay the expiry of all others.
+                Err(node::Error::Refused(Refusal::RequestTooLarge)) => {
+                    let start = &path.key()[..path.key().len().min(LOGGED_KEY_BYTES_MAX)];
+                    tracing::warn!(
+                        prefix = %start.escape_ascii(),
+                        "the removal of an expired v2 key exceeds --max-request-bytes; delete it through API version 3"
+                    );
+                    deadlines.forget(path);
+                }
+                Err(error) => failure = Some(error),
+                Ok(_) => {}
+            }
+        }
+        if let Some(error) = failure {
             tracing::warn!(%error, "failed to remove expired v2 keys; retrying");
             tokio::time::sleep(SLOW_INTERVAL).await;
         } else if outcomes.len() < EXPIRY_BATCH_MAX {

@@ -14,9 +14,9 @@ use node::{Handle, View, WatchStream};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::io;
 use std::ops::RangeInclusive;
-use store::Revision;
 use store::auth::Caller;
 use store::keys::KeyRange;
+use store::{Event, EventKind, Revision};
 use v2keys::{Action, Path};
 
 /// After this many revisions without a result, a search continues at the next change of a covered key.
@@ -56,11 +56,34 @@ impl Filter {
     /// etcd, the watched node must have existed then, unless that happened before the request.
     fn reports(&self, who: &Identified, change: &Change, is_past: bool) -> bool {
         if self.path.below(&change.node.path).is_some() {
-            let existed = || tree::node_at(&who.view, &self.path, change.revision - 1).is_some();
-            return change.is_removal() && change.node.is_dir() && (is_past || existed());
+            let exists_at = |revision| tree::node_at(&who.view, &self.path, revision).is_some();
+            // A client of version 3 can delete a directory without its content.
+            let is_gone = change.is_removal() && change.node.is_dir() && !exists_at(change.revision);
+            return is_gone && (is_past || exists_at(change.revision - 1));
         }
         let may_read = |node: &tree::Node| who.may_access(Mode::Read, &node.path, node.is_dir());
         change.action != Action::Refresh && may_read(&change.node) && change.previous.iter().all(may_read)
+    }
+
+    /// Whether the compacted revisions from `from` on are known to have no change to report.
+    fn has_lost_nothing(&self, view: &View, from: i64) -> bool {
+        let compacted = view.compacted();
+        match tree::node_at(view, &self.path, compacted) {
+            Some(node) if node.written < from && !(self.is_recursive && node.is_dir()) => true,
+            // A node that was created and removed leaves no key, so each revision must be examined. The first is empty.
+            _ => {
+                let is_unrelated = |main| deciding_event(view, main).is_some_and(|event| !self.may_report(&event));
+                compacted - from < SEARCH_REVISIONS_MAX && (from.max(2)..=compacted).all(is_unrelated)
+            }
+        }
+    }
+
+    /// Like [`Filter::reports`], for a past event whose previous node is unknown.
+    fn may_report(&self, event: &Event) -> bool {
+        let Some(path) = Path::of_key(&event.key).filter(|path| self.covers(path, true)) else { return false };
+        let is_ancestor = self.path.below(&path).is_some();
+        event.kind == EventKind::Delete
+            || (!is_ancestor && tree::Node::decode(path, &event.kv).record.action != Action::Refresh)
     }
 
     /// A revision from `from` on, before which no covered key changes. It reads only the records of covered keys.
@@ -109,11 +132,19 @@ impl Filter {
     }
 }
 
+/// The only event of a revision that can be reported, unless a sweep has removed it from the revision log.
+fn deciding_event(view: &View, main: i64) -> Option<Event> {
+    let mut events = view.events_from(Revision { main, sub: 0 }).map(tree::intact);
+    let mut next = |sub| events.next().filter(|(revision, event)| (*revision, event.sub) == (main, sub));
+    let (_, first) = next(0)?;
+    Some(if first.key == v2keys::REMOVAL { next(1)?.1 } else { first })
+}
+
 /// The response with the first change at or after `index`, or with all of them. Index 0 stands for the next revision.
 ///
 /// # Errors
-/// If the index is compacted.
-pub(crate) fn respond(
+/// If a compaction may have dropped such a change.
+pub(crate) async fn respond(
     credentials: &Credentials<'_>,
     who: Identified,
     filter: Filter,
@@ -121,13 +152,17 @@ pub(crate) fn respond(
     is_stream: bool,
 ) -> Result<Response<Body>, Error> {
     let started = who.view.revision();
-    let next = if index == 0 { started + 1 } else { i64::try_from(index).unwrap_or(i64::MAX) };
-    if is_compacted(&who.view, next) {
-        let cause = format!("the requested history has been cleared [{}/{index}]", who.view.compacted() + 1);
-        return Err(Error::new(Code::IndexCleared, cause).at(started));
-    }
+    let mut next = if index == 0 { started + 1 } else { i64::try_from(index).unwrap_or(i64::MAX) };
     let (handle, user) = (credentials.handle.clone(), who.caller.user);
     let flow = credentials.flow.with_user(&user);
+    if is_compacted(&who.view, next) {
+        let (oldest, view, filter) = (who.view.compacted() + 1, who.view, filter.clone());
+        if !handle.shares().read(&flow, true, move || filter.has_lost_nothing(&view, next)).await {
+            let cause = format!("the requested history has been cleared [{oldest}/{index}]");
+            return Err(Error::new(Code::IndexCleared, cause).at(started));
+        }
+        next = oldest;
+    }
     let waiter =
         Waiter { handle, user, flow, filter, started, next, last: started, watch: None, _counted: counts::watcher() };
     Ok(response::streamed(stream::try_unfold(Some(waiter), move |waiter| async move {

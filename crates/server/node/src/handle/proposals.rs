@@ -1,6 +1,6 @@
 //! Proposes commands: checks the space, waits for the client's turn, submits the entry and waits for its result.
 
-use super::{DISK_FULL_TIMEOUT, Error, Handle, Unavailable};
+use super::{DISK_FULL_TIMEOUT, Error, Handle, Unavailable, v2_expiry};
 use crate::metrics;
 use crate::run::waiters::{ProposalAnswer, Ticket};
 use crate::shares::write_cost;
@@ -166,6 +166,7 @@ impl Handle {
 
     #[inline]
     fn prepare(&self, request: InternalRaftRequest) -> Result<Proposal, Error> {
+        v2_expiry::check(&request, || self.view())?;
         let proposal = Proposal::new(self.next_id(), request, None);
         if proposal.data.len() > self.0.settings.max_request_bytes {
             return Err(Refusal::RequestTooLarge.into());

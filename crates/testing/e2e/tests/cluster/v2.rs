@@ -1,6 +1,7 @@
 //! API version 2 through several members: operations are atomic, and TTLs outlast elections.
 
 use futures_util::future::join_all;
+use proto::etcdserverpb::{CompactionRequest, PutRequest};
 use serde_json::Value;
 use testkit::v2::{self, ENABLE, succeed, wait};
 use testkit::{Cluster, ELECTIONS, http1, until};
@@ -212,5 +213,33 @@ mod timed {
         cluster.members[leader].kill();
         assert_eq!(succeed(port, "GET /lock?wait=true").await["action"], "expire");
         testkit::assert_in_time("the expiry", written.elapsed(), Duration::from_millis(7_800));
+    }
+}
+
+#[tokio::test]
+async fn the_wait_for_a_lock_outlasts_a_compaction_and_a_restart() {
+    let mut cluster = Cluster::start("v2-compaction", 3, &[ENABLE]).await;
+    let leader = cluster.leader().await;
+    let (port, follower, client) = (cluster.members[leader].client_port, cluster.others(leader)[0], cluster.client());
+    for line in ["PUT /held", "PUT /released", "DELETE /released"] {
+        succeed(port, line).await;
+    }
+    client.put(PutRequest { key: "v3".into(), ..PutRequest::default() }).await.expect("a put");
+    client.compact(CompactionRequest { revision: 5, physical: true }).await.expect("a compaction");
+    cluster.wait_until_consistent().await;
+    cluster.members[follower].client().defragment().await.expect("the compacted records are removed");
+    cluster.members[follower].kill();
+    cluster.members[follower].start();
+    cluster.leader().await;
+    let mut waits = Vec::new();
+    for port in cluster.members.iter().map(|member| member.client_port) {
+        let is_current = async || v2::ask(port, "GET /held?quorum=true").await.status.is_success().then_some(());
+        until("the member has caught up", is_current).await;
+        assert_eq!(v2::ask(port, "GET /released?wait=true&waitIndex=4").await.json()["errorCode"], 401);
+        waits.push(wait(port, "/held?wait=true&waitIndex=3").await);
+    }
+    succeed(port, "DELETE /held").await;
+    for mut wait in waits {
+        assert_eq!(wait.next().await.as_deref(), Some("delete /held"));
     }
 }

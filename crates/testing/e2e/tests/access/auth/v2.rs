@@ -2,15 +2,16 @@
 
 use super::fixture::{Fixture, ours};
 use super::secrets::password;
-use super::session::Session;
+use super::session::{Refusal, Session};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http::Request;
 use proto::authpb::Permission;
 use proto::authpb::permission::Type;
-use proto::etcdserverpb::AuthRoleGrantPermissionRequest;
+use proto::etcdserverpb::{AuthRoleGrantPermissionRequest, PutRequest, RequestOp, TxnRequest, request_op};
 use proto::methods::path;
+use proto::v3electionpb::{LeaderKey, ProclaimRequest};
 use testkit::v2::{self, ENABLE, Wait};
 use testkit::{http1, until};
 
@@ -101,6 +102,33 @@ async fn a_key_needs_its_own_permission_and_a_directory_that_of_its_content() {
     assert_eq!(status(&fixture, 0, request("alice", "PUT /one?ttl=0")).await, 201);
     until("the key expires", async || (status(&fixture, 0, request("alice", "GET /one")).await == 404).then_some(()))
         .await;
+    fixture.finish().await;
+}
+
+#[tokio::test]
+async fn a_directory_with_a_ttl_needs_the_permission_for_its_content_in_version_3_too() {
+    let fixture = Fixture::start("v2-records", ours(1), &[ENABLE]).await;
+    let root = fixture.log_in(0, "root").await;
+    grant(&root, Type::Readwrite, "/app").await;
+    assert_eq!(status(&fixture, 0, request("root", "PUT /app/secret")).await, 201);
+    let alice = fixture.log_in(0, "alice").await;
+    let (key, value) = (Bytes::from("/quorate/v2/keys/app"), Bytes::from("dir 0 0 set 1\n"));
+    let expired = PutRequest { key: key.clone(), value: value.clone(), ..PutRequest::default() };
+    assert_eq!(alice.call::<()>(path::PUT, expired.clone()).await, Err(Refusal::Denied));
+    let txn = |request| TxnRequest { success: vec![RequestOp { request: Some(request) }], ..TxnRequest::default() };
+    let nested = txn(request_op::Request::RequestTxn(txn(request_op::Request::RequestPut(expired.clone()))));
+    assert_eq!(alice.call::<()>(path::TXN, nested).await, Err(Refusal::Denied));
+    let proclamation = ProclaimRequest { leader: Some(LeaderKey { key, rev: 2, ..LeaderKey::default() }), value };
+    let refusal = alice.send::<()>(path::ELECTION_PROCLAIM, proclamation).await.expect_err("a refusal");
+    assert_eq!(refusal.message(), "etcdserver: permission denied");
+    let permanent = PutRequest { value: "dir 0 0 set 0\n".into(), ..expired.clone() };
+    assert_eq!(alice.call(path::PUT, permanent).await, Ok(()));
+    let secret = async || status(&fixture, 0, request("root", "GET /app/secret")).await;
+    assert_eq!(secret().await, 200);
+
+    grant(&root, Type::Write, "/app/").await;
+    assert_eq!(fixture.log_in(0, "alice").await.call(path::PUT, expired).await, Ok(()));
+    until("the directory expires", async || (secret().await == 404).then_some(())).await;
     fixture.finish().await;
 }
 

@@ -2,7 +2,7 @@
 
 use super::{start, stored};
 use crate::single::Single;
-use testkit::{in_time, v2};
+use testkit::{http1, in_time, v2};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::test]
@@ -69,6 +69,33 @@ async fn a_write_is_answered_after_a_half_close() {
     let mut answer = String::new();
     in_time("the response", stream.read_to_string(&mut answer)).await.expect("a response");
     assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
+}
+
+#[tokio::test]
+async fn a_request_with_an_incomplete_body_changes_nothing() {
+    let member = start(&["--enable-console"]).await;
+    let [form, json] = ["x-www-form-urlencoded", "json"].map(|kind| format!("content-type: application/{kind}\r\n"));
+    for (target, fields, part) in [
+        ("PUT /v2/keys/a", "", "value=1"),
+        ("PUT /v2/keys/a", &form, "value=1"),
+        ("POST /v2/keys/a", &json, "{}"),
+        ("POST /v2/members", &json, r#"{"peerURLs":["http://127.0.0.1:1"]}"#),
+        ("POST /v3/kv/put", "", r#"{"key":"YQ==""#),
+        ("POST /console/api/v3/kv/put", "x-quorate-console: 1\r\n", r#"{"key":"YQ==""#),
+    ] {
+        let head = format!("{target} HTTP/1.1\r\nhost: 127.0.0.1\r\n{fields}");
+        let (mut stream, mut status) = (member.connect().await, [0; 12]);
+        let announcement = format!("{head}content-length: 99\r\nexpect: 100-continue\r\n\r\n");
+        stream.write_all(announcement.as_bytes()).await.expect("a write");
+        in_time("a status", stream.read_exact(&mut status)).await.expect("a status");
+        assert_eq!(&status, b"HTTP/1.1 100", "{head}");
+        drop(stream);
+
+        let chunks = format!("{head}transfer-encoding: chunked\r\n\r\n{:x}\r\n{part}\r\nbroken\r\n", part.len());
+        let answer = http1::exchange(member.connect().await, chunks).await;
+        assert!(answer.starts_with("HTTP/1.1 400 "), "{head}{answer}");
+    }
+    assert_eq!(stored(&member).await.count, 0);
 }
 
 #[tokio::test]

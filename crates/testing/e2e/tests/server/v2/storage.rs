@@ -3,7 +3,7 @@
 use super::{start, stored};
 use crate::single::Single;
 use futures_util::future::join_all;
-use proto::etcdserverpb::{AlarmRequest, DeleteRangeRequest, PutRequest};
+use proto::etcdserverpb::{AlarmRequest, DeleteRangeRequest, PutRequest, RangeRequest};
 use testkit::until;
 use testkit::v2::{self, succeed, wait};
 
@@ -20,9 +20,7 @@ async fn overwrite(member: &Single, key: &str, count: usize) {
 }
 
 async fn is_cleared(member: &Single, index: i64) -> bool {
-    let request = v2::request(&format!("GET /?wait=true&recursive=true&waitIndex={index}"), &[]);
-    let response = testkit::http1::begin(member.connect().await, request.map(http_body_util::Full::new)).await;
-    response.expect("a response").status() == 400
+    member.client().range(RangeRequest { key: "a".into(), revision: index - 1, ..Default::default() }).await.is_err()
 }
 
 #[tokio::test]
@@ -87,6 +85,17 @@ async fn a_ttl_ends_after_a_restart_and_during_the_nospace_alarm() {
     until("the key expires", async || (v2::ask(port, "GET /a").await.status == 404).then_some(())).await;
     assert_eq!(v2::ask(port, "PUT /b").await.json()["cause"], "etcdserver: mvcc: database space exceeded");
     succeed(port, "DELETE /kept?prevIndex=2").await;
+}
+
+#[tokio::test]
+async fn keys_that_are_too_long_to_remove_do_not_stop_the_expiry_of_others() {
+    let member = start(&["--max-request-bytes=2000"]).await;
+    let client = member.client();
+    let expired = |number| client.put(put(&format!("/quorate/v2/keys/{number:01500}"), "file 0 0 set 1\n"));
+    assert!(join_all((0..520).map(expired)).await.iter().all(Result::is_ok));
+    let mut events = wait(member.client_port, "/a?wait=true&stream=true").await;
+    succeed(member.client_port, "PUT /a?ttl=0").await;
+    assert_eq!([events.next().await.as_deref(), events.next().await.as_deref()], [Some("set /a"), Some("expire /a")]);
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Waits for changes that follow the request, and expiry.
 
 use super::start;
-use proto::etcdserverpb::CompactionRequest;
+use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use testkit::until;
 use testkit::v2::{self, succeed, wait};
 
@@ -127,4 +127,37 @@ async fn a_compacted_index_is_refused() {
     let expected = r#"{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"the requested history has been cleared [4/3]","index":4}"#;
     assert_eq!((answer.status.as_u16(), answer.text().trim_end()), (400, expected));
     assert_eq!(succeed(port, "GET /a?wait=true&waitIndex=4").await["prevNode"]["value"], "3");
+}
+
+#[tokio::test]
+async fn a_compacted_index_is_served_if_no_change_was_lost() {
+    let member = start(&[]).await;
+    let port = member.client_port;
+    for line in
+        ["PUT /d/a", "PUT /lost/a", "PUT /lost/b", "DELETE /lost/b?prevIndex=4", "PUT /d/a?refresh=true&ttl=999"]
+    {
+        succeed(port, line).await;
+    }
+    member.client().put(PutRequest { key: "v3".into(), ..PutRequest::default() }).await.expect("a put");
+    member.client().compact(CompactionRequest { revision: 7, physical: false }).await.expect("a compaction");
+    succeed(port, "PUT /d/b").await;
+    for query in ["/d?recursive=true&waitIndex=3", "/d/b?waitIndex=1", "/?recursive=true&waitIndex=6"] {
+        assert_eq!(wait(port, &format!("{query}&wait=true")).await.next().await.as_deref(), Some("set /d/b"));
+    }
+    for query in ["/lost?recursive=true&waitIndex=4", "/lost/b?waitIndex=5", "/d/a?waitIndex=2"] {
+        assert_eq!(v2::ask(port, &format!("GET {query}&wait=true")).await.json()["errorCode"], 401, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn a_write_of_version_3_to_a_directory_is_no_removal_of_its_content() {
+    let member = start(&[]).await;
+    let (port, client) = (member.client_port, member.client());
+    succeed(port, "PUT /d/a").await;
+    let put = PutRequest { key: "/quorate/v2/keys/d".into(), value: "dir 0 0 expire 0\n".into(), ..Default::default() };
+    client.put(put.clone()).await.expect("a put");
+    client.delete(DeleteRangeRequest { key: put.key, ..Default::default() }).await.expect("a deletion");
+    succeed(port, "PUT /d/a").await;
+    assert_eq!(wait(port, "/d/a?wait=true&waitIndex=3").await.next().await.as_deref(), Some("set /d/a"));
+    assert_eq!(wait(port, "/d?wait=true&waitIndex=3").await.next().await.as_deref(), Some("set /d"));
 }
