@@ -24,8 +24,7 @@ const CONNECTION_FIELDS: [&str; 6] =
 
 /// Converts the headers of a request. Returns `None` if its target is not a URL.
 ///
-/// etcd accepts any scheme and authority, so invalid ones are omitted. `content-length` is omitted because it is not
-/// checked against the body.
+/// etcd accepts any scheme and authority, so invalid ones are omitted.
 pub(super) fn parse_head(fields: &Fields) -> Option<Parts> {
     let (mut head, ()) = Request::new(()).into_parts();
     let mut uri = http::uri::Parts::default();
@@ -37,7 +36,7 @@ pub(super) fn parse_head(fields: &Fields) -> Option<Parts> {
             b":path" => uri.path_and_query = Some(value.try_into().ok()?),
             _ => {
                 let name = HeaderName::from_lowercase(name).ok()?;
-                if name != CONTENT_LENGTH && !CONNECTION_FIELDS.contains(&name.as_str()) {
+                if !CONNECTION_FIELDS.contains(&name.as_str()) {
                     head.headers.try_append(name, HeaderValue::from_bytes(value).ok()?).ok()?;
                 }
             }
@@ -51,12 +50,13 @@ pub(super) fn parse_head(fields: &Fields) -> Option<Parts> {
 }
 
 /// Serves one request, and sends the response body as flow control allows.
-pub(super) async fn exchange<S: Service>(service: &S, head: Parts, stream: &Stream) {
+pub(super) async fn exchange<S: Service>(service: &S, mut head: Parts, stream: &Stream) {
     let has_body = head.method != Method::HEAD;
     if head.headers.get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
         stream.with(|shared, id| shared.http2.send_headers(id, Head::default().with(":status", b"100"), false));
     }
-    let body = RequestBody { stream: stream.clone(), is_end: false };
+    let announced = head.headers.remove(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
+    let body = RequestBody { stream: stream.clone(), is_end: false, missing_bytes: announced.unwrap_or(0) };
     let (mut head, mut content) = service.plain(Request::from_parts(head, body.boxed_unsync())).await.into_parts();
     if let Some(length) = content.size_hint().exact() {
         head.headers.insert(CONTENT_LENGTH, length.into());
@@ -91,6 +91,8 @@ pub(super) async fn exchange<S: Service>(service: &S, head: Parts, stream: &Stre
 struct RequestBody {
     stream: Stream,
     is_end: bool,
+    /// What has not arrived of `content-length`.
+    missing_bytes: usize,
 }
 
 impl Body for RequestBody {
@@ -103,6 +105,10 @@ impl Body for RequestBody {
         }
         let input = ready!(self.stream.with(|shared, id| shared.poll_input(id, context)));
         let input = input.map_err(|_| io::Error::new(io::ErrorKind::ConnectionReset, "the stream is closed"))?;
+        self.missing_bytes = self.missing_bytes.saturating_sub(input.piece.len());
+        if input.is_end && self.missing_bytes > 0 {
+            return Poll::Ready(Some(Err(io::Error::other("the body is shorter than its content-length"))));
+        }
         self.is_end = input.is_end;
         Poll::Ready((!input.piece.is_empty()).then(|| Ok(Frame::data(input.piece))))
     }

@@ -127,6 +127,20 @@ async fn a_request_that_expects_100_continue_gets_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_plain_body_that_is_shorter_than_announced_fails() {
+    let server = Server::new(Limits { serves_http: true, ..Limits::default() });
+    let mut client = Client::new(server.connect()).await;
+    for (sent, expected) in [("whole", Some("whole")), ("who", None), ("", None)] {
+        let mut head = request("PUT", "text/plain");
+        head.headers_mut().insert("content-length", 5.into());
+        let mut asked = client.send(head, false);
+        let mut echo = asked.body().await;
+        asked.send.send_data(sent.into(), true).unwrap();
+        assert_eq!(echo.data().await.expect("data or a reset").ok(), expected.map(Bytes::from));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn plain_http_bodies_are_full_duplex() {
     const BYTES: usize = 100_000;
     let server = Server::new(Limits { serves_http: true, ..Limits::default() });

@@ -221,7 +221,7 @@ async fn the_wait_for_a_lock_outlasts_a_compaction_and_a_restart() {
     let mut cluster = Cluster::start("v2-compaction", 3, &[ENABLE]).await;
     let leader = cluster.leader().await;
     let (port, follower, client) = (cluster.members[leader].client_port, cluster.others(leader)[0], cluster.client());
-    for line in ["PUT /held", "PUT /released", "DELETE /released"] {
+    for line in ["PUT /held", &format!("PUT /released value={}", "x".repeat(100_000)), "DELETE /released"] {
         succeed(port, line).await;
     }
     client.put(PutRequest { key: "v3".into(), ..PutRequest::default() }).await.expect("a put");
