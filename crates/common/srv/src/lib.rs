@@ -13,6 +13,8 @@
 mod lookup;
 pub mod resolv_conf;
 
+pub use lookup::ask;
+
 /// The URL that one SRV record stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {

@@ -1,11 +1,12 @@
 //! The SRV records of one name.
 
 use crate::resolv_conf;
-use domain::base::Name;
 use domain::base::iana::{Rcode, Rtype};
+use domain::base::{Name, Question};
 use domain::rdata::Srv;
+use domain::resolv::StubResolver;
 use domain::resolv::stub::Answer;
-use domain::resolv::stub::conf::ResolvConf;
+use domain::resolv::stub::conf::{ResolvConf, ServerConf};
 use std::cmp::Reverse;
 
 /// One SRV record.
@@ -39,19 +40,35 @@ async fn query(settings: &ResolvConf, name: &Name<Vec<u8>>) -> Result<Vec<Record
     let mut failure = String::new();
     for _ in 0..settings.options.attempts {
         for server in &settings.servers {
-            let reason = match resolv_conf::resolver(settings, server).query((name, Rtype::SRV)).await {
-                Ok(answer) if is_referral(&answer) => "lame referral".to_owned(),
-                Ok(answer) if matches!(answer.header().rcode(), Rcode::NOERROR | Rcode::NXDOMAIN) => {
+            match ask(settings, server, (name, Rtype::SRV).into()).await {
+                Ok(answer) => {
                     let records = Some(usable_records(&answer)).filter(|records| !records.is_empty());
                     return records.ok_or_else(|| format!("{}: no such host", server.addr));
                 }
-                Ok(answer) => format!("server misbehaving ({})", answer.header().rcode()),
-                Err(error) => format!("no response ({error})"),
-            };
-            failure = format!("{}: {reason}", server.addr);
+                Err(reason) => failure = reason,
+            }
         }
     }
     Err(failure)
+}
+
+/// Asks one server.
+///
+/// # Errors
+/// `SERVER: REASON` if there is no final response, so that the next server should be asked.
+pub async fn ask(
+    settings: &ResolvConf,
+    server: &ServerConf,
+    question: Question<&Name<Vec<u8>>>,
+) -> Result<Answer, String> {
+    let one = ResolvConf { servers: vec![server.clone()], options: settings.options.clone() };
+    let reason = match StubResolver::from_conf(one).query(question).await {
+        Ok(answer) if is_referral(&answer) => "lame referral".to_owned(),
+        Ok(answer) if matches!(answer.header().rcode(), Rcode::NOERROR | Rcode::NXDOMAIN) => return Ok(answer),
+        Ok(answer) => format!("server misbehaving ({})", answer.header().rcode()),
+        Err(error) => format!("no response ({error})"),
+    };
+    Err(format!("{}: {reason}", server.addr))
 }
 
 /// An empty response of a server that neither has the zone nor recurses says nothing about the name.
@@ -82,7 +99,7 @@ fn is_host_name(host: &str) -> bool {
 mod tests {
     use super::*;
     use domain::base::{Header, Message, MessageBuilder};
-    use domain::resolv::stub::conf::{ServerConf, Transport};
+    use domain::resolv::stub::conf::Transport;
 
     /// A server that answers with a record for each of `ports`.
     async fn server(ports: &'static [u16], edit: fn(&mut Header)) -> ServerConf {

@@ -1,7 +1,6 @@
 //! The system's DNS settings, interpreted as Go does.
 
-use domain::resolv::StubResolver;
-use domain::resolv::stub::conf::{ResolvConf, ServerConf};
+use domain::resolv::stub::conf::ResolvConf;
 use std::time::Duration;
 
 /// The limits of `options timeout:N`, `attempts:N` and `ndots:N`, as in glibc.
@@ -35,11 +34,6 @@ fn parse(text: &str, host_name: &str) -> ResolvConf {
     options.ndots = options.ndots.min(DOTS_MAX);
     settings.finalize();
     settings
-}
-
-/// A resolver that asks only `server`.
-pub fn resolver(settings: &ResolvConf, server: &ServerConf) -> StubResolver {
-    StubResolver::from_conf(ResolvConf { servers: vec![server.clone()], options: settings.options.clone() })
 }
 
 /// The names to query, in Go's order. A name with at least `ndots` dots is tried unchanged first, then with the

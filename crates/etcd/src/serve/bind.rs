@@ -126,7 +126,7 @@ pub(crate) async fn port(url: &Url, options: Options) -> Result<TcpListener, Str
     dual_stack(address.port(), options).or_else(|error| {
         let listener = literal()?;
         if error.kind() == io::ErrorKind::AddrInUse {
-            tracing::warn!(%address, "listening in one address family only; the port is in use in the other");
+            tracing::warn!(%address, "cannot listen on both IPv4 and IPv6: another program has the port in one of them");
         }
         Ok(listener)
     })

@@ -8,9 +8,12 @@
 //! ```
 
 use crate::staggered::first_success;
-use domain::base::Name;
-use domain::resolv::StubResolver;
+use domain::base::{Name, Question, ToName};
+use domain::resolv::lookup::{lookup_addr, lookup_host};
+use domain::resolv::resolver::Resolver;
+use domain::resolv::stub::Answer;
 use domain::resolv::stub::conf::ResolvConf;
+use futures_util::future::BoxFuture;
 use srv::resolv_conf;
 use std::io;
 use std::net::IpAddr;
@@ -93,19 +96,10 @@ impl Names {
         Names { hosts: os::hosts(), servers: resolv_conf::read() }
     }
 
-    /// Checks that the address belongs to one of the allowed hosts, according to any server. A resolver with several
-    /// servers would accept a refusal or an empty referral as final.
+    /// Checks that the address belongs to one of the allowed hosts.
     async fn check_address(&self, address: IpAddr, allowed: &[String]) -> Result<(), String> {
-        let mut checks = Vec::new();
-        for server in &self.servers.servers {
-            checks.push(self.check_with(resolv_conf::resolver(&self.servers, server), address, allowed));
-        }
-        first_success(checks).await.expect("the settings have a server")
-    }
-
-    async fn check_with(&self, resolver: StubResolver, address: IpAddr, allowed: &[String]) -> Result<(), String> {
         let mut last_error = None;
-        let found = self.names(&resolver, address).await.unwrap_or_else(|error| {
+        let found = self.names(address).await.unwrap_or_else(|error| {
             last_error = Some(error);
             Vec::new()
         });
@@ -113,7 +107,7 @@ impl Names {
             return Ok(());
         }
         for name in allowed.iter().filter(|name| !name.starts_with("*.")) {
-            match self.addresses(&resolver, name).await {
+            match self.addresses(name).await {
                 Ok(addresses) if addresses.iter().any(|found| found.to_canonical() == address) => return Ok(()),
                 Ok(_) => {}
                 Err(error) => last_error = Some(error),
@@ -126,17 +120,17 @@ impl Names {
         ))
     }
 
-    async fn names(&self, resolver: &StubResolver, address: IpAddr) -> io::Result<Vec<String>> {
+    async fn names(&self, address: IpAddr) -> io::Result<Vec<String>> {
         let known: Vec<String> =
             self.hosts.iter().filter(|(ip, _)| *ip == address).map(|(_, name)| name.clone()).collect();
         if !known.is_empty() {
             return Ok(known);
         }
-        let found = resolver.lookup_addr(address).await?;
+        let found = lookup_addr(self, address).await?;
         Ok(found.iter().map(|name| name.to_string()).collect())
     }
 
-    async fn addresses(&self, resolver: &StubResolver, name: &str) -> io::Result<Vec<IpAddr>> {
+    async fn addresses(&self, name: &str) -> io::Result<Vec<IpAddr>> {
         let known: Vec<IpAddr> =
             self.hosts.iter().filter(|(_, known)| is_same(known, name)).map(|(address, _)| *address).collect();
         if !known.is_empty() {
@@ -145,12 +139,30 @@ impl Names {
         let mut last = Ok(Vec::new());
         for name in resolv_conf::search_names(&self.servers, name) {
             let name: Name<Vec<u8>> = name.parse().map_err(io::Error::other)?;
-            last = resolver.lookup_host(name).await.map(|found| found.iter().collect::<Vec<IpAddr>>());
+            last = lookup_host(self, name).await.map(|found| found.iter().collect::<Vec<IpAddr>>());
             if last.as_ref().is_ok_and(|found| !found.is_empty()) {
                 break;
             }
         }
         last
+    }
+}
+
+/// The library's own resolver accepts a refusal or an empty referral as final.
+impl Resolver for Names {
+    type Octets = bytes::Bytes;
+    type Answer = Answer;
+    type Query<'a> = BoxFuture<'a, io::Result<Answer>>;
+
+    fn query<N: ToName, Q: Into<Question<N>>>(&self, question: Q) -> Self::Query<'_> {
+        let question = question.into();
+        let (name, kind) = (question.qname().to_vec(), question.qtype());
+        Box::pin(async move {
+            let settings = &self.servers;
+            let asked =
+                settings.servers.iter().map(|server| srv::ask(settings, server, (&name, kind).into())).collect();
+            first_success(asked).await.expect("the settings have a server").map_err(io::Error::other)
+        })
     }
 }
 

@@ -100,9 +100,10 @@ async fn the_hosts_file_takes_precedence_over_dns() {
 }
 
 #[tokio::test]
-async fn the_next_server_is_asked_if_one_is_silent_or_has_no_records() {
+async fn the_next_server_is_asked_if_one_is_silent_or_sends_an_empty_referral() {
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-    let mut servers = serve(&[]).await;
+    // This server has the name, but no address. Its responses claim neither authority nor recursion.
+    let mut servers = serve(&[("node1.example", "other")]).await;
     servers.servers.push(ServerConf::new(silent.local_addr().unwrap(), Transport::UdpTcp));
     servers.servers.extend(serve(&[("node1.example", "10.0.0.7")]).await.servers);
     assert_eq!(check_address(&Names { hosts: Vec::new(), servers }, "10.0.0.7", &["node1.example"]).await, Ok(()));
