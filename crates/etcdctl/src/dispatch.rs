@@ -31,14 +31,12 @@ pub fn report(result: Result<()>) -> ExitCode {
     }
 }
 
-/// Whether the command prints a format for programs.
-fn is_for_program(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatches) -> bool {
-    // These ignore the format, and warn about the data.
-    let prints_text = path.first().is_some_and(|spec| ["copy-v2", "export", "migrate"].contains(&spec.name()));
+/// Whether a format for programs is selected.
+fn is_for_program(program: &Program, matches: &ArgMatches) -> bool {
     let flag = program.global.iter().find(|flag| flag.name == "write-out" && flag.is_given(matches));
     let variable = || std::env::var("ETCDCTL_WRITE_OUT").ok().filter(|_| program.name == "etcdctl");
     let name = flag.map(|flag| flag.value(matches)).or_else(variable).unwrap_or_default();
-    !prints_text && matches!(Format::parse(&name), Ok(Format::Json | Format::Protobuf | Format::Fields))
+    matches!(Format::parse(&name), Ok(Format::Json | Format::Protobuf | Format::Fields))
 }
 
 /// Parses the command line of this process, then prints help or runs the command.
@@ -75,7 +73,7 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &Ar
             Err(if program.repeats_errors { Failure::new(Exit::Error, text) } else { Failure::silent(Exit::Error) })
         }
         Parsed::Run(path, matches) => {
-            if is_for_program(program, &path, &matches) {
+            if is_for_program(program, &matches) {
                 out::disable_decoration();
             }
             let words: Vec<Vec<u8>> = line.into_iter().map(OsString::into_encoded_bytes).collect();

@@ -104,10 +104,7 @@ pub fn error_line(text: Arguments<'_>) {
     let _ = stderr.write_all(text.as_bytes());
 }
 
-/// Warns on standard error about input that is accepted, but probably not read as it was meant. The warning is
-/// omitted if a terminal would mix it with a format for programs.
+/// Warns on standard error about input that is accepted, but probably not read as it was meant.
 pub fn warning(text: &str) {
-    if !(is_for_program() && is_terminal() && std::io::stderr().is_terminal()) {
-        error_line(format_args!("Warning: {text}."));
-    }
+    error_line(format_args!("Warning: {text}."));
 }

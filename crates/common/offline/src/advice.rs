@@ -1,11 +1,14 @@
 //! Shell commands for messages about data directories. Each runs as printed.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use disk::is_same_directory;
 use member::boot::dirs;
+use member::migration::export::ARCHIVE;
 use member::migration::{DATABASE, WAL};
+use rustix::process::{getegid, geteuid};
 
-use crate::location::has_etcd_log;
+use crate::stray::{entries, has_etcd_log};
 
 /// Quotes a word for a shell, if that is needed.
 pub fn quoted(word: &str) -> String {
@@ -21,6 +24,27 @@ pub fn argument(path: &Path) -> String {
     quoted(&std::path::absolute(path).as_deref().unwrap_or(path).to_string_lossy())
 }
 
+/// `PATH.EXTENSION` or `PATH.N.EXTENSION` as a word for a shell, whichever is the first that does not exist.
+pub(crate) fn unused(path: &Path, extension: &str) -> String {
+    let numbered = (2..=u32::MAX).map(|number| format!("{number}.{extension}"));
+    let mut paths = [extension.to_owned()].into_iter().chain(numbered).map(|end| path.with_added_extension(end));
+    argument(&paths.find(|path| path.symlink_metadata().is_err()).unwrap_or_default())
+}
+
+/// The command that moves a directory back to `path`, or to its target if that is a link.
+pub fn move_back(now: &Path, path: &Path) -> String {
+    let target = path.read_link().map(|target| path.with_file_name(target));
+    format!("mv -T {} {}", argument(now), argument(target.as_deref().unwrap_or(path)))
+}
+
+/// The command that gives a data directory to the user of this process. It changes nothing if `dir` has no `member`.
+pub fn chown(dir: &Path, wal_dir: Option<&Path>) -> String {
+    let user = format!("{}:{}", geteuid().as_raw(), getegid().as_raw());
+    // A final slash makes `chown` follow a link.
+    let log = wal_dir.map(|wal_dir| format!(" && chown -R {user} {}/", argument(wal_dir))).unwrap_or_default();
+    format!("chown -R {user} {0}/member/ && chown {user} {0}{log}", argument(dir))
+}
+
 /// The command that exports a data directory.
 pub fn export(dir: &Path, wal_dir: Option<&Path>) -> String {
     let log = dir.join(dirs::LOG);
@@ -30,20 +54,33 @@ pub fn export(dir: &Path, wal_dir: Option<&Path>) -> String {
     format!("etcdutl export --data-dir {}{flag}", argument(dir))
 }
 
-/// Says of a data directory that it has files of both programs, with the causes and the remedy.
+/// The error message for a data directory with files of both programs. The caller prepends the path.
 pub fn mixed(dir: &Path, wal_dir: Option<&Path>) -> String {
-    let mut logs: Vec<PathBuf> = [dir.join(WAL)].into_iter().chain(wal_dir.map(Path::to_owned)).collect();
-    logs.dedup_by(|one, other| disk::is_same_directory(one, other));
-    let logs = logs.iter().filter(|log| has_etcd_log(log)).map(|log| format!("{}/*.wal", argument(log)));
-    let database = Some(dir.join(DATABASE)).filter(|path| path.is_file());
-    let files = logs.chain(database.as_deref().map(argument)).collect::<Vec<_>>().join(" ");
-    let aside = argument(&dir.join("member/etcd-files"));
+    let inside = dir.join(WAL);
+    let wal_dir = wal_dir.filter(|wal_dir| !is_same_directory(wal_dir, &inside));
+    let mut doubts = Vec::new();
+    if wal_dir.is_some_and(|wal_dir| !is_same_directory(&wal_dir.join("log"), &dir.join(dirs::LOG))) {
+        doubts.push("Check --wal-dir: member/log does not lead there, so it may belong to another member");
+    }
+    let is_archive = |path: &Path| path.file_stem().is_some_and(|stem| stem == ARCHIVE);
+    if dir.join(DATABASE).is_file() || entries(&dir.join("member")).any(|path| is_archive(&path)) {
+        doubts.push("The files of etcd may be newer than Quorate's: find out which program has the current data before you move any");
+    }
+    let remedy = if doubts.is_empty() {
+        let logs = [inside.as_path()].into_iter().chain(wal_dir).filter(|log| has_etcd_log(log));
+        let files = logs.map(|log| format!("{}/*.wal", argument(log))).collect::<Vec<_>>().join(" ");
+        let aside = argument(&dir.join("member/etcd-files"));
+        format!(
+            "If what that etcd wrote is not needed, run `mkdir -p {aside} && mv --backup=numbered {files} {aside}`, and \
+             try again"
+        )
+    } else {
+        doubts.join(". ")
+    };
     format!(
         "holds the data of a Quorate member (member/log, member/store) and also files of an etcd member, as if etcd had \
-         been started on it or old files had been copied back (docs/guides/migration.md, \"After a rollback by \
-         kubeadm\"): nothing was changed. {}If what that etcd wrote is not needed, run `mkdir -p {aside} && mv \
-         --backup=numbered {files} {aside}`, and try again",
-        if wal_dir.is_some() { "Check that --wal-dir is this member's. " } else { "" }
+         been started on it or old files had been copied back (docs/guides/repair.md, \"Files of both programs\"): \
+         nothing was changed. {remedy}"
     )
 }
 

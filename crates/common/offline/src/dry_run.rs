@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use disk::{Disk, OsDisk};
 use member::boot::dirs;
-use member::migration::{self, DATABASE, Found, Progress, Rules, Source, WAL, guard, import};
+use member::migration::{self, DATABASE, Found, Progress, Rules, Source, WAL, import};
 use store::Settings;
 
+use crate::guard::check_guard;
 use crate::location::{incomplete_etcd, open_for_etcd, open_image};
 use crate::{Error, advice};
 
@@ -73,7 +74,7 @@ pub fn dry_run(dir: &Path, wal_dir: Option<&Path>, rules: Rules, report: &dyn Fn
 }
 
 fn check(dir: &Path, wal_dir: Option<&Path>, disk: &OsDisk) -> Result<(), Error> {
-    guard::check(disk)?;
+    check_guard(dir)?;
     let problem = match migration::find(disk)? {
         Found::Member => return Ok(()),
         Found::Importing if import::converted(disk)?.is_none() => return Ok(()),
@@ -83,7 +84,7 @@ fn check(dir: &Path, wal_dir: Option<&Path>, disk: &OsDisk) -> Result<(), Error>
             "is already Quorate's, so there is nothing to import".to_owned()
         }
         Found::Nothing => "holds no data of an etcd member, so there is nothing to import".to_owned(),
-        Found::Mixed(_) => advice::mixed(dir, wal_dir),
+        Found::Mixed => advice::mixed(dir, wal_dir),
         Found::Incomplete { present, missing } => incomplete_etcd(present, missing, wal_dir),
     };
     Err(Error::Refused(format!("{} {problem}", dir.display())))

@@ -12,6 +12,7 @@ use member::migration::{self, DATABASE, Found, Progress, WAL};
 use store::HashKv;
 use store::keys::KeyRange;
 
+use crate::guard::check_guard;
 use crate::location::{LockTimeout, incomplete_etcd, open_for_etcd, wait_for_lock};
 use crate::ownership::AsOwner;
 use crate::{Error, advice, links, stray};
@@ -58,6 +59,7 @@ pub fn export(
     let mut locks = vec![wait_for_lock(dir, lock_timeout, || disk.lock_directory(""))?];
     let found = migration::find(&disk)?;
     check(dir, wal_dir, found)?;
+    check_guard(dir)?;
     if found == Found::Member {
         return Ok(Exported::Before);
     }
@@ -65,7 +67,7 @@ pub fn export(
         links::check_link(dir, part).map_err(Error::Refused)?;
         locks.push(wait_for_lock(&dir.join(part), lock_timeout, || OsDisk::lock(dir.join(part)))?);
     }
-    let _owner = AsOwner::of_member(dir, wal_dir);
+    let _owner = AsOwner::of_member(dir, &links::PARTS, wal_dir);
     if found == Found::Nothing {
         verified(&summary(&export::stage(&disk, report)?)?);
         export::commit(&disk)?;
@@ -126,7 +128,7 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
         (Found::Importing, _) => {
             format!("{shown} holds an import that was interrupted: start Quorate on it once, stop it, and export then")
         }
-        (Found::Mixed(_), _) => format!("{shown} {}", advice::mixed(dir, wal_dir)),
+        (Found::Mixed, _) => format!("{shown} {}", advice::mixed(dir, wal_dir)),
         (Found::Incomplete { present, missing }, _) => {
             format!("{shown} {}", incomplete_etcd(present, missing, wal_dir))
         }

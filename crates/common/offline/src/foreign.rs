@@ -1,4 +1,4 @@
-//! Recognizes files that are mistaken for a backup. This only adds to an error, and never causes one.
+//! Recognizes packed backups, and files that are mistaken for a backup.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -10,35 +10,42 @@ use crate::{Error, advice};
 const HEAD_BYTES: u64 = 512;
 /// The offset and the magic number of a bbolt database.
 const DATABASE: (usize, &[u8]) = (16, b"\xed\xda\x0c\xed");
+/// The parts of a file name that indicate a database or a backup, which may be packed or encrypted.
+const BACKUP_NAMES: [&str; 16] =
+    ["db", "snap", "snapshot", "tar", "tgz", "gz", "bz2", "xz", "zst", "lz4", "zip", "7z", "enc", "age", "gpg", "pgp"];
 
-/// The offset and the magic number of a format, its name, and the remedy, in which `{}` is the file. Unpackers get
-/// it as their input, because they refuse a name without their suffix.
+/// The offset and the magic number of a format, its name, and the remedy. In that, `{}` is the file, `{new}` an unused
+/// name, and `{tar}` a command that unpacks into a new directory. Unpackers get the file as their input, because they
+/// refuse a name without their suffix.
 const FORMATS: [(usize, &[u8], &str, &str); 12] = [
-    (0, b"\x1f\x8b", "a gzip file", "unpack it with `gunzip < {} > {}.db`, or with `tar -xf {}` if it is a .tar.gz"),
-    (0, b"\xfd7zXZ\0", "an xz file", "unpack it with `unxz < {} > {}.db`, or with `tar -xf {}` if it is a .tar.xz"),
+    (0, b"\x1f\x8b", "a gzip file", "unpack it with `gunzip < {} > {new}`, or with `{tar}` if it is a .tar.gz"),
+    (0, b"\xfd7zXZ\0", "an xz file", "unpack it with `unxz < {} > {new}`, or with `{tar}` if it is a .tar.xz"),
     (
         0,
         b"\x28\xb5\x2f\xfd",
         "a zstd file",
-        "unpack it with `unzstd < {} > {}.db`, or with `tar -xf {}` if it is a .tar.zst",
+        "unpack it with `unzstd < {} > {new}`, or with `{tar}` if it is a .tar.zst",
     ),
-    (0, b"BZh", "a bzip2 file", "unpack it with `bunzip2 < {} > {}.db`, or with `tar -xf {}` if it is a .tar.bz2"),
-    (0, b"\x04\x22\x4d\x18", "an lz4 file", "unpack it with `unlz4 < {} > {}.db`"),
+    (0, b"BZh", "a bzip2 file", "unpack it with `bunzip2 < {} > {new}`, or with `{tar}` if it is a .tar.bz2"),
+    (0, b"\x04\x22\x4d\x18", "an lz4 file", "unpack it with `unlz4 < {} > {new}`"),
     (0, b"PK\x03\x04", "a zip archive", "unpack it with `unzip {}`"),
     (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", "unpack it with `7z x {}`"),
-    (257, b"ustar", "a tar archive", "unpack it with `tar -xf {}`"),
+    (257, b"ustar", "a tar archive", "unpack it with `{tar}`"),
     (0, b"Salted__", "a file encrypted by OpenSSL", "decrypt it with the cipher and the password that encrypted it"),
     (0, b"age-encryption.org/", "a file encrypted by age", "decrypt it with its identity file or passphrase"),
     (0, b"-----BEGIN PGP MESSAGE", "a file encrypted by PGP", "decrypt it with its key or passphrase"),
     // The header of the first page and the magic number.
-    (0, b"AAAAAAAAAAAEAAAAAAAAAO3aDO", "base64 text", "decode it with `base64 -d < {} > {}.db`"),
+    (0, b"AAAAAAAAAAAEAAAAAAAAAO3aDO", "base64 text", "decode it with `base64 -d < {} > {new}`"),
 ];
 
 /// Appends a line with the kind of file and the remedy, if `path` is evidently not a backup.
 pub(crate) fn explain(path: &Path, error: Error) -> Error {
     let extended = |text: String| match inspect(path) {
         Some((kind, remedy)) => {
-            let remedy = remedy.replace("{}", &advice::argument(path));
+            let (file, new, dir) = (advice::argument(path), advice::unused(path, "db"), advice::unused(path, "d"));
+            let tar = format!("mkdir {dir} && tar -xf {file} -C {dir}");
+            let pieces = remedy.split("{}").map(|piece| piece.replace("{new}", &new).replace("{tar}", &tar));
+            let remedy = pieces.collect::<Vec<_>>().join(&file);
             format!("{text}\n{} is {kind}, not an etcd snapshot: {remedy}", path.display())
         }
         None => text,
@@ -55,18 +62,35 @@ fn inspect(path: &Path) -> Option<(&'static str, &'static str)> {
     if !metadata.is_file() {
         return Some(("a pipe or a device", "write the data to a regular file first"));
     }
+    identify(&path.file_name()?.to_string_lossy(), &head(path)?)
+}
+
+/// Whether `path` is a regular file with the name or the first bytes of a database or of a packed backup.
+pub(crate) fn may_be_backup(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let mut magics = FORMATS.into_iter().map(|(at, magic, ..)| (at, magic)).chain([DATABASE]);
+    path.is_file()
+        && (name.split('.').any(|part| BACKUP_NAMES.contains(&part))
+            || head(path).is_some_and(|head| magics.any(|magic| has(&head, magic))))
+}
+
+/// The first bytes of a regular file. Opening a FIFO would block.
+fn head(path: &Path) -> Option<Vec<u8>> {
     let mut head = Vec::new();
     File::open(path).ok()?.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
-    identify(&path.file_name()?.to_string_lossy(), &head)
+    Some(head)
+}
+
+fn has(head: &[u8], (at, magic): (usize, &[u8])) -> bool {
+    head.get(at..).is_some_and(|rest| rest.starts_with(magic))
 }
 
 /// The kind of file and the remedy, from the name and the first bytes.
 fn identify(name: &str, head: &[u8]) -> Option<(&'static str, &'static str)> {
-    let has = |at: usize, magic: &[u8]| head.get(at..).is_some_and(|rest| rest.starts_with(magic));
-    if has(DATABASE.0, DATABASE.1) {
+    if has(head, DATABASE) {
         return None;
     }
-    if let Some((_, _, kind, remedy)) = FORMATS.into_iter().find(|(at, magic, ..)| has(*at, magic)) {
+    if let Some((_, _, kind, remedy)) = FORMATS.into_iter().find(|(at, magic, ..)| has(head, (*at, magic))) {
         return Some((kind, remedy));
     }
     if is_raft_file(name) {

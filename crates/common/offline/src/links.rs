@@ -14,6 +14,10 @@ use std::{fs, io};
 use disk::{Disk, DiskFile, OpenMode, OsDisk, is_same_directory};
 use member::boot::dirs::{self, OWNER};
 
+use crate::advice;
+
+/// The remedy for a log that two data directories share.
+const OWN_LOG_ADVICE: &str = "Each member needs a --wal-dir of its own; for a copy of a data directory, copy the --wal-dir too and give the new path";
 /// The number of directories that are searched for an owner whose place is unknown.
 const NEIGHBOURS_MAX: usize = 1000;
 
@@ -112,12 +116,20 @@ pub fn is_foreign(data: &Path, part: &str) -> bool {
 /// One line with the cause and the remedies.
 pub fn check_owner(data: &Path, part: &str, target: &Path) -> Result<(), String> {
     let Some(owner) = other_owner(data, part, target) else { return Ok(()) };
+    let remedy = match part {
+        dirs::LOG => OWN_LOG_ADVICE.to_owned(),
+        _ => format!(
+            "For a copy that includes the targets of links, stop that member and run `cp -aL {} {}`",
+            advice::argument(&owner),
+            advice::unused(&resolved(data), "new")
+        ),
+    };
     Err(format!(
         "{} belongs to the data directory {}, and not to {}. {}. If this directory replaces that one, move the link {} aside",
         resolved(target).display(),
         owner.display(),
         data.display(),
-        advice_for_copies(part),
+        remedy,
         owner.join(part).display()
     ))
 }
@@ -143,7 +155,7 @@ pub fn check_link(data: &Path, part: &str) -> Result<(), String> {
          the original, {claim}",
         data.display(),
         target.display(),
-        advice_for_copies(part)
+        OWN_LOG_ADVICE
     ))
 }
 
@@ -161,15 +173,6 @@ pub(crate) fn check_log_unchanged(data: &Path) -> Result<(), String> {
         log.display(),
         target.display()
     ))
-}
-
-fn advice_for_copies(part: &str) -> &'static str {
-    match part {
-        dirs::LOG => {
-            "Each member needs a --wal-dir of its own; for a copy of a data directory, copy the --wal-dir too and give the new path"
-        }
-        _ => "Copy a data directory with `cp -aL`, which also copies what its links lead to",
-    }
 }
 
 fn resolved(path: &Path) -> PathBuf {

@@ -62,12 +62,7 @@ fn is_ours(dir: &Path) -> bool {
     !(is_converting || dir.join(DATABASE).is_file() && is_exported())
 }
 
-/// Whether a directory contains a log written by etcd.
-pub fn has_etcd_log(dir: &Path) -> bool {
-    entries(dir).any(|path| path.extension().is_some_and(|extension| extension == "wal"))
-}
-
-/// Says of a data directory that it lacks a part of an etcd member, for an error message.
+/// The error message for a data directory that lacks a part of an etcd member. The caller prepends the path.
 pub fn incomplete_etcd(present: &str, missing: &str, wal_dir: Option<&Path>) -> String {
     match wal_dir {
         Some(dir) if missing == WAL => {
@@ -141,7 +136,7 @@ pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locke
 /// Opens the store of a Quorate data directory for writing, as its owner.
 pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<OsDisk>, Error> {
     store_links(dir).try_for_each(|part| links::check_link(dir, part)).map_err(Error::Refused)?;
-    lock_and_open(dir, lock_timeout, |disk| (disk, AsOwner::of_member(dir, None)))
+    lock_and_open(dir, lock_timeout, |disk| (disk, AsOwner::of_member(dir, &["member", dirs::STORE], None)))
 }
 
 /// The links on the way to the store. Copies of the data directory share their targets.

@@ -23,10 +23,10 @@ use member::migration::guard;
 use store::{RestoredCluster, Settings};
 
 use crate::cluster::Cluster;
-use crate::location::{LockTimeout, lock};
+use crate::location::{Location, LockTimeout, lock};
 use crate::ownership::AsOwner;
 use crate::source::Source;
-use crate::{Error, foreign};
+use crate::{Error, foreign, stray};
 use wal_dir::WalDir;
 
 /// The staging directory, inside the data directory.
@@ -110,16 +110,14 @@ fn stage(
     wal_dir: Option<PathBuf>,
 ) -> Result<(Partial, OsDisk, Restored), Error> {
     let data_dir = &flags.data_dir;
-    let partial = Partial::begin(data_dir, wal_dir, flags.lock_timeout)?;
+    let mut partial = Partial::begin(data_dir, wal_dir, flags.lock_timeout)?;
     let mut disk = OsDisk::new(&partial.path).map_err(Error::file("mkdir", &partial.path))?;
+    partial.switch_to_owner(&flags.snapshot);
     if let Some(dir) = &partial.wal_dir {
         disk = disk.with_directory(dirs::LOG, dir.log());
         disk.link_directory(dirs::LOG).map_err(Error::file("link", &dir.log()))?;
     }
     let image = source.into_image(&disk)?;
-    let log_dir = partial.wal_dir.as_ref().map(|dir| &dir.dir);
-    let created: Vec<PathBuf> = partial.created.iter().chain(log_dir).chain([&partial.path]).cloned().collect();
-    let _owner = AsOwner::of_created(data_dir, &created);
     let beginning = RestoredCluster {
         members: cluster.members.clone(),
         index: cluster.members.len() as u64,
@@ -175,26 +173,47 @@ struct Partial {
     path: PathBuf,
     /// The separate log directory, if any.
     wal_dir: Option<WalDir>,
-    /// The directories that this restore created, children before their parents.
+    /// The directories that this restore created, each after its parent.
     created: Vec<PathBuf>,
+    /// The commit and the cleanup also run as the owner, because root may have no access to that user's files.
+    owner: Option<AsOwner>,
     _lock: disk::DirectoryLock,
 }
 
 impl Partial {
     fn begin(data_dir: &Path, wal_dir: Option<PathBuf>, lock_timeout: LockTimeout) -> Result<Partial, Error> {
-        let missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
-        let dirs = [Some(data_dir), wal_dir.as_deref().and_then(Path::parent)].into_iter().flatten();
-        let created = dirs.flat_map(|dir| dir.ancestors().take_while(missing)).map(Path::to_owned).collect();
+        let created = create_missing(data_dir);
         let lock = lock(data_dir, lock_timeout)?;
         let path = data_dir.join(PARTIAL);
-        let mut partial = Partial { data_dir: data_dir.to_owned(), path, wal_dir: None, created, _lock: lock };
+        let mut partial =
+            Partial { data_dir: data_dir.to_owned(), path, wal_dir: None, created, owner: None, _lock: lock };
         // Another restore may have finished since this was checked without the lock.
         check_free(data_dir)?;
         if partial.path.exists() {
-            fs::remove_dir_all(&partial.path).map_err(Error::file("remove", &partial.path))?;
+            let removed = fs::remove_dir_all(&partial.path).or_else(|_| {
+                let _owner = AsOwner::of_created(data_dir, &[], &[], &[]);
+                fs::remove_dir_all(&partial.path)
+            });
+            removed.map_err(Error::file("remove", &partial.path))?;
         }
-        partial.wal_dir = wal_dir.map(|dir| WalDir::create(dir, data_dir)).transpose()?;
+        if let Some(dir) = wal_dir {
+            partial.created.extend(dir.parent().into_iter().flat_map(create_missing));
+            partial.wal_dir = Some(WalDir::create(dir.clone(), data_dir)?);
+            partial.created.push(dir);
+        }
         Ok(partial)
+    }
+
+    /// Continues as the owner of the data directory, if that user can read `source`.
+    fn switch_to_owner(&mut self, source: &Path) {
+        let read = match Location::of(source) {
+            Location::Member(dir) => stray::entries(&dir.join(dirs::STORE)).collect(),
+            // It is already open.
+            Location::Image(_) => Vec::new(),
+        };
+        let mut trees = vec![self.path.clone(), self.data_dir.join(MEMBER)];
+        trees.extend(self.wal_dir.as_ref().map(|wal_dir| wal_dir.dir.clone()));
+        self.owner = AsOwner::of_created(&self.data_dir, &self.created, &trees, &read);
     }
 
     /// Commits the restore.
@@ -220,8 +239,18 @@ impl Drop for Partial {
         let _ = fs::remove_dir_all(&self.path);
         // Remove the log directory before the lock is released.
         self.wal_dir = None;
-        for dir in &self.created {
-            let _ = fs::remove_dir(dir);
-        }
+        let remove_created = || self.created.iter().rev().for_each(|dir| drop(fs::remove_dir(dir)));
+        remove_created();
+        // The topmost one may be in a directory of root.
+        self.owner = None;
+        remove_created();
     }
+}
+
+/// Creates `dir` and its parents. Returns those that were missing, each after its parent. The first use of `dir`
+/// reports any error.
+fn create_missing(dir: &Path) -> Vec<PathBuf> {
+    let ancestors: Vec<&Path> = dir.ancestors().filter(|dir| !dir.as_os_str().is_empty()).collect();
+    // A path with `..` can name an existing directory once its parent is created.
+    ancestors.into_iter().rev().filter(|dir| !dir.exists() && OsDisk::new(dir).is_ok()).map(Path::to_owned).collect()
 }

@@ -11,6 +11,11 @@ pub fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     all.filter(|entry| !is_stray(&entry.file_name().to_string_lossy())).map(|entry| entry.path())
 }
 
+/// Whether a directory contains a log written by etcd.
+pub fn has_etcd_log(dir: &Path) -> bool {
+    entries(dir).any(|path| path.extension().is_some_and(|extension| extension == "wal"))
+}
+
 /// Renames a directory to `NAME.stray.N`, and returns that path. Unlike a removal, this also works if its contents are
 /// in use or belong to another user.
 ///

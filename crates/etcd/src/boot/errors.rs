@@ -4,13 +4,13 @@ use config::Config;
 use member::Fault;
 use member::fault::REPAIR_ADVICE;
 use node::DISK_FULL_ADVICE;
-use offline::advice::quoted;
+use offline::advice::{chown, quoted};
 use std::io::{self, ErrorKind};
 use store::roster::Member;
 
 /// The error message for a data directory that cannot be accessed.
 pub fn unusable(config: &Config, error: &io::Error) -> String {
-    let advice = advice(error);
+    let advice = advice(config, error);
     format!(
         "cannot use data directory {} (--data-dir): {}{advice}",
         config.data_dir.display(),
@@ -21,7 +21,7 @@ pub fn unusable(config: &Config, error: &io::Error) -> String {
 /// The error message for a fault in the stored data, with advice if the fault does not include any.
 pub fn unreadable(config: &Config, fault: &Fault) -> String {
     let advice = match fault.disk_error() {
-        Some(error) => advice(error.reason),
+        Some(error) => advice(config, error.reason),
         None if fault.is_damage() => format!("; {REPAIR_ADVICE}"),
         None => String::new(),
     };
@@ -29,13 +29,14 @@ pub fn unreadable(config: &Config, fault: &Fault) -> String {
 }
 
 /// The remedy for an I/O error, as the end of a message. Empty if none is known.
-fn advice(error: &io::Error) -> String {
+pub fn advice(config: &Config, error: &io::Error) -> String {
     let advice = match error.kind() {
         _ if disk::is_full(error) => DISK_FULL_ADVICE,
-        ErrorKind::PermissionDenied => {
+        ErrorKind::PermissionDenied => &format!(
             "the user that runs this member must be able to read and write all of its files and directories \
-             (after a restore or a copy by another user: chown -R)"
-        }
+             (after a restore or a copy by another user, run as root: `{}`)",
+            chown(&config.data_dir, config.wal_dir.as_deref())
+        ),
         ErrorKind::ReadOnlyFilesystem => {
             "mount the file system for writing; the kernel log shows if it has errors. A container needs a volume \
              there, and a unit of systemd may need ReadWritePaths="

@@ -22,7 +22,7 @@ const START_EXTENSION: Duration = Duration::from_secs(300);
 pub fn check(config: &Config) -> Result<(), String> {
     let data_dir = config.data_dir.display();
     let Some(disk) = open(config)? else { return Ok(()) };
-    guard::check(&disk).map_err(|fault| unreadable(config, &fault))?;
+    offline::check_guard(&config.data_dir).map_err(|error| format!("data directory {data_dir}: {error}"))?;
     match migration::find(&disk).map_err(|fault| unreadable(config, &fault))? {
         Found::Nothing | Found::Member | Found::Importing => Ok(()),
         Found::Exporting => Err(format!(
@@ -30,7 +30,7 @@ pub fn check(config: &Config) -> Result<(), String> {
              on it",
             advice::export(&config.data_dir, config.wal_dir.as_deref())
         )),
-        Found::Mixed(_) => {
+        Found::Mixed => {
             Err(format!("--data-dir {data_dir} {}", advice::mixed(&config.data_dir, config.wal_dir.as_deref())))
         }
         Found::Incomplete { present, missing } => Err(format!(

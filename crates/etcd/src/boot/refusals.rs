@@ -2,7 +2,7 @@
 //!
 //! No check writes anything. A member that has data is never refused because of a peer alone.
 
-use super::errors::{lost_data_message, with_flag};
+use super::errors::{advice, lost_data_message, with_flag};
 use super::tuning::store_settings;
 use super::{data_dir, import, v2_keys, wal_dir};
 use config::Config;
@@ -23,7 +23,8 @@ pub const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// One line that names the cause and the flag.
 pub fn check_directory(config: &Config) -> Result<(), String> {
-    config.check_data_dir().map_err(|reason| with_flag("--data-dir", reason))?;
+    let remedy = || config.data_dir.read_dir().err().map(|error| advice(config, &error)).unwrap_or_default();
+    config.check_data_dir().map_err(|reason| with_flag("--data-dir", reason) + &remedy())?;
     refuse_foreign_directory(config)
 }
 

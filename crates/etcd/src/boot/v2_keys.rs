@@ -54,7 +54,7 @@ fn refusal(count: usize) -> String {
     format!(
         "{}. This member is already in the member list. If the cluster has no quorum without it, give the flag first: \
          the etcd members keep their keys, so they can be copied afterwards",
-        v2_keys_refusal(count)
+        v2_keys_refusal(count, None)
     )
 }
 

@@ -74,8 +74,14 @@ fn long_work_shows_a_progress_line_only_on_a_terminal() {
 
 #[test]
 fn formats_for_programs_get_no_decoration() {
-    let line = r#""$0" endpoint hashkv extra --endpoints "$1" --command-timeout 900ms"#;
+    let line = r#""$0" endpoint hashkv --endpoints "$1" --command-timeout 900ms"#;
     let script = format!("{line} -w json & {line} -w protobuf & ETCDCTL_WRITE_OUT=fields {line}; wait");
     let shown = on_terminal(&script, None);
     assert!(shown.starts_with("{\"level\"") && !shown.contains('\x1b') && !shown.contains("Warning"), "{shown}");
+}
+
+#[test]
+fn formats_for_programs_hide_no_warning() {
+    let shown = on_terminal(r#""$0" put z hello world -w json --endpoints "$1" --command-timeout 10ms"#, None);
+    assert!(shown.starts_with("Warning: "), "{shown}");
 }

@@ -33,6 +33,11 @@ impl Cancellation {
         Ok(Cancellation { signals: [hangup?, interrupt?, terminate?], deadline })
     }
 
+    /// Replaces the deadline with one that is `timeout` from now.
+    pub fn set_timeout(&mut self, timeout: Option<Duration>) {
+        self.deadline = timeout.map(|timeout| Instant::now() + timeout);
+    }
+
     /// Runs `work` until it completes or is cancelled.
     pub async fn or<T>(&mut self, work: impl Future<Output = T>) -> std::result::Result<T, Cancelled> {
         let deadline = self.deadline;

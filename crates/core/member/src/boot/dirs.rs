@@ -17,7 +17,10 @@ pub const V2_KEYS: &str = "member/v2-keys";
 
 /// Whether file systems, file servers or file managers create an entry with this name by themselves. It is never data.
 pub fn is_stray(name: &str) -> bool {
-    const NAMES: [&str; 7] = ["lost+found", ".DS_Store", ".directory", ".zfs", "@eaDir", "Thumbs.db", "desktop.ini"];
+    const OF_FILE_SYSTEMS: [&str; 5] = ["lost+found", ".zfs", ".snap", ".snapshot", ".snapshots"];
+    const OF_PROGRAMS: [&str; 7] =
+        [".DS_Store", ".directory", "@eaDir", "thumbs.db", "ehthumbs.db", "ehthumbs_vista.db", "desktop.ini"];
     const PREFIXES: [&str; 7] = ["._", ".nfs", ".fuse_hidden", ".smbdelete", ".Apple", ".Trash", ".@__"];
-    NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    OF_FILE_SYSTEMS.iter().chain(&OF_PROGRAMS).any(|stray| name.eq_ignore_ascii_case(stray))
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }

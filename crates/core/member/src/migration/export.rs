@@ -50,7 +50,6 @@ pub struct Staged<D: Disk> {
 /// # Errors
 /// If a disk operation fails, the data is damaged, or the member is not part of a cluster. The member can still run.
 pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, Fault> {
-    guard::check(disk)?;
     let (store, Recovered { identity, hard_state, entries, .. }) = recover(disk)?;
     let view = store.view();
     if view.roster().get(identity.member_id).is_none() || exists(disk, dirs::FIRST_START)? {
@@ -97,7 +96,6 @@ pub fn commit<D: Disk>(disk: &D) -> Result<(), Fault> {
 /// # Errors
 /// If a disk operation fails, or the log was staged in another directory. The call can be repeated.
 pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
-    guard::check(disk)?;
     for path in staged(disk)? {
         files::rename(disk, &path, path.trim_end_matches(STAGED))?;
     }

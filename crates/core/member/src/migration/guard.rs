@@ -6,14 +6,7 @@
 use super::files::{self, at};
 use super::layout::DATABASE;
 use crate::Fault;
-use disk::{Disk, DiskFile, OpenMode};
-
-/// The parts of a file name that indicate a database or a backup, which may be packed.
-const DATABASE_NAMES: [&str; 10] = ["db", "snap", "snapshot", "tar", "tgz", "gz", "bz2", "xz", "zst", "zip"];
-/// The end of the first 20 bytes of a bbolt file.
-const MAGIC: &[u8] = b"\xed\xda\x0c\xed";
-/// A copied data directory has its database this far below it.
-const DEPTH_MAX: usize = 3;
+use disk::Disk;
 
 /// The file that explains the guard.
 const NOTE: &str = "member/README.txt";
@@ -39,31 +32,6 @@ pub fn place<D: Disk>(disk: &D) -> Result<(), Fault> {
     } else {
         files::write(disk, NOTE, TEXT.as_bytes())
     }
-}
-
-/// Refuses a guard with something that could be a database: somebody has tried to replace the data.
-///
-/// # Errors
-/// The cause and the remedy.
-pub fn check<D: Disk>(disk: &D) -> Result<(), Fault> {
-    let Some(name) = find_database(disk, DATABASE, DEPTH_MAX) else { return Ok(()) };
-    Err(Fault::Mismatch(format!(
-        "{DATABASE} must be an empty directory, but it contains {name}. Copying a backup there does not restore it: \
-         use `etcdutl snapshot restore` (docs/guides/backup.md). To keep the current data, move {DATABASE}/{name} \
-         elsewhere"
-    )))
-}
-
-/// The first entry of `dir` that could be a database, or has one up to `depth` levels below it. Only the name counts
-/// for an entry that cannot be read.
-fn find_database<D: Disk>(disk: &D, dir: &str, depth: usize) -> Option<String> {
-    files::list(disk, dir).ok()??.into_iter().find(|name| {
-        let (path, mut head) = (format!("{dir}/{name}"), [0; 20]);
-        name.split('.').any(|part| DATABASE_NAMES.contains(&part))
-            || (disk.open(&path, OpenMode::Read).and_then(|file| file.read_at(0, &mut head)).is_ok()
-                && head.ends_with(MAGIC))
-            || (depth > 0 && find_database(disk, &path, depth - 1).is_some())
-    })
 }
 
 /// Whether the guard exists.

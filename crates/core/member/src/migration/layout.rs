@@ -44,7 +44,7 @@ pub enum Found {
         missing: &'static str,
     },
     /// etcd files next to the data of a Quorate member that was not imported from them.
-    Mixed(&'static str),
+    Mixed,
 }
 
 /// Inspects a data directory. Changes nothing.
@@ -64,7 +64,7 @@ pub fn find<D: Disk>(disk: &D) -> Result<Found, Fault> {
     let has_ours = || Ok::<_, Fault>(!is_begun && (Log::exists(disk, dirs::LOG)? || Store::exists(disk, dirs::STORE)?));
     Ok(match (is_moved || has_database(disk)?, has_log) {
         (false, false) => Found::Nothing,
-        _ if has_ours()? => Found::Mixed(if has_log { WAL } else { DATABASE }),
+        _ if has_ours()? => Found::Mixed,
         (true, true) => Found::Member,
         (true, false) => Found::Incomplete { present: DATABASE, missing: WAL },
         (false, true) => Found::Incomplete { present: WAL, missing: DATABASE },

@@ -140,7 +140,8 @@ impl Source {
             )));
         }
         if self.v2_keys > 0 && !rules.discards_v2_keys {
-            return Err(Fault::Mismatch(v2_keys_refusal(self.v2_keys)));
+            let url = self.roster.get(self.identity.member_id).and_then(|me| me.client_urls.first());
+            return Err(Fault::Mismatch(v2_keys_refusal(self.v2_keys, url.map(String::as_str))));
         }
         Ok(())
     }
@@ -174,11 +175,16 @@ impl Source {
     }
 }
 
-/// The error message for a cluster whose etcd members have v2 keys.
-pub fn v2_keys_refusal(count: usize) -> String {
+/// The error message for a cluster whose etcd members have v2 keys. `url` is a client URL of one, if that is known.
+pub fn v2_keys_refusal(count: usize, url: Option<&str>) -> String {
+    const TLS: &str = " --from-cacert=$ETCDCTL_CACERT --from-cert=$ETCDCTL_CERT --from-key=$ETCDCTL_KEY";
+    let from = match url.filter(|url| !url.contains('\'')) {
+        Some(url) => format!("'{url}'{}", if url.starts_with("https:") { TLS } else { "" }),
+        None => "URL".to_owned(),
+    };
     format!(
-        "etcd has {count} {} of API version 2, which Quorate would lose. Copy them with `etcdctl copy-v2` while an \
-         etcd member serves them (docs/guides/v2.md, \"Copy the keys of etcd\"). Then, or if they are not needed, \
+        "etcd has {count} {} of API version 2, which Quorate would lose. Copy them with `etcdctl copy-v2 --from {from}` \
+         while etcd runs at that URL (docs/guides/v2.md, \"Copy the keys of etcd\"). Then, or if they are not needed, \
          start with --discard-v2-keys (ETCD_DISCARD_V2_KEYS=true)",
         if count == 1 { "key" } else { "keys" }
     )

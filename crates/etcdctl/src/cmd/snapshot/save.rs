@@ -14,7 +14,6 @@ use std::time::Instant;
 use clap::ArgMatches;
 use proto::status::CODE_NAMES;
 
-use self::freshness::Freshness;
 use self::part::Part;
 use super::checksum::{Checksum, Mismatch};
 use crate::cmd::cancellation::Cancellation;
@@ -61,18 +60,15 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let all = session.client.endpoints().join(" ");
         return Err(failed(format!("snapshot must be requested to one selected node, not multiple [{all}]")));
     };
-    let mut cancellation = Cancellation::new(session.given_timeout(matches))?;
+    let mut cancellation = Cancellation::new(None)?;
     let part = Part::create(OsString::from_vec(path.clone()).into()).await?;
     log::line("info", "created temporary db file", &[("path", &part.shown())]);
     let checked = cancellation.or(freshness::check(&session)).await;
-    let mut freshness = checked.map_err(|cancelled| cancelled.failure(""))?;
+    let freshness = checked.map_err(|cancelled| cancelled.failure(""))?;
+    cancellation.set_timeout(session.given_timeout(matches));
     let version = download(&session, endpoint, part, &mut cancellation).await?;
     log::line("info", "saved", &[("path", &shown)]);
-    if freshness == Freshness::Unknown {
-        // The member may have started meanwhile.
-        freshness = cancellation.or(freshness::check(&session)).await.unwrap_or(Freshness::Unknown);
-    }
-    if let Freshness::Doubtful(cause) = freshness {
+    if let Err(cause) = freshness {
         let text = format!("the snapshot may be stale: {endpoint} {cause}. Save another one from a healthy voter");
         log::line("warn", &text, &[]);
     }

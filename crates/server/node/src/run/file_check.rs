@@ -6,7 +6,7 @@
 use disk::{Change, OsDisk};
 use member::boot::dirs;
 use member::fault::LOSS_ADVICE;
-use offline::links;
+use offline::{advice, links};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -70,10 +70,11 @@ fn describe(change: &Change) -> String {
     };
     match change {
         Change::DirectoryMoved { path, now } => format!(
-            "{} was moved to {} while this member is running. The member continues there. Move the directory back with `mv -T`, or give \
+            "{} was moved to {} while this member is running. The member continues there. Move the directory back{}, or give \
              the new path before the next start",
             path.display(),
-            place(now)
+            place(now),
+            now.as_ref().map(|now| format!(" with `{}`", advice::move_back(now, path))).unwrap_or_default()
         ),
         Change::DirectoryReplaced { path, now } => format!(
             "{} was replaced by another directory while this member was running. Nothing was written to the new one. The old \

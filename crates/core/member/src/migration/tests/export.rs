@@ -114,9 +114,6 @@ fn a_refused_export_leaves_the_member_as_it_was() {
     let used = u64::MAX - disk.free_bytes("").unwrap().unwrap();
     disk.set_faults(SimFaults { capacity_bytes: Some(used + 8192), ..SimFaults::default() });
     assert!(refusal(&disk).contains("are free: free some space"));
-    write(&disk, "member/snap/db/backup.db", b"");
-    assert!(refusal(&disk).contains("must be an empty directory, but it contains backup.db"));
-    disk.remove("member/snap/db/backup.db").unwrap();
     write(&disk, dirs::V2_KEYS, b"3");
     assert!(refusal(&disk).contains("lacks the keys of API version 2"));
     write(&disk, dirs::FIRST_START, b"");

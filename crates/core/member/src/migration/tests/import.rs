@@ -94,5 +94,5 @@ fn directories_that_cannot_be_imported_are_recognized() {
     // A Quorate member is never replaced, even if it has lost its log.
     let disk = etcd();
     drop(Store::create(disk.clone(), dirs::STORE, settings()).unwrap());
-    assert_eq!(find(&disk).unwrap(), Found::Mixed(WAL));
+    assert_eq!(find(&disk).unwrap(), Found::Mixed);
 }

@@ -9,33 +9,26 @@ use crate::global::Session;
 use crate::go;
 use crate::surveyor::Surveyor;
 
-/// The check takes at most this long, and at most half of `--command-timeout`.
+/// The status request and the confirmation each get half of `--command-timeout`, but at most this long.
 const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// The interval at which a learner is asked for its position.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The result of the check.
-#[derive(PartialEq, Eq)]
-pub enum Freshness {
-    /// A snapshot that begins after the check has all writes from before it.
-    Current,
-    /// The member may lack writes. The cause continues a sentence that begins with the member.
-    Doubtful(String),
-    /// The member does not report its status.
-    Unknown,
-}
-
-/// Checks the only endpoint of the session.
-pub async fn check(session: &Session) -> Freshness {
+/// Checks the only endpoint of the session. After success, a new snapshot has all writes from before the check.
+///
+/// # Errors
+/// Why the member may lack writes, as the rest of a sentence that begins with the member.
+pub async fn check(session: &Session) -> Result<(), String> {
     let limit = TIMEOUT_MAX.min(session.command_timeout / 2);
     let client = session.client.clone().with_timeout(Some(limit));
-    let Ok(status) = client.status().await else { return Freshness::Unknown };
-    let confirmed = match (status.leader, status.is_learner) {
+    let status = client.status().await;
+    let status =
+        status.map_err(|error| format!("could not be checked, because it did not report its status ({error})"))?;
+    match (status.leader, status.is_learner) {
         (0, _) => Err("has no leader, so it is cut off or the cluster has no quorum".to_owned()),
         (_, false) => confirm_voter(&client, limit).await,
         (_, true) => confirm_learner(session, status.raft_applied_index, limit / 3).await,
-    };
-    confirmed.map_or_else(Freshness::Doubtful, |()| Freshness::Current)
+    }
 }
 
 /// A member reports its leader for an election timeout after it was cut off. Only a linearizable read is proof.
@@ -55,7 +48,8 @@ async fn confirm_voter(client: &Client, limit: Duration) -> Result<(), String> {
 /// A learner refuses linearizable reads, so it must reach the leader's commit index. `limit` applies to each step.
 async fn confirm_learner(session: &Session, mut applied: u64, limit: Duration) -> Result<(), String> {
     let committed = commit_index(session, limit).await;
-    let committed = committed.ok_or("is a learner, and cannot be compared with its leader from here")?;
+    let committed =
+        committed.ok_or("could not be checked, because it is a learner and the position of its leader is unknown")?;
     let catch_up = async {
         while applied < committed {
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -4,7 +4,7 @@
 //! and `/var/lib/etcd` its data directory.
 
 mod repairs;
-mod secured;
+pub mod secured;
 mod terminal;
 
 mod timed {

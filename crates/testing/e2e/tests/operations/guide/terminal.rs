@@ -7,7 +7,7 @@ use testkit::{Cluster, command, ours, poll};
 async fn messages_are_verbatim() {
     let cluster = Cluster::start("verbatim", 1, &[]).await;
     let script = r#""$0" snapshot save saved; "$1" snapshot restore saved --data-dir new; "$1" defrag --data-dir new
-        "$0" member remove nobody; "$0" role add "$2"; "$0" role list -w json; printf end"#;
+        "$0" member remove nobody -w json; "$0" role add "$2"; "$0" role list -w json; printf end"#;
     let mut shell = command::new("sh");
     shell.args(["-c", script]).args(["etcdctl", "etcdutl"].map(ours)).arg("a\x7f").current_dir(&cluster.directory);
     shell.env("ETCDCTL_ENDPOINTS", cluster.members[0].endpoint()).env("ETCDCTL_COMMAND_TIMEOUT", "30s");
@@ -18,6 +18,7 @@ async fn messages_are_verbatim() {
         "Trimming membership information from the backend...",
         "added member",
         "finished defragmenting directory",
+        "no member is called",
         "Error: bad member ID",
         "[\"a\x7f\"]",
     ] {

@@ -1,5 +1,6 @@
 //! Tools that root runs in a directory of another user.
 
+use crate::guide::secured::advised;
 use crate::import::{expect_etcdutl, stop};
 use testkit::manual::Page;
 use testkit::{Cluster, command};
@@ -73,7 +74,12 @@ async fn a_killed_tool_keeps_the_owner() {
     let (_cluster, page) = of_nobody("killed-by-root").await;
     // The test needs the capability to pass through this directory otherwise.
     page.run("chmod 755 .").await;
-    for tool in ["export --data-dir m1", "defrag --data-dir m1", "snapshot restore backup.db --data-dir new"] {
+    for tool in [
+        "export --data-dir m1",
+        "defrag --data-dir m1",
+        "snapshot restore backup.db --data-dir new",
+        "snapshot restore m1 --data-dir new",
+    ] {
         let output = page.run(&format!("prlimit --core=0 --fsize=1000 etcdutl {tool} || kill -l $?")).await;
         assert!(output.contains("XFSZ"), "{tool}: {output}");
         assert_eq!(of_root(&page, "m1 new").await, "", "{tool}");
@@ -87,4 +93,61 @@ async fn earlier_files_of_root_change_their_owner_but_the_targets_of_links_do_no
     page.run("chown 0 m1/member/store/*; etcdutl defrag --data-dir m1; etcdutl export --data-dir m1").await;
     assert_eq!(of_root(&page, "m1").await, "m1/member/b\n");
     assert_eq!(page.run("find other ! -uid 0").await, "");
+}
+
+#[tokio::test]
+async fn a_restore_changes_only_directories_that_it_has_created() {
+    let (_cluster, page) = of_nobody("parents-by-root").await;
+    page.run("mkdir -p o/old; touch o/a o/old/b").await;
+    page.run("etcdutl snapshot restore backup.db --data-dir new --wal-dir o/miss/../old/wal").await;
+    assert_eq!(page.run("find new o -uid 0 | sort").await, "o\no/a\no/old\no/old/b\n");
+}
+
+#[tokio::test]
+async fn the_store_determines_the_owner() {
+    let link = "mv m1/member/store .; ln -s $PWD/store m1/member";
+    let shared = "chown 0 m1/member; chmod 2775 m1/member";
+    for prefix in ["", "setpriv --bounding-set -setuid"] {
+        for (layout, kept) in [(link, ""), (shared, "m1/member\n")] {
+            let (_cluster, page) = of_nobody("store-by-root").await;
+            page.run(&format!("{layout}; chown 0 m1/member/store/*")).await;
+            for tool in ["defrag", "export"] {
+                page.run(&format!("{prefix} etcdutl {tool} --data-dir m1")).await;
+                assert_eq!(of_root(&page, "-L m1").await, kept, "{layout}; {prefix} {tool}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_restore_by_root_without_access_to_files_of_others() {
+    let (_cluster, page) = of_nobody("limited-root").await;
+    page.run("chmod 755 .; chmod 777 new; chown -R 0 m1; (head -c -32 backup.db; printf %32s) > damaged.db").await;
+    for more in ["", ",-setuid"] {
+        let restore = format!(
+            "setpriv --bounding-set -dac_override,-dac_read_search{more} etcdutl snapshot restore --data-dir new"
+        );
+        let refusal = page.try_run(&format!("{restore} damaged.db --wal-dir logs/new")).await;
+        assert!(refusal.expect_err("the hash is wrong").contains("sha256"));
+        assert_eq!(page.run("test ! -e logs; ls new").await, "");
+        for source in ["backup.db", "m1"] {
+            page.try_run(&format!("prlimit --core=0 --fsize=1000 {restore} {source}")).await.expect_err("it is killed");
+            page.run(&format!("{restore} {source} --wal-dir logs/new")).await;
+            assert_eq!(of_root(&page, "new logs").await, "", "{restore} {source}");
+            assert_eq!(page.run("rm -r new/member logs; ls new").await, "");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_advised_change_of_the_owner_lets_the_member_start() {
+    let (cluster, page) = of_nobody("chown-by-root").await;
+    page.run(&format!("chmod 755 .; cp '{}' etcd", testkit::ours("etcd").display())).await;
+    page.run("rm -r m1; etcdutl snapshot restore backup.db --data-dir m1 --wal-dir 'the wal'").await;
+    let flags = cluster.members[0].arguments.join(" ");
+    let start = format!(
+        "exec setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups ./etcd {flags} --wal-dir 'the wal' 2>&1"
+    );
+    page.run(&advised(&page.try_run(&start).await.expect_err("the files are root's"), "chown -R")).await;
+    page.begin(&start).until("ready to serve client requests").await;
 }

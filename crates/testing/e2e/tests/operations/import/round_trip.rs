@@ -24,7 +24,7 @@ async fn expect_data(cluster: &mut Cluster, acknowledged: &Acknowledged) {
 }
 
 #[tokio::test]
-async fn the_guard_is_created_and_must_stay_empty() {
+async fn the_guard_is_created_and_must_not_contain_a_backup() {
     let (mut cluster, acknowledged) = killed(Cluster::plan("guard", 1, &[])).await;
     let guard = cluster.members[0].data.join("member/snap/db");
     std::fs::write(guard.join("backup.db"), "a backup").expect("the guard is a directory");

@@ -16,6 +16,7 @@ async fn in_every_directory() {
     let (page, wal) = (Page::read(&cluster), cluster.directory.join("wal").display().to_string());
     cluster.members[0].flags(&["--wal-dir", &wal]);
     page.run("mkdir -p wal/log m1/member/{log,store,snap/db}; echo text > m1/member/snap/db/notes.txt").await;
+    page.run("cd m1/member/snap/db; mkdir .snapshot .snap a.db; mkfifo pipe; touch {,eh}thumbs.db").await;
     for tool in [&["defrag"][..], &["export", "--wal-dir", &wal], &["defrag"]] {
         page.run(SCATTER).await;
         cluster.start_all();
@@ -28,6 +29,11 @@ async fn in_every_directory() {
     }
     page.run("test -f m1/member/before-export/guard/notes.txt").await;
 
+    for (name, write) in [("backup.enc", "echo x"), ("etcd-backup.lz4", "echo x"), ("nightly", "echo Salted__")] {
+        page.run(&format!("{write} > m1/member/snap/db/{name}")).await;
+        expect_etcdutl(&cluster.members[0], &["export", "--wal-dir", &wal], 1, &format!("but it contains {name}"));
+        page.run(&format!("rm m1/member/snap/db/{name}")).await;
+    }
     // A database is recognised by its contents, too.
     page.run("mkdir m1/member/snap/db/copy; cp saved m1/member/snap/db/copy").await;
     assert!(refused(&mut cluster.members[0]).await.contains("but it contains copy"));

@@ -2,8 +2,12 @@
 
 use crate::guide::put;
 use crate::inspect::relays::{Fault, behind_relays, sender};
+use rustix::process::Signal;
+use std::time::Duration;
 use testkit::manual::Page;
 use testkit::{Cluster, until};
+
+const UNCHECKED_LEARNER: &str = "could not be checked, because it is a learner";
 
 /// Saves and verifies a snapshot of member `number`. Returns the warning.
 async fn save(page: &Page, number: usize) -> String {
@@ -33,19 +37,43 @@ async fn a_voter_that_is_cut_off() {
     }
 }
 
+async fn start_with_learner(cluster: &mut Cluster) {
+    cluster.start_first(1).await;
+    cluster.members[0].client().member_add_as_learner(vec![cluster.members[1].peer_url()]).await.expect("a learner");
+    cluster.start_all();
+    cluster.leader().await;
+}
+
+#[tokio::test]
+async fn a_healthy_learner_of_etcd() {
+    let mut cluster = Cluster::plan_of("stale-etcd", vec![testkit::etcd_3_7("etcd"); 2], &[]);
+    start_with_learner(&mut cluster).await;
+    expect_cause(&Page::read(&cluster), 2, UNCHECKED_LEARNER).await;
+}
+
 #[tokio::test]
 async fn a_learner_that_lags() {
     let mut cluster = Cluster::plan("stale-learner", 2, &[]);
     let (page, disk) = (Page::read(&cluster), cluster.members[1].slow_disk());
-    cluster.start_first(1).await;
-    let leader = cluster.members[0].client();
-    leader.member_add_as_learner(vec![cluster.members[1].peer_url()]).await.expect("a learner");
-    cluster.start_all();
-    cluster.leader().await;
+    start_with_learner(&mut cluster).await;
     assert_eq!(save(&page, 2).await, "");
     disk.hang(&cluster.members[1].data);
-    put(&leader, "key").await;
+    put(&cluster.members[0].client(), "key").await;
     expect_cause(&page, 2, "is a learner, and lags behind its leader").await;
     cluster.members[0].pause();
-    expect_cause(&page, 2, "leader").await;
+    expect_cause(&page, 2, UNCHECKED_LEARNER).await;
+}
+
+#[tokio::test]
+async fn a_member_that_answers_only_after_the_check() {
+    let cluster = Cluster::start("stale-late", 1, &[]).await;
+    let page = Page::read(&cluster);
+    cluster.members[0].signal(Signal::STOP);
+    let mut saving = page.begin("ETCDCTL_COMMAND_TIMEOUT=8s etcdctl snapshot save new.db 2>&1");
+    saving.until("created temporary db file").await;
+    // The check ends after 4 s. The download has 8 s from then on.
+    tokio::time::sleep(Duration::from_millis(8500)).await;
+    cluster.members[0].signal(Signal::CONT);
+    let output = saving.until("Snapshot saved").await;
+    assert!(output.contains("could not be checked, because it did not report its status"), "{output}");
 }

@@ -32,7 +32,7 @@ async fn a_rollback_by_kubeadm_is_repaired() {
         refused(member).await;
         member.program = our_program();
         let refusal = refused(member).await;
-        assert!(refusal.contains("After a rollback by kubeadm"), "{refusal}");
+        assert!(refusal.contains("Files of both programs"), "{refusal}");
         if continues_with_etcd {
             page.run_at(member, &page.commands("After a rollback by kubeadm").concat()).await;
             start_as(&mut cluster, etcd_3_7("etcd")).await;
@@ -47,15 +47,44 @@ async fn a_rollback_by_kubeadm_is_repaired() {
 }
 
 #[tokio::test]
+async fn a_rollback_after_an_export_keeps_the_writes_of_etcd() {
+    let (mut cluster, page) = secured::start(Cluster::plan("rollback-export", 1, &[])).await;
+    stop(&mut cluster.members[0]).await;
+    page.run("cp -r m1 copy; etcdutl export --data-dir m1").await;
+    start_as(&mut cluster, etcd_3_7("etcd")).await;
+    put(&cluster.client(), "after the export").await;
+    let member = &mut cluster.members[0];
+    stop(member).await;
+    page.try_run("cp -r copy/member m1").await.expect_err("the database cannot be overwritten");
+    member.program = our_program();
+    // Each sign suffices: the archive, and the database.
+    for change in ["true", "mv m1/member/snap/db .", "mv db m1/member/snap; rm -r m1/member/before-export"] {
+        page.run(change).await;
+        let refusal = refused(member).await;
+        assert!(refusal.contains("may be newer") && !refusal.contains("mv "), "{refusal}");
+    }
+    page.run_at(member, &page.commands("Files of both programs")[0]).await;
+    start_as(&mut cluster, our_program()).await;
+    assert!(has(&cluster.client(), "after the export").await);
+
+    // Here, Quorate has the current data.
+    put(&cluster.client(), "after the import").await;
+    stop(&mut cluster.members[0]).await;
+    page.run("rmdir m1/member/snap/db; cp -r m1/member/before-import/{snap,wal} m1/member").await;
+    page.run_at(&mut cluster.members[0], &page.commands("Files of both programs")[1]).await;
+    start_as(&mut cluster, our_program()).await;
+    assert!(has(&cluster.client(), "after the import").await);
+}
+
+#[tokio::test]
 async fn a_migration_is_checked_and_finished() {
     let (mut cluster, mut page) =
         secured::start(Cluster::plan_of("secured-migration", vec![etcd_3_5("etcd")], &[testkit::v2::ENABLE])).await;
     let saved = page.run(&page.commands("With TLS and users")[0]).await;
     assert!(!saved.contains("stale"), "{saved}");
-    let source = "--from https://10.0.0.1:2379 --from-cacert ca.pem --from-cert client.pem --from-key client-key.pem";
     page.run(&format!("ETCDCTL_API=2 etcdctl --endpoints https://10.0.0.1:2379 {V2_TLS} set key value")).await;
     let refusal = page.try_run("etcdutl import --dry-run --data-dir m1").await.expect_err("there is a v2 key");
-    page.run(&format!("{} {source}", advised(&refusal, "copy-v2"))).await;
+    page.run(&advised(&refusal, "copy-v2")).await;
     cluster.members[0].flags(&["--discard-v2-keys"]);
     page.environment.push(("ETCD_DISCARD_V2_KEYS".to_owned(), "true".to_owned()));
     stop(&mut cluster.members[0]).await;

@@ -114,25 +114,47 @@ async fn unpacking_a_backup() {
     let refusal = async || page.try_run("etcdutl snapshot status 'a backup'").await.expect_err("it is no snapshot");
     page.run("touch 'a backup'").await;
     page.run(&advised(&refusal().await, "snapshot save")).await;
-    for pack in ["gzip -c", "xz -c", "zstd -c", "bzip2 -c", "lz4 -c", "base64"] {
+    page.run("echo good > 'a backup.db'").await;
+    for (number, pack) in (2..).zip(["gzip -c", "xz -c", "zstd -c", "bzip2 -c", "lz4 -c", "base64"]) {
         page.run(&format!("{pack} FILE > 'a backup'")).await;
-        page.run(&format!("{}; cmp FILE 'a backup.db'", advised(&refusal().await, " < "))).await;
+        page.run(&format!("{}; cmp FILE 'a backup.{number}.db'", advised(&refusal().await, " < "))).await;
     }
-    for (pack, unpack) in [("tar -cf -", "tar -xf"), ("tar -czf -", "tar -xf"), ("zip -", "unzip ")] {
-        page.run(&format!("{pack} FILE > 'a backup'; rm FILE")).await;
-        page.run(&format!("{}; etcdutl snapshot status FILE", advised(&refusal().await, unpack))).await;
+    assert_eq!(page.run("cat 'a backup.db'").await, "good\n");
+    for (pack, dir) in [("tar -cf", "a backup.d"), ("tar -czf", "a backup.2.d")] {
+        page.run(&format!("{pack} 'a backup' FILE")).await;
+        page.run(&format!("{}; cmp FILE '{dir}/FILE'", advised(&refusal().await, "tar -xf"))).await;
     }
+    page.run("zip - FILE > 'a backup'; rm FILE").await;
+    page.run(&format!("{}; etcdutl snapshot status FILE", advised(&refusal().await, "unzip "))).await;
 }
 
-/// These messages name a command, and leave its operands to the reader.
+#[tokio::test]
+async fn only_the_own_wal_dir_is_cleared() {
+    let mut cluster = Cluster::plan("advice-wal-dir", 1, &[]);
+    let [own, other] = ["own", "other"].map(|name| cluster.directory.join(name).display().to_string());
+    set(&mut cluster.members[0], "--wal-dir", &own);
+    let (mut cluster, page) = secured::start(cluster).await;
+    put(&cluster.client(), "before").await;
+    let member = &mut cluster.members[0];
+    stop(member).await;
+    page.run("mkdir other; touch {own,other}/0000000000000000-0000000000000000.wal").await;
+    let refusal = page.try_run("etcdutl export --data-dir m1 --wal-dir other").await.expect_err("it is refused");
+    assert!(refusal.contains("may belong to another member") && !refusal.contains("mv "), "{refusal}");
+    set(member, "--wal-dir", &other);
+    assert!(!refused(member).await.contains("*.wal"));
+    set(member, "--wal-dir", &own);
+    page.run(&advised(&refused(member).await, "*.wal")).await;
+    expect_data(&mut cluster).await;
+}
+
 #[tokio::test]
 async fn moved_and_linked_directories_and_the_note_of_the_guard() {
     let (mut cluster, page) = secured::start(Cluster::plan("advice-operands", 1, &[])).await;
     put(&cluster.client(), "before").await;
     let member = &mut cluster.members[0];
     page.run("mv m1 moved").await;
-    let output = until("the advice", async || Some(member.output()).filter(|log| log.contains("`mv -T`"))).await;
-    page.run(&format!("{} moved m1", advised(&output, "mv"))).await;
+    let output = until("the advice", async || Some(member.output()).filter(|log| log.contains("`mv -T"))).await;
+    page.run(&advised(&output, "mv")).await;
     page.run("$(grep -o 'etcdctl .*' m1/member/README.txt)").await;
     stop(member).await;
     page.run("mv m1/member/store store; ln -s $PWD/store m1/member").await;
@@ -140,6 +162,6 @@ async fn moved_and_linked_directories_and_the_note_of_the_guard() {
 
     stop(&mut cluster.members[0]).await;
     let refusal = page.try_run("cp -a m1 copy; etcdutl defrag --data-dir copy").await.expect_err("the store is shared");
-    page.run(&format!("{} m1 DIR; etcdutl defrag --data-dir DIR", advised(&refusal, "cp"))).await;
-    page.run("$(grep -o 'etcdutl .*' m1/member/README.txt)").await;
+    page.run(&format!("{}; etcdutl defrag --data-dir copy.new", advised(&refusal, "cp"))).await;
+    page.run("mv copy.new DIR; $(grep -o 'etcdutl .*' m1/member/README.txt)").await;
 }
