@@ -215,10 +215,10 @@ fn code_name(code: Code) -> &'static str {
 /// Sent for an unknown lease.
 pub(crate) const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
 /// Sent when the revision of a watch or read has been compacted.
-pub(crate) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
+pub const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
 /// Sent for a future revision.
-pub(crate) const FUTURE_REVISION: &str = "etcdserver: mvcc: required revision is a future revision";
+pub const FUTURE_REVISION: &str = "etcdserver: mvcc: required revision is a future revision";
 
 /// Sent to clients that require a leader while there is none.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";

@@ -76,7 +76,7 @@ mod watch;
 pub use call::Client;
 pub use config::{Config, Credentials, KEEP_ALIVE_TIME_MIN, Tls};
 pub use connector::{ConnectError, Connector};
-pub use error::{Code, Error, Result, Status, Trouble};
+pub use error::{COMPACTED, Code, Error, FUTURE_REVISION, Result, Status, Trouble};
 pub use keep_alive::KeepAlive;
 pub use metrics::Page;
 pub use snapshot::Snapshot;

@@ -30,9 +30,10 @@ async fn serve(
 ) -> Result<Response<Body>, Error> {
     let handle = credentials.handle;
     let (head, body) = request.into_parts();
-    // A body that is no form is ignored, but must arrive. The request would otherwise store an empty value.
-    let has_body = matches!(head.method, Method::PUT | Method::POST);
-    let is_form = response::content_type(&head.headers) == "application/x-www-form-urlencoded";
+    // A body that is no form is ignored, but must arrive. An incomplete request changes nothing.
+    let has_body = matches!(head.method, Method::PUT | Method::POST | Method::DELETE);
+    let is_form =
+        head.method != Method::DELETE && response::content_type(&head.headers) == "application/x-www-form-urlencoded";
     let bytes_max = handle.settings().max_request_bytes.saturating_mul(FORM_FACTOR);
     let form = if has_body { Some(response::read(body, bytes_max).await) } else { None };
     // A write holds its value while it waits for its turn.

@@ -69,7 +69,13 @@ async fn change(credentials: &Credentials<'_>, name: &str, request: Request<Body
         Method::POST => 0,
         _ => syntax::go::number::parse_uint(name.as_bytes(), 16).map_err(|_| no_such_member(name))?,
     };
-    let urls = if method == Method::DELETE { Vec::new() } else { peer_urls(request).await? };
+    let urls = if method == Method::DELETE {
+        // The body is ignored, but must arrive.
+        let body = response::read(request.into_body(), BODY_BYTES_MAX).await;
+        body.map(|_| Vec::new()).map_err(|message| Failure::new(StatusCode::BAD_REQUEST, message))?
+    } else {
+        peer_urls(request).await?
+    };
     // No later check would notice that this member lags.
     handle.linearizable().await.map_err(Error::from)?;
     credentials.permit(|who| who.may(Operation::Admin)).await?;

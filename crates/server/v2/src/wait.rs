@@ -27,6 +27,8 @@ const LOOKED_UP_CHANGES_MAX: usize = 256;
 const SKIPPED_EVENTS_MAX: u32 = 32;
 /// One search covers at most this many revisions.
 const SEARCH_REVISIONS_MAX: i64 = 10_000;
+/// A request with a compacted index is refused once this much of the compacted revisions has been read.
+const COMPACTED_BYTES_MAX: usize = 4 << 20;
 
 /// The changes that a client waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,15 +69,37 @@ impl Filter {
 
     /// Whether the compacted revisions from `from` on are known to have no change to report.
     fn has_lost_nothing(&self, view: &View, from: i64) -> bool {
-        let compacted = view.compacted();
-        match tree::node_at(view, &self.path, compacted) {
-            Some(node) if node.written < from && !(self.is_recursive && node.is_dir()) => true,
-            // A node that was created and removed leaves no key, so each revision must be examined. The first is empty.
-            _ => {
-                let is_unrelated = |main| deciding_event(view, main).is_some_and(|event| !self.may_report(&event));
-                compacted - from < SEARCH_REVISIONS_MAX && (from.max(2)..=compacted).all(is_unrelated)
-            }
+        match tree::node_at(view, &self.path, view.compacted()) {
+            // The client has seen the version that the compaction kept. With a later index, it may have seen one that a
+            // restore has dropped.
+            Some(node) if node.written + 1 == from && !(self.is_recursive && node.is_dir()) => true,
+            Some(node) if node.written >= from && node.record.action != Action::Refresh => false,
+            // Revision 1 has no events.
+            _ => view.compacted() - from < SEARCH_REVISIONS_MAX && self.is_log_unrelated(view, from.max(2)),
         }
+    }
+
+    /// Whether the revision log still has each compacted revision from `from` on, and none has a change to report.
+    /// Sweeps and restores leave gaps.
+    fn is_log_unrelated(&self, view: &View, from: i64) -> bool {
+        // The position of the next event that names the node of its revision, or precedes that of a removal.
+        let mut expected = Revision { main: from, sub: 0 };
+        let mut bytes = 0;
+        for (main, event) in
+            view.events_from(expected).map(tree::intact).take_while(|(main, _)| *main <= view.compacted())
+        {
+            let position = Revision { main, sub: event.sub };
+            // A restore raises the revision with an event that has no key.
+            let is_gap = position > expected || event.key.is_empty();
+            let is_related = (position == expected || event.key == self.path.key()) && self.may_report(&event);
+            bytes += event.kv.len();
+            if is_gap || is_related || bytes > COMPACTED_BYTES_MAX {
+                return false;
+            }
+            let is_marker = event.sub == 0 && event.key == v2keys::REMOVAL;
+            expected = if is_marker { Revision { main, sub: 1 } } else { Revision { main: main + 1, sub: 0 } };
+        }
+        expected.main > view.compacted()
     }
 
     /// Like [`Filter::reports`], for a past event whose previous node is unknown.
@@ -121,6 +145,15 @@ impl Filter {
             {
                 return Some(change);
             }
+            // A client of version 3 can delete the watched node after other keys, in the same revision.
+            if (event.key == self.path.key() || event.sub >= SKIPPED_EVENTS_MAX || revision == *revisions.end())
+                && tree::node_at(&who.view, &self.path, revision).is_none()
+                && let Some(node) = tree::node_at(&who.view, &self.path, revision - 1)
+                && let change = Change::removal(Action::Delete, revision, node)
+                && self.reports(who, &change, is_past)
+            {
+                return Some(change);
+            }
             if revision == *revisions.end() {
                 break;
             }
@@ -130,14 +163,6 @@ impl Filter {
         }
         None
     }
-}
-
-/// The only event of a revision that can be reported, unless a sweep has removed it from the revision log.
-fn deciding_event(view: &View, main: i64) -> Option<Event> {
-    let mut events = view.events_from(Revision { main, sub: 0 }).map(tree::intact);
-    let mut next = |sub| events.next().filter(|(revision, event)| (*revision, event.sub) == (main, sub));
-    let (_, first) = next(0)?;
-    Some(if first.key == v2keys::REMOVAL { next(1)?.1 } else { first })
 }
 
 /// The response with the first change at or after `index`, or with all of them. Index 0 stands for the next revision.

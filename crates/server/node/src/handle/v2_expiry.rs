@@ -17,7 +17,13 @@ pub(super) fn check(command: &InternalRaftRequest, view: impl Fn() -> View) -> R
         let Some(path) = Path::of_key(&put.key).filter(|_| expires()) else { return Ok(()) };
         let (header, (key, range_end)) = (command.header.clone().unwrap_or_default(), path.descendants());
         let caller = Caller { user: header.username, revision: header.auth_revision };
-        view().may(&caller, Operation::DeleteRange(&DeleteRangeRequest { key, range_end, prev_kv: false }))
+        let view = view();
+        // Store accepts a JWT with a later auth revision, whose permissions this member does not know.
+        if caller.revision > view.auth().revision() && caller != Caller::root() {
+            // The caller of an election has the highest revision, which a new login does not change.
+            return Err(if caller.revision == u64::MAX { Refusal::PermissionDenied } else { Refusal::AuthOldRevision });
+        }
+        view.may(&caller, Operation::DeleteRange(&DeleteRangeRequest { key, range_end, prev_kv: false }))
     };
     command.put.iter().try_for_each(check_put)?;
     command.txn.iter().try_for_each(|txn| each_put(txn, &check_put))

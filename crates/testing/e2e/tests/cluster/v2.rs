@@ -221,11 +221,16 @@ async fn the_wait_for_a_lock_outlasts_a_compaction_and_a_restart() {
     let mut cluster = Cluster::start("v2-compaction", 3, &[ENABLE]).await;
     let leader = cluster.leader().await;
     let (port, follower, client) = (cluster.members[leader].client_port, cluster.others(leader)[0], cluster.client());
-    for line in ["PUT /held", &format!("PUT /released value={}", "x".repeat(100_000)), "DELETE /released"] {
+    for line in [
+        "PUT /held",
+        &format!("PUT /released value={}", "x".repeat(100_000)),
+        "DELETE /released",
+        "PUT /held?refresh=true&prevExist=true&ttl=999",
+    ] {
         succeed(port, line).await;
     }
     client.put(PutRequest { key: "v3".into(), ..PutRequest::default() }).await.expect("a put");
-    client.compact(CompactionRequest { revision: 5, physical: true }).await.expect("a compaction");
+    client.compact(CompactionRequest { revision: 6, physical: true }).await.expect("a compaction");
     cluster.wait_until_consistent().await;
     cluster.members[follower].client().defragment().await.expect("the compacted records are removed");
     cluster.members[follower].kill();
@@ -236,7 +241,8 @@ async fn the_wait_for_a_lock_outlasts_a_compaction_and_a_restart() {
         let is_current = async || v2::ask(port, "GET /held?quorum=true").await.status.is_success().then_some(());
         until("the member has caught up", is_current).await;
         assert_eq!(v2::ask(port, "GET /released?wait=true&waitIndex=4").await.json()["errorCode"], 401);
-        waits.push(wait(port, "/held?wait=true&waitIndex=3").await);
+        // python-etcd sends the modified index of the lock plus one.
+        waits.push(wait(port, "/held?wait=true&waitIndex=6").await);
     }
     succeed(port, "DELETE /held").await;
     for mut wait in waits {

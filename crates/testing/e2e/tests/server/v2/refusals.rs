@@ -79,6 +79,8 @@ async fn a_request_with_an_incomplete_body_changes_nothing() {
         ("PUT /v2/keys/a", "", "value=1"),
         ("PUT /v2/keys/a", &form, "value=1"),
         ("POST /v2/keys/a", &json, "{}"),
+        ("DELETE /v2/keys/a", "", "x"),
+        ("DELETE /v2/members/1", "", "x"),
         ("POST /v2/members", &json, r#"{"peerURLs":["http://127.0.0.1:1"]}"#),
         ("POST /v3/kv/put", "", r#"{"key":"YQ==""#),
         ("POST /console/api/v3/kv/put", "x-quorate-console: 1\r\n", r#"{"key":"YQ==""#),

@@ -138,7 +138,12 @@ async fn a_compacted_index_is_served_if_no_change_was_lost() {
     {
         succeed(port, line).await;
     }
-    member.client().put(PutRequest { key: "v3".into(), ..PutRequest::default() }).await.expect("a put");
+    // A sweep would remove the compacted records. It skips a segment that is mostly live, which this value ensures.
+    member
+        .client()
+        .put(PutRequest { key: "v3".into(), value: vec![7; 100_000].into(), ..PutRequest::default() })
+        .await
+        .expect("a put");
     member.client().compact(CompactionRequest { revision: 7, physical: false }).await.expect("a compaction");
     succeed(port, "PUT /d/b").await;
     for query in ["/d?recursive=true&waitIndex=3", "/d/b?waitIndex=1", "/?recursive=true&waitIndex=6"] {
@@ -160,4 +165,52 @@ async fn a_write_of_version_3_to_a_directory_is_no_removal_of_its_content() {
     succeed(port, "PUT /d/a").await;
     assert_eq!(wait(port, "/d/a?wait=true&waitIndex=3").await.next().await.as_deref(), Some("set /d/a"));
     assert_eq!(wait(port, "/d?wait=true&waitIndex=3").await.next().await.as_deref(), Some("set /d"));
+}
+
+#[tokio::test]
+async fn a_deletion_of_version_3_ends_the_wait_for_each_of_its_nodes() {
+    let member = start(&[]).await;
+    let (port, client) = (member.client_port, member.client());
+    for number in 10..50 {
+        succeed(port, &format!("PUT /d/{number}")).await;
+    }
+    let mut open = wait(port, "/d/11?wait=true").await;
+    let mut bystander = wait(port, "/d/49?wait=true").await;
+    for (key, end) in [("/quorate/v2/keys/d", ""), ("/quorate/v2/keys/d/", "/quorate/v2/keys/d/49")] {
+        client
+            .delete(DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false })
+            .await
+            .expect("a deletion");
+    }
+    assert_eq!(open.next().await.as_deref(), Some("delete /d/11"));
+    succeed(port, "PUT /d/49").await;
+    assert_eq!(bystander.next().await.as_deref(), Some("set /d/49"));
+    for (action, path) in [("delete", "/d/10"), ("delete", "/d/11"), ("delete", "/d/48"), ("set", "/d/49")] {
+        assert_eq!(
+            wait(port, &format!("{path}?wait=true&waitIndex=42")).await.next().await,
+            Some(format!("{action} {path}"))
+        );
+    }
+    client.compact(CompactionRequest { revision: 44, physical: false }).await.expect("a compaction");
+    assert_eq!(v2::ask(port, "GET /d/48?wait=true&waitIndex=43").await.json()["errorCode"], 401);
+}
+
+#[tokio::test]
+async fn a_wait_reads_a_limited_size_of_compacted_revisions() {
+    let member = start(&[]).await;
+    let (port, client) = (member.client_port, member.client());
+    succeed(port, "PUT /lock").await;
+    // All records stay live, so no sweep removes one.
+    for key in ["a", "b", "c", "d", "e"] {
+        client
+            .put(PutRequest { key: key.into(), value: vec![7; 1_000_000].into(), ..Default::default() })
+            .await
+            .expect("a put");
+    }
+    client.compact(CompactionRequest { revision: 7, physical: false }).await.expect("a compaction");
+    succeed(port, "DELETE /lock").await;
+    assert_eq!(v2::ask(port, "GET /?wait=true&recursive=true&waitIndex=3").await.json()["errorCode"], 401);
+    for query in ["/?recursive=true&waitIndex=4", "/lock?waitIndex=3"] {
+        assert_eq!(succeed(port, &format!("GET {query}&wait=true")).await["action"], "delete");
+    }
 }
