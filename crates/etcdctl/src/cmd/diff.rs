@@ -8,7 +8,8 @@ use client::Client;
 use inspect::words::count;
 use serde_json::json;
 
-use super::past::{Past, history_command};
+use super::pages::{Pages, range_of};
+use super::past::{history_command, readable};
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -49,7 +50,10 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let is_json = is_json(&session)?;
     let _progress = Progress::new("comparing the revisions");
-    let mut changes = Changes::open(&session.timed(), &prefix, true, from, to).await?;
+    for (flag, revision) in [(FROM, from), (TO, to)] {
+        readable(&session.timed(), &prefix, true, &flag, revision).await?;
+    }
+    let mut changes = Changes::open(&session.timed(), range_of(&prefix, true), from, to).await?;
     let (mut found, mut listed) = (0, Vec::new());
     while let Some(mut change) = changes.next().await? {
         found += 1;
@@ -62,7 +66,6 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
         listed.push(change.json());
     }
-    changes.before.gap().iter().chain(&changes.after.gap()).for_each(|gap| out::warning(gap));
     let to = changes.after.revision;
     out::line(&match is_json {
         true => json!({ "from": from, "to": to, "changes": listed }).to_string(),
@@ -82,16 +85,16 @@ pub fn is_json(session: &Session) -> Result<bool> {
 
 /// The keys of a range that differ between two revisions, in order.
 pub struct Changes {
-    pub before: Past,
-    pub after: Past,
+    pub before: Pages,
+    pub after: Pages,
 }
 
 impl Changes {
     /// A revision of 0 is the current one.
-    pub async fn open(client: &Client, key: &[u8], is_prefix: bool, before: i64, after: i64) -> Result<Changes> {
+    pub async fn open(client: &Client, range: (Bytes, Bytes), before: i64, after: i64) -> Result<Changes> {
         Ok(Changes {
-            before: Past::open(client, key, is_prefix, before).await?,
-            after: Past::open(client, key, is_prefix, after).await?,
+            before: Pages::open(client, range.clone(), before).await?,
+            after: Pages::open(client, range, after).await?,
         })
     }
 

@@ -14,15 +14,12 @@ use crate::fail::Result;
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
-use crate::print::{Format, usage};
+use crate::print::usage;
 use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 use crate::utl::du::{DEPTH, LIMIT, LONG, request};
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s), which needs no quorum");
-
-const NO_HISTORY: &str = "this server does not report the size of its history. To see it, run \
-                          `etcdctl snapshot save du.db` as the user root with one endpoint, then `etcdutl du du.db`";
 
 /// The progress line is updated after this many keys.
 const PROGRESS_KEYS: u64 = 1024;
@@ -49,19 +46,25 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         response => response?,
     };
     progress.set("adding up the history".to_owned());
-    let history = match session.timed().usage(UsageRequest { history: true, ..request }).await {
-        Ok(history) if history.is_history => Ok(history),
-        Err(error) if error.code() != Some(Code::Unimplemented) => Err(format!("the history is not shown: {error}")),
-        _ => Err(NO_HISTORY.to_owned()),
-    };
+    let history = history(&session.timed(), request).await;
     drop(progress);
-    out::write(usage::text(&response, history.as_ref().ok(), session.style.format).as_bytes())?;
-    if let Err(reason) = history
-        && session.style.format != Format::Json
-    {
-        out::warning(&reason);
+    let history = history.unwrap_or_else(|error| {
+        out::warning(&format!("the history is not shown: {error}"));
+        None
+    });
+    out::write(usage::text(&response, history.as_ref(), session.style.format).as_bytes())
+}
+
+/// `None` if the server does not report it.
+async fn history(client: &Client, request: UsageRequest) -> client::Result<Option<UsageResponse>> {
+    let request = UsageRequest { history: true, ..request };
+    // Older builds would add up the current keys again. A prefix that is unlikely to have keys detects them.
+    let prefix = [&request.prefix[..], b"\0probe"].concat().into();
+    match client.usage(UsageRequest { prefix, ..request.clone() }).await {
+        Ok(probe) if probe.is_history => Ok(Some(client.usage(request).await?).filter(|found| found.is_history)),
+        Err(error) if error.code() != Some(Code::Unimplemented) => Err(error),
+        _ => Ok(None),
     }
-    Ok(())
 }
 
 async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress) -> Result<UsageResponse> {

@@ -1,6 +1,6 @@
 //! `history`: the versions of a key. A watch reads them, because only a watch reports deletions.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use syntax::Version;
 use tokio::time::timeout;
 
-use super::pages::{Pages, range_of};
+use super::pages::range_of;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
@@ -150,11 +150,10 @@ pub async fn read(session: &Session, (key, range_end): (Bytes, Bytes), limit: us
         let response = response?.ok_or_else(|| Failure::new(Exit::Interrupted, "the watch has ended early"))?;
         silent = Duration::ZERO;
         if response.compact_revision > history.compacted {
-            // The version that was current at the compaction remains. Those of a range are read last, if at all.
+            // The version that was current at the compaction remains.
             let revision = response.compact_revision;
             let oldest = client.range(at(revision)).await?;
-            let omitted = if is_range { oldest.count.unsigned_abs() } else { 0 };
-            history = History { versions: oldest.kvs.into(), omitted, compacted: revision, ..history };
+            history = History { versions: oldest.kvs.into(), omitted: 0, compacted: revision, ..history };
             watcher = watch(revision + 1).await?;
         } else if let Some(error) = Watcher::cancellation(&response) {
             return Err(error.into());
@@ -171,27 +170,7 @@ pub async fn read(session: &Session, (key, range_end): (Bytes, Bytes), limit: us
             history.versions.truncate(limit);
         }
     }
-    if history.omitted > 0 && history.versions.len() < limit {
-        let pages = Pages::open(&client, (key.clone(), range_end.clone()), history.compacted).await?;
-        let kept = newest(pages, limit - history.versions.len()).await?;
-        history.omitted -= kept.len() as u64;
-        history.versions.extend(kept);
-    }
     Ok(history)
-}
-
-/// The `limit` keys that were written last, newest first.
-async fn newest(mut pages: Pages, limit: usize) -> Result<Vec<KeyValue>> {
-    let mut newest = BTreeMap::new();
-    while let Some(kv) = pages.next().await? {
-        // A slice would keep its whole page in memory.
-        let [key, value] = [&kv.key, &kv.value].map(|bytes| Bytes::copy_from_slice(bytes));
-        newest.insert((kv.mod_revision, key.clone()), KeyValue { key, value, ..kv });
-        if newest.len() > limit {
-            newest.pop_first();
-        }
-    }
-    Ok(newest.into_values().rev().collect())
 }
 
 /// The silence after which a report of progress can be trusted.

@@ -3,10 +3,12 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use client::{Client, Code, Result};
+use client::{COMPACTED, Client, Code};
 use prost::Message;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
+
+use crate::fail::{Exit, Failure, Result};
 
 /// The number of keys in a page grows from the first to the largest, as long as a page has about this many bytes. etcd
 /// counts the rest of the range for each page, so small pages take quadratic time.
@@ -54,7 +56,7 @@ impl Pages {
                     {
                         request.limit = KEYS_FIRST;
                     }
-                    response => break response?,
+                    response => break response.map_err(|error| explained(error, self.revision))?,
                 }
             };
             if self.revision == 0 {
@@ -85,4 +87,14 @@ pub fn range_of(key: &[u8], is_prefix: bool) -> (Bytes, Bytes) {
     let (mut key, mut range_end) = (Bytes::copy_from_slice(key), Bytes::new());
     client::range::widen(&mut key, &mut range_end, is_prefix, false);
     (key, range_end)
+}
+
+fn explained(error: client::Error, revision: i64) -> Failure {
+    if !error.has_message(COMPACTED) {
+        return error.into();
+    }
+    Failure::new(
+        Exit::Error,
+        format!("revision {revision} has been compacted while it was read; run the command again"),
+    )
 }

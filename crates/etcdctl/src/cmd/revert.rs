@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::diff::{Changes, is_json};
 use super::history;
 use super::pages::{Pages, range_of};
-use super::past::history_command;
+use super::past::{history_command, readable};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -47,6 +47,7 @@ It stops if a key has changed since the preview. Up to 128 keys and 1 MiB change
 same command with --rev does the rest. To undo a deletion, give the revision before it.
 
 A key gets its old lease. If that has ended, a single key keeps its current one, and a key below a prefix is skipped.
+The same applies to the TTL of a node of API version 2.
 ",
     ..CommandSpec::new("revert [options] <key>", "Puts back an old or deleted key or prefix")
         .flags(&[REV, PREFIX, DELETE_NEW, DRY_RUN, YES])
@@ -62,6 +63,8 @@ struct Plan {
     kept: u64,
     /// The keys whose lease has ended.
     expired: u64,
+    /// The nodes of API version 2 whose TTL has ended.
+    expired_nodes: u64,
     warnings: Vec<String>,
 }
 
@@ -93,7 +96,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
     }
     if is_json {
-        let Plan { revision, changes, kept, expired, .. } = &plan;
+        let Plan { revision, changes, kept, .. } = &plan;
+        let expired = plan.expired + plan.expired_nodes;
         let changes: Value = changes.iter().map(Change::json).collect();
         let all =
             json!({ "revision": revision, "changes": changes, "applied": applied, "kept": kept, "expired": expired });
@@ -118,7 +122,8 @@ async fn previous_revision(session: &Session, key: &[u8]) -> Result<i64> {
 async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) -> Result<Plan> {
     let _progress = Progress::new("comparing the revisions");
     let is_prefix = PREFIX.is_on(matches);
-    let mut changes = Changes::open(client, key, is_prefix, 0, revision).await?;
+    let source = readable(client, key, is_prefix, &REV, revision).await?;
+    let mut changes = Changes::open(client, range_of(key, is_prefix), 0, source).await?;
     let mut plan = Plan { revision, ..Plan::default() };
     let mut has_ended = BTreeMap::from([(0, false)]);
     while let Some(mut change) = changes.next().await? {
@@ -146,7 +151,7 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
         }
         plan.changes.push(change);
     }
-    if !changes.after.has_keys && !DELETE_NEW.is_on(matches) {
+    if changes.after.count == 0 && !DELETE_NEW.is_on(matches) {
         let text = match (is_prefix, plan.kept) {
             (true, _) => format!(
                 "no key with this prefix existed at revision {revision}. To undo a deletion, give the revision before \
@@ -161,14 +166,8 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
         };
         return Err(Failure::new(Exit::Error, text));
     }
-    if let Some(gap) = changes.after.gap().filter(|_| is_prefix) {
-        if plan.changes.iter().any(|change| change.after.is_none()) {
-            let advice = "--delete-new could delete a key that existed then; omit it, or give the later revision";
-            return Err(Failure::new(Exit::Error, format!("{gap}. {advice}")));
-        }
-        plan.warnings.push(gap);
-    }
-    plan.warnings.extend(v2::warnings(client, &plan.changes).await?);
+    plan.expired_nodes = v2::drop_ended_ttls(&mut plan.changes, is_prefix);
+    plan.warnings = v2::warnings(client, &plan.changes).await?;
     Ok(plan)
 }
 
@@ -190,6 +189,11 @@ fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
         0 => {}
         keys if is_prefix => text += &format!("Skipped: {} whose lease has ended.\n", count(keys, "key")),
         _ => text += "Its old lease has ended. It keeps its current one; without that, it will not expire.\n",
+    }
+    match plan.expired_nodes {
+        0 => {}
+        nodes if is_prefix => text += &format!("Skipped: {} that would have expired.\n", count(nodes, "v2 node")),
+        _ => text += "Its old TTL has ended. It keeps its current one; without that, it will not expire.\n",
     }
     text
 }

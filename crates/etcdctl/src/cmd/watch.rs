@@ -376,7 +376,7 @@ mod tests {
         let events = WatchResponse::default();
         assert_eq!(explained(events.clone()), (events, None));
         let compacted = WatchResponse { canceled: true, compact_revision: 5, ..WatchResponse::default() };
-        let why = "etcdserver: mvcc: required revision has been compacted".to_owned();
+        let why = client::COMPACTED.to_owned();
         assert_eq!(explained(compacted.clone()), (compacted, Some(why)));
         let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied".to_owned();
         let refused = WatchResponse { created: true, canceled: true, cancel_reason: reason.clone(), ..events_at(7) };

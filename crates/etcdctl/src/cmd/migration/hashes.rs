@@ -1,9 +1,7 @@
 //! Fetches hashes that can be compared, while the cluster is written to and compacted.
 
-use client::{Client, Result};
+use client::{COMPACTED, Client, Result};
 use tokio::task::JoinSet;
-
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
 /// The hash of a member's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

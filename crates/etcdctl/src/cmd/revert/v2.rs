@@ -1,13 +1,12 @@
 //! Finds the changes that clients of API version 2 would not see as intended.
 //!
-//! It only warns. A revert writes no key that the command line does not name.
+//! A missing directory only causes a warning. A revert writes no key that the command line does not name.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use client::{Client, Code};
-use inspect::words::count;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::KeyValue;
 use v2keys::{Path, Record};
@@ -15,17 +14,42 @@ use v2keys::{Path, Record};
 use crate::fail::Result;
 use crate::print::keys::{Change, argument, name};
 
+/// Keeps ended TTLs out of changes in the order of their keys, and returns the number of affected nodes. Such a TTL
+/// would delete the node at once, with all nodes below it.
+///
+/// A single node keeps its current TTL. One below a prefix is skipped, as is the content of a directory that thus stays
+/// missing.
+pub fn drop_ended_ttls(changes: &mut Vec<Change>, is_prefix: bool) -> u64 {
+    let (mut nodes, mut missing) = (0, BTreeSet::new());
+    changes.retain_mut(|change| {
+        let (Some(path), Some(old)) = (Path::of_key(change.key()), &mut change.after) else { return true };
+        let ended = Record::decode(&old.value).filter(has_expired);
+        if ended.is_none() && !path.parent().is_some_and(|parent| missing.contains(&parent)) {
+            return true;
+        }
+        nodes += 1;
+        let current = change.before.as_ref();
+        if let Some(record) = ended.filter(|_| !is_prefix) {
+            let expires = current.and_then(|kv| Record::decode(&kv.value)?.expires);
+            old.value = Record { expires, ..record }.encode();
+            return current.is_none_or(|kv| (&kv.value, kv.lease) != (&old.value, old.lease));
+        }
+        if !current.is_some_and(is_dir) {
+            missing.insert(path);
+        }
+        false
+    });
+    nodes
+}
+
 /// The warnings for changes in the order of their keys.
 pub async fn warnings(client: &Client, changes: &[Change]) -> Result<Vec<String>> {
     let position = |key: &Bytes| changes.binary_search_by(|change| change.key().cmp(key));
-    let (mut warnings, mut parents, mut expired) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let (mut warnings, mut parents) = (Vec::new(), BTreeSet::new());
     for change in changes {
         let Some(path) = Path::of_key(change.key()) else { continue };
         if change.before.is_none() {
             parents.extend(path.parent().filter(|parent| !parent.is_root() && position(parent.key()).is_err()));
-        }
-        if change.after.as_ref().is_some_and(has_expired) {
-            expired.push(name(path.text()));
         }
         if change.before.as_ref().is_some_and(is_dir) && !change.after.as_ref().is_some_and(is_dir) {
             let (key, range_end) = path.descendants();
@@ -40,27 +64,34 @@ pub async fn warnings(client: &Client, changes: &[Change]) -> Result<Vec<String>
         }
     }
     for parent in parents {
-        let found = read(client, RangeRequest { key: parent.key().clone(), ..Default::default() }).await?;
-        let (state, remedy) = match found.as_ref().map(|found| found.kvs.first()) {
-            Some(Some(kv)) if is_dir(kv) => continue,
-            Some(Some(_)) => ("has been replaced by a key", "Remove that key, and run"),
-            Some(None) => ("does not exist", "Run"),
-            None => ("cannot be read by this user", "If it is missing, run"),
-        };
-        warnings.push(format!(
-            "the v2 directory {} {state}. Without it, the reverted nodes are not listed. {remedy} \
-             `ETCDCTL_API=2 etcdctl mkdir {}`",
-            name(parent.text()),
-            argument(parent.text()),
-        ));
+        warnings.extend(missing_directory(client, &parent).await?);
     }
-    warnings.extend(expired.first().map(|first| {
-        let nodes = count(expired.len() as u64, "v2 node");
-        format!(
-            "the old TTL of {nodes} has ended, such as {first}. Such a node expires at once, with all nodes below it"
-        )
-    }));
     Ok(warnings)
+}
+
+/// The warning for the directory of a reverted node, unless it exists.
+async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<String>> {
+    let (mut state, mut remedy) = ("does not exist", "Run".to_owned());
+    for path in std::iter::successors(Some(directory.clone()), Path::parent).filter(|path| !path.is_root()) {
+        let found = read(client, RangeRequest { key: path.key().clone(), ..Default::default() }).await?;
+        match found.map(|found| found.kvs.first().map(is_dir)) {
+            Some(None) => continue,
+            Some(Some(false)) => {
+                let (file, word) = (name(path.text()), argument(path.text()));
+                remedy = format!("{file} is a key. To replace it, run `ETCDCTL_API=2 etcdctl rm {word}`, then");
+            }
+            _ if path != *directory => {}
+            Some(Some(true)) => return Ok(None),
+            None => (state, remedy) = ("cannot be read by this user", "If it is missing, run".to_owned()),
+        }
+        break;
+    }
+    Ok(Some(format!(
+        "the v2 directory {} {state}. Without it, the reverted nodes are not listed. {remedy} \
+         `ETCDCTL_API=2 etcdctl mkdir {}`",
+        name(directory.text()),
+        argument(directory.text()),
+    )))
 }
 
 /// `None` if the user may not read the range.
@@ -75,7 +106,6 @@ fn is_dir(kv: &KeyValue) -> bool {
     Record::decode(&kv.value).is_some_and(|record| record.is_dir)
 }
 
-fn has_expired(kv: &KeyValue) -> bool {
-    let expires = Record::decode(&kv.value).and_then(|record| record.expires);
-    expires.is_some_and(|expires| UNIX_EPOCH + Duration::from_nanos(expires) <= SystemTime::now())
+fn has_expired(record: &Record) -> bool {
+    record.expires.is_some_and(|expires| UNIX_EPOCH + Duration::from_nanos(expires) <= SystemTime::now())
 }

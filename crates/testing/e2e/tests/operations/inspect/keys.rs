@@ -3,7 +3,7 @@
 use super::support::{PATIENT, enable_auth, etcdctl, put, run, start};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use std::path::PathBuf;
-use testkit::{command, keys_below, our_program, ours};
+use testkit::{command, keys_below, our_program, ours, v2};
 
 async fn sizes(program: PathBuf) {
     let is_ours = program == our_program();
@@ -32,6 +32,7 @@ HISTORY  KEYS  VERSIONS  PREFIX OR KEY
   20 kB     1         1  (total)
 ";
     assert_eq!(etcdctl(member, "du --depth 2").await.stdout, [expected, if is_ours { history } else { "" }].concat());
+    assert_eq!(etcdctl(member, "du").await.stderr, "");
     let report = etcdctl(member, "du /pods/a/ --limit 1 --consistency s -w json").await.json();
     assert_eq!((&report["total"]["bytes"], &report["omitted"]), (&4800.into(), &39.into()));
     assert_eq!(report["history"].is_null(), !is_ours);
@@ -79,22 +80,72 @@ async fn compacted(program: PathBuf) {
         put(&client, key, value).await;
     }
     etcdctl("compaction 4").await.expect(0, &[]);
-    etcdctl("history / --prefix").await.expect(0, &["/a\n       4        2   4 B  /b\n       2        1   4 B  /a\n"]);
-    etcdctl("history / --prefix --limit 2").await.expect(0, &["/b\nNot shown: 1 older version."]);
-    let gap = "keys that were deleted up to revision 4 are unknown";
-    etcdctl("diff / --from 2").await.expect(0, &["changed /a\n  - good\n  + bad\ncreated /b\n", gap]);
-    etcdctl("diff /a --from 2 --to 3").await.expect(0, &["0 changes from revision 2 to 3."]);
-    etcdctl("revert / --prefix --rev 2 --dry-run").await.expect(0, &["+ good", "Kept: 1 key", gap]);
-    etcdctl("revert / --prefix --rev 2 --delete-new -y").await.expect(1, &[gap, "omit it"]);
-    etcdctl("revert / --prefix --rev 3 -y").await.expect(1, &["compacted, including the value of /b"]);
-    etcdctl("revert /b --rev 2 --delete-new -y").await.expect(1, &["revision 2 has been compacted"]);
+    for (line, usable) in [
+        ("diff / --from 2 -w json", "--from 4;"),
+        ("diff /a --from 4 --to 2", "--to 4;"),
+        ("revert /a --prefix --rev 2 -y", "--rev 4;"),
+        ("revert /b --rev 3 -y", "--rev 4;"),
+        ("revert /b --rev 2 --delete-new -y", "--rev 4;"),
+        ("revert /a --rev 1 --delete-new -y", "--rev 2;"),
+    ] {
+        assert_eq!(etcdctl(line).await.expect(1, &["has been compacted", usable]).stdout, "");
+    }
+    etcdctl("revert / --prefix --rev 4 --dry-run").await.expect(0, &["+ good"]);
     assert_eq!(etcdctl("revert /a --rev 2 -y").await.expect(0, &["Reverted 1 key to revision 2."]).stderr, "");
     assert_eq!(testkit::appears(&client, "/a").await.value, "good");
 }
 
 #[tokio::test]
-async fn the_versions_that_a_compaction_keeps_are_compared_and_put_back() {
+async fn a_compacted_revision_is_usable_only_for_the_key_that_it_wrote() {
     compacted(our_program()).await;
+}
+
+#[tokio::test]
+async fn the_revisions_that_a_restore_skips_are_refused() {
+    for bump in [2, 1_000_000] {
+        let mut cluster = start("skipped", vec![our_program()], &[v2::ENABLE]).await;
+        let (backup, member) = (cluster.directory.join("backup.db"), &mut cluster.members[0]);
+        v2::succeed(member.client_port, "PUT /cfg value=old").await;
+        etcdctl(member, &format!("snapshot save {}", backup.display())).await.expect(0, &[]);
+        v2::succeed(member.client_port, "PUT /cfg value=new").await;
+        member.kill();
+        std::fs::remove_dir_all(&member.data).expect("the data is removed");
+        let mut etcdutl = command::new(ours("etcdutl"));
+        etcdutl.args(["snapshot", "restore", "--mark-compacted", &format!("--bump-revision={bump}")]).arg(backup);
+        etcdutl.args(["--name", &member.name, "--initial-cluster", &member.pair()]);
+        etcdutl.args(["--initial-advertise-peer-urls", &member.peer_url(), "--data-dir"]).arg(&member.data);
+        run(etcdutl).await.expect(0, &[]);
+        member.start();
+        cluster.leader().await;
+        let member = &cluster.members[0];
+        v2::succeed(member.client_port, "PUT /cfg value=later").await;
+        assert_eq!(v2::ask(member.client_port, "GET /cfg?wait=true&waitIndex=4").await.json()["errorCode"], 401);
+        etcdctl(member, "revert /quorate/v2/keys/cfg --rev 3 -y").await.expect(1, &["compacted", "--rev 2;"]);
+    }
+}
+
+#[tokio::test]
+async fn a_revert_writes_no_ended_ttl_of_a_v2_node() {
+    // Without --enable-v2, no node expires.
+    let cluster = start("revert-ttl", vec![our_program()], &[]).await;
+    let (member, client) = (&cluster.members[0], cluster.client());
+    let key = |path: &str| format!("/quorate/v2/keys{path}");
+    let (ended, renewed) = ("dir 0 0 set 1\n", "dir 0 0 update 9000000000000000000\n");
+    for (path, value) in
+        [("/d", ended), ("/d/a", "old"), ("/gone", ended), ("/gone/a", "old"), ("/d", renewed), ("/d/a", "new")]
+    {
+        put(&client, &key(path), value).await;
+    }
+    etcdctl(member, &format!("del {} --prefix", key("/gone"))).await.expect(0, &[]);
+    let revert = async |rest: &str| etcdctl(member, &format!("revert --rev 5 -y {}", key(rest))).await;
+    let value = async |path: &str| testkit::appears(&client, &key(path)).await.value;
+    revert("/ --prefix").await.expect(0, &["Skipped: 3 v2 nodes that would have expired.", "Reverted 1 key"]);
+    assert_eq!([value("/d").await, value("/d/a").await], [renewed, "old"]);
+    for (path, end) in [("/d", " set 9000000000000000000\n"), ("/gone", " set 0\n")] {
+        revert(path).await.expect(0, &["Its old TTL has ended."]);
+        assert!(value(path).await.ends_with(end.as_bytes()));
+        revert(path).await.expect(0, &["Nothing to revert"]);
+    }
 }
 
 async fn one_key(program: PathBuf) {

@@ -1,8 +1,7 @@
-//! The commands that `du`, `diff` and `revert` advise run as printed, on a cluster with TLS and users.
+//! The commands that `diff` and `revert` advise run as printed, on a cluster with TLS and users.
 
 use super::support::{Ran, enable_auth, run};
 use client::Tls;
-use std::path::PathBuf;
 use testkit::certificates::Certificates;
 use testkit::{Cluster, Member, Ports, command, new_directory, our_program, ours};
 
@@ -14,11 +13,11 @@ struct Shell {
 }
 
 impl Shell {
-    async fn start(program: PathBuf, flags: &[&str]) -> Shell {
+    async fn start(flags: &[&str]) -> Shell {
         let (directory, ports) = (new_directory("keys-advice"), Ports::reserve());
         let files = Certificates::make(&directory);
         let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
-        let members = Member::initial_members(vec![program], &directory, &ports, Some(&tls));
+        let members = Member::initial_members(vec![our_program()], &directory, &ports, Some(&tls));
         let mut cluster = Cluster { directory, members, ports };
         cluster.members[0].disable_syncs();
         cluster.members[0].add_mutual_tls_flags(&files.authority, &files.member);
@@ -50,7 +49,7 @@ impl Shell {
 
 #[tokio::test]
 async fn a_refused_revision_leads_to_the_history() {
-    let shell = Shell::start(our_program(), &[]).await;
+    let shell = Shell::start(&[]).await;
     let (quoted, binary) = (r#"-- "-it's \$a""#, r"$'\xff\n\''");
     shell.run(&format!("etcdctl put {quoted} 1; etcdctl put {binary} 2")).await.expect(0, &[]);
     for (line, message) in [
@@ -58,7 +57,7 @@ async fn a_refused_revision_leads_to_the_history() {
         (format!("etcdctl revert --rev 99 {binary}"), "does not exist yet"),
         (format!("etcdctl revert --rev 1 --prefix {quoted}"), "no key with this prefix"),
         ("etcdctl diff ''".to_owned(), "give --from"),
-        (format!("etcdctl compaction 3; etcdctl diff --from 1 {quoted}"), "has been compacted"),
+        (format!("etcdctl compaction 3; etcdctl put {quoted} 3; etcdctl diff --from 1 {quoted}"), "has been compacted"),
     ] {
         shell.follow(&line, message).await.expect(0, &["REVISION", "1 B"]);
     }
@@ -66,7 +65,7 @@ async fn a_refused_revision_leads_to_the_history() {
 
 #[tokio::test]
 async fn a_revert_warns_about_v2_nodes_that_would_not_be_listed() {
-    let mut shell = Shell::start(our_program(), &[testkit::v2::ENABLE]).await;
+    let mut shell = Shell::start(&[testkit::v2::ENABLE]).await;
     let (v2, revert) = ("ETCDCTL_API=2 etcdctl", "etcdctl revert /quorate/v2/keys");
     shell.run("etcdctl role grant-permission own readwrite /quorate/v2/keys/d/e/ --prefix").await.expect(0, &[]);
     for (user, message) in [("root:r", "/d/e does not exist"), ("friend:f", "/d/e cannot be read")] {
@@ -80,19 +79,9 @@ async fn a_revert_warns_about_v2_nodes_that_would_not_be_listed() {
     let removal = format!("{revert}/d --rev 1 --delete-new --dry-run");
     shell.run(&removal).await.expect(0, &["this removes the v2 directory /d;"]);
     assert_eq!(shell.run(&format!("{removal} --prefix")).await.expect(0, &[]).stderr, "");
-    let replaced = format!("{v2} rm --recursive /d/e; {v2} set /d/e 1; {revert}/d/e/a -y; {v2} rm /d/e");
-    shell.follow(&replaced, "replaced by a key").await.expect(0, &[]);
-    let expired = r"etcdctl put /quorate/v2/keys/t $'file 0 0 set 1\n'; etcdctl del /quorate/v2/keys/t";
-    shell.run(&format!("{expired}; {revert}/t --dry-run")).await.expect(0, &["the old TTL of 1 v2 node has ended"]);
-}
-
-mod with_etcd {
-    use super::*;
-
-    #[tokio::test]
-    async fn the_history_of_etcd_is_added_up_from_a_backup() {
-        let shell = Shell::start(testkit::etcd_3_7("etcd"), &[]).await;
-        let line = "etcdctl put /jobs/a 1; etcdctl del /jobs/a; etcdctl du";
-        shell.follow(line, "does not report the size of its history").await.expect(0, &["HISTORY", "/jobs/"]);
+    for file in ["/d/e", "/d"] {
+        let replaced = format!("{v2} rm --recursive {file}; {v2} set {file} 1; {revert}/d/e/a -y");
+        shell.follow(&replaced, &format!("{file} is a key")).await.expect(0, &[]);
+        shell.run(&format!("{v2} ls --recursive /")).await.expect(0, &["/d/e/a"]);
     }
 }
