@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use client::{Client, Credentials, Trouble};
 use futures_util::future::{join_all, select_ok};
+use inspect::words::{list, shell_word};
 use proto::etcdserverpb::Member;
-use proto::quoratepb::{Diagnosis, MemberSurvey, SurveyRequest};
+use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, SurveyRequest};
 
 use self::probe::{Answer, probe};
 use crate::advice;
@@ -30,6 +31,7 @@ pub struct Surveyor {
     /// Whether URLs other than the given endpoints get the credentials, and whether they need TLS for that.
     trusts_members: bool,
     needs_tls: bool,
+    has_credentials: bool,
     /// The limit of each step.
     timeout: Duration,
     /// The client at which each member has last answered.
@@ -53,7 +55,19 @@ impl Surveyor {
         }
         let (clients, members, endpoints) = Default::default();
         let (trusts_members, needs_tls) = (false, session.uses_tls);
-        Ok(Surveyor { client, with_password, request, trusts_members, needs_tls, timeout, clients, members, endpoints })
+        let has_credentials = session.credentials.is_some();
+        Ok(Surveyor {
+            client,
+            with_password,
+            request,
+            trusts_members,
+            needs_tls,
+            has_credentials,
+            timeout,
+            clients,
+            members,
+            endpoints,
+        })
     }
 
     /// Also sends the credentials to the URLs that the members advertise.
@@ -139,10 +153,29 @@ impl Surveyor {
         }
         let mut diagnosis = inspect::diagnose(&mut members, &self.members);
         for finding in &mut diagnosis.findings {
+            self.protect_credentials(finding, &members);
             (finding.advice, finding.command) = (advice::text(&finding.advice), advice::command(&finding.command));
         }
         self.members = members;
         diagnosis
+    }
+
+    /// Restricts an advised command for all members to the trusted URLs, or warns if it has no such option.
+    fn protect_credentials(&self, finding: &mut Finding, members: &[MemberSurvey]) {
+        let urls = members.iter().flat_map(|member| &member.client_urls).cloned();
+        let (trusted, plain): (Vec<_>, Vec<_>) = urls.partition(|url| self.is_trusted(url));
+        if !self.has_credentials || plain.is_empty() {
+            return;
+        }
+        let (Finding { advice, command, .. }, plain) = (finding, list(&plain));
+        let is_advised = |name: &&str| command.contains(name) || advice.contains(name);
+        if let Some(name) = ["member replace", "migration status"].into_iter().find(is_advised) {
+            *advice = format!("Enable TLS at {plain} first, or {name} sends your credentials in plain text. {advice}");
+        } else if command.starts_with("etcdctl ") && command.contains(" --cluster") {
+            let endpoints = if trusted.is_empty() { self.client.endpoints() } else { &trusted }.join(",");
+            *command = format!("ETCDCTL_ENDPOINTS={} {}", shell_word(&endpoints), command.replace(" --cluster", ""));
+            *advice = format!("{advice} (except at {plain}, where your credentials would have no TLS)");
+        }
     }
 
     /// The client of a member that runs Quorate and has just answered.

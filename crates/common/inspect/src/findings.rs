@@ -9,8 +9,8 @@ mod machines;
 mod space;
 
 pub(crate) use availability::transfers;
-pub use cluster::tls_error;
 pub(crate) use cluster::{Cluster, is_new};
+pub use cluster::{rejection, tls_error};
 use proto::quoratepb::Finding;
 
 /// Applies every rule.
@@ -25,7 +25,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         availability::stalled_members,
         availability::leader_changes,
         availability::failed_leaders,
-        divergence::differences,
+        divergence::keys,
         space::alarms,
         space::quota,
         space::compaction,

@@ -1,9 +1,11 @@
 //! `doctor`: finds what is wrong with a cluster. The rules are in the crate `inspect`.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use proto::quoratepb::finding::Severity;
+use proto::quoratepb::key_comparison::Outcome;
+use proto::quoratepb::{Diagnosis, MemberSurvey};
 
 use super::endpoint::USE_ENDPOINTS;
 use crate::fail::{Exit, Failure, Result};
@@ -19,6 +21,8 @@ use crate::surveyor::Surveyor;
 const TIMEOUT_SHARE: u32 = 5;
 /// The time between the two surveys, which shows lag and rates.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The number of further surveys while members that have just started compare their keys.
+const REPEATS_MAX: usize = 2;
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -38,9 +42,17 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let format = session.style.format;
     format.require_text_or_json()?;
     let progress = Progress::new("asking the members");
+    let started = Instant::now();
     let mut surveyor = begin(&session).await?;
     tokio::join!(surveyor.survey(), tokio::time::sleep(INTERVAL));
-    let diagnosis = surveyor.survey().await;
+    let mut diagnosis = surveyor.survey().await;
+    for _ in 0..REPEATS_MAX {
+        let has_time = started.elapsed() + INTERVAL + session.command_timeout / TIMEOUT_SHARE < session.command_timeout;
+        if has_time && awaits_comparison(&surveyor.members, &diagnosis) {
+            tokio::time::sleep(INTERVAL).await;
+            diagnosis = surveyor.survey().await;
+        }
+    }
     drop(progress);
 
     if format == Format::Json {
@@ -54,6 +66,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
     let is_serious = diagnosis.findings.iter().any(|finding| finding.severity() == Severity::Critical);
     if is_serious { Err(Failure::silent(Exit::Error)) } else { Ok(()) }
+}
+
+fn awaits_comparison(members: &[MemberSurvey], diagnosis: &Diagnosis) -> bool {
+    let mut comparisons = members.iter().flat_map(|member| &member.observation).flat_map(|it| it.comparisons.values());
+    comparisons.any(|it| it.outcome() == Outcome::Pending)
+        && diagnosis.findings.iter().any(|it| matches!(it.code.as_str(), "not-examined" | "diverged"))
 }
 
 /// Logs in if that is possible, and finds the members.

@@ -75,10 +75,10 @@ pub async fn promote(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let id = id(&session, &typed).await?;
     let response = promotion::promote(&session, &session.timed(), id).await;
-    if response.as_ref().is_err_and(|error| error.has_message(promotion::NOT_LEADER)) {
+    if response.as_ref().is_err_and(|failed| failed.needs_leader) {
         out::warning(promotion::NEEDS_LEADER);
     }
-    session.style.show(&Answer::MemberPromote(id, response?))
+    session.style.show(&Answer::MemberPromote(id, response.map_err(|failed| failed.error)?))
 }
 
 fn argument(matches: &ArgMatches) -> Result<Vec<u8>> {

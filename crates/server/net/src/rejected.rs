@@ -67,7 +67,7 @@ impl Rejections {
         Rejections { message, throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)), latest: Mutex::default() }
     }
 
-    /// The hosts that were rejected after `time`, each with the latest reason. The newest comes first.
+    /// The hosts that were rejected because of TLS after `time`, each with the latest reason. The newest comes first.
     pub fn since(&self, time: Instant) -> Vec<(IpAddr, String)> {
         let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         latest.iter().filter(|(_, at, _)| *at > time).map(|(host, _, reason)| (*host, reason.clone())).collect()
@@ -89,7 +89,7 @@ impl Rejections {
             Reason::Handshake(error) => error.kind() == io::ErrorKind::UnexpectedEof,
             Reason::NoTls | Reason::OnlyPlain => false,
         };
-        if let Some(address) = address.filter(|_| !is_disconnect) {
+        if let Some(address) = address.filter(|_| reason.is_about_tls()) {
             self.keep(address.ip().to_canonical(), reason.to_string());
         }
         // Go's name for a client of a unix socket.
@@ -118,6 +118,16 @@ impl Rejections {
 }
 
 impl Reason {
+    /// Timeouts and closed connections do not count, because a program that hangs or stops causes them too.
+    fn is_about_tls(&self) -> bool {
+        match self.cause::<tls::Rejected>().map(|rejected| &rejected.cause) {
+            Some(HandshakeError::Refused(_)) => true,
+            Some(HandshakeError::Failed(error)) => error.kind() == io::ErrorKind::InvalidData,
+            Some(HandshakeError::TimedOut(_)) => false,
+            None => matches!(self, Reason::NoTls | Reason::OnlyPlain) || self.cause::<AddressMismatch>().is_some(),
+        }
+    }
+
     /// The throttle key. Names in certificates are arbitrary, so a certificate error is keyed by its kind and the
     /// remote host.
     fn kind(&self, address: &str) -> String {

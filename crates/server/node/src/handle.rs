@@ -35,6 +35,7 @@ use member::core::{Input, Rejection, Status};
 use member::corruption;
 use member::ids::{IdGenerator, MemberId, RequestId};
 use peer::Peers;
+use proto::quoratepb::KeyComparison;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
@@ -81,8 +82,8 @@ pub struct Parts {
     pub raising_alarm: tokio::sync::Mutex<()>,
     /// See [`Handle::disarm_threshold`]. Zero stands for `None`.
     pub disarm_threshold: AtomicU64,
-    /// See [`Handle::differences`].
-    pub differences: Mutex<BTreeMap<MemberId, i64>>,
+    /// See [`Handle::comparisons`].
+    pub comparisons: Mutex<BTreeMap<MemberId, KeyComparison>>,
     pub shares: Shares,
     /// Accounts for the proposals that are retained for a retry.
     pub retry_buffer: RetryBuffer,

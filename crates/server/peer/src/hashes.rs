@@ -17,6 +17,8 @@ pub enum PeerHash {
     Hash(HashKv),
     /// Its revision is below the requested one.
     FutureRevision,
+    /// It has compacted the requested revision.
+    Compacted,
 }
 
 /// See [`Peers::hash_kv`](crate::Peers::hash_kv).
@@ -25,7 +27,10 @@ pub(super) async fn fetch(transport: &Transport, id: u64, revision: i64) -> Opti
     get(transport, id, "/downgrade/enabled", "").await.filter(|(status, _)| status.is_success())?;
     let (status, body) = get(transport, id, PATH, &format!(r#"{{"revision":{revision}}}"#)).await?;
     if status != StatusCode::OK {
-        return String::from_utf8_lossy(&body).contains("is a future revision").then_some(PeerHash::FutureRevision);
+        let refusals =
+            [("is a future revision", PeerHash::FutureRevision), ("has been compacted", PeerHash::Compacted)];
+        let text = String::from_utf8_lossy(&body);
+        return refusals.into_iter().find_map(|(words, refusal)| text.contains(words).then_some(refusal));
     }
     let json: serde_json::Value = serde_json::from_slice(&body).ok()?;
     let current = json["header"]["revision"].as_i64()?;

@@ -232,9 +232,14 @@ impl Peers {
         self.transport.remotes.load().members.get(&id)?.last_error()
     }
 
-    /// The members whose connections from or to this member fail because of TLS, each with the error.
-    pub async fn tls_errors(&self) -> Vec<(u64, String)> {
-        tls_errors::of_all(&self.transport).await
+    /// The members to which this member cannot connect because of TLS, each with the error.
+    pub fn tls_errors(&self) -> BTreeMap<u64, String> {
+        tls_errors::outgoing(&self.transport)
+    }
+
+    /// The disconnected members from whose address a connection was rejected because of TLS, each with the error.
+    pub async fn rejections(&self) -> BTreeMap<u64, String> {
+        tls_errors::incoming(&self.transport).await
     }
 
     /// Sets the metrics of the links for a scrape. `members` are all members of the cluster.

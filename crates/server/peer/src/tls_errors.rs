@@ -1,8 +1,9 @@
 //! Finds the TLS error that keeps a member from connecting.
 //!
 //! A member that cannot join exits, so the only trace of it may be a rejected connection. That connection has no member
-//! id, and is attributed by its address.
+//! id, and is attributed by its address. Any other program there may have opened it.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -18,18 +19,22 @@ const REJECTION_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 const RESOLVE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// See [`Peers::tls_errors`](crate::Peers::tls_errors).
-pub(super) async fn of_all(transport: &Transport) -> Vec<(u64, String)> {
-    let (mut found, mut lookups) = (Vec::new(), JoinSet::new());
+pub(super) fn outgoing(transport: &Transport) -> BTreeMap<u64, String> {
+    let remotes = transport.remotes.load();
+    let errors = remotes.members.iter().filter_map(|(id, remote)| Some((*id, remote.last_error()?)));
+    errors.filter(|(_, error)| is_about_tls(error)).collect()
+}
+
+/// See [`Peers::rejections`](crate::Peers::rejections).
+pub(super) async fn incoming(transport: &Transport) -> BTreeMap<u64, String> {
+    let mut lookups = JoinSet::new();
     for (&id, remote) in &transport.remotes.load().members {
         let rejected = rejections(transport, remote);
-        if let Some(error) = remote.last_error().filter(|error| is_about_tls(error)) {
-            found.push((id, error));
-        } else if let Some(url) = remote.url().filter(|_| !rejected.is_empty()) {
+        if let Some(url) = remote.url().filter(|_| !rejected.is_empty()) {
             lookups.spawn(async move { Some((id, rejection_of(&url, rejected).await?)) });
         }
     }
-    found.extend(lookups.join_all().await.into_iter().flatten());
-    found
+    lookups.join_all().await.into_iter().flatten().collect()
 }
 
 /// The recent rejections of any host, since `remote` has had no stream to this member.
@@ -39,7 +44,7 @@ fn rejections(transport: &Transport, remote: &Remote) -> Vec<(IpAddr, String)> {
     }
     let detached = *lock(&remote.detached_at);
     let since = Instant::now().checked_sub(REJECTION_AGE_MAX).map_or(detached, |oldest| oldest.max(detached));
-    transport.rejections.since(since).into_iter().filter(|(_, reason)| is_about_tls(reason)).collect()
+    transport.rejections.since(since)
 }
 
 async fn rejection_of(url: &str, rejected: Vec<(IpAddr, String)>) -> Option<String> {
@@ -48,12 +53,10 @@ async fn rejection_of(url: &str, rejected: Vec<(IpAddr, String)>) -> Option<Stri
     // Connections on loopback come from 127.0.0.1, whatever address their process listens on.
     let is_at = |host: IpAddr, own: &SocketAddr| own.ip() == host || (own.ip().is_loopback() && host.is_loopback());
     let (host, reason) = rejected.into_iter().find(|(host, _)| addresses.iter().any(|own| is_at(*host, own)))?;
-    Some(format!("a connection from {host} failed: {reason}"))
+    Some(format!("{host}: {reason}"))
 }
 
-/// Timeouts and closed connections do not count, because a member that hangs or stops causes them too.
+/// A link keeps only the text of its last error.
 fn is_about_tls(error: &str) -> bool {
-    ["tls: ", "certificate of ", "does not speak TLS", "port for plain text", " in common"]
-        .iter()
-        .any(|words| error.contains(words))
+    ["tls: ", "certificate of ", "does not speak TLS", " in common"].iter().any(|words| error.contains(words))
 }

@@ -6,7 +6,7 @@ use proto::quoratepb::finding::Severity::{self, Critical, Note, Warning};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
-use super::cluster::{Cluster, STATUS, finding, is_new, replacement, tls_error, tls_error_at};
+use super::cluster::{Cluster, STATUS, finding, is_new, rejection, rejection_at, replacement, tls_error, tls_error_at};
 use crate::rates::readings;
 use crate::words::{count, duration, grouped, list, shell_word};
 
@@ -53,10 +53,26 @@ fn severity_of_loss(cluster: &Cluster<'_>, member: &MemberSurvey) -> Severity {
     }
 }
 
+fn with_evidence(mut finding: Finding, more: Option<String>) -> Finding {
+    finding.evidence.extend(more.map(|more| format!("; {more}")));
+    finding
+}
+
+/// `etcdctl` sends the user's credentials, so it is advised only for a URL with TLS.
+fn health_check(member: &MemberSurvey) -> (&'static str, String) {
+    const TRY: &str = "It hangs, or a firewall or a certificate blocks the request. Try it from its own machine";
+    let url = |scheme| member.client_urls.iter().find(|url| url.starts_with(scheme)).map(|url| shell_word(url));
+    match (url("https:").or_else(|| url("unixs:")), url("http:")) {
+        (Some(url), _) => (TRY, format!("ETCDCTL_ENDPOINTS={url} etcdctl endpoint health")),
+        (None, Some(url)) => (TRY, format!("curl {url}/health")),
+        (None, None) => ("It hangs, or cannot be reached from here. Read its log, on its machine", READ_LOG.to_owned()),
+    }
+}
+
 pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |member: &MemberSurvey| {
         let (name, error, severity) = (&member.name, &member.error, severity_of_loss(cluster, member));
-        Some(match (member.state(), tls_error(cluster.members, member)) {
+        let found = match (member.state(), tls_error(cluster.members, member)) {
             (_, Some(tls)) if is_new(member) => {
                 finding("tls", severity, format!("member {name} cannot join because of a TLS error"), tls, CHECK_TLS)
             }
@@ -95,13 +111,12 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
             }
             _ if !error.is_empty() => {
                 let summary = format!("{name} does not answer, although other members are connected to it");
-                let advice = "It hangs, or a firewall or a certificate blocks the request. Try it from its own machine";
-                let url = shell_word(member.client_urls.first().map_or("127.0.0.1:2379", String::as_str));
-                let command = format!("ETCDCTL_ENDPOINTS={url} etcdctl endpoint health");
+                let (advice, command) = health_check(member);
                 finding("no-answer", Warning, summary, error.clone(), (advice, &command))
             }
             _ => return None,
-        })
+        };
+        Some(with_evidence(found, rejection(cluster.members, member)))
     };
     cluster.members.iter().filter_map(of).collect()
 }
@@ -121,7 +136,8 @@ pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
                 let next = ("Check the firewall and the peer certificates. The logs of both have the error", READ_LOG);
                 let tls = tls_error_at(a, b.id).or_else(|| tls_error_at(b, a.id));
                 let (evidence, next) = tls.map_or((evidence, next), |tls| (tls, CHECK_TLS));
-                found.push(finding("link-down", Warning, summary, evidence, next));
+                let rejection = rejection_at(a, b).or_else(|| rejection_at(b, a));
+                found.push(with_evidence(finding("link-down", Warning, summary, evidence, next), rejection));
             }
         }
     }
@@ -145,7 +161,10 @@ pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
     let failures = count(voters.saturating_sub(quorum).into(), "failure");
     let evidence = format!("{voters} voters survive {failures}, and so do {}", voters.saturating_sub(1));
     let (advice, command) = match learners.min_by_key(|it| it.state() != State::Learner) {
-        Some(it) => (format!("Promote the learner {} when it runs and has caught up", it.name), promotion(it)),
+        Some(it) => {
+            let when = "when it has caught up, unless it is meant to stay a learner";
+            (format!("{RESUME} Otherwise promote {} {when}", it.name), promotion(it))
+        }
         None => (
             format!("{RESUME} Otherwise remove a member, or add one while all voters run"),
             "etcdctl member add NAME --learner --peer-urls URL".to_owned(),

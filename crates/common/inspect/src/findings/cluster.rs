@@ -88,3 +88,14 @@ pub fn tls_error(members: &[MemberSurvey], member: &MemberSurvey) -> Option<Stri
     let own = || members.iter().find_map(|other| tls_error_at(member, other.id));
     members.iter().find_map(|other| tls_error_at(other, member.id)).or_else(own)
 }
+
+/// A connection that `reporter` has rejected because of TLS, from the address of `member`.
+pub(super) fn rejection_at(reporter: &MemberSurvey, member: &MemberSurvey) -> Option<String> {
+    let error = reporter.observation.as_ref()?.rejections.get(&member.id)?;
+    Some(format!("{} rejected a connection that may come from member {} ({error})", reporter.name, member.name))
+}
+
+/// A connection from the address of `member` that any other has rejected. It adds to a diagnosis, and proves nothing.
+pub fn rejection(members: &[MemberSurvey], member: &MemberSurvey) -> Option<String> {
+    members.iter().find_map(|other| rejection_at(other, member))
+}

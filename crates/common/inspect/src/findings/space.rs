@@ -8,6 +8,7 @@ use proto::quoratepb::{Finding, Observation};
 use syntax::go::size::si;
 
 use super::cluster::{Cluster, HASHES, finding, replacement};
+use super::divergence::all_agree;
 use crate::words::{count, duration, list};
 
 /// The shares of the quota at which a warning begins, and at which it becomes critical.
@@ -28,6 +29,9 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
     for alarm in newest.iter().flat_map(|observation| &observation.alarms) {
         raised.entry(alarm.alarm()).or_default().push(alarm.member_id);
     }
+    // Quorate names the minority. etcd may name any member that differs from its leader, and an import keeps that alarm.
+    let quorate = cluster.observed().filter(|(_, observation)| observation.program == crate::QUORATE).count();
+    let names_minority = cluster.has_list && quorate == cluster.members.len() && all_agree(cluster);
     let of_alarm = |(kind, ids): (AlarmType, Vec<u64>)| {
         let name = |id: &u64| if *id == 0 { "the cluster".to_owned() } else { cluster.name(*id) };
         let names: Vec<String> = ids.iter().map(name).collect();
@@ -37,7 +41,7 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
                 "Delete keys, compact and defragment, or raise --quota-backend-bytes. Then run `etcdctl alarm disarm`",
                 DU,
             ),
-            _ if ids.contains(&0) || !cluster.has_list => {
+            _ if ids.contains(&0) || !names_minority => {
                 ("Find the member whose hash differs, replace it, and run `etcdctl alarm disarm`", HASHES)
             }
             (_, Some(replace)) => ("Its data differs. Replace it, and disarm the alarm afterwards", replace.as_str()),

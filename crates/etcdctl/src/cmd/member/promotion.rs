@@ -3,7 +3,7 @@
 //! Only the leader promotes. A follower forwards the request with the caller's token, but cannot forward a certificate:
 //! Quorate then refuses, and etcd times out.
 
-use client::{Client, Error};
+use client::{Client, Code, Error};
 use futures_util::future::select_ok;
 use proto::etcdserverpb::{MemberListRequest, MemberPromoteResponse};
 
@@ -11,15 +11,28 @@ use crate::global::{Session, is_tls_url};
 
 /// The refusal of a follower.
 pub const NOT_LEADER: &str = "etcdserver: not leader";
-/// Its cause and remedy.
+/// The cause of [`Failed::needs_leader`], and the remedy.
 pub const NEEDS_LEADER: &str = "with a certificate as the user, only the leader can promote, and it does not answer at \
                                 its client URLs; name it with --endpoints, or give --user";
 
+/// A promotion that has failed.
+pub struct Failed {
+    pub error: Error,
+    /// Whether the cause is a certificate that a follower cannot forward.
+    pub needs_leader: bool,
+}
+
 /// Promotes a learner through `client`, or at the leader if the user is a certificate.
-pub async fn promote(session: &Session, client: &Client, id: u64) -> client::Result<MemberPromoteResponse> {
-    let needs_leader = session.uses_tls && session.credentials.is_none() && has_users(client).await?;
-    let leader = if needs_leader { leader(client).await } else { None };
-    leader.as_ref().unwrap_or(client).member_promote(id).await
+pub async fn promote(session: &Session, client: &Client, id: u64) -> Result<MemberPromoteResponse, Failed> {
+    let is_certificate = session.uses_tls
+        && session.credentials.is_none()
+        && has_users(client).await.map_err(|error| Failed { error, needs_leader: false })?;
+    let leader = if is_certificate { leader(client).await } else { None };
+    leader.as_ref().unwrap_or(client).member_promote(id).await.map_err(|error| {
+        let is_unserved = error.has_message(NOT_LEADER)
+            || matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded | Code::Unknown));
+        Failed { error, needs_leader: is_certificate && leader.is_none() && is_unserved }
+    })
 }
 
 async fn has_users(client: &Client) -> client::Result<bool> {

@@ -15,6 +15,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use client::Client;
 use proto::etcdserverpb::{Member, MemberListRequest};
+use proto::quoratepb::SurveyRequest;
 use tokio::time::sleep;
 
 use self::errors::{already_claimed, ambiguous_name, learner_limit, unknown_learner};
@@ -23,7 +24,7 @@ use self::liveness::Liveness;
 use self::plan::{Lookup, Step, describe};
 use self::waiting::{WaitReporter, Waiting};
 use super::peer_urls::split;
-use super::promotion;
+use super::promotion::{self, Failed, NEEDS_LEADER, NOT_LEADER};
 use crate::cmd::cancellation::{Cancellation, Cancelled};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
@@ -54,6 +55,8 @@ The command can be interrupted at any point. Run it again within 30 days: it res
 
 /// The polling interval. The cluster sends no notification when a member starts or catches up.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How many promotions in a row may miss the leader. An election causes that too.
+const MISSES_MAX: u32 = 5;
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
@@ -83,6 +86,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         new: None,
         can_resume: true,
         has_promoted: false,
+        misses: 0,
         reporter: WaitReporter::default(),
     };
     let ended = cancellation.or(replacement.run(&old)).await;
@@ -110,6 +114,8 @@ struct Replacement {
     can_resume: bool,
     /// Whether this run has promoted the new member.
     has_promoted: bool,
+    /// The promotions in a row that have missed the leader.
+    misses: u32,
     reporter: WaitReporter,
 }
 
@@ -322,9 +328,18 @@ impl Replacement {
 
     async fn promote(&mut self, new: &Member, members: &[Member]) -> std::result::Result<(), StepError> {
         const BEHIND: &str = "etcdserver: can only promote a learner member which is in sync with leader";
+        let misses = std::mem::take(&mut self.misses);
         let response = match promotion::promote(&self.session, &self.client, new.id).await {
-            Err(error) if error.has_message(BEHIND) => return Err(self.lag_reason(new, members).await.into()),
-            other => other?,
+            Err(failed) if failed.error.has_message(BEHIND) => return Err(self.lag_reason(new, members).await.into()),
+            Err(Failed { error, needs_leader }) if needs_leader || error.has_message(NOT_LEADER) => {
+                let why = if needs_leader { NEEDS_LEADER } else { NOT_LEADER };
+                self.misses = misses + 1;
+                if self.misses < MISSES_MAX {
+                    return Err(Waiting::Cluster(why.to_owned()).into());
+                }
+                return Err(Failure::new(Exit::Error, format!("{why}. Run the command again to resume")).into());
+            }
+            other => other.map_err(|failed| failed.error)?,
         };
         self.has_promoted = true;
         Ok(self.session.style.show(&Answer::MemberPromote(new.id, response))?)
@@ -333,11 +348,16 @@ impl Replacement {
     /// Why the new member cannot be promoted yet.
     async fn lag_reason(&self, new: &Member, members: &[Member]) -> Waiting {
         let link = link::observe(&self.client, members, new.id).await;
+        let reason = self.progress(new, link).await;
         if matches!(link, Link::Down | Link::Unknown)
-            && let Some(error) = link::tls_error(&self.client, new.id).await
+            && let Ok(survey) = self.client.survey(SurveyRequest::default()).await
         {
-            return Waiting::Tls(error);
+            return reason.with_tls_errors(&survey.members, new.id);
         }
+        reason
+    }
+
+    async fn progress(&self, new: &Member, link: Link) -> Waiting {
         if new.name.is_empty() || matches!(link, Link::Snapshot { .. }) {
             return Waiting::on(link);
         }

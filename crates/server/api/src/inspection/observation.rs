@@ -16,9 +16,9 @@ static READINGS: Mutex<VecDeque<Counters>> = Mutex::new(VecDeque::new());
 
 /// The observation, with what only Quorate knows about its peers.
 pub(super) async fn observe(handle: Handle) -> Observation {
-    let tls_errors = handle.peers().tls_errors().await.into_iter().collect();
-    let differences = handle.differences().clone().into_iter().collect();
-    Observation { tls_errors, differences, ..net::blocking(move || read(&handle)).await }
+    let (tls_errors, rejections) = (handle.peers().tls_errors(), handle.peers().rejections().await);
+    let comparisons = handle.comparisons().clone();
+    Observation { tls_errors, rejections, comparisons, ..net::blocking(move || read(&handle)).await }
 }
 
 /// Takes a few milliseconds.

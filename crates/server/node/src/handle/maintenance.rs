@@ -4,6 +4,7 @@ use super::{Error, Handle, Unavailable};
 use crate::run::store_worker::StoreJob;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::DowngradeInfoSetRequest;
+use proto::quoratepb::KeyComparison;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
@@ -39,9 +40,9 @@ impl Handle {
         ended.await.map_err(|_| Unavailable::Stopped.into())
     }
 
-    /// The peers whose keys differ from this member's, each with the revision of the last comparison.
-    pub fn differences(&self) -> MutexGuard<'_, BTreeMap<u64, i64>> {
-        self.0.differences.lock().unwrap_or_else(PoisonError::into_inner)
+    /// For each peer, whether it has the keys that this member has inherited.
+    pub fn comparisons(&self) -> MutexGuard<'_, BTreeMap<u64, KeyComparison>> {
+        self.0.comparisons.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The size in use below which this member's NOSPACE alarm may be disarmed. `None` if the quota has not caused the

@@ -232,7 +232,7 @@ impl Wiring {
             starting_changed: tokio::sync::Notify::new(),
             leader_elected,
             raising_alarm: tokio::sync::Mutex::default(),
-            differences: Default::default(),
+            comparisons: Default::default(),
             disarm_threshold: AtomicU64::default(),
             shares: Shares::default(),
             retry_buffer: RetryBuffer::default(),

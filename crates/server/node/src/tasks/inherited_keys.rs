@@ -1,100 +1,163 @@
 //! Compares the keys that the hash chain does not cover: those of an import, a restore or a snapshot.
 //!
-//! After each start, such a member compares HashKV with every peer until they agree once. The peers may run etcd. A
-//! difference is logged and shown by `etcdctl doctor`. It raises no alarm, because that would stop the writes of a
-//! cluster in the middle of its migration or upgrade.
+//! After each start, such a member compares HashKV with its peers. A difference is logged and shown by `etcdctl doctor`.
+//! It raises no alarm, because that would stop the writes of a cluster in the middle of its migration or upgrade.
+//!
+//! A member of etcd applies no writes while it hashes. Peers are therefore asked one at a time, and etcd rarely.
 
-use crate::handle::{Handle, View};
-use futures_util::future::join_all;
-use peer::PeerHash;
-use std::collections::{BTreeSet, HashSet};
+mod reference;
+
+use self::reference::{Reference, undecided};
+use crate::handle::Handle;
+use proto::quoratepb::KeyComparison;
+use proto::quoratepb::key_comparison::Outcome::{Different, Equal, Undecided};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use store::keys::KeyRange;
 
-/// The pause between two comparisons doubles from the first of these to the second.
+/// The pause between two rounds doubles from the first of these to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// It is also this many times as long as the last comparison, in which each member reads its whole history.
+/// It is also this many times as long as the last round, in which each member reads its whole history.
 const PAUSE_FACTOR: u32 = 10;
-/// The limit for the hash of a peer.
-const PEER_TIMEOUT: Duration = Duration::from_secs(300);
+/// A peer that sends no hash chain in this time is treated as etcd.
+const CHAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a member of etcd is asked after a start.
+const ETCD_REQUESTS_MAX: u32 = 3;
+
+/// The progress with one peer.
+#[derive(Default)]
+struct Peer {
+    comparison: KeyComparison,
+    is_voter: bool,
+    is_etcd: bool,
+    requests: u32,
+    has_differed: bool,
+}
+
+impl Peer {
+    fn is_due(&self) -> bool {
+        match self.comparison.outcome() {
+            Equal => false,
+            Different => !self.is_etcd,
+            _ => !self.is_etcd || self.requests < ETCD_REQUESTS_MAX,
+        }
+    }
+}
+
+type Peers = BTreeMap<u64, Peer>;
 
 /// Runs until all peers have agreed or are removed. Members that are added later compare their own keys.
 pub async fn compare_inherited_keys(handle: Handle) {
-    let mut open: BTreeSet<u64> = loop {
+    while !handle.view().has_inherited_chain() {
         tokio::time::sleep(PAUSE_MIN).await;
         if handle.is_stopping() {
             return;
         }
-        if handle.view().has_inherited_chain() {
-            break handle.peers().members().into_iter().collect();
-        }
-    };
-    let (mut suspects, mut pause) = (BTreeSet::new(), PAUSE_MIN);
-    while !open.is_empty() && !handle.is_stopping() {
-        open.retain(|id| handle.view().roster().get(*id).is_some());
-        let peers: Vec<u64> = open.iter().copied().filter(|id| handle.peers().active_since(*id).is_some()).collect();
-        if peers.is_empty() || handle.status().leader == 0 || handle.linearizable().await.is_err() {
+    }
+    let mut peers: Peers = handle.view().roster().members().map(|member| (member.id, Peer::default())).collect();
+    peers.remove(&handle.settings().member_id);
+    publish(&handle, &peers);
+    let mut pause = PAUSE_MIN;
+    let is_open = |peer: &Peer| peer.comparison.outcome() != Equal;
+    while peers.values().any(is_open) && !handle.is_stopping() {
+        peers.retain(|id, _| handle.view().roster().get(*id).is_some());
+        let is_connected = peers.iter().any(|(id, peer)| is_open(peer) && handle.peers().active_since(*id).is_some());
+        if !is_connected || handle.status().leader == 0 || handle.linearizable().await.is_err() {
             tokio::time::sleep(PAUSE_MIN).await;
             continue;
         }
-        let (started, view) = (Instant::now(), handle.view());
-        let revision = view.revision();
-        for (id, is_equal) in compare(&handle, view, &peers).await.unwrap_or_default() {
-            let peer = syntax::hex(id);
-            if is_equal {
-                open.remove(&id);
-                handle.differences().remove(&id);
-                tracing::info!("remote-peer-id" = peer, revision, "the keys of a peer equal this member's");
-            } else if !suspects.insert(id) {
-                // The first difference may come from a compaction or a restart of the peer between two requests.
-                handle.differences().insert(id, revision);
-                let advice = "`etcdctl doctor` names the member to replace";
-                tracing::error!(
-                    "remote-peer-id" = peer,
-                    revision,
-                    advice,
-                    "the keys of a peer differ from this member's"
-                );
-            }
+        let chains = handle.peers().chains(CHAIN_TIMEOUT).await;
+        for (id, peer) in &mut peers {
+            (peer.is_etcd, peer.is_voter) = (!chains.contains_key(id), is_voter(&handle, *id));
         }
+        let started = Instant::now();
+        round(&handle, &mut peers).await;
         tokio::time::sleep(pause.max(PAUSE_FACTOR * started.elapsed())).await;
         pause = PAUSE_MAX.min(2 * pause);
     }
 }
 
-/// Whether each peer has the keys of `view`. Peers for which that cannot be decided are omitted.
-async fn compare(handle: &Handle, view: View, peers: &[u64]) -> Option<Vec<(u64, bool)>> {
-    // At the compacted revision, members refuse or return an older hash. They do neither for 0, the current revision.
-    let asked = if view.revision() == view.compacted() { 0 } else { view.revision() };
-    let answers =
-        join_all(peers.iter().map(|id| tokio::time::timeout(PEER_TIMEOUT, handle.peers().hash_kv(*id, asked))));
-    // A shutdown would wait for a thread of the runtime.
-    let (sender, own) = tokio::sync::oneshot::channel();
-    let hash = move || drop(sender.send(view.hash_kv(0).map(|hash| (hash, has_one_hash(&view)))));
-    std::thread::Builder::new().name("inherited-keys".to_owned()).spawn(hash).ok()?;
-    let (answers, own) = tokio::join!(answers, own);
-    let (own, has_one_hash) = own.ok()?.ok()?;
-    handle.linearizable().await.ok()?;
-    let latest = handle.view().revision();
-    let is_equal = |answer| match answer {
-        PeerHash::FutureRevision => Some(false),
-        PeerHash::Hash(other) if !(own.hash_revision..=latest).contains(&other.revision) => Some(false),
-        PeerHash::Hash(other) => {
-            // A history that was never compacted has -1 or 0.
-            let is_comparable = other.hash_revision == own.hash_revision
-                && other.compact_revision.max(0) == own.compact_revision.max(0);
-            (is_comparable && (has_one_hash || other.hash == own.hash)).then_some(other.hash == own.hash)
+/// Asks the peers that are due, all for the same revision, and the leader last.
+async fn round(handle: &Handle, peers: &mut Peers) {
+    let (mut ids, leader) = (Vec::from_iter(peers.keys().copied()), handle.status().leader);
+    ids.sort_by_key(|id| *id == leader);
+    let own = tokio::sync::OnceCell::new();
+    for id in ids {
+        if !peers[&id].is_due() || handle.peers().active_since(id).is_none() {
+            continue;
         }
-    };
-    Some(peers.iter().zip(answers).filter_map(|(id, answer)| Some((*id, is_equal(answer.ok()??)?))).collect())
+        let (is_etcd, votes) = (peers[&id].is_etcd, is_voter(handle, handle.settings().member_id));
+        let comparison = if is_etcd && id == handle.status().leader && !needs_leader(peers, id, votes) {
+            undecided("it is the leader and runs etcd, which applies no writes while it hashes")
+        } else {
+            match own.get_or_init(|| Reference::of(handle.view())).await {
+                Ok(own) if own.is_outdated(&handle.view()) => undecided(reference::COMPACTED),
+                Ok(own) => {
+                    peers.entry(id).or_default().requests += 1;
+                    own.compare(handle, id, is_etcd).await
+                }
+                Err(error) => undecided(&format!("the local hash failed: {error}")),
+            }
+        };
+        record(peers, id, comparison);
+        publish(handle, peers);
+    }
 }
 
-/// Whether all versions of etcd hash this state alike. COMPAT.md has the exceptions: hash-while-compacting and
-/// hash-put-again.
-fn has_one_hash(view: &View) -> bool {
-    let mut changed = HashSet::new();
-    let mut events = view.events_from(store::Revision { main: view.revision(), sub: 0 });
-    (view.compacted() <= 0 || view.count(KeyRange::from_wire(&[0], &[0])) > 0)
-        && events.all(|event| event.is_ok_and(|(_, event)| changed.insert(event.key.to_vec())))
+/// Whether the other voters have had their turns, and no quorum has the same keys. `votes` is about this member.
+fn needs_leader(peers: &Peers, leader: u64, votes: bool) -> bool {
+    let voters = || peers.iter().filter(|(id, peer)| **id != leader && peer.is_voter).map(|(_, peer)| peer);
+    let all = voters().count() + 1 + usize::from(votes);
+    let equal = voters().filter(|it| it.comparison.outcome() == Equal).count() + usize::from(votes);
+    let alike = voters().map(|a| voters().filter(|b| has_same_hash(&a.comparison, &b.comparison)).count());
+    alike.fold(equal, usize::max) <= all / 2 && voters().all(|it| !it.is_due() || it.comparison.outcome() == Different)
+}
+
+fn has_same_hash(a: &KeyComparison, b: &KeyComparison) -> bool {
+    a.hash.is_some() && a.hash == b.hash
+}
+
+fn record(peers: &mut Peers, id: u64, comparison: KeyComparison) {
+    let is_known = peers.values().any(|other| has_same_hash(&other.comparison, &comparison));
+    let (peer, id, revision) = (peers.entry(id).or_default(), syntax::hex(id), comparison.revision);
+    match comparison.outcome() {
+        Equal => tracing::info!("remote-peer-id" = id, revision, "the keys of a peer equal this member's"),
+        // The first difference may come from a restart of the peer between two requests.
+        Different if !peer.has_differed && !is_known => {
+            peer.has_differed = true;
+            peer.comparison.reason = "it has differed once, which is not confirmed".to_owned();
+            return;
+        }
+        Different => {
+            let advice = "`etcdctl doctor` has the next step";
+            tracing::error!("remote-peer-id" = id, revision, advice, "the keys of a peer differ from this member's");
+            peer.has_differed = true;
+        }
+        Undecided if peer.comparison.outcome() == Different => return,
+        _ => {}
+    }
+    peer.comparison = comparison;
+}
+
+fn is_voter(handle: &Handle, id: u64) -> bool {
+    handle.view().roster().get(id).is_some_and(|member| !member.is_learner)
+}
+
+fn publish(handle: &Handle, peers: &Peers) {
+    *handle.comparisons() = peers.iter().map(|(id, peer)| (*id, peer.comparison.clone())).collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_quorate_is_asked_again_after_a_difference_or_three_requests() {
+        for (outcome, requests) in [(Different, 2), (Undecided, ETCD_REQUESTS_MAX)] {
+            let comparison = KeyComparison { outcome: outcome.into(), ..KeyComparison::default() };
+            let peer = Peer { comparison, requests, ..Peer::default() };
+            assert!(peer.is_due());
+            assert!(!Peer { is_etcd: true, ..peer }.is_due());
+        }
+    }
 }

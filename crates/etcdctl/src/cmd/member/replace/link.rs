@@ -5,7 +5,6 @@
 
 use client::Client;
 use proto::etcdserverpb::Member;
-use proto::quoratepb::SurveyRequest;
 
 /// The state of the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,12 +34,6 @@ pub async fn observe(client: &Client, members: &[Member], new: u64) -> Link {
         }
     }
     Link::Unknown
-}
-
-/// The TLS error between a member and the new one, if there is one. Only Quorate reports it.
-pub async fn tls_error(client: &Client, new: u64) -> Option<String> {
-    let members = client.survey(SurveyRequest::default()).await.ok()?.members;
-    inspect::tls_error(&members, members.iter().find(|member| member.id == new)?)
 }
 
 fn parse(metrics: &str, new: u64, size_bytes: u64) -> Link {

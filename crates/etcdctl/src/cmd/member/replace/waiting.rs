@@ -5,9 +5,9 @@ use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
 use client::{Code, Error};
+use proto::quoratepb::MemberSurvey;
 
 use super::link::Link;
-use crate::cmd::member::promotion::{NEEDS_LEADER, NOT_LEADER};
 use crate::fail::Result;
 use crate::go::size::si;
 use crate::{advice, out};
@@ -19,6 +19,8 @@ pub enum Waiting {
     NotStarted,
     /// The connections of the new member fail with this TLS error.
     Tls(String),
+    /// Another reason, and a rejected connection that may come from the new member.
+    Rejected(Box<Waiting>, String),
     /// The new member has not published its name. Whether it is connected is unknown.
     Unpublished,
     /// The leader has sent this many bytes of a snapshot of about this size.
@@ -58,6 +60,16 @@ impl Waiting {
         }
     }
 
+    /// Adds what a survey says about TLS between the member `new` and the others.
+    pub fn with_tls_errors(self, members: &[MemberSurvey], new: u64) -> Waiting {
+        let Some(new) = members.iter().find(|member| member.id == new) else { return self };
+        match (inspect::tls_error(members, new), inspect::rejection(members, new)) {
+            (Some(error), _) => Waiting::Tls(error),
+            (None, Some(rejection)) => Waiting::Rejected(Box::new(self), rejection),
+            (None, None) => self,
+        }
+    }
+
     /// The reason to wait after an error, or `None` if the error is permanent.
     pub fn of(error: &Error) -> Option<Waiting> {
         const TOO_FEW: &str = "etcdserver: re-configuration failed due to not enough started members";
@@ -70,7 +82,6 @@ impl Waiting {
         match error {
             error if error.has_message(TOO_FEW) => Some(Waiting::TooFewVoters),
             error if error.has_message("etcdserver: unhealthy cluster") => Some(Waiting::Unhealthy),
-            error if error.has_message(NOT_LEADER) => Some(Waiting::Cluster(NEEDS_LEADER.to_owned())),
             error if OUTDATED.iter().any(|text| error.has_message(text)) => Some(Waiting::Cluster(error.to_string())),
             error => match error.code() {
                 Some(Code::Unavailable | Code::DeadlineExceeded) => Some(Waiting::Cluster(error.to_string())),
@@ -85,6 +96,7 @@ impl fmt::Display for Waiting {
         match self {
             Waiting::NotStarted => out.write_str("the new member has not started"),
             Waiting::Tls(error) => write!(out, "the new member cannot join because of a TLS error ({error})"),
+            Waiting::Rejected(reason, rejection) => write!(out, "{reason}; {rejection}"),
             Waiting::Unpublished => out.write_str("the new member has not started, or is still catching up"),
             Waiting::Snapshot(0, size) => write!(out, "the new member is receiving a snapshot of about {}", si(*size)),
             Waiting::Snapshot(sent, size) => {
@@ -124,6 +136,7 @@ impl WaitReporter {
         if has_changed {
             let advice = match waiting {
                 Waiting::NotStarted => " If it is running, it is not connected to the cluster: see its log.",
+                Waiting::Rejected(..) => " If you have started it, see its log.",
                 Waiting::Tls(_) => " Correct its peer certificate, CA or URLs, and start it again.",
                 _ => "",
             };

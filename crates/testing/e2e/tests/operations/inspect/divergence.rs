@@ -9,15 +9,17 @@ use testkit::{Cluster, Member, our_program, until};
 
 const EQUAL: &str = "the keys of a peer equal";
 const DIFFER: &str = "the keys of a peer differ";
+const GOOD: &[&str] = &["put a good"];
+const BAD: &[&str] = &["put a bad"];
 
-/// Starts each program on a data directory of etcd, in which one key has had these values.
+/// Starts each program on a data directory of etcd, after these commands. The last of three members leads.
 async fn imported(title: &str, members: &[(PathBuf, &[&str])]) -> (Cluster, Certificates) {
     let programs = members.iter().map(|(program, _)| program.clone()).collect();
     let (mut cluster, files) = plan(title, programs, &[&testkit::ELECTIONS[..], &[HASTY]].concat());
-    for (number, (_, values)) in members.iter().enumerate() {
+    for (number, (_, lines)) in members.iter().enumerate() {
         let (source, file) = (Cluster::start(title, 1, &[]).await, cluster.directory.join("backup.db"));
-        for value in *values {
-            put(&source.client(), "a", value).await;
+        for line in *lines {
+            etcdctl(&source.members[0], &format!("{line} {PATIENT}")).await.expect(0, &[]);
         }
         etcdctl(&source.members[0], &format!("snapshot save {}", file.display())).await.expect(0, &[]);
         restore(&cluster, number, title, &file, None, 0);
@@ -31,38 +33,45 @@ async fn imported(title: &str, members: &[(PathBuf, &[&str])]) -> (Cluster, Cert
         expect_etcdutl(member, &["export"], 0, "Start etcd");
         std::fs::remove_file(&member.log).expect("it can be removed");
         member.program = program;
+        member.flags(&testkit::STABLE);
     }
-    cluster.start_all();
-    cluster.leader().await;
+    start_with_the_first_last(&mut cluster).await;
     (cluster, files)
 }
 
-async fn await_agreements(member: &Member, count: usize) {
-    until("the peers agree", async || (member.output().matches(EQUAL).count() == count).then_some(())).await;
-    assert!(!member.output().contains(DIFFER));
+/// The first member thus finds the third as the leader.
+async fn start_with_the_first_last(cluster: &mut Cluster) {
+    cluster.members[1..].iter_mut().for_each(Member::start);
+    if cluster.members.len() == 3 {
+        cluster.make_leader(2).await;
+    }
+    cluster.members[0].start();
+    cluster.leader().await;
 }
 
-/// The first member compares once after each start: during writes and compactions, and at the compacted revision.
-async fn staying_equal(mut cluster: Cluster) {
+/// The first member agrees with `peers` others after each start: during writes and a compaction, and at the compacted
+/// revision.
+async fn staying_equal(mut cluster: Cluster, peers: usize) {
+    let agrees = async |member: &Member, starts: usize| {
+        until("the peers agree", async || (member.output().matches(EQUAL).count() >= starts * peers).then_some(()))
+            .await
+    };
+    let compact = async |member: &Member, revision: i64| {
+        etcdctl(member, &format!("compaction {revision} {PATIENT}")).await.expect(0, &[]);
+    };
     let client = cluster.members[1].client();
-    let compact =
-        async |member: &Member, revision: i64| etcdctl(member, &format!("compaction {revision} {PATIENT}")).await;
-    let write = proto::etcdserverpb::PutRequest { key: "b".into(), ..Default::default() };
-    await_agreements(&cluster.members[0], 2).await;
+    agrees(&cluster.members[0], 1).await;
     stop(&mut cluster.members[0]).await;
     cluster.members[0].start();
-    let load = until("the comparison has ended", async || {
-        compact(&cluster.members[1], client.put(write.clone()).await.ok()?.header?.revision - 1).await;
-        None::<()>
-    });
-    tokio::select! {
-        () = await_agreements(&cluster.members[0], 4) => {}
-        () = load => {}
+    compact(&cluster.members[0], put(&client, "b", "first").await).await;
+    for _ in 0..100 {
+        put(&client, "b", "more").await;
     }
-    compact(&cluster.members[0], put(&client, "b", "last").await).await.expect(0, &[]);
+    agrees(&cluster.members[0], 2).await;
+    compact(&cluster.members[0], put(&client, "b", "last").await).await;
     stop(&mut cluster.members[0]).await;
     cluster.members[0].start();
-    await_agreements(&cluster.members[0], 6).await;
+    agrees(&cluster.members[0], 3).await;
     assert!(cluster.members.iter().all(|it| !it.output().contains(DIFFER)));
 }
 
@@ -71,7 +80,7 @@ mod with_tools {
 
     #[tokio::test]
     async fn a_member_that_had_diverged_is_found_and_replaced() {
-        let members = [&["good"][..], &["good"], &["bad"]].map(|values| (our_program(), values));
+        let members = [GOOD, GOOD, BAD].map(|lines| (our_program(), lines));
         let (mut cluster, files) = imported("diverged", &members).await;
         let operator = Operator::at(&cluster.members[0], &files, Style::Password);
         let summary = "the keys of m3 differ from those of m1 and m2";
@@ -88,17 +97,30 @@ mod with_tools {
 
     #[tokio::test]
     async fn without_a_majority_no_member_is_blamed() {
-        let members = [&["one"][..], &["one", "lost"]].map(|values| (our_program(), values));
+        let members = [GOOD, &["put a good", "put a lost"]].map(|lines| (our_program(), lines));
         let (cluster, files) = imported("diverged-two", &members).await;
         let operator = Operator::at(&cluster.members[0], &files, Style::Variables);
-        operator.follow(&operator.finding("diverged", "No majority").await, "endpoint hashkv").await;
+        let finding = operator.finding("diverged", "").await;
+        assert!(finding.starts_with("diverged: the members have different keys."), "{finding}");
+        assert!(!finding.contains("member replace"), "{finding}");
+        operator.follow(&finding, "endpoint hashkv").await;
         until("both log it", async || cluster.members.iter().all(|it| it.output().contains(DIFFER)).then_some(()))
             .await;
     }
 
     #[tokio::test]
-    async fn equal_members_are_compared_once() {
-        staying_equal(imported("equal", &vec![(our_program(), &["one", "two"][..]); 3]).await.0).await;
+    async fn another_compacted_revision_is_a_difference() {
+        let members = [GOOD, GOOD, &["put a bad", "compaction 2"]].map(|lines| (our_program(), lines));
+        let (cluster, files) = imported("diverged-compacted", &members).await;
+        let operator = Operator::at(&cluster.members[0], &files, Style::Certificate);
+        operator.finding("diverged", "the keys of m3 differ from those of m1 and m2").await;
+    }
+
+    #[tokio::test]
+    async fn equal_members_agree_after_each_start() {
+        let (cluster, files) = imported("equal", &vec![(our_program(), GOOD); 3]).await;
+        Operator::at(&cluster.members[0], &files, Style::Certificate).ended("not-examined").await;
+        staying_equal(cluster, 2).await;
     }
 }
 
@@ -106,26 +128,72 @@ mod with_etcd {
     use super::*;
     use testkit::{etcd_3_5, etcd_3_7};
 
-    #[tokio::test]
-    async fn the_first_imported_member_is_compared_with_etcd() {
-        let etcd = (etcd_3_7("etcd"), &["good"][..]);
-        for values in [&["bad"][..], &["good", "more"]] {
-            let (cluster, files) =
-                imported("diverged-mixed", &[(our_program(), values), etcd.clone(), etcd.clone()]).await;
-            let operator = Operator::at(&cluster.members[1], &files, Style::Certificate);
-            operator.finding("diverged", "the keys of m1 differ from those of m2 and m3").await;
+    /// Waits for a finding about one member of Quorate and two of etcd. Returns how often the latter have hashed.
+    async fn mixed([first, second, third]: [&[&str]; 3], code: &str, words: &str, command: &str) -> Vec<u32> {
+        let members = [(our_program(), first), (etcd_3_7("etcd"), second), (etcd_3_7("etcd"), third)];
+        let (cluster, files) = imported("diverged-mixed", &members).await;
+        let finding = Operator::at(&cluster.members[1], &files, Style::Certificate).finding(code, words).await;
+        assert!(finding.contains(command), "{finding}");
+        let mut counts = Vec::new();
+        for member in &cluster.members[1..] {
+            let metrics = member.client().metrics().await.expect("metrics");
+            let count = metrics.lines().find_map(|it| it.strip_prefix("etcd_mvcc_hash_rev_duration_seconds_count "));
+            counts.push(count.and_then(|count| count.parse().ok()).expect("a count"));
         }
+        counts
+    }
+
+    #[tokio::test]
+    async fn the_first_imported_member_differs_from_etcd() {
+        let summary = "the keys of m1 differ from those of m2 and m3";
+        assert_eq!(mixed([BAD, GOOD, GOOD], "diverged", summary, "member replace").await, [2, 1]);
+    }
+
+    #[tokio::test]
+    async fn a_member_of_etcd_differs() {
+        let summary = "the keys of m2 differ from those of m1 and m3";
+        assert_eq!(mixed([GOOD, BAD, GOOD], "diverged", summary, "member replace").await, [2, 1]);
+    }
+
+    #[tokio::test]
+    async fn members_of_etcd_are_no_majority_without_equal_hashes() {
+        for lines in [[GOOD, BAD, &["put a worse"]], [&["put a good", "put a more"], GOOD, BAD]] {
+            mixed(lines, "diverged", "m1 and m3 have different", "endpoint hashkv").await;
+        }
+    }
+
+    #[tokio::test]
+    async fn the_leader_is_not_asked_if_a_majority_agrees_without_it() {
+        let words = "the keys of m3. m1 has no result for m3: it is the leader";
+        assert_eq!(mixed([GOOD; 3], "not-examined", words, "endpoint hashkv").await, [1, 0]);
     }
 
     #[tokio::test]
     async fn an_imported_member_equals_etcd() {
         for etcd in [etcd_3_5("etcd"), etcd_3_7("etcd")] {
             let mut cluster = crate::inspect::support::start("equal-mixed", vec![etcd; 3], &[]).await;
+            cluster.make_leader(2).await;
             put(&cluster.members[0].client(), "a", "value").await;
             stop(&mut cluster.members[0]).await;
             cluster.members[0].program = our_program();
             cluster.members[0].start();
-            staying_equal(cluster).await;
+            staying_equal(cluster, 1).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn restored_members_have_the_compacted_revision_of_etcd() {
+        let (source, etcdutl) = (Cluster::start("equal-source", 1, &[]).await, etcd_3_7("etcdutl"));
+        let file = source.directory.join("backup.db");
+        for line in ["put a 1", "put a 2", "compaction 2", &format!("snapshot save {}", file.display())] {
+            etcdctl(&source.members[0], line).await.expect(0, &[]);
+        }
+        for bump in [0, 1000] {
+            let programs = vec![our_program(), etcd_3_7("etcd"), our_program()];
+            let mut cluster = Cluster::plan_of("equal-restored", programs, &[]);
+            (0..3).for_each(|number| restore(&cluster, number, "token", &file, Some(&etcdutl), bump));
+            start_with_the_first_last(&mut cluster).await;
+            staying_equal(cluster, 2).await;
         }
     }
 }

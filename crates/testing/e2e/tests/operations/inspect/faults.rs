@@ -1,6 +1,6 @@
 //! Findings that need a faulty network, disk or clock.
 
-use super::operator::{Operator, Style, add_users, plan, secured};
+use super::operator::{Operator, Style, add_users, plan, raise, secured};
 use super::relays::{Fault, Rule, behind_relays, sender};
 use super::support::{diagnosed, enable_auth, etcdctl, put, start};
 use std::process::Command;
@@ -142,6 +142,33 @@ mod with_tools {
         for (operator, finding) in operators.iter().zip(findings) {
             operator.follow(&finding, "endpoint health").await.expect(0, &[&cluster.members[2].client_url()]);
         }
+    }
+
+    #[tokio::test]
+    async fn advice_sends_no_credentials_to_a_url_without_tls() {
+        let (mut cluster, files) = plan("advice-plain", vec![testkit::our_program(); 3], &[]);
+        let plain = format!("http://127.0.0.1:{}", cluster.ports.port(9));
+        cluster.members[2].flags(&["--advertise-client-urls", &plain]);
+        cluster.start_all();
+        add_users(&cluster).await;
+        cluster.make_leader(0).await;
+        raise(&cluster.members[0], proto::etcdserverpb::AlarmType::Corrupt, 0).await;
+        let [flags, variables] =
+            [Style::Password, Style::Variables].map(|it| Operator::at(&cluster.members[0], &files, it));
+        for operator in [&flags, &variables] {
+            // The command would fail at the plain URL, which has no listener.
+            let hashes = operator.follow(&operator.finding("alarm", &plain).await, "endpoint hashkv").await;
+            hashes.expect(0, &[&cluster.members[1].client_url()]);
+        }
+        flags.etcdctl("alarm disarm").await.expect(0, &[]);
+        let silent = variables.finding("no-answer", &format!("`curl {plain}/health`")).await;
+
+        cluster.members[2].kill();
+        flags.finding("unreachable", &format!("Enable TLS at {plain} first")).await;
+        cluster.members[2].flags(&["--listen-client-urls", &plain]);
+        cluster.members[2].start();
+        flags.ended("").await;
+        variables.follow(&silent, "curl").await.expect(0, &[r#""health":"true""#]);
     }
 
     #[tokio::test]

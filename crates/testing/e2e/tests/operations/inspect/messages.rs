@@ -66,13 +66,6 @@ mod with_tools {
         // The short timeout is only for the probe.
         operator.follow(&waiting.replace("-timeout=1s", "-timeout=20s"), "member remove").await;
         operator.paste(&line).await.expect(0, &["is complete"]);
-
-        cluster.members[1].kill();
-        cluster.make_leader(2).await;
-        let promote = operator.line("member promote 123456789abcdef0") + " --command-timeout=1s";
-        let explained =
-            async || operator.paste(&promote).await.stderr.contains("name it with --endpoints").then_some(());
-        until("the refusal of the follower is explained", explained).await;
     }
 
     #[tokio::test]

@@ -3,21 +3,33 @@
 use super::operator::{HASTY, Operator, Style, add_users, plan, secured};
 use testkit::{certificates, our_program};
 
-#[tokio::test]
-async fn a_member_with_the_certificate_of_another_host_is_reported() {
-    let (mut cluster, files) = plan("tls-host", vec![our_program(); 3], &testkit::ELECTIONS);
-    cluster.members[..2].iter_mut().for_each(testkit::Member::start);
-    add_users(&cluster).await;
-    cluster.members[2].arguments.extend(certificates::flags("peer-", &files.elsewhere));
-    cluster.members[2].start();
-    let operator = Operator::at(&cluster.members[0], &files, Style::Password);
-    operator.finding("tls", "not for 127.0.0.1").await;
-    let report = operator.etcdctl("doctor").await.stdout;
-    assert!(!report.contains("has not started"), "{report}");
-}
-
 mod with_tools {
     use super::*;
+
+    #[tokio::test]
+    async fn a_member_with_the_certificate_of_another_host_is_reported() {
+        let (mut cluster, files) = plan("tls-host", vec![our_program(); 3], &testkit::ELECTIONS);
+        cluster.members[..2].iter_mut().for_each(testkit::Member::start);
+        add_users(&cluster).await;
+        cluster.members[2].arguments.extend(certificates::flags("peer-", &files.elsewhere));
+        cluster.members[2].start();
+        let operator = Operator::at(&cluster.members[0], &files, Style::Password);
+        operator.finding("tls", "not for 127.0.0.1").await;
+        let report = operator.etcdctl("doctor").await.stdout;
+        assert!(!report.contains("has not started"), "{report}");
+    }
+
+    #[tokio::test]
+    async fn a_connection_of_another_program_only_adds_evidence() {
+        let (mut cluster, files) = secured("tls-stray", vec![our_program(); 3], &[]).await;
+        cluster.make_leader(0).await;
+        let operator = Operator::at(&cluster.members[0], &files, Style::Certificate);
+        cluster.members[2].kill();
+        operator.finding("unreachable", "").await;
+        operator.paste(&format!("curl http://127.0.0.1:{}", cluster.members[0].peer_port)).await;
+        let finding = operator.finding("unreachable", "may come from member m3").await;
+        assert!(finding.contains("Connection refused") && finding.contains("member replace"), "{finding}");
+    }
 
     /// Such a member exits, because it cannot fetch the member list.
     #[tokio::test]
@@ -42,7 +54,7 @@ mod with_tools {
             new.arguments.extend(flags);
             new.start();
             new.ended().await;
-            tokio::join!(operator.finding("tls", error), replacing.printed(error));
+            tokio::join!(operator.finding("not-started", error), replacing.printed(error));
             new.arguments.clone_from(&right);
         }
         new.start();
@@ -51,7 +63,7 @@ mod with_tools {
 
         // The errors from before its start do not explain a later failure.
         new.kill();
-        assert!(operator.finding("unreachable", "").await.contains("member replace"));
+        assert!(!operator.finding("unreachable", "member replace").await.contains("rejected"));
     }
 
     #[tokio::test]
@@ -69,7 +81,8 @@ mod with_tools {
             member.kill();
             member.arguments = [right.clone(), flags].concat();
             member.start();
-            assert!(!operator.finding("", error).await.contains("member replace"));
+            let is_blamed = async || operator.finding("", error).await.contains("Correct --peer").then_some(());
+            testkit::until("the error is the diagnosis", is_blamed).await;
         }
     }
 }
