@@ -116,10 +116,10 @@ impl Operator {
 
     /// Runs the command in `text` that contains `words`. It must succeed.
     pub async fn follow(&self, text: &str, words: &str) -> Ran {
-        // A learner must catch up first.
-        let attempt =
-            async || Some(self.paste(advised(text, words)).await).filter(|ran| !ran.stderr.contains("in sync with"));
-        let ran = until("the learner is in sync", attempt).await;
+        // A learner must catch up first. A member that is added again in the same second gets the removed id.
+        let early = if words == "member add" { "member not found" } else { "in sync with" };
+        let attempt = async || Some(self.paste(advised(text, words)).await).filter(|ran| !ran.stderr.contains(early));
+        let ran = until("the cluster is ready for the command", attempt).await;
         ran.expect(0, &[]);
         ran
     }

@@ -45,7 +45,9 @@ async fn missing_the_leader(program: PathBuf) {
         let line = follower.line(arguments) + " --command-timeout=1s";
         until("it fails with advice", async || follower.paste(&line).await.stderr.contains(ADVICE).then_some(())).await;
     }
-    leader.replace(&format!("`{} --command-timeout=2s`", leader.line(&replace)), &mut cluster, 2).await;
+    let resumed = leader.begin_replacement(&(leader.line(&replace) + " --command-timeout=2s"), &mut cluster, 2).await;
+    cluster.members[2].start();
+    resumed.printed("the replacement is complete").await;
 }
 
 mod with_tools {
@@ -65,10 +67,14 @@ mod with_tools {
         add_users(&cluster).await;
         cluster.make_leader(0).await;
         let operator = Operator::at(&cluster.members[0], &files, Style::Variables);
+        let mut learners = Vec::new();
         for port in [8, 9].map(|number| cluster.ports.port(number)) {
-            let add = format!("member add new --learner --peer-urls https://127.0.0.1:{port}");
-            operator.etcdctl(&add).await.expect(0, &[]);
+            let added =
+                cluster.members[0].client().member_add_as_learner(vec![format!("https://127.0.0.1:{port}")]).await;
+            learners.extend(added.expect("a learner").member);
         }
+        // A new member can join beside only one that has no name.
+        operator.etcdctl(&format!("member remove {:x}", learners[0].id)).await.expect(0, &[]);
         let warning =
             async || cluster.members[0].output().lines().find(|it| it.contains("all lists")).map(String::from);
         let warning = until("the difference is logged", warning).await;
