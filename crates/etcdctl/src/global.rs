@@ -101,6 +101,8 @@ const WATCH_VARIABLES: [&str; 2] = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_EN
 
 /// The first session of this process.
 static OPENED: OnceLock<Session> = OnceLock::new();
+/// See [`connection`].
+static CONNECTION: OnceLock<Vec<(Flag, String)>> = OnceLock::new();
 
 /// A client and the output options. It has no `Debug`, because the environment may hold a password.
 #[derive(Clone)]
@@ -117,8 +119,6 @@ pub struct Session {
     pub style: Style,
     /// How long a short command may take.
     pub command_timeout: Duration,
-    /// The flags that another command needs to reach the cluster in the same way, with their values. It has no secrets.
-    pub connection: Vec<(Flag, String)>,
     /// How long a login may take.
     dial_timeout: Option<Duration>,
     /// Values from environment variables, by flag name.
@@ -190,18 +190,9 @@ impl Session {
         let uses_tls = config.endpoints.iter().any(is_secure);
         let client = Client::new(config).map_err(bad_connection)?;
         let reporter = tokio::spawn(log_failing_endpoints(client.clone(), command_timeout)).abort_handle();
-        let connection = connection(matches);
-        let session = Self {
-            client,
-            credentials,
-            uses_tls,
-            reporter,
-            style,
-            command_timeout,
-            connection,
-            dial_timeout,
-            environment,
-        };
+        record_connection(matches);
+        let session =
+            Self { client, credentials, uses_tls, reporter, style, command_timeout, dial_timeout, environment };
         OPENED.get_or_init(|| session.clone());
         Ok(session)
     }
@@ -238,8 +229,14 @@ impl Session {
     }
 }
 
-/// See [`Session::connection`]. Without its password, `--user` prompts for it.
-fn connection(matches: &ArgMatches) -> Vec<(Flag, String)> {
+/// The flags that another command needs to reach the cluster in the same way, with their values. They have no secrets:
+/// without its password, `--user` prompts for it.
+pub fn connection() -> &'static [(Flag, String)] {
+    CONNECTION.get().map_or(&[], Vec::as_slice)
+}
+
+/// Sets [`connection`]. [`Session::open`] does so too.
+pub fn record_connection(matches: &ArgMatches) {
     let value = |flag: &Flag| match flag.kind {
         _ if flag.name == AUTH_JWT_TOKEN.name => "TOKEN".to_owned(),
         _ if flag.name == USER.name => flag.value(matches).split(':').next().unwrap_or_default().to_owned(),
@@ -250,7 +247,8 @@ fn connection(matches: &ArgMatches) -> Vec<(Flag, String)> {
     };
     let members = [ENDPOINTS, DISCOVERY_SRV, DISCOVERY_SRV_NAME, INSECURE_DISCOVERY, DIAL_TIMEOUT, COMMAND_TIMEOUT];
     let security = [CACERT, CERT, KEY, INSECURE_TRANSPORT, INSECURE_SKIP_TLS_VERIFY, USER, AUTH_JWT_TOKEN];
-    members.into_iter().chain(security).filter(|flag| flag.is_given(matches)).map(|flag| (flag, value(&flag))).collect()
+    let given = members.into_iter().chain(security).filter(|flag| flag.is_given(matches));
+    CONNECTION.get_or_init(|| given.map(|flag| (flag, value(&flag))).collect());
 }
 
 /// Whether the scheme of a URL asks for TLS.

@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use client::{Client, Credentials, Trouble};
 use futures_util::future::{join_all, select_ok};
-use inspect::words::{list, shell_word};
+use inspect::words::list;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, SurveyRequest};
+use syntax::shell_word;
 
 use self::probe::{Answer, probe};
 use crate::advice;

@@ -32,12 +32,6 @@ pub fn duration(seconds: f64) -> String {
     }
 }
 
-/// Quotes text for a shell. Member names and URLs are untrusted input.
-pub fn shell_word(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.,:/".contains(&byte);
-    if text.bytes().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,18 +10,9 @@ use rustix::process::{getegid, geteuid};
 
 use crate::stray::{entries, has_etcd_log};
 
-/// Quotes a word for a shell, if that is needed.
-pub fn quoted(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-./:=,+@%".contains(letter);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\\''")),
-    }
-}
-
 /// A path as a word for a shell. It is absolute, because the reader may have another working directory.
 pub fn argument(path: &Path) -> String {
-    quoted(&std::path::absolute(path).as_deref().unwrap_or(path).to_string_lossy())
+    syntax::shell_word(&std::path::absolute(path).as_deref().unwrap_or(path).to_string_lossy())
 }
 
 /// `PATH.EXTENSION` or `PATH.N.EXTENSION` as a word for a shell, whichever is the first that does not exist.
@@ -82,18 +73,4 @@ pub fn mixed(dir: &Path, wal_dir: Option<&Path>) -> String {
          been started on it or old files had been copied back (docs/guides/repair.md, \"Files of both programs\"): \
          nothing was changed. {remedy}"
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn words_are_quoted_for_a_shell() {
-        assert_eq!(quoted("--initial-cluster"), "--initial-cluster");
-        assert_eq!(quoted("m1=http://127.0.0.1:2380,m2"), "m1=http://127.0.0.1:2380,m2");
-        assert_eq!(quoted("/my data/m1"), "'/my data/m1'");
-        assert_eq!(quoted("it's $HOME"), "'it'\\''s $HOME'");
-        assert_eq!(quoted(""), "''");
-    }
 }

@@ -4,9 +4,11 @@
 
 pub mod go;
 pub mod member_list;
+mod shell;
 pub mod url;
 pub mod version;
 
+pub use shell::shell_word;
 pub use url::Url;
 pub use version::Version;
 

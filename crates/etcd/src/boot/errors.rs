@@ -4,9 +4,10 @@ use config::Config;
 use member::Fault;
 use member::fault::REPAIR_ADVICE;
 use node::DISK_FULL_ADVICE;
-use offline::advice::{chown, quoted};
+use offline::advice::chown;
 use std::io::{self, ErrorKind};
 use store::roster::Member;
+use syntax::shell_word;
 
 /// The error message for a data directory that cannot be accessed.
 pub fn unusable(config: &Config, error: &io::Error) -> String {
@@ -69,8 +70,8 @@ pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
 pub fn advice_to_add(config: &Config, peer_urls: &[String]) -> String {
     format!(
         "run `etcdctl member add {} --peer-urls={}`, and start this member with the settings that it prints",
-        quoted(&config.name),
-        quoted(&peer_urls.join(","))
+        shell_word(&config.name),
+        shell_word(&peer_urls.join(","))
     )
 }
 

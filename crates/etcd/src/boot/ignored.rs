@@ -36,7 +36,7 @@ pub fn records(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'
              restore it again",
             sorted(me).join(","),
             me.id,
-            offline::advice::quoted(&urls)
+            syntax::shell_word(&urls)
         );
         records.push(record(Level::Warn, config, "initial-advertise-peer-urls", &urls).with("reason", reason));
     }

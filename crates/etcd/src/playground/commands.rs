@@ -3,11 +3,11 @@
 use super::keys::Keys;
 use super::member::{Member, PARENT_PID_VARIABLE};
 use super::workspace::Workspace;
-use offline::advice::quoted;
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use syntax::shell_word;
 use tokio::process::Command;
 
 /// The commands of all members.
@@ -105,6 +105,6 @@ impl Commands {
     fn line(&self, member: &Member) -> String {
         let arguments = self.arguments(member);
         let words = std::iter::once(self.program.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));
-        words.map(|word| quoted(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
+        words.map(|word| shell_word(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
     }
 }

@@ -3,8 +3,8 @@
 
 use super::commands::Commands;
 use super::member::Member;
-use offline::advice::quoted;
 use std::path::Path;
+use syntax::shell_word;
 
 /// The whole greeting. `etcdctl` is the path of that program.
 pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdctl: &Path) -> String {
@@ -18,9 +18,9 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
         0 => "It cannot survive the loss of a member.".to_owned(),
         spare => format!("It works while {quorum} members are up, so it survives the loss of {spare}."),
     };
-    let etcdctl = quoted(&etcdctl.to_string_lossy());
+    let etcdctl = shell_word(&etcdctl.to_string_lossy());
     let variables = commands.keys().map_or_else(String::new, |keys| {
-        let file = |path: &Path| quoted(&path.to_string_lossy());
+        let file = |path: &Path| shell_word(&path.to_string_lossy());
         format!(
             "\x20 export ETCDCTL_CACERT={} ETCDCTL_CERT={} ETCDCTL_KEY={}\n",
             file(&keys.authority),

@@ -12,7 +12,7 @@ use super::pages::{Pages, range_of};
 use super::past::{history_command, readable};
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
-use crate::global::Session;
+use crate::global::{Session, record_connection};
 use crate::out;
 use crate::print::keys::Change;
 use crate::print::{Format, unsupported};
@@ -44,6 +44,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("--to must not be negative"));
     }
     if from < 1 {
+        record_connection(matches);
         let history = history_command(&prefix, true);
         return Err(Failure::arguments(format!("give --from a revision, 1 or more; {history} lists them")));
     }

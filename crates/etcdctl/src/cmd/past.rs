@@ -32,7 +32,8 @@ pub async fn readable(client: &Client, key: &[u8], is_prefix: bool, flag: &Flag,
 
 /// The command that lists the revisions of a key or a prefix, for a message.
 pub fn history_command(key: &[u8], is_prefix: bool) -> String {
-    format!("`etcdctl history {}{}`", if is_prefix { "--prefix " } else { "" }, argument(key))
+    let command = crate::advice::command(if is_prefix { "etcdctl history --prefix" } else { "etcdctl history" });
+    format!("`{command} {}`", argument(key))
 }
 
 /// The revision of the last compaction, by bisection. The error for the revision `refused` does not name it.

@@ -21,7 +21,7 @@ use super::pages::{Pages, range_of};
 use super::past::{history_command, readable};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
-use crate::global::Session;
+use crate::global::{Session, record_connection};
 use crate::out;
 use crate::print::keys::Change;
 use crate::progress::Progress;
@@ -75,6 +75,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let (is_prefix, is_dry) = (PREFIX.is_on(matches), DRY_RUN.is_on(matches));
     if REV.number(matches) < 1 && (is_prefix || REV.is_given(matches)) {
+        record_connection(matches);
         let history = history_command(&key, is_prefix);
         return Err(Failure::arguments(format!(
             "--rev needs a revision, which is 1 or more; {history} lists revisions"

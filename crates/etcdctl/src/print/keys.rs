@@ -28,10 +28,8 @@ pub fn name(key: &[u8]) -> String {
 
 /// A key or a path as the last argument of an advised command line. Control characters need the syntax of bash.
 pub fn argument(key: &[u8]) -> String {
-    let is_plain = !key.is_empty() && key.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:/".contains(byte));
     let word = match name(key) {
-        word if is_plain => word,
-        word if word.as_bytes() == key => format!("'{}'", word.replace('\'', r"'\''")),
+        word if word.as_bytes() == key => syntax::shell_word(&word),
         _ => format!("$'{}'", key.escape_ascii()),
     };
     if key.starts_with(b"-") { format!("-- {word}") } else { word }

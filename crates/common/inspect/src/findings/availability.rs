@@ -8,7 +8,8 @@ use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
 use super::cluster::{Cluster, STATUS, finding, is_new, rejection, rejection_at, replacement, tls_error, tls_error_at};
 use crate::rates::readings;
-use crate::words::{count, duration, grouped, list, shell_word};
+use crate::words::{count, duration, grouped, list};
+use syntax::shell_word;
 
 /// A member lags if it has not applied an entry that was committed this long ago.
 const LAG_SECONDS_MIN: f64 = 0.5;

@@ -3,7 +3,8 @@
 use proto::quoratepb::finding::Severity;
 use proto::quoratepb::{Counters, Diagnosis, Finding, MemberSurvey, Observation};
 
-use crate::words::{duration, shell_word};
+use crate::words::duration;
+use syntax::shell_word;
 
 /// The command that shows the state of all members.
 pub(super) const STATUS: &str = "etcdctl endpoint status --cluster -w table";

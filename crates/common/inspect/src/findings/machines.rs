@@ -9,7 +9,8 @@ use proto::quoratepb::{Certificate, Finding, MemberSurvey, Observation};
 use super::cluster::{Cluster, Period, STATUS, finding};
 use crate::histogram::{quantile, since};
 use crate::rates::readings;
-use crate::words::{count, duration, list, shell_word};
+use crate::words::{count, duration, list};
+use syntax::shell_word;
 
 /// A disk is slow if it meets one of these: the minimum number of syncs, a share of them, and the seconds that they
 /// exceed. The seconds are bounds of buckets.

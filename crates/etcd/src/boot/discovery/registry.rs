@@ -48,7 +48,7 @@ impl Registry {
     /// Parses the size key of the service at `endpoints`.
     pub fn size(&self, found: Option<&KeyValue>, endpoints: &[String]) -> Result<usize, String> {
         // The flag `--endpoints` is refused in a shell that has the variable.
-        let [endpoints, key] = [&endpoints.join(","), &self.size_key].map(|word| offline::advice::quoted(word));
+        let [endpoints, key] = [&endpoints.join(","), &self.size_key].map(|word| syntax::shell_word(word));
         let advice = format!("set the number of members: `ETCDCTL_ENDPOINTS={endpoints} etcdctl put {key} 3`");
         let found = found.ok_or(format!("discovery: size key not found; check --discovery-token, or {advice}"))?;
         let text = String::from_utf8_lossy(&found.value);

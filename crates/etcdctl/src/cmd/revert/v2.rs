@@ -71,6 +71,7 @@ pub async fn warnings(client: &Client, changes: &[Change]) -> Result<Vec<String>
 
 /// The warning for the directory of a reverted node, unless it exists.
 async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<String>> {
+    let etcdctl = crate::advice::version_2();
     let (mut state, mut remedy) = ("does not exist", "Run".to_owned());
     for path in std::iter::successors(Some(directory.clone()), Path::parent).filter(|path| !path.is_root()) {
         let found = read(client, RangeRequest { key: path.key().clone(), ..Default::default() }).await?;
@@ -78,7 +79,7 @@ async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<S
             Some(None) => continue,
             Some(Some(false)) => {
                 let (file, word) = (name(path.text()), argument(path.text()));
-                remedy = format!("{file} is a key. To replace it, run `ETCDCTL_API=2 etcdctl rm {word}`, then");
+                remedy = format!("{file} is a key. To replace it, run `{etcdctl} rm {word}`, then");
             }
             _ if path != *directory => {}
             Some(Some(true)) => return Ok(None),
@@ -88,7 +89,7 @@ async fn missing_directory(client: &Client, directory: &Path) -> Result<Option<S
     }
     Ok(Some(format!(
         "the v2 directory {} {state}. Without it, the reverted nodes are not listed. {remedy} \
-         `ETCDCTL_API=2 etcdctl mkdir {}`",
+         `{etcdctl} mkdir {}`",
         name(directory.text()),
         argument(directory.text()),
     )))

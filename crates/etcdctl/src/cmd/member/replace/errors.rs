@@ -1,7 +1,7 @@
 //! Error messages about members that a replacement must not change, with the next step for the operator.
 
-use inspect::words::shell_word;
 use proto::etcdserverpb::Member;
+use syntax::shell_word;
 
 use super::plan::describe;
 

@@ -4,8 +4,8 @@
 //! only if the old member exists and no other voter has the new URLs. Every other state requires a progress marker
 //! (`marker`); without one, nothing is changed.
 
-use inspect::words::shell_word;
 use proto::etcdserverpb::Member;
+use syntax::shell_word;
 
 use crate::go::number::parse_uint;
 

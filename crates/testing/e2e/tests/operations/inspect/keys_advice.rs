@@ -1,9 +1,9 @@
 //! The commands that `diff` and `revert` advise run as printed, on a cluster with TLS and users.
 
+use super::operator::{Operator, Style, plan, secured};
 use super::support::{Ran, enable_auth, run};
-use client::Tls;
 use testkit::certificates::Certificates;
-use testkit::{Cluster, Member, Ports, command, new_directory, our_program, ours};
+use testkit::{Cluster, command, our_program, ours};
 
 /// A member, and a shell whose environment has the settings for it.
 struct Shell {
@@ -14,14 +14,7 @@ struct Shell {
 
 impl Shell {
     async fn start(flags: &[&str]) -> Shell {
-        let (directory, ports) = (new_directory("keys-advice"), Ports::reserve());
-        let files = Certificates::make(&directory);
-        let tls = Tls { authorities: Some(files.authority.clone()), pair: Some(files.good.clone()), ..Tls::default() };
-        let members = Member::initial_members(vec![our_program()], &directory, &ports, Some(&tls));
-        let mut cluster = Cluster { directory, members, ports };
-        cluster.members[0].disable_syncs();
-        cluster.members[0].add_mutual_tls_flags(&files.authority, &files.member);
-        cluster.members[0].flags(&[&["--bcrypt-cost=4"], flags].concat());
+        let (mut cluster, files) = plan("keys-advice", vec![our_program()], flags);
         cluster.start_all();
         cluster.leader().await;
         enable_auth(&cluster.members[0]).await;
@@ -83,5 +76,19 @@ async fn a_revert_warns_about_v2_nodes_that_would_not_be_listed() {
         let replaced = format!("{v2} rm --recursive {file}; {v2} set {file} 1; {revert}/d/e/a -y");
         shell.follow(&replaced, &format!("{file} is a key")).await.expect(0, &[]);
         shell.run(&format!("{v2} ls --recursive /")).await.expect(0, &["/d/e/a"]);
+    }
+}
+
+#[tokio::test]
+async fn the_advice_repeats_the_flags_of_the_connection() {
+    let (cluster, files) = secured("keys-flags", vec![our_program()], &[testkit::v2::ENABLE]).await;
+    let operator = Operator::at(&cluster.members[0], &files, Style::Password);
+    let key = "/quorate/v2/keys/d/a";
+    operator.etcdctl(&format!("put {key} 1")).await.expect(0, &[]);
+    operator.etcdctl(&format!("del {key}")).await.expect(0, &[]);
+    for (line, advised) in
+        [("diff", "history"), ("revert --rev 0", "history"), ("revert --rev 99", "history"), ("revert -y", "mkdir")]
+    {
+        operator.follow(&operator.etcdctl(&format!("{line} {key}")).await.stderr, advised).await;
     }
 }
