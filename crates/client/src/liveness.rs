@@ -1,7 +1,10 @@
-//! The timeout of keep-alive pings.
+//! The timeout of keep-alive pings, and input for that of the server.
 //!
 //! hyper sends the pings. Its own timeout accepts only their acknowledgement, which on a slow network follows all
 //! queued data. Here, as in Go's gRPC, any input shows that the server is alive. So does the end of a blocked write.
+//!
+//! The server's own ping waits behind a slow download, during which the large windows need no update. The client
+//! therefore sends [`FILLER`] frames.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -17,6 +20,12 @@ pub(crate) const HEADER_BYTES: usize = 9;
 const PREFACE_BYTES: usize = 24;
 const TYPE_PING: u8 = 6;
 const FLAG_ACK: u8 = 1;
+/// An empty frame of an unassigned type, which a server must ignore (RFC 9113, section 5.5). Servers limit pings, and a
+/// window update would differ from the accounts of the h2 crate.
+const FILLER: [u8; HEADER_BYTES] = [0, 0, 0, 0x2a, 0, 0, 0, 0, 0];
+/// It is sent when this much has arrived over this time without any output.
+const SLOW_DOWNLOAD_BYTES: usize = 4 << 10;
+const SLOW_DOWNLOAD_TIME: Duration = Duration::from_millis(500);
 
 /// The position in the frames of one direction.
 #[derive(Default)]
@@ -44,7 +53,7 @@ impl Frames {
     }
 }
 
-/// A connection that fails if its server is silent while a ping or a write waits. Data passes through unchanged.
+/// A connection that fails if its server is silent while a ping or a write waits.
 pub(crate) struct Liveness<I> {
     io: I,
     interval: Duration,
@@ -58,6 +67,10 @@ pub(crate) struct Liveness<I> {
     blocked_at: Option<Instant>,
     /// Whether a flush is blocked. TLS then still buffers some writes, which is no progress.
     is_flushing: bool,
+    /// The start and the length of the input since the latest output.
+    unanswered: Option<(Instant, usize)>,
+    /// The unwritten part of a filler. It precedes all other output.
+    filler: &'static [u8],
     timer: Pin<Box<Sleep>>,
 }
 
@@ -73,6 +86,8 @@ impl<I> Liveness<I> {
             pinged_at: None,
             blocked_at: None,
             is_flushing: false,
+            unanswered: None,
+            filler: &[],
             timer: Box::pin(sleep(timeout)),
         }
     }
@@ -112,8 +127,22 @@ impl<I: AsyncRead + Unpin> AsyncRead for Liveness<I> {
             return self.poll_timeout(cx);
         }
         self.alive_at = Instant::now();
+        self.unanswered.get_or_insert_with(|| (Instant::now(), 0)).1 += buf.filled().len() - before;
         if self.input.find_ping(&buf.filled()[before..], true) {
             self.pinged_at = None;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<I: AsyncWrite + Unpin> Liveness<I> {
+    fn poll_filler(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.filler.is_empty() {
+            let result = Pin::new(&mut self.io).poll_write(cx, self.filler);
+            match ready!(self.on_write(cx, false, result))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => (self.filler, self.unanswered) = (&self.filler[written..], None),
+            }
         }
         Poll::Ready(Ok(()))
     }
@@ -129,8 +158,10 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for Liveness<I> {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_filler(cx))?;
         let result = Pin::new(&mut self.io).poll_write_vectored(cx, pieces);
         let written = ready!(self.on_write(cx, false, result))?;
+        self.unanswered = None;
         let mut left = written;
         for piece in pieces {
             let piece = &piece[..piece.len().min(left)];
@@ -149,6 +180,12 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for Liveness<I> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // The h2 crate flushes after any input, and only when it has written whole frames and header blocks.
+        let is_slow = |(since, bytes)| bytes >= SLOW_DOWNLOAD_BYTES && self.alive_at >= since + SLOW_DOWNLOAD_TIME;
+        if self.filler.is_empty() && self.unanswered.is_some_and(is_slow) {
+            self.filler = &FILLER;
+        }
+        ready!(self.poll_filler(cx))?;
         let result = Pin::new(&mut self.io).poll_flush(cx);
         self.on_write(cx, true, result)
     }
@@ -174,6 +211,22 @@ mod tests {
                 let mut frames = Frames::default();
                 assert_eq!(bytes.chunks(length).filter(|piece| frames.find_ping(piece, is_ack)).count(), count);
             }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_slow_download_causes_a_filler_and_no_write_splits_it() {
+        for (pause, filler) in [(Duration::ZERO, &[][..]), (SLOW_DOWNLOAD_TIME, &FILLER)] {
+            let (output, mut theirs) = duplex(4);
+            let mut ours = Liveness::new(tokio::io::join(tokio::io::repeat(0), output), pause * 9, pause);
+            for _ in 0..2 {
+                sleep(pause).await;
+                ours.read_exact(&mut [0; SLOW_DOWNLOAD_BYTES]).await.unwrap();
+            }
+            assert_eq!(tokio::time::timeout(pause, ours.flush()).await.is_ok(), filler.is_empty());
+            let mut written = Vec::new();
+            tokio::try_join!(async move { ours.write_all(b"next").await }, theirs.read_to_end(&mut written)).unwrap();
+            assert_eq!(written, [filler, b"next"].concat());
         }
     }
 
