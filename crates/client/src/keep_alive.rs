@@ -44,7 +44,15 @@ impl Client {
 
     /// Keeps a lease alive for as long as [`KeepAlive::next`] is called.
     pub fn lease_keep_alive(&self, id: i64) -> KeepAlive {
-        KeepAlive { client: self.clone(), id, stream: None, send_at: Instant::now(), expires_at: None, failures: 0 }
+        KeepAlive {
+            client: self.clone(),
+            id,
+            stream: None,
+            send_at: Instant::now(),
+            expires_at: None,
+            failures: 0,
+            is_renewed: false,
+        }
     }
 
     async fn renew(&self, id: i64) -> Result<LeaseKeepAliveResponse> {
@@ -68,23 +76,26 @@ pub struct KeepAlive {
     expires_at: Option<Instant>,
     /// Consecutive stream failures.
     failures: usize,
+    /// Whether any renewal has succeeded.
+    is_renewed: bool,
 }
 
 impl KeepAlive {
     /// Waits until the next renewal is due, and renews. Returns `None` if the lease has expired, was revoked, or could
     /// not be renewed within its TTL.
     ///
-    /// Fails on errors that cannot be retried.
+    /// Fails on errors that cannot be retried, and with the last HTTP error if no renewal has ever succeeded.
     pub async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>> {
         sleep_until(self.send_at).await;
         let first_timeout = self.client.config().connect_timeout + FIRST_RESPONSE_GRACE;
         let expires_at = *self.expires_at.get_or_insert_with(|| Instant::now() + first_timeout);
         let mut refreshes = self.client.refreshes();
+        let mut http_error = None;
         loop {
             let now = Instant::now();
             let left = expires_at.saturating_duration_since(now);
             if left.is_zero() {
-                return Ok(None);
+                return http_error.filter(|_| !self.is_renewed).map_or(Ok(None), Err);
             }
             let deadline = expires_at.min(now + (left / ATTEMPTS_PER_TTL).max(ATTEMPT_TIMEOUT_MIN));
             let mut pending = None;
@@ -103,7 +114,7 @@ impl KeepAlive {
             match result {
                 Ok(response) if response.ttl <= 0 => return Ok(None),
                 Ok(response) => {
-                    self.failures = 0;
+                    (self.failures, self.is_renewed) = (0, true);
                     let left = Duration::from_secs(response.ttl.unsigned_abs());
                     self.send_at = Instant::now() + left / 3;
                     self.expires_at = Some(Instant::now() + left);
@@ -111,6 +122,7 @@ impl KeepAlive {
                 }
                 Err(error) if refreshes.should_retry(&error).await => self.stream = None,
                 Err(error) if self.may_recover(&error) => {
+                    http_error = Some(error).filter(is_http_error).or(http_error);
                     self.stream = None;
                     self.failures += 1;
                     back_off(self.failures - 1).await;
@@ -124,12 +136,16 @@ impl KeepAlive {
     fn may_recover(&self, error: &Error) -> bool {
         let Error::Status(status) = error else { return false };
         match status.code {
-            _ if status.message.starts_with(HTTP_ERROR) => true,
+            _ if is_http_error(error) => true,
             Code::Cancelled | Code::DeadlineExceeded | Code::ResourceExhausted => true,
             Code::Unknown => !status.is_known(),
             _ => is_transient(error) || (refused_by_learner(error) && self.client.endpoints().len() > 1),
         }
     }
+}
+
+fn is_http_error(error: &Error) -> bool {
+    matches!(error, Error::Status(status) if status.message.starts_with(HTTP_ERROR))
 }
 
 /// Sends one renewal, opening a stream if there is none.

@@ -132,6 +132,29 @@ async fn a_refusal_by_http_ends_a_watch() {
     assert_eq!(watch.await.unwrap(), Err(Error::Status(client::Status::new(Code::PermissionDenied, message))));
 }
 
+#[tokio::test]
+async fn a_refusal_by_http_is_reported_unless_the_lease_was_renewed() {
+    clock::start();
+    for is_renewed in [false, true] {
+        let server = RawServer::new().await;
+        let mut renewals = client(&[&server.endpoint]).lease_keep_alive(1);
+        let outcome = tokio::spawn(async move {
+            renewals.next().await?;
+            renewals.next().await
+        });
+        let mut connection = server.connection().await;
+        if is_renewed {
+            let stream = connection.request().await.stream;
+            connection.answer(stream, &LeaseKeepAliveResponse { ttl: 1, ..Default::default() }).await;
+            connection.reset(stream, NO_ERROR).await;
+        }
+        let stream = connection.request().await.stream;
+        connection.error_page(stream, 403).await;
+        let expected = if is_renewed { Ok(None) } else { Err(Some(Code::PermissionDenied)) };
+        assert_eq!(outcome.await.unwrap().map_err(|error| error.code()), expected);
+    }
+}
+
 /// Lets a second pass in few steps of the clock.
 async fn skip_second() {
     tokio::time::advance(Duration::from_secs(1)).await;
