@@ -151,6 +151,11 @@ impl Client {
         self.shared.endpoints.troubles()
     }
 
+    /// The number of connections established so far. It grows before a restarted server gets a call.
+    pub fn connections_made(&self) -> usize {
+        self.shared.endpoints.connections_made()
+    }
+
     /// Whether any endpoint has an established connection.
     pub fn is_connected(&self) -> bool {
         self.shared.endpoints.is_any_up()

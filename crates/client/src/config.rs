@@ -78,6 +78,8 @@ impl fmt::Debug for Credentials {
 
 /// The minimum ping interval, as in etcd's client. Servers close connections that ping more often than every 5 s.
 pub const KEEP_ALIVE_TIME_MIN: Duration = Duration::from_secs(10);
+/// A ping interval or timeout that in practice never passes.
+pub const KEEP_ALIVE_NEVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 impl Config {
     /// The defaults, with these endpoints.

@@ -10,6 +10,7 @@ use std::future::{Ready, ready};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready as or_pending};
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::address::{Address, Location};
-use crate::config::{Config, KEEP_ALIVE_TIME_MIN, Tls};
+use crate::config::{Config, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Tls};
 use crate::error::{Error, Result, innermost};
 use crate::liveness::{HEADER_BYTES, Liveness};
 use crate::resolver::Resolver;
@@ -40,9 +41,6 @@ const POOLED_WINDOW_BYTES: u32 = 512 << 20;
 /// The limit on response headers, as in Go's gRPC. An error may quote its request, and the h2 crate closes the
 /// connection at headers far above the limit.
 const HEAD_BYTES_MAX: u32 = 16 << 20;
-
-/// Disables hyper's timeout of pings, which [`Liveness`] replaces.
-const NEVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Hints appended to errors of the HTTP/2 handshake.
 const PLAINTEXT_HINT: &str = "; is it etcd, or does it expect TLS (https://)?";
@@ -60,6 +58,7 @@ pub(crate) struct Dialer {
     timeout: Duration,
     ping_interval: Duration,
     ping_timeout: Duration,
+    pub(crate) connections_made: AtomicUsize,
 }
 
 impl Dialer {
@@ -86,7 +85,8 @@ impl Dialer {
             .map_err(|error| bad(&error))?
             .origin(origin)
             .http2_keep_alive_interval(ping_interval)
-            .keep_alive_timeout(NEVER)
+            // `Liveness` replaces this timeout.
+            .keep_alive_timeout(KEEP_ALIVE_NEVER)
             // Servers respond to pings on idle connections with GOAWAY.
             .keep_alive_while_idle(false)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -96,7 +96,8 @@ impl Dialer {
             .http2_max_local_error_reset_streams(None)
             .user_agent(concat!("quorate-client/", env!("CARGO_PKG_VERSION")))
             .map_err(|error| bad(&error))?;
-        Ok(Self { address, tls, transport, timeout: config.connect_timeout, ping_interval, ping_timeout })
+        let (timeout, connections_made) = (config.connect_timeout, AtomicUsize::new(0));
+        Ok(Self { address, tls, transport, timeout, ping_interval, ping_timeout, connections_made })
     }
 
     /// Connects and completes the HTTP/2 handshake. Also returns the server's initial limit on streams.
@@ -169,7 +170,10 @@ impl Dialer {
             Err(_) => Err(HANDSHAKE_TIMED_OUT.to_owned()),
             Ok(Err(_)) => Err(format!("the connection was lost during the handshake{hint}")),
             Ok(Ok(Err(reason))) => Err(reason),
-            Ok(Ok(Ok(streams_max))) => Ok((channel, streams_max)),
+            Ok(Ok(Ok(streams_max))) => {
+                self.connections_made.fetch_add(1, Ordering::Relaxed);
+                Ok((channel, streams_max))
+            }
         }
     }
 }

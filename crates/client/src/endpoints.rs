@@ -85,7 +85,7 @@ pub(crate) struct ConnectionRef<'a> {
 }
 
 /// An owned [`ConnectionRef`], for streams that outlive a call.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ConnectionHandle {
     target: Arc<Target>,
     generation: u64,
@@ -134,7 +134,7 @@ impl Endpoints {
     /// Picks the next connection, skipping the endpoints in `refused`. If there is none, dials the candidates and
     /// waits.
     ///
-    /// Fails once each candidate has failed `dials_max` dials during this call.
+    /// Fails once each candidate has failed its latest dial, and `dials_max` dials during this call.
     pub(crate) async fn pick(
         &self,
         dials_max: usize,
@@ -164,7 +164,7 @@ impl Endpoints {
         loop {
             let dial_done = self.dial_done.notified();
             let mut soonest: Option<Instant> = None;
-            let (mut failed, mut are_pools_failing) = (Vec::new(), None);
+            let (mut failed, mut are_all_failing, mut are_pools_failing) = (Vec::new(), true, None);
             for target in candidates() {
                 let mut link = target.link();
                 let generation = link.generation;
@@ -187,13 +187,14 @@ impl Endpoints {
                     }
                 }
                 failed.push(link.failed);
+                are_all_failing &= link.failed_in_a_row > 0;
             }
             is_last_resort = are_pools_failing == Some(true);
             if is_last_resort {
                 continue;
             }
             let before = failed_before.get_or_insert_with(|| failed.clone());
-            if failed.iter().zip(before).all(|(now, before)| *now - *before >= dials_max) {
+            if are_all_failing && failed.iter().zip(before).all(|(now, before)| *now - *before >= dials_max) {
                 let last = candidates().find_map(|target| target.trouble().clone());
                 return Err(
                     last.map_or_else(Error::deadline, |trouble| unreachable(&trouble.endpoint, &trouble.reason))
@@ -212,6 +213,10 @@ impl Endpoints {
     /// The endpoints whose last attempt failed.
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
         self.all.iter().filter_map(|target| target.trouble().clone()).collect()
+    }
+
+    pub(crate) fn connections_made(&self) -> usize {
+        self.all.iter().map(|target| target.dialer.connections_made.load(Ordering::Relaxed)).sum()
     }
 
     pub(crate) fn is_any_up(&self) -> bool {

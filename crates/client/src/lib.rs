@@ -74,7 +74,7 @@ mod transport;
 mod watch;
 
 pub use call::Client;
-pub use config::{Config, Credentials, KEEP_ALIVE_TIME_MIN, Tls};
+pub use config::{Config, Credentials, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Tls};
 pub use connector::{ConnectError, Connector};
 pub use error::{COMPACTED, Code, Error, FUTURE_REVISION, Result, Status, Trouble};
 pub use keep_alive::KeepAlive;

@@ -69,11 +69,6 @@ impl Pooled {
         Arc::new(Pooled { channel, streams_max: streams_max.max(1), answered_at: Mutex::new(Instant::now()) })
     }
 
-    /// Whether some of its calls wait for a stream.
-    pub(crate) fn has_queue(self: &Arc<Pooled>) -> bool {
-        Arc::strong_count(self) - 1 > self.streams_max
-    }
-
     /// When the latest response began.
     pub(crate) fn answered_at(&self) -> MutexGuard<'_, Instant> {
         self.answered_at.lock().unwrap_or_else(PoisonError::into_inner)

@@ -3,26 +3,30 @@
 //! The client's own credentials and timeout do not apply. A short deadline that passes does not release the
 //! connection, because other callers share it. The [`Route`] of a call determines which callers these are.
 
+mod hedge;
 mod unary;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::{DecodeContext, WireType, skip_field};
 use prost::{DecodeError, Message};
-use proto::methods::path;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tonic::client::Grpc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Streaming};
 
+pub use self::hedge::HEDGE_DELAY;
+use self::hedge::{Hedge, first_response};
 use crate::Client;
 use crate::attempt::{Failed, is_past, open};
 use crate::backoff::back_off_after_loss;
 use crate::call::{ATTEMPTS_MAX, refused_by_learner, with_deadline};
 use crate::endpoints::ConnectionHandle;
+pub use crate::endpoints::slot::Destination;
 use crate::endpoints::slot::{SILENCE_MIN, Slot};
 use crate::error::{Error, Result, Status};
 pub use crate::pool::{Kind, Route};
@@ -30,6 +34,8 @@ use crate::transport::Transport;
 
 /// The capacity of a stream's request queue.
 const QUEUED_REQUESTS_MAX: usize = 16;
+/// How long a call that avoids some endpoints waits for a connection to another.
+const OTHER_ENDPOINT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A call without its messages.
 #[derive(Clone)]
@@ -89,6 +95,7 @@ impl Responses {
     /// The next response, or `None` when the server has ended the stream. Cancel safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let received = self.messages.message().await.map_err(|status| self.slot.failed(&status))?;
+        self.slot.answered();
         Ok(received.map(|message| message.0))
     }
 
@@ -97,9 +104,9 @@ impl Responses {
         self.frames.swap(0, Ordering::Relaxed) > 0
     }
 
-    /// Ends a stream whose response is overdue. A member that is silent gets no further calls.
-    pub fn abandon(self) {
-        self.slot.abandoned();
+    /// The connection of the stream.
+    pub fn destination(&self) -> Destination {
+        self.slot.destination()
     }
 }
 
@@ -110,6 +117,15 @@ pub enum Reply {
     Whole(Bytes),
     /// A message that the caller has declined to buffer.
     Unread(Box<Unread>),
+}
+
+impl Reply {
+    fn whole(self) -> Bytes {
+        match self {
+            Reply::Whole(response) => response,
+            Reply::Unread(_) => unreachable!("every length fits"),
+        }
+    }
 }
 
 /// A response that is held back by flow control. Dropping it cancels the call.
@@ -152,6 +168,15 @@ struct Attempts {
     count: usize,
     /// The learners that have refused it.
     learners: Vec<ConnectionHandle>,
+    /// The error of the last of them.
+    refusal: Option<Error>,
+    hedge: Option<Arc<Hedge>>,
+}
+
+impl Attempts {
+    fn hedged(hedge: Arc<Hedge>) -> Attempts {
+        Attempts { hedge: Some(hedge), ..Attempts::default() }
+    }
 }
 
 impl Client {
@@ -162,10 +187,14 @@ impl Client {
 
     /// Like [`Client::relay`], on a connection of this route.
     pub async fn relay_on(&self, route: Route, call: &Call, message: Bytes) -> Result<Bytes> {
-        match self.relay_bounded(route, call, message, |_| true).await? {
-            Reply::Whole(response) => Ok(response),
-            Reply::Unread(_) => unreachable!("every length fits"),
-        }
+        self.relay_bounded(route, call, message, |_| true).await.map(Reply::whole)
+    }
+
+    /// Like [`Client::relay_on`], for a short call that several members may process. After [`HEDGE_DELAY`] it is also
+    /// sent elsewhere, and the first response counts.
+    pub async fn relay_hedged(&self, route: Route, call: &Call, message: Bytes) -> Result<Bytes> {
+        let attempt = |hedge| self.relay_unary(route, call, message.clone(), |_| true, Attempts::hedged(hedge));
+        first_response(None, attempt).await.map(Reply::whole)
     }
 
     /// Like [`Client::relay_on`], but reads the response only if its length `fits`. That is asked for each attempt.
@@ -174,15 +203,26 @@ impl Client {
         route: Route,
         call: &Call,
         message: Bytes,
+        fits: impl FnMut(usize) -> bool,
+    ) -> Result<Reply> {
+        self.relay_unary(route, call, message, fits, Attempts::default()).await
+    }
+
+    async fn relay_unary(
+        &self,
+        route: Route,
+        call: &Call,
+        message: Bytes,
         mut fits: impl FnMut(usize) -> bool,
+        mut attempts: Attempts,
     ) -> Result<Reply> {
         let message = Encoded(message);
         self.check_size(&message)?;
-        let (mut attempts, bytes_max) = (Attempts::default(), self.config().response_bytes_max);
+        let bytes_max = self.config().response_bytes_max;
         loop {
             let slot = self.pick_for(call, route, &attempts).await?;
             let headers = call.request(())?.into_parts().0.into_headers();
-            let sent = wait(&slot, call, async {
+            let sent = wait(&slot, call, &attempts, async {
                 let mut incoming = unary::send(slot.channel(), call.path, headers, &message.0, call.deadline).await?;
                 let bytes = incoming.missing;
                 if bytes > bytes_max {
@@ -219,7 +259,38 @@ impl Client {
         first: Bytes,
         has_more: bool,
     ) -> Result<(Option<Requests>, Responses)> {
-        let mut attempts = Attempts::default();
+        self.open_relayed(route, call, first, has_more, Attempts::default()).await
+    }
+
+    /// Opens streams as [`Client::relay_hedged`] makes calls. Returns the first that has a response, and that response.
+    ///
+    /// `overdue` is a stream that the new one would replace. The caller drops this future if that one answers first.
+    pub async fn relay_stream_hedged(
+        &self,
+        route: Route,
+        call: &Call,
+        first: Bytes,
+        overdue: Option<Destination>,
+    ) -> Result<(Requests, Responses, Bytes)> {
+        let first = &first;
+        let attempt = |hedge| async move {
+            let (requests, mut responses) =
+                self.open_relayed(route, call, first.clone(), true, Attempts::hedged(hedge)).await?;
+            let ended = || Error::Status(Status::new(Code::Unavailable, "the stream has ended without a response"));
+            let response = responses.next().await?.ok_or_else(ended)?;
+            Ok((requests.expect("the stream has more requests"), responses, response))
+        };
+        first_response(overdue, attempt).await
+    }
+
+    async fn open_relayed(
+        &self,
+        route: Route,
+        call: &Call,
+        first: Bytes,
+        has_more: bool,
+        mut attempts: Attempts,
+    ) -> Result<(Option<Requests>, Responses)> {
         loop {
             let slot = self.pick_for(call, route, &attempts).await?;
             let (sender, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
@@ -231,16 +302,34 @@ impl Client {
             // The client of the proxy limits the size of a streamed message.
             let grpc = Grpc::new(transport).max_decoding_message_size(usize::MAX);
             let request = call.request(ReceiverStream::new(receiver))?;
-            match wait(&slot, call, open(grpc, call.path, request, call.deadline)).await {
+            match wait(&slot, call, &attempts, open(grpc, call.path, request, call.deadline)).await {
                 Ok(response) => return Ok((requests, Responses { messages: response.into_inner(), frames, slot })),
                 Err(failed) => self.prepare_attempt(call, slot, &failed, &mut attempts).await?,
             }
         }
     }
 
-    async fn pick_for(&self, call: &Call, route: Route, attempts: &Attempts) -> Result<Slot> {
-        let dials_max = if call.deadline.is_some() { usize::MAX } else { ATTEMPTS_MAX };
-        with_deadline(call.deadline, self.shared_endpoints().pick_slot(dials_max, route, &attempts.learners)).await
+    async fn pick_for(&self, call: &Call, mut route: Route, attempts: &Attempts) -> Result<Slot> {
+        let overdue = attempts.hedge.as_ref().map_or(&[][..], |hedge| &hedge.overdue);
+        let avoided: Vec<_> = attempts.learners.iter().chain(overdue.iter().map(Destination::endpoint)).collect();
+        let pick = async {
+            let endpoints = self.shared_endpoints();
+            if !avoided.is_empty()
+                && let Ok(Ok(slot)) = timeout(OTHER_ENDPOINT_TIMEOUT, endpoints.pick_slot(0, route, &avoided)).await
+            {
+                return Ok(slot);
+            }
+            if let Some(refusal) = &attempts.refusal {
+                return Err(refusal.clone());
+            }
+            // A load balancer may pass another connection to another member.
+            route.owner = overdue.last().map(Destination::owner_of_hedges).or(route.owner);
+            endpoints.pick_slot(if call.deadline.is_some() { usize::MAX } else { ATTEMPTS_MAX }, route, &[]).await
+        };
+        attempts.hedge.iter().for_each(|hedge| *hedge.destination() = None);
+        let slot = with_deadline(call.deadline, pick).await?;
+        attempts.hedge.iter().for_each(|hedge| *hedge.destination() = Some(slot.destination()));
+        Ok(slot)
     }
 
     /// Backs off if the call may be sent again. Returns its error otherwise.
@@ -253,6 +342,7 @@ impl Client {
             _ if failed.is_unprocessed => ATTEMPTS_MAX,
             _ if refused_by_learner(&error) && attempts.learners.len() + 1 < endpoints => {
                 attempts.learners.push(slot.into_endpoint());
+                attempts.refusal = Some(error);
                 return Ok(());
             }
             // The last endpoint may be a load balancer with further members.
@@ -273,11 +363,11 @@ impl Client {
 async fn wait<T>(
     slot: &Slot,
     call: &Call,
+    attempts: &Attempts,
     attempt: impl Future<Output = std::result::Result<T, Failed>>,
 ) -> std::result::Result<T, Failed> {
-    // Other calls may wait by design, as for a lock.
-    let is_prompt = call.path.starts_with("/etcdserverpb.KV/")
-        || (matches!(call.path, path::WATCH | path::LEASE_KEEP_ALIVE) && !slot.is_queued());
+    // Calls of other services may wait by design, as for a lock. A hedged attempt is dropped when another is answered.
+    let is_prompt = call.path.starts_with("/etcdserverpb.KV/") && attempts.hedge.is_none();
     let mut wait = Wait { slot, since: is_prompt.then(Instant::now) };
     let outcome = attempt.await;
     if outcome.is_ok() || !is_past(call.deadline) {
@@ -296,7 +386,7 @@ struct Wait<'a> {
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         if self.since.is_some_and(|since| since.elapsed() >= SILENCE_MIN) {
-            self.slot.abandoned();
+            self.slot.destination().abandoned();
         }
     }
 }

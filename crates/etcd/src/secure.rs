@@ -11,9 +11,9 @@ use syntax::Url;
 use tls::verify::Allowed;
 use tls::{Client, ClientSettings, Expiry, Handshakes, Pair, Protocol, Server, ServerSettings, Trust};
 
-/// The ALPN names of HTTP/2 and HTTP/1.
-const HTTP: [&str; 2] = ["h2", "http/1.1"];
-const HTTP1: &str = "http/1.1";
+/// The ALPN names of HTTP/2 and HTTP/1. The server's order decides, and gRPC needs the first.
+pub(crate) const HTTP: [&str; 2] = ["h2", "http/1.1"];
+pub(crate) const HTTP1: &str = "http/1.1";
 
 /// The TLS acceptors and the dialer of a member.
 #[derive(Clone, Debug)]

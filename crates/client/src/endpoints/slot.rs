@@ -3,7 +3,7 @@
 //! The first connection of an endpoint shows that it is up, and carries the client's own calls. Relayed calls use a
 //! part of it if no endpoint accepts a further connection.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit};
@@ -30,10 +30,23 @@ pub(crate) struct Slot {
     spare: Option<OwnedSemaphorePermit>,
 }
 
+/// The connection on which a request was sent.
+#[derive(Clone, Debug)]
+pub struct Destination {
+    endpoint: ConnectionHandle,
+    /// Empty for the first connection. It may be the only one that the endpoint accepts, so only its pings end it.
+    connection: Weak<Pooled>,
+}
+
 impl Endpoints {
     /// Like [`Endpoints::pick`], for a relayed call.
-    pub(crate) async fn pick_slot(&self, dials_max: usize, route: Route, refused: &[ConnectionHandle]) -> Result<Slot> {
-        let refused: Vec<_> = refused.iter().map(ConnectionHandle::connection).collect();
+    pub(crate) async fn pick_slot(
+        &self,
+        dials_max: usize,
+        route: Route,
+        refused: &[&ConnectionHandle],
+    ) -> Result<Slot> {
+        let refused: Vec<_> = refused.iter().copied().map(ConnectionHandle::connection).collect();
         let size_max = *self.pool_size_max.get_or_init(|| (os::open_files_limit() / 8 / self.len()).max(1));
         loop {
             let dial_done = self.dial_done.notified();
@@ -89,9 +102,9 @@ impl Slot {
         self.endpoint
     }
 
-    /// Whether the call may have to wait for a stream.
-    pub(crate) fn is_queued(&self) -> bool {
-        self.connection.has_queue()
+    pub(crate) fn destination(&self) -> Destination {
+        let connection = if self.spare.is_some() { Weak::new() } else { Arc::downgrade(&self.connection) };
+        Destination { endpoint: self.endpoint.clone(), connection }
     }
 
     pub(crate) fn answered(&self) {
@@ -103,26 +116,47 @@ impl Slot {
         if is_stream_reset(status) { Error::from_transport(status, None) } else { self.endpoint.failed(status) }
     }
 
+    /// Keeps later calls off the connection.
+    pub(crate) fn isolate(&self) {
+        self.endpoint.with_pool(|pool| pool.isolate(&self.connection));
+    }
+}
+
+impl Destination {
+    pub(crate) fn endpoint(&self) -> &ConnectionHandle {
+        &self.endpoint
+    }
+
+    /// The owner under which all overdue requests of this connection share another one.
+    pub(crate) fn owner_of_hedges(&self) -> u64 {
+        self.connection.as_ptr().addr() as u64
+    }
+
     /// Records that the caller has given up. A member that answers other calls is only busy. Otherwise the endpoint is
     /// dialled again, so a silent member gets no calls.
     pub(crate) fn abandoned(&self) {
-        // The first connection may be the only one that the endpoint accepts. Its keep-alive pings detect a failure.
-        if self.spare.is_some() {
-            return;
-        }
-        let is_silent = self.endpoint.with_pool(|pool| {
-            if self.connection.answered_at().elapsed() >= SILENCE_MIN {
-                pool.retire(&self.connection);
-            }
-            !pool.has_answered_within(SILENCE_MIN)
-        });
-        if is_silent == Some(true) {
+        if self.retire_if_silent() {
             self.endpoint.timed_out();
         }
     }
 
-    /// Keeps later calls off the connection.
-    pub(crate) fn isolate(&self) {
-        self.endpoint.with_pool(|pool| pool.isolate(&self.connection));
+    /// Like [`Destination::abandoned`], when a later attempt has been answered. It never releases the last endpoint.
+    pub(crate) fn overtaken_by(&self, faster: &Destination) {
+        let is_other = !Arc::ptr_eq(&self.endpoint.target, &faster.endpoint.target);
+        if self.retire_if_silent() && is_other && faster.endpoint.with_pool(|_| ()).is_some() {
+            self.endpoint.timed_out();
+        }
+    }
+
+    /// Retires the connection if it is silent. Returns whether all connections of the endpoint are.
+    fn retire_if_silent(&self) -> bool {
+        let Some(connection) = self.connection.upgrade() else { return false };
+        let is_silent = self.endpoint.with_pool(|pool| {
+            if connection.answered_at().elapsed() >= SILENCE_MIN {
+                pool.retire(&connection);
+            }
+            !pool.has_answered_within(SILENCE_MIN)
+        });
+        is_silent == Some(true)
     }
 }

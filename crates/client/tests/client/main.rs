@@ -3,6 +3,7 @@
 
 mod goaway;
 mod intermediaries;
+mod relayed;
 mod retries;
 mod silent;
 mod support;

@@ -49,7 +49,7 @@ const MAX_RECV_BYTES: Flag =
 const KEEPALIVE_MIN_TIME: Flag =
     duration("grpc-keepalive-min-time", "5s", "accepted, no effect: clients may ping at any interval");
 const KEEPALIVE_INTERVAL: Flag =
-    duration("grpc-keepalive-interval", "2h0m0s", "interval of pings to a client; 0 means the default");
+    duration("grpc-keepalive-interval", "2h0m0s", "time without input before a client is pinged; 0 means the default");
 const KEEPALIVE_TIMEOUT: Flag =
     duration("grpc-keepalive-timeout", "20s", "timeout of a ping to a client; 0 means the default");
 const MAX_CONCURRENT_STREAMS: Flag =
@@ -61,8 +61,6 @@ pub const DEBUG: Flag = Flag::switch("debug", "log at the level debug");
 
 /// etcd's timeout for a connection to a member.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// The interval that stands for no pings.
-const NEVER: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// grpc-go's limit on a request, which etcd's proxy has.
 const REQUEST_BYTES_MIN: usize = 4 << 20;
 /// How long calls in flight may take to finish at shutdown.
@@ -196,7 +194,7 @@ fn client_config(matches: &ArgMatches, endpoints: &[srv::Endpoint]) -> Result<Co
     Ok(Config {
         tls: security::to_members(matches)?,
         connect_timeout: DIAL_TIMEOUT,
-        keep_alive_time: positive(DIAL_KEEPALIVE_TIME, matches).unwrap_or(NEVER),
+        keep_alive_time: positive(DIAL_KEEPALIVE_TIME, matches).unwrap_or(client::KEEP_ALIVE_NEVER),
         keep_alive_timeout: positive(DIAL_KEEPALIVE_TIMEOUT, matches).unwrap_or(Limits::default().keepalive_timeout),
         request_bytes_max: bytes(MAX_SEND_BYTES).unwrap_or(defaults.request_bytes_max),
         response_bytes_max: bytes(MAX_RECV_BYTES).unwrap_or(defaults.response_bytes_max),

@@ -1,7 +1,7 @@
 //! TLS of the gRPC proxy: to its clients, and to the members.
 
 use super::common;
-use crate::secure::pair;
+use crate::secure::{HTTP, HTTP1, pair};
 use clap::ArgMatches;
 use etcdctl::commands::{Flag, Kind};
 use net::TlsAcceptor;
@@ -80,8 +80,7 @@ pub fn acceptors(matches: &ArgMatches, protocol: Protocol) -> Result<Option<(Tls
         let server = Arc::new(Server::new(settings).map_err(|reason| format!("TLS for clients: {reason}"))?);
         Ok::<_, String>(TlsAcceptor { handshakes: handshakes.clone(), server, checks_address: false })
     };
-    // The server's order decides. A load balancer offers both protocols, and gRPC needs the first.
-    Ok(Some((acceptor(vec!["h2", "http/1.1"])?, acceptor(vec!["http/1.1"])?)))
+    Ok(Some((acceptor(HTTP.to_vec())?, acceptor(vec![HTTP1])?)))
 }
 
 fn generate(matches: &ArgMatches) -> Result<Pair, String> {

@@ -9,7 +9,7 @@ mod entries;
 mod flights;
 
 use crate::metrics::METRICS;
-use crate::upstream::{ATTEMPT_TIMEOUTS, Upstream, decode};
+use crate::upstream::{Upstream, decode};
 use bytes::Bytes;
 use client::relay::Route;
 use entries::{Entries, Entry, Keys, STALE_MAX};
@@ -21,7 +21,6 @@ use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, Response
 use proto::methods::path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
-use tokio::time::timeout;
 
 #[derive(Default)]
 pub(crate) struct Cache {
@@ -67,10 +66,10 @@ impl Cache {
         fetch: impl Future<Output = Result<Bytes, E>>,
     ) -> Result<(Bytes, bool), E> {
         let found = self.entries().get(message);
-        if let Some(entry) = found.filter(|entry| entry.requested_at.elapsed() < STALE_MAX) {
+        if let Some(entry) = found.filter(|entry| !entry.is_expired()) {
             let check = upstream.check_read(route, metadata, request.key.clone(), request.range_end.clone());
             // A learner, or a member that is not ready, refuses the check but serves the range.
-            if let Ok(Ok(())) = timeout(ATTEMPT_TIMEOUTS[0], check).await {
+            if check.await.is_ok() && entry.connections_made == upstream.client().connections_made() {
                 return Ok((entry.response, true));
             }
         }
@@ -82,7 +81,8 @@ impl Cache {
         let response = fetch.await?;
         // A member that lags must not hide a completed write from later callers.
         if revision_of(&response) >= written_revision {
-            let entry = Entry { response: response.clone(), requested_at };
+            let connections_made = upstream.client().connections_made();
+            let entry = Entry { response: response.clone(), requested_at, connections_made };
             self.entries().insert(message, Keys::of(&request.key, &request.range_end), entry, writes);
         }
         Ok((response, false))
@@ -106,6 +106,14 @@ impl Cache {
             _ => return None,
         };
         Some(Writing { cache: self, keys: keys.unwrap_or_else(|_| vec![Keys::All]), revision: 0 })
+    }
+
+    /// Frees the memory of expired entries. Never returns.
+    pub async fn expire(&self) {
+        loop {
+            tokio::time::sleep(STALE_MAX).await;
+            self.entries().remove_expired();
+        }
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {

@@ -11,6 +11,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod cache;
+mod link;
 mod listen;
 mod metrics;
 mod namespace;

@@ -51,6 +51,7 @@ impl Proxy {
             () = self.settings.registration.keep(&self.upstream, &self.namespace, stopped) => {}
             () = self.upstream.follow_members(self.settings.sync_interval) => {}
             () = self.upstream.log_failures() => {}
+            () = self.cache.expire() => {}
         }
     }
 }

@@ -11,13 +11,10 @@ use proto::etcdserverpb::{MemberListRequest, RangeRequest, RequestOp, TxnRequest
 use proto::methods::path;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// The timeout of the proxy's own calls.
 const OWN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeouts of successive attempts of a short request. They grow, so that a slow member can answer. The first
-/// exceeds the second after which `client` avoids a silent member.
-pub(crate) const ATTEMPT_TIMEOUTS: [Duration; 4] =
-    [Duration::from_millis(1250), Duration::from_secs(2), Duration::from_secs(4), Duration::from_secs(8)];
 /// How often the connections are checked for failures to log.
 const LOG_INTERVAL: Duration = Duration::from_millis(500);
 /// The error of a call that requires a leader while there is none.
@@ -35,21 +32,25 @@ const REPEATABLE: [&str; 8] = [
     path::ELECTION_LEADER,
 ];
 
-pub(crate) struct Upstream(ArcSwap<Client>);
+pub(crate) struct Upstream {
+    client: ArcSwap<Client>,
+    /// Notified when the endpoints have been replaced.
+    pub changed: Notify,
+}
 
 impl Upstream {
     pub fn new(client: Client) -> Upstream {
-        Upstream(ArcSwap::from_pointee(client))
+        Upstream { client: ArcSwap::from_pointee(client), changed: Notify::new() }
     }
 
     /// The client of the current endpoints.
     pub fn client(&self) -> Arc<Client> {
-        self.0.load_full()
+        self.client.load_full()
     }
 
     /// The same, for calls without a caller.
     pub fn own_client(&self) -> Client {
-        Client::clone(&self.0.load()).with_timeout(Some(OWN_TIMEOUT))
+        Client::clone(&self.client.load()).with_timeout(Some(OWN_TIMEOUT))
     }
 
     /// Asks a member whether the caller may read a range.
@@ -66,7 +67,7 @@ impl Upstream {
         let failure = vec![RequestOp { request: Some(Request::RequestRange(range)) }];
         let call = Call { is_repeatable: true, ..call(path::TXN, metadata) };
         let request = encode(&TxnRequest { failure, ..TxnRequest::default() });
-        let response = Box::pin(self.client().relay_on(Route { kind: Kind::Brief, ..route }, &call, request)).await;
+        let response = Box::pin(self.client().relay_hedged(Route { kind: Kind::Brief, ..route }, &call, request)).await;
         response.map(drop).map_err(status)
     }
 
@@ -101,7 +102,8 @@ impl Upstream {
         let mut endpoints: Vec<String> = voters.flat_map(|member| member.client_urls).collect();
         endpoints.sort();
         if endpoints != self.client().endpoints() {
-            self.0.store(Arc::new(self.client().to(&endpoints)?));
+            self.client.store(Arc::new(self.client().to(&endpoints)?));
+            self.changed.notify_waiters();
             tracing::info!(?endpoints, "set etcd endpoints by autoSync");
         }
         Ok(())

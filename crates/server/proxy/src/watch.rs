@@ -18,7 +18,7 @@ mod table;
 
 use crate::namespace::Namespace;
 use crate::streams::{Messages, Responses};
-use crate::upstream::{ATTEMPT_TIMEOUTS, Upstream, decode, encode, is_transient};
+use crate::upstream::{Upstream, decode, encode, is_transient};
 use bytes::Bytes;
 use client::relay::Route;
 use grpc::{Code, Metadata, Status};
@@ -26,7 +26,7 @@ use lru::LruCache;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, WatchRequest};
 use queue::{Item, Queue};
-use session::{Command, Session};
+use session::{Command, Session, UNREACHABLE_TIMEOUT, unreachable};
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -172,15 +172,12 @@ impl Watches {
         Membership { stream: self.next_stream.fetch_add(1, Ordering::Relaxed), commands }
     }
 
-    /// A stream has no deadline, so a silent member would block it forever.
+    /// Waits for a member as long as a session does.
     async fn check_read(&self, route: Route, metadata: &Metadata, key: Bytes, range_end: Bytes) -> Result<(), Status> {
-        for timeout in ATTEMPT_TIMEOUTS {
-            let check = self.upstream.check_read(route, metadata, key.clone(), range_end.clone());
-            if let Ok(checked) = tokio::time::timeout(timeout, check).await {
-                return checked;
-            }
+        tokio::select! {
+            checked = self.upstream.check_read(route, metadata, key, range_end) => checked,
+            () = tokio::time::sleep(UNREACHABLE_TIMEOUT), if metadata.require_leader => Err(unreachable()),
         }
-        Err(Status::new(Code::Unavailable, "etcdserver: request timed out"))
     }
 
     /// A member cannot end parked watchers. Their user may have been deleted, and the name given to another.

@@ -253,7 +253,7 @@ pub const FLAGS: &[Flag] = &[
     works(Member, "max-request-bytes", Uint, "1572864", "Maximum client request size in bytes the server will accept."),
     works(Member, "max-concurrent-streams", Uint32, "4294967295", "Maximum concurrent streams that each client can open at a time."),
     ignored("clients may ping as often as they like", Member, "grpc-keepalive-min-time", Duration, "5s", "Minimum duration interval that a client should wait before pinging server."),
-    works(Member, "grpc-keepalive-interval", Duration, "2h", "Frequency duration of server-to-client ping to check if a connection is alive (0 for the default)."),
+    works(Member, "grpc-keepalive-interval", Duration, "2h", "Time without input from a client after which the server pings it (0 for the default)."),
     works(Member, "grpc-keepalive-timeout", Duration, "20s", "Additional duration of wait before closing a non-responsive connection (0 for the default)."),
     works(Member, "socket-reuse-port", Bool, "false", "Enable to set socket option SO_REUSEPORT on listeners allowing rebinding of a port already in use.")
         .key("socket-options.reuse-port"),

@@ -49,6 +49,14 @@ impl Keys {
 pub(super) struct Entry {
     pub response: Bytes,
     pub requested_at: Instant,
+    /// A later connection invalidates the entry, because its member may have been restored.
+    pub connections_made: usize,
+}
+
+impl Entry {
+    pub fn is_expired(&self) -> bool {
+        self.requested_at.elapsed() >= STALE_MAX
+    }
 }
 
 struct Stored {
@@ -129,6 +137,12 @@ impl Entries {
         METRICS.cache_keys.set(self.stored.len() as i64);
     }
 
+    pub fn remove_expired(&mut self) {
+        let expired = self.stored.iter().filter(|(_, stored)| stored.entry.is_expired());
+        let requests: Vec<_> = expired.map(|(request, _)| request.clone()).collect();
+        requests.iter().for_each(|request| self.remove(request));
+    }
+
     fn remove(&mut self, request: &[u8]) {
         if let Some(stored) = self.stored.pop(request) {
             self.bytes -= request.len() + stored.entry.response.len();
@@ -142,7 +156,7 @@ mod tests {
     use super::*;
 
     fn entry(bytes: usize) -> Entry {
-        Entry { response: vec![0; bytes].into(), requested_at: Instant::now() }
+        Entry { response: vec![0; bytes].into(), requested_at: Instant::now(), connections_made: 0 }
     }
 
     #[test]

@@ -3,21 +3,21 @@
 //! The session never waits for a client, so it reads every response at once.
 
 use super::queue::Queue;
-use super::silence::{Action, Silence};
+use super::silence::{Action, Silence, probe};
 use super::table::{StaleToken, StreamId, Table};
+use crate::link::{Event, Link};
 use crate::namespace::Namespace;
-use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient, status};
+use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient};
 use bytes::Bytes;
-use client::relay::{Requests, Responses, Route};
+use client::relay::Route;
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use grpc::{Code, Metadata, Status};
 use proto::etcdserverpb::{WatchRequest, WatchResponse};
 use proto::methods::path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// The interval of [`Table::tick`].
 const TICK: Duration = Duration::from_millis(100);
@@ -27,7 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How long other members are tried before a lasting error, or the lack of a leader, ends the clients' streams.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Streams that require a leader end after this time without a member, so that their clients can try another proxy.
-const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The responses that are read before the queues are flushed, if they have arrived.
 const RESPONSES_PER_FLUSH_MAX: usize = 16;
 /// A longer `client-api-version` is not passed on.
@@ -41,41 +41,9 @@ pub(super) enum Command {
     Close(StreamId),
 }
 
-/// The stream to a member.
-enum Link {
-    Closed,
-    Opening(BoxFuture<'static, client::Result<(Option<Requests>, Responses)>>),
-    Open(Requests, Box<Responses>),
-}
-
-enum Event {
-    Writable,
-    Response(Bytes),
-    Failed(Status),
-}
-
-impl Link {
-    /// Cancel safe.
-    async fn next(&mut self, has_requests: bool) -> Event {
-        if let Link::Opening(opening) = self {
-            match opening.await {
-                Ok((requests, responses)) => {
-                    *self = Link::Open(requests.expect("the stream has more requests"), Box::new(responses));
-                }
-                Err(error) => return Event::Failed(status(error)),
-            }
-        }
-        let Link::Open(requests, responses) = self else { return std::future::pending().await };
-        tokio::select! {
-            biased;
-            () = requests.ready(), if has_requests => Event::Writable,
-            response = responses.next() => match response {
-                Ok(Some(response)) => Event::Response(response),
-                Ok(None) => Event::Failed(Status::new(Code::Unavailable, "the member has ended the stream")),
-                Err(error) => Event::Failed(status(error)),
-            },
-        }
-    }
+/// Clients resume after this status. They would not after `NO_LEADER`.
+pub(super) fn unreachable() -> Status {
+    Status::new(Code::Unavailable, "grpc-proxy: no member answers; watch again")
 }
 
 pub(super) struct Session {
@@ -96,8 +64,24 @@ pub(super) struct Session {
 struct Outage {
     since: Instant,
     failures: u32,
-    /// The time of the first lasting error, or report that there is no leader.
-    refused_at: Option<Instant>,
+    /// While all failures are lasting errors or report that there is no leader: the latest, and their duration.
+    refusals: Option<(Instant, Duration)>,
+}
+
+impl Outage {
+    fn new() -> Outage {
+        Outage { since: Instant::now(), failures: 0, refusals: None }
+    }
+
+    /// Records a failure. Returns whether it ends the clients' streams.
+    fn record(&mut self, status: &Status, now: Instant) -> bool {
+        self.failures = self.failures.saturating_add(1);
+        let is_refusal = !is_transient(status) || status.message() == NO_LEADER;
+        // A longer gap was spent waiting for a member.
+        let duration = self.refusals.map_or(Duration::ZERO, |(at, before)| before + (now - at).min(PAUSE_MAX));
+        self.refusals = is_refusal.then_some((now, duration));
+        is_refusal && duration >= FAILURE_TIMEOUT
+    }
 }
 
 impl Session {
@@ -112,7 +96,7 @@ impl Session {
             namespace,
             metadata,
             table: Table::default(),
-            link: Link::Closed,
+            link: Link::default(),
             link_token: None,
             silence: Silence::default(),
             outage: None,
@@ -148,23 +132,21 @@ impl Session {
     /// Begins to open the link if it is needed. A member sends its headers only with a response, so the first request
     /// is part of the attempt.
     fn connect(&mut self) {
-        if !matches!(self.link, Link::Closed) {
+        if !self.link.is_closed() {
             return;
         }
         let Some(first) = self.table.restart() else {
             self.outage = None;
             return;
         };
-        let (upstream, route, call) = (self.upstream.clone(), self.route, call(path::WATCH, &self.metadata));
-        let pause = (PAUSE_STEP * self.outage.as_ref().map_or(0, |outage| outage.failures - 1)).min(PAUSE_MAX);
-        self.link = Link::Opening(Box::pin(async move {
-            if !pause.is_zero() {
-                sleep(pause).await;
-            }
-            upstream.client().relay_stream_on(route, &call, encode(&first), true).await
-        }));
+        let failures = self.outage.as_ref().map_or(0, |outage| outage.failures);
+        self.open(&first, (PAUSE_STEP * failures.saturating_sub(1)).min(PAUSE_MAX));
         self.link_token = self.metadata.token.clone();
         self.silence.restart();
+    }
+
+    fn open(&mut self, first: &WatchRequest, pause: Duration) {
+        self.link.open(&self.upstream, self.route, call(path::WATCH, &self.metadata), encode(first), pause);
     }
 
     fn on_command(&mut self, command: Command) {
@@ -184,25 +166,27 @@ impl Session {
     fn on_event(&mut self, event: Event) {
         match event {
             Event::Writable => {
-                if let (Link::Open(requests, _), Some(request)) = (&mut self.link, self.table.next_request()) {
-                    requests.send(encode(&request));
+                if let Some(request) = self.table.next_request() {
+                    self.link.send(encode(&request));
                 }
             }
             Event::Response(response) => match decode(response) {
                 Ok(response) => self.on_response(response),
                 Err(status) => self.on_failure(status),
             },
+            // The probe has an answer. The feeds are created again on a further stream.
+            Event::Replaced(_) => {
+                self.outage = None;
+                self.on_failure(Status::new(Code::Unavailable, "the member does not answer"));
+            }
             Event::Failed(status) => self.on_failure(status),
         }
     }
 
     fn on_failure(&mut self, status: Status) {
         tracing::debug!(error = %status, "the watch stream to a member has ended");
-        self.link = Link::Closed;
-        let outage = self.outage.get_or_insert_with(|| Outage { since: Instant::now(), failures: 0, refused_at: None });
-        outage.failures = outage.failures.saturating_add(1);
-        let is_refusal = !is_transient(&status) || status.message() == NO_LEADER;
-        if is_refusal && outage.refused_at.get_or_insert_with(Instant::now).elapsed() >= FAILURE_TIMEOUT {
+        self.link.close();
+        if self.outage.get_or_insert_with(Outage::new).record(&status, Instant::now()) {
             self.table.end_all(&status);
         }
     }
@@ -215,32 +199,47 @@ impl Session {
         let kvs = response.events.iter_mut().flat_map(|event| event.kv.iter_mut().chain(&mut event.prev_kv));
         self.namespace.strip(kvs);
         if let Err(StaleToken) = self.table.receive(response, self.link_token != self.metadata.token) {
-            self.link = Link::Closed;
+            self.link.close();
         }
     }
 
     fn on_tick(&mut self) {
         self.table.tick();
-        let has_input = match &mut self.link {
-            Link::Closed => return,
-            Link::Opening(_) => false,
-            Link::Open(_, responses) => responses.has_advanced(),
-        };
+        if self.link.is_closed() {
+            return;
+        }
+        let has_input = self.link.has_advanced();
+        self.outage.take_if(|_| has_input);
         match self.silence.tick(has_input) {
             Some(Action::Probe) => self.table.probe(),
             Some(Action::Leave) => {
-                if let Link::Open(_, responses) = std::mem::replace(&mut self.link, Link::Closed) {
-                    responses.abandon();
+                self.outage.get_or_insert_with(Outage::new);
+                if !self.link.is_opening() {
+                    self.open(&probe(), Duration::ZERO);
                 }
-                self.on_failure(Status::new(Code::Unavailable, "the member does not answer"));
             }
             None => {}
         }
         let is_unreachable = self.outage.as_ref().is_some_and(|outage| outage.since.elapsed() >= UNREACHABLE_TIMEOUT);
         if is_unreachable && self.metadata.require_leader {
-            // Clients resume after this status. They would not after `NO_LEADER`.
-            self.table.end_all(&Status::new(Code::Unavailable, "grpc-proxy: no member answers; watch again"));
-            self.link = Link::Closed;
+            self.table.end_all(&unreachable());
+            self.link.close();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_uninterrupted_refusals_end_the_streams() {
+        let (mut outage, start) = (Outage::new(), Instant::now());
+        let mut ends = |message: &'static str, step| {
+            outage.record(&Status::new(Code::Unavailable, message), start + PAUSE_MAX * step)
+        };
+        assert_eq!([0, 10, 11, 12].map(|step| ends(NO_LEADER, step)), [false; 4]);
+        assert!(!ends("connection error", 13));
+        assert_eq!((14..30).find(|step| ends(NO_LEADER, *step)), Some(18));
     }
 }

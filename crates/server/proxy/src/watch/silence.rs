@@ -3,12 +3,22 @@
 //! Only input on the session's stream counts, because a load balancer answers pings itself. Time is counted in ticks,
 //! so a pause of the proxy is no silence.
 
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+
 /// The silent ticks before a probe. A member usually answers a progress request earlier.
 const PROBE_TICKS: u32 = 15;
-/// The silent ticks before the member is left.
+/// The silent ticks before the member is left, provided that another stream gets a response.
 const LEAVE_TICKS: u32 = 40;
 /// That limit doubles until a member has sent all history, which may take long to read.
 const DOUBLINGS_MAX: u32 = 5;
+
+/// A request that every member refuses at once.
+pub(super) fn probe() -> WatchRequest {
+    let create =
+        WatchCreateRequest { key: "b".into(), range_end: "a".into(), start_revision: -1, ..Default::default() };
+    WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Action {

@@ -2,6 +2,7 @@
 
 use super::answer::{Answer, Creation};
 use crate::metrics::METRICS;
+use crate::watch::silence::probe;
 use bytes::Bytes;
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -207,10 +208,9 @@ impl Feeds {
         } else if std::mem::take(&mut self.asks_for_progress) {
             RequestUnion::ProgressRequest(WatchProgressRequest {})
         } else if std::mem::take(&mut self.probes) {
-            // Every member refuses this range. No feed has the id 0, so the refusal is ignored.
+            // No feed has the id 0, so the refusal is ignored.
             self.creating.push_back(0);
-            let (key, range_end) = ("b".into(), "a".into());
-            RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, start_revision: -1, ..Default::default() })
+            return Some(probe());
         } else {
             let watch_id = self.to_create.pop_first()?;
             self.creating.push_back(watch_id);

@@ -48,15 +48,14 @@ async fn serializable_ranges_are_cached_until_their_keys_change() {
     let count = async |name| metric(&proxy, "/proxy/metrics", &format!("etcd_grpc_proxy_cache_{name}_total")).await;
     until("two ranges are hits", async || {
         assert_eq!(value(&client, "k").await, "1");
-        (count("hits").await == 2).then_some(())
+        (count("hits").await >= 2 && count("keys").await == 1).then_some(())
     })
     .await;
-    let misses = count("misses").await;
-    assert_eq!(count("keys").await, 1);
+    let (hits, misses) = (count("hits").await, count("misses").await);
     let ranges = r#"grpc_server_started_total{grpc_method="Range",grpc_service="etcdserverpb.KV",grpc_type="unary"}"#;
     assert_eq!(
         (metric(&proxy, "/proxy/metrics", ranges).await, metric(&proxy, "/metrics", ranges).await),
-        (misses + 2, misses)
+        (misses + hits, misses)
     );
 
     let lease = client.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await.expect("a lease").id;

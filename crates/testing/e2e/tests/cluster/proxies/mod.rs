@@ -7,6 +7,7 @@ mod outages;
 mod permissions;
 mod privileged;
 mod start;
+mod timed;
 mod watches;
 mod with_tools;
 

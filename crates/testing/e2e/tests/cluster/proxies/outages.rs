@@ -20,9 +20,14 @@ async fn a_learner_serves_repeated_ranges_and_fails_no_write() {
     let both = grpc_proxy(&cluster, &[]).await;
     let client = both.client();
     futures_util::future::join_all((0..100).map(|_| put(&client, "other", ""))).await;
-    let proxy = proxy_for(&cluster, learner.endpoint()).await;
-    for _ in 0..3 {
-        assert_eq!(value(&proxy.client(), "k").await, "v");
+    let unreachable = format!(",127.0.0.1:{}", cluster.ports.port(8));
+    for voter in ["", &unreachable] {
+        let proxy = proxy_for(&cluster, learner.endpoint() + voter).await;
+        for _ in 0..3 {
+            assert_eq!(value(&proxy.client(), "k").await, "v");
+        }
+        let refused = proxy.client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await;
+        assert!(refused.expect_err("no voter").has_message("etcdserver: rpc not supported for learner"));
     }
 }
 
@@ -41,7 +46,9 @@ async fn a_cached_range_does_not_outlast_a_restore_to_the_same_revision() {
     member.flags(&["--data-dir", &backup.to_string_lossy()]);
     member.start();
     assert_eq!(put(&member.client(), "k", "new").await, revision);
-    until("the new value is served", async || (value(&proxy.client(), "k").await == "new").then_some(())).await;
+    assert_eq!(value(&proxy.client(), "k").await, "new");
+    let keys = async || metric(&proxy, "/proxy/metrics", "etcd_grpc_proxy_cache_keys_total").await;
+    until("the entry expires", async || (keys().await == 0).then_some(())).await;
 }
 
 const LEADER: [(&str, &str); 1] = [("hasleader", "true")];
@@ -87,7 +94,8 @@ mod timed {
 
         cluster.members[follower].pause();
         let start_revision = put(&direct, "k", "").await;
-        renewals.send(renewal);
+        let ids = [renewal.id, lease(&direct).await, lease(&direct).await];
+        ids.iter().for_each(|&id| renewals.send(LeaseKeepAliveRequest { id }));
         // Each token has its own stream to a member.
         let begin = async |metadata| {
             let (mut renewals, metadata) = (renew().await, [metadata]);
@@ -97,7 +105,9 @@ mod timed {
         };
         futures_util::future::join_all([LEADER[0], ("token", "a"), ("token", "b"), ("token", "c")].map(begin)).await;
         assert_eq!(revisions_until(&mut old, start_revision).await, [start_revision]);
-        assert_eq!(renewals.next().await.ttl, 600);
+        for id in ids {
+            assert_eq!(renewals.next().await.id, id);
+        }
     }
 
     #[tokio::test]
@@ -127,12 +137,13 @@ mod timed {
     async fn a_quiet_member_keeps_its_streams() {
         let check = async |program| {
             let cluster = single("proxy-quiet", program, &[]).await;
-            let proxy = grpc_proxy(&cluster, &["--debug"]).await;
+            let proxy = grpc_proxy(&cluster, &[]).await;
             let (mut future, _) = watch(&proxy, &[], WatchCreateRequest { start_revision: 3, ..create("k") }).await;
             let (mut empty, _) =
                 watch(&proxy, &LEADER, WatchCreateRequest { range_end: "a".into(), ..create("k") }).await;
             assert!(tokio::time::timeout(Duration::from_secs(5), empty.try_next()).await.is_err());
-            assert!(!proxy.output().contains("the watch stream to a member has ended"));
+            let labels = r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
+            assert_eq!(metric(&proxy, "/metrics", &format!("grpc_server_started_total{{{labels}}}")).await, 2);
             empty.send(request(RequestUnion::CreateRequest(create("k"))));
             assert!(!empty.next().await.canceled);
             for _ in 0..2 {

@@ -63,8 +63,8 @@ async fn check(program: PathBuf) {
     manage(member, "", path::AUTH_ENABLE, pb::AuthEnableRequest {}).await;
     let (root, other) = (log_in(member, "root").await, log_in(&proxy, "other").await);
     let (first, second) = (log_in(&proxy, "reader").await, log_in(&proxy, "reader").await);
-    assert_eq!(read("").await, Err(Code::InvalidArgument));
     until("a cached range is refused to one user and served to another", async || {
+        assert_eq!(read("").await, Err(Code::InvalidArgument));
         assert_eq!(read(&other).await, Err(Code::PermissionDenied));
         assert_eq!(read(&first).await, Ok(1));
         (metric(&proxy, "/proxy/metrics", "etcd_grpc_proxy_cache_hits_total").await == 1).then_some(())
@@ -146,6 +146,39 @@ async fn a_slow_stream_of_a_deleted_user_does_not_continue_as_a_new_user_of_that
 #[tokio::test]
 async fn every_caller_is_checked_by_a_member() {
     check(testkit::our_program()).await;
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_user_gets_new_watches_while_a_member_hangs() {
+        let cluster = Cluster::start("proxy-user-hang", 3, &["--bcrypt-cost=4"]).await;
+        let (leader, proxy) = (cluster.leader().await, grpc_proxy(&cluster, &[]).await);
+        let member = &cluster.members[leader];
+        add_administrator(member, "", "root").await;
+        manage(member, "", path::AUTH_ENABLE, pb::AuthEnableRequest {}).await;
+        let (token, mut reached) = (log_in(&proxy, "root").await, std::collections::BTreeSet::new());
+        let write = PutRequest { key: "k".into(), ..PutRequest::default() };
+        until("the proxy uses all members", async || {
+            let response: pb::PutResponse = call(&proxy, &token, path::PUT, write.clone()).await.ok()?;
+            reached.insert(response.header?.member_id);
+            (reached.len() == 3).then_some(())
+        })
+        .await;
+
+        let follower = &cluster.members[cluster.others(leader)[0]];
+        follower.pause();
+        let metadata = [("token", token.as_str())];
+        let open = |_| watch(&proxy, &metadata, WatchCreateRequest { start_revision: 2, ..create("k") });
+        for (mut stream, _) in futures_util::future::join_all((0..9).map(open)).await {
+            assert_eq!(revisions_until(&mut stream, 2).await[0], 2);
+        }
+        // Writes are not hedged, so they would wait at the follower.
+        for _ in 0..3 {
+            manage(&proxy, &token, path::PUT, write.clone()).await;
+        }
+    }
 }
 
 mod with_etcd {

@@ -59,16 +59,27 @@ async fn commands_resume_their_idle_streams() {
     let mut renewals = etcdctl(&format!("lease keep-alive {id:x}"));
     let _mirror = etcdctl(&format!("make-mirror --prefix e/ --dest-prefix copy/ {}", member.endpoint()));
     let [mut watch, mut elect, mut lock] = ["watch e/k --rev 1", "elect -l e", "lock l --ttl 15"].map(etcdctl);
+    put(&direct, "e/k", "early").await;
+    prints(&mut watch, "early", 1).await;
+    prints(&mut elect, "early", 1).await;
     prints(&mut renewals, "keepalived", 2).await;
     prints(&mut balancer, path::WATCH, 8).await;
 
     put(&direct, "e/k", "value").await;
     let holder = proto::etcdserverpb::DeleteRangeRequest { key: "l/holder".into(), ..Default::default() };
     direct.delete(holder).await.expect("a deletion");
-    prints(&mut watch, "value", 1).await;
-    prints(&mut elect, "value", 1).await;
+    prints(&mut watch, "value\n", 1).await;
+    prints(&mut elect, "value\n", 1).await;
+    assert_eq!(watch.output(), "PUT\ne/k\nearly\nPUT\ne/k\nvalue\n");
+    assert_eq!(elect.output(), "e/k\nearly\ne/k\nvalue\n");
     prints(&mut lock, "l/", 1).await;
-    testkit::appears(&direct, "copy/k").await;
+    until("the value is mirrored", async || (value(&direct, "copy/k").await == "value").then_some(())).await;
+}
+
+#[tokio::test]
+async fn the_filler_frames_of_a_slow_download_are_accepted() {
+    let cluster = Cluster::start("haproxy-download", 1, &[]).await;
+    timed::download_slowly(&haproxy(&cluster, &cluster.members[0], "proto h2", "60s").await).await;
 }
 
 /// HAProxy allows 100 streams on a connection.

@@ -1,0 +1,106 @@
+//! Hedged requests: a request whose response is overdue is also sent elsewhere, and the first response counts.
+//!
+//! A timeout alone never cancels the first attempt and releases no connection, because all members may be slow. Only a
+//! prompt response to a later attempt shows that a member is at fault.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+use tonic::Code;
+
+use crate::call::refused_by_learner;
+use crate::endpoints::slot::{Destination, SILENCE_MIN};
+use crate::error::{Error, Result};
+
+/// The time after which a response is overdue.
+pub const HEDGE_DELAY: Duration = Duration::from_millis(1250);
+/// The delays before further attempts. The last one repeats.
+const DELAYS: [Duration; 4] = [HEDGE_DELAY, Duration::from_secs(2), Duration::from_secs(4), Duration::from_secs(8)];
+/// At this many concurrent attempts, a further one replaces the second oldest.
+const CONCURRENT_MAX: usize = 4;
+/// How long a slow member is awaited although another has no leader. That one may be cut off from the cluster.
+const NO_LEADER_DELAY: Duration = Duration::from_secs(5);
+
+/// What an attempt shares with [`first_response`].
+pub(super) struct Hedge {
+    /// Where the earlier attempts wait.
+    pub overdue: Vec<Destination>,
+    destination: Mutex<Option<Destination>>,
+}
+
+impl Hedge {
+    /// Where this attempt waits. `None` until it has a connection.
+    pub fn destination(&self) -> MutexGuard<'_, Option<Destination>> {
+        self.destination.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct Attempt<F> {
+    hedge: Arc<Hedge>,
+    started_at: Instant,
+    response: Pin<Box<F>>,
+}
+
+/// Makes attempts until one is answered or all have failed. `overdue` is an earlier attempt that the caller awaits.
+pub(super) async fn first_response<T, F: Future<Output = Result<T>>>(
+    overdue: Option<Destination>,
+    attempt: impl Fn(Arc<Hedge>) -> F,
+) -> Result<T> {
+    let destinations = |attempts: &[Attempt<F>]| -> Vec<Destination> {
+        let own = attempts.iter().filter_map(|attempt| attempt.hedge.destination().clone());
+        overdue.iter().cloned().chain(own).collect()
+    };
+    let (mut attempts, mut count, since) = (Vec::<Attempt<F>>::new(), 0, Instant::now());
+    loop {
+        // A further attempt would otherwise wait for the same connection.
+        if attempts.last().is_none_or(|last| last.hedge.destination().is_some()) {
+            if attempts.len() == CONCURRENT_MAX {
+                attempts.remove(1);
+            }
+            let hedge = Arc::new(Hedge { overdue: destinations(&attempts), destination: Mutex::default() });
+            attempts.push(Attempt { response: Box::pin(attempt(hedge.clone())), hedge, started_at: Instant::now() });
+            count += 1;
+        }
+        let answered = timeout(DELAYS[count.min(DELAYS.len()) - 1], async {
+            loop {
+                let (index, outcome) = next_outcome(&mut attempts).await;
+                let Attempt { hedge, started_at, .. } = attempts.remove(index);
+                let has_others = overdue.is_some() || !attempts.is_empty();
+                if has_others && outcome.as_ref().is_err_and(|error| !is_answer(error, since)) {
+                    continue;
+                }
+                if started_at.elapsed() < SILENCE_MIN
+                    && let Some(faster) = hedge.destination().take()
+                {
+                    destinations(&attempts[..index]).iter().for_each(|slower| slower.overtaken_by(&faster));
+                }
+                return outcome;
+            }
+        });
+        if let Ok(outcome) = answered.await {
+            return outcome;
+        }
+    }
+}
+
+async fn next_outcome<F: Future>(attempts: &mut [Attempt<F>]) -> (usize, F::Output) {
+    poll_fn(|context| {
+        let polls = attempts.iter_mut().map(|attempt| attempt.response.as_mut().poll(context));
+        let mut polls = polls.enumerate().map(|(index, poll)| poll.map(|outcome| (index, outcome)));
+        polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await
+}
+
+/// Whether every member would return this error.
+fn is_answer(error: &Error, since: Instant) -> bool {
+    match error.code() {
+        _ if error.has_message("etcdserver: no leader") => since.elapsed() >= NO_LEADER_DELAY,
+        Some(Code::Unavailable | Code::Cancelled | Code::Internal | Code::ResourceExhausted) => false,
+        _ => !refused_by_learner(error),
+    }
+}
