@@ -1,5 +1,7 @@
 //! Shell commands for messages about data directories. Each runs as printed.
 
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use disk::is_same_directory;
@@ -28,12 +30,23 @@ pub fn move_back(now: &Path, path: &Path) -> String {
     format!("mv -T {} {}", argument(now), argument(target.as_deref().unwrap_or(path)))
 }
 
-/// The command that gives a data directory to the user of this process. It changes nothing if `dir` has no `member`.
+/// The command that gives a data directory to the user of this process, or creates it. It changes nothing in a `dir`
+/// that has other directories but no `member`, because that path is probably wrong.
 pub fn chown(dir: &Path, wal_dir: Option<&Path>) -> String {
-    let user = format!("{}:{}", geteuid().as_raw(), getegid().as_raw());
+    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+    let create = |dir| is_unused(dir).then(|| format!("install -d -m 700 -o {user} -g {group} {}", argument(dir)));
     // A final slash makes `chown` follow a link.
-    let log = wal_dir.map(|wal_dir| format!(" && chown -R {user} {}/", argument(wal_dir))).unwrap_or_default();
-    format!("chown -R {user} {0}/member/ && chown {user} {0}{log}", argument(dir))
+    let data = format!("chown -R {user}:{group} {0}/member/ && chown {user}:{group} {0}", argument(dir));
+    let log = wal_dir.map(|dir| create(dir).unwrap_or_else(|| format!("chown -R {user}:{group} {}/", argument(dir))));
+    [create(dir).unwrap_or(data)].into_iter().chain(log).collect::<Vec<_>>().join(" && ")
+}
+
+/// Whether a directory is missing or empty. If it cannot be read, two links show that it has no subdirectory.
+fn is_unused(dir: &Path) -> bool {
+    match dir.read_dir() {
+        Ok(_) => entries(dir).next().is_none(),
+        Err(error) => error.kind() == ErrorKind::NotFound || dir.metadata().is_ok_and(|found| found.nlink() == 2),
+    }
 }
 
 /// The command that exports a data directory.

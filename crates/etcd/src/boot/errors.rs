@@ -35,7 +35,7 @@ pub fn advice(config: &Config, error: &io::Error) -> String {
         _ if disk::is_full(error) => DISK_FULL_ADVICE,
         ErrorKind::PermissionDenied => &format!(
             "the user that runs this member must be able to read and write all of its files and directories \
-             (after a restore or a copy by another user, run as root: `{}`)",
+             (if another user has created them, run as root: `{}`)",
             chown(&config.data_dir, config.wal_dir.as_deref())
         ),
         ErrorKind::ReadOnlyFilesystem => {

@@ -185,3 +185,10 @@ impl Running {
         output
     }
 }
+
+/// The first command between backticks that contains `words`, in the last line of `output` that has one.
+#[track_caller]
+pub fn advised<'a>(output: &'a str, words: &str) -> &'a str {
+    let mut commands = output.lines().rev().flat_map(|line| line.split('`').skip(1).step_by(2));
+    commands.find(|command| command.contains(words)).unwrap_or_else(|| panic!("no command has {words:?}: {output}"))
+}

@@ -54,7 +54,11 @@ fn undecided(cluster: &Cluster<'_>) -> Option<Finding> {
         }
     }
     let summary = (!members.is_empty()).then(|| format!("not examined: the keys of {}", names(members)))?;
-    let next = ("If this lasts, compare the hashes. A member of etcd applies no writes while it hashes", HASHES);
+    let next = (
+        "A leader that runs etcd is compared after its switch. For other members, compare the hashes if this lasts; \
+         etcd applies no writes while it hashes",
+        HASHES,
+    );
     Some(finding("not-examined", Note, summary, reasons.join("; "), next))
 }
 

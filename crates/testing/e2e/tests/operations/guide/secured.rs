@@ -36,10 +36,3 @@ pub async fn start(mut cluster: Cluster) -> (Cluster, Page) {
     page.environment.push(("ETCDCTL_USER".to_owned(), "root:root-secret".to_owned()));
     (cluster, page)
 }
-
-/// The last command between backquotes in `output` that contains `part`.
-#[track_caller]
-pub fn advised(output: &str, part: &str) -> String {
-    let commands = output.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
-    commands.filter(|command| command.contains(part)).last().unwrap_or_else(|| panic!("no {part}: {output}")).to_owned()
-}

@@ -1,8 +1,7 @@
 //! Tools that root runs in a directory of another user.
 
-use crate::guide::secured::advised;
 use crate::import::{expect_etcdutl, stop};
-use testkit::manual::Page;
+use testkit::manual::{Page, advised};
 use testkit::{Cluster, command};
 
 const NOBODY: &str = "65534";
@@ -141,13 +140,15 @@ async fn a_restore_by_root_without_access_to_files_of_others() {
 
 #[tokio::test]
 async fn the_advised_change_of_the_owner_lets_the_member_start() {
-    let (cluster, page) = of_nobody("chown-by-root").await;
-    page.run(&format!("chmod 755 .; cp '{}' etcd", testkit::ours("etcd").display())).await;
-    page.run("rm -r m1; etcdutl snapshot restore backup.db --data-dir m1 --wal-dir 'the wal'").await;
-    let flags = cluster.members[0].arguments.join(" ");
-    let start = format!(
-        "exec setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups ./etcd {flags} --wal-dir 'the wal' 2>&1"
-    );
-    page.run(&advised(&page.try_run(&start).await.expect_err("the files are root's"), "chown -R")).await;
-    page.begin(&start).until("ready to serve client requests").await;
+    let restore = "etcdutl snapshot restore backup.db --data-dir m1 --wal-dir 'the wal'";
+    for by_root in [restore, "mkdir -p m1/lost+found", "true"] {
+        let (cluster, page) = of_nobody("chown-by-root").await;
+        page.run(&format!("chmod 755 .; cp '{}' etcd; rm -r m1; {by_root}", testkit::ours("etcd").display())).await;
+        let flags = cluster.members[0].arguments.join(" ");
+        let start = format!(
+            "exec setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups ./etcd {flags} --wal-dir 'the wal' 2>&1"
+        );
+        page.run(advised(&page.try_run(&start).await.expect_err("the files are root's"), NOBODY)).await;
+        page.begin(&start).until("ready to serve client requests").await;
+    }
 }

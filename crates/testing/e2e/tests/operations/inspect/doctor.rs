@@ -1,11 +1,12 @@
 //! Findings whose causes need no further program. Those that take a `program` are caused in etcd too.
 
-use super::operator::{HASTY, Operator, Style, add_users, advised, plan, secured};
+use super::operator::{HASTY, Operator, Style, add_users, plan, secured};
 use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, put, start};
 use futures_util::future::join_all;
 use std::path::PathBuf;
 use testkit::certificates;
 use testkit::load::Load;
+use testkit::manual::advised;
 use testkit::{Cluster, our_program};
 
 async fn losing_members(program: PathBuf) {

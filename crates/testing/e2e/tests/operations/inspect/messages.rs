@@ -1,8 +1,9 @@
 //! The commands that the messages of `etcdctl` advise.
 
 mod with_tools {
-    use crate::inspect::operator::{HASTY, Operator, Style, add_users, advised, plan, prepare, raise, secured};
+    use crate::inspect::operator::{HASTY, Operator, Style, add_users, plan, prepare, raise, secured};
     use proto::etcdserverpb::AlarmType;
+    use testkit::manual::advised;
     use testkit::{our_program, until};
 
     #[tokio::test]

@@ -6,6 +6,7 @@ use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
 use testkit::certificates::Certificates;
+use testkit::manual::advised;
 use testkit::{Cluster, Member, Ports, Process, command, new_directory, ours, until};
 
 const PASSWORD: &str = "never-printed";
@@ -199,13 +200,6 @@ pub async fn prepare(cluster: &mut Cluster, number: usize, output: &str) {
         member.flags(&[&format!("--{}", name.to_lowercase().replace('_', "-")), value.trim_matches('"')]);
     }
     cluster.wait_for_membership().await;
-}
-
-/// The first command between backticks that contains `words`.
-#[track_caller]
-pub fn advised<'a>(text: &'a str, words: &str) -> &'a str {
-    let command = text.split('`').skip(1).step_by(2).find(|command| command.contains(words));
-    command.unwrap_or_else(|| panic!("no advised command has {words:?}: {text}"))
 }
 
 /// Raises an alarm for the member with this id.

@@ -1,8 +1,9 @@
 //! Changes of the membership that `doctor` advises.
 
-use super::operator::{HASTY, Operator, Style, add_users, advised, plan, prepare, raise, secured};
+use super::operator::{HASTY, Operator, Style, add_users, plan, prepare, raise, secured};
 use proto::etcdserverpb::AlarmType;
 use std::path::PathBuf;
+use testkit::manual::advised;
 use testkit::{Cluster, our_program, until};
 
 /// The user is a certificate, and the endpoint a follower.

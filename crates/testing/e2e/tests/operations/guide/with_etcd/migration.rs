@@ -1,9 +1,10 @@
 //! migration.md, and the advice during a migration, on clusters with TLS and users.
 
-use crate::guide::secured::{self, advised};
+use crate::guide::secured;
 use crate::guide::{has, put};
 use crate::import::{refused, stop};
 use std::path::PathBuf;
+use testkit::manual::advised;
 use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, until};
 
 const V2_TLS: &str = "--ca-file ca.pem --cert-file client.pem --key-file client-key.pem";
@@ -39,7 +40,7 @@ async fn a_rollback_by_kubeadm_is_repaired() {
         } else {
             let export = page.try_run(&format!("etcdutl export --data-dir {}", member.data.display())).await;
             assert_eq!(advised(&export.expect_err("it is refused"), "mv"), advised(&refusal, "mv"));
-            page.run(&advised(&refusal, "mv")).await;
+            page.run(advised(&refusal, "mv")).await;
             start_as(&mut cluster, our_program()).await;
         }
         assert!(has(&cluster.client(), "after the import").await);
@@ -84,14 +85,14 @@ async fn a_migration_is_checked_and_finished() {
     assert!(!saved.contains("stale"), "{saved}");
     page.run(&format!("ETCDCTL_API=2 etcdctl --endpoints https://10.0.0.1:2379 {V2_TLS} set key value")).await;
     let refusal = page.try_run("etcdutl import --dry-run --data-dir m1").await.expect_err("there is a v2 key");
-    page.run(&advised(&refusal, "copy-v2")).await;
+    page.run(advised(&refusal, "copy-v2")).await;
     cluster.members[0].flags(&["--discard-v2-keys"]);
     page.environment.push(("ETCD_DISCARD_V2_KEYS".to_owned(), "true".to_owned()));
     stop(&mut cluster.members[0]).await;
     page.run_at(&mut cluster.members[0], &page.commands("Before you begin")[0]).await;
     start_as(&mut cluster, our_program()).await;
     let held = async || Some(cluster.members[0].output()).filter(|log| log.contains("the cluster version is held"));
-    page.run(&advised(&until("the advice", held).await, "migration finish")).await;
+    page.run(advised(&until("the advice", held).await, "migration finish")).await;
     let (Ok(status) | Err(status)) = page.try_run("etcdctl migration status").await;
     assert!(status.contains("3.7") && !status.contains("3.5"), "{status}");
 }

@@ -1,9 +1,9 @@
 //! Runs the commands that a member and `etcdutl` advise, as printed, on clusters with TLS and users.
 
-use crate::guide::secured::{self, advised};
+use crate::guide::secured;
 use crate::guide::{configure, has, put, set};
 use crate::import::{refused, stop};
-use testkit::manual::{self, Page};
+use testkit::manual::{self, Page, advised};
 use testkit::{Cluster, until};
 
 /// Repeats a change of the members while the cluster counts as unhealthy.
@@ -31,12 +31,12 @@ async fn a_member_that_is_lost_unknown_or_moved() {
     cluster.members[2].kill();
     page.run("rm -r m3").await;
     let lost = refused(&mut cluster.members[2]).await;
-    change(&page, &advised(&lost, "member remove")).await;
+    change(&page, advised(&lost, "member remove")).await;
     cluster.wait_for_membership().await;
 
     let member = &mut cluster.members[2];
     set(member, "--initial-cluster-state", "existing");
-    let add = advised(&refused(member).await, "member add");
+    let add = advised(&refused(member).await, "member add").to_owned();
     assert_eq!(add, advised(&lost, "member add"));
     configure(member, &change(&page, &add).await);
     expect_data(&mut cluster).await;
@@ -47,7 +47,7 @@ async fn a_member_that_is_lost_unknown_or_moved() {
     member.flags(&["--listen-peer-urls", &url, "--initial-advertise-peer-urls", &url]);
     member.start();
     let output = until("the advice", async || Some(member.output()).filter(|log| log.contains("member update"))).await;
-    change(&page, &advised(&output, "member update")).await;
+    change(&page, advised(&output, "member update")).await;
     expect_data(&mut cluster).await;
     assert!(page.run("etcdctl member list").await.contains(&url));
 }
@@ -60,17 +60,17 @@ async fn moving_the_log_and_exporting() {
     stop(member).await;
     page.run("mkdir -p 'the wal/log/@eaDir'").await;
     set(member, "--wal-dir", &cluster.directory.join("the wal").display().to_string());
-    page.run(&advised(&refused(member).await, "cp -a")).await;
+    page.run(advised(&refused(member).await, "cp -a")).await;
     expect_data(&mut cluster).await;
 
     let member = &mut cluster.members[0];
     stop(member).await;
-    page.run(&advised(&page.run("etcdutl migrate --data-dir m1 --target-version 3.6").await, "export")).await;
+    page.run(advised(&page.run("etcdutl migrate --data-dir m1 --target-version 3.6").await, "export")).await;
     // This is the state before the last step of an export.
     page.run("mv m1/member/snap/db m1/member/snap/db.exported").await;
-    let export = advised(&refused(member).await, "export");
+    let export = advised(&refused(member).await, "export").to_owned();
     let dry_run = page.try_run("etcdutl import --dry-run --data-dir m1 --wal-dir 'the wal'").await;
-    page.run(&advised(&dry_run.expect_err("it is refused"), "export")).await;
+    page.run(advised(&dry_run.expect_err("it is refused"), "export")).await;
     page.run("mv m1/member/snap/db m1/member/snap/db.exported").await;
     assert!(page.run(&export).await.contains("Finished an interrupted export"));
     expect_data(&mut cluster).await;
@@ -79,7 +79,7 @@ async fn moving_the_log_and_exporting() {
     stop(member).await;
     let output = member.output();
     let imported = output.lines().find(|line| line.contains("took over")).expect("the import is logged");
-    assert!(page.run(&advised(imported, "export")).await.contains("Start etcd"));
+    assert!(page.run(advised(imported, "export")).await.contains("Start etcd"));
     expect_data(&mut cluster).await;
 }
 
@@ -88,7 +88,7 @@ async fn a_downgrade_and_a_discovery_service_without_a_size() {
     let (service, mut page) = secured::start(Cluster::plan("advice-service", 1, &[])).await;
     until("the downgrade begins", async || page.try_run("etcdctl downgrade enable 3.6").await.ok()).await;
     let refusal = page.try_run("etcdctl migration finish").await.expect_err("it is refused");
-    page.run(&advised(&refusal, "downgrade cancel")).await;
+    page.run(advised(&refusal, "downgrade cancel")).await;
 
     let mut cluster = Cluster::plan("advice-discovery", 1, &["--discovery-token", "a token"]);
     let member = &mut cluster.members[0];
@@ -99,7 +99,7 @@ async fn a_downgrade_and_a_discovery_service_without_a_size() {
         member.flags(&[&format!("--discovery-{flag}={}", service.directory.join(file).display())]);
     }
     page.environment.push(("ETCDCTL_ENDPOINTS".to_owned(), member.endpoint()));
-    page.run(&advised(&refused(member).await, "etcdctl put")).await;
+    page.run(advised(&refused(member).await, "etcdctl put")).await;
     member.start();
     until("it waits for the others", async || member.output().contains("waiting for peers").then_some(())).await;
 }
@@ -113,7 +113,7 @@ async fn unpacking_a_backup() {
     let (_cluster, page) = secured::start(Cluster::plan("advice-packed", 1, &[])).await;
     let refusal = async || page.try_run("etcdutl snapshot status 'a backup'").await.expect_err("it is no snapshot");
     page.run("touch 'a backup'").await;
-    page.run(&advised(&refusal().await, "snapshot save")).await;
+    page.run(advised(&refusal().await, "snapshot save")).await;
     page.run("echo good > 'a backup.db'").await;
     for (number, pack) in (2..).zip(["gzip -c", "xz -c", "zstd -c", "bzip2 -c", "lz4 -c", "base64"]) {
         page.run(&format!("{pack} FILE > 'a backup'")).await;
@@ -143,7 +143,7 @@ async fn only_the_own_wal_dir_is_cleared() {
     set(member, "--wal-dir", &other);
     assert!(!refused(member).await.contains("*.wal"));
     set(member, "--wal-dir", &own);
-    page.run(&advised(&refused(member).await, "*.wal")).await;
+    page.run(advised(&refused(member).await, "*.wal")).await;
     expect_data(&mut cluster).await;
 }
 
@@ -154,7 +154,7 @@ async fn moved_and_linked_directories_and_the_note_of_the_guard() {
     let member = &mut cluster.members[0];
     page.run("mv m1 moved").await;
     let output = until("the advice", async || Some(member.output()).filter(|log| log.contains("`mv -T"))).await;
-    page.run(&advised(&output, "mv")).await;
+    page.run(advised(&output, "mv")).await;
     page.run("$(grep -o 'etcdctl .*' m1/member/README.txt)").await;
     stop(member).await;
     page.run("mv m1/member/store store; ln -s $PWD/store m1/member").await;
