@@ -194,7 +194,7 @@ impl Client {
     /// sent elsewhere, and the first response counts.
     pub async fn relay_hedged(&self, route: Route, call: &Call, message: Bytes) -> Result<Bytes> {
         let attempt = |hedge| self.relay_unary(route, call, message.clone(), |_| true, Attempts::hedged(hedge));
-        first_response(None, attempt).await.map(Reply::whole)
+        first_response(self.shared_endpoints().len(), None, attempt).await.map(Reply::whole)
     }
 
     /// Like [`Client::relay_on`], but reads the response only if its length `fits`. That is asked for each attempt.
@@ -280,7 +280,7 @@ impl Client {
             let response = responses.next().await?.ok_or_else(ended)?;
             Ok((requests.expect("the stream has more requests"), responses, response))
         };
-        first_response(overdue, attempt).await
+        first_response(self.shared_endpoints().len(), overdue, attempt).await
     }
 
     async fn open_relayed(
@@ -311,7 +311,8 @@ impl Client {
 
     async fn pick_for(&self, call: &Call, mut route: Route, attempts: &Attempts) -> Result<Slot> {
         let overdue = attempts.hedge.as_ref().map_or(&[][..], |hedge| &hedge.overdue);
-        let avoided: Vec<_> = attempts.learners.iter().chain(overdue.iter().map(Destination::endpoint)).collect();
+        let tried = overdue.iter().chain(attempts.hedge.iter().flat_map(|hedge| &hedge.failed));
+        let avoided: Vec<_> = attempts.learners.iter().chain(tried.map(Destination::endpoint)).collect();
         let pick = async {
             let endpoints = self.shared_endpoints();
             if !avoided.is_empty()
