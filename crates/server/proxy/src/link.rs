@@ -22,6 +22,8 @@ pub(crate) enum Event {
     Response(Bytes),
     /// The first response of a stream that has replaced a silent one. It has had only its first request.
     Replaced(Bytes),
+    /// No stream has replaced the silent one, which stays open.
+    NotReplaced(Status),
     /// The link is closed.
     Failed(Status),
 }
@@ -84,6 +86,7 @@ impl Link {
                     Some(_) => Event::Replaced(response),
                     None => Event::Response(response),
                 },
+                Err(error) if self.stream.is_some() => Event::NotReplaced(status(error)),
                 Err(error) => Event::Failed(status(error)),
             },
             else => std::future::pending().await,

@@ -69,10 +69,11 @@ pub(crate) async fn relay(
                     sent = 1;
                     response
                 }
-                Event::Failed(failure) => {
+                Event::Failed(failure) | Event::NotReplaced(failure) => {
                     if !is_transient(&failure) || failure.message() == NO_LEADER || failures == FAILURES_MAX {
                         return Err(failure);
                     }
+                    link.close();
                     failures += 1;
                     continue;
                 }

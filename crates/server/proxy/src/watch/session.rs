@@ -56,6 +56,8 @@ pub(super) struct Session {
     link: Link,
     /// The token with which the link was opened.
     link_token: Option<Bytes>,
+    /// The token of the stream that may replace a silent one.
+    replacement_token: Option<Bytes>,
     silence: Silence,
     outage: Option<Outage>,
 }
@@ -98,6 +100,7 @@ impl Session {
             table: Table::default(),
             link: Link::default(),
             link_token: None,
+            replacement_token: None,
             silence: Silence::default(),
             outage: None,
         }
@@ -140,13 +143,19 @@ impl Session {
             return;
         };
         let failures = self.outage.as_ref().map_or(0, |outage| outage.failures);
-        self.open(&first, (PAUSE_STEP * failures.saturating_sub(1)).min(PAUSE_MAX));
+        let pause = (PAUSE_STEP * failures.saturating_sub(1)).min(PAUSE_MAX);
+        self.link.open(&self.upstream, self.route, call(path::WATCH, &self.metadata), encode(&first), pause);
         self.link_token = self.metadata.token.clone();
         self.silence.restart();
     }
 
-    fn open(&mut self, first: &WatchRequest, pause: Duration) {
-        self.link.open(&self.upstream, self.route, call(path::WATCH, &self.metadata), encode(first), pause);
+    /// Begins to replace a silent stream. A member without a leader would answer, but send no events.
+    ///
+    /// If the new stream ends for lack of a leader, the next one has the metadata of the clients again.
+    fn replace(&mut self, pause: Duration) {
+        let call = call(path::WATCH, &Metadata { require_leader: true, ..self.metadata.clone() });
+        self.link.open(&self.upstream, self.route, call, encode(&probe()), pause);
+        self.replacement_token = self.metadata.token.clone();
     }
 
     fn on_command(&mut self, command: Command) {
@@ -174,11 +183,14 @@ impl Session {
                 Ok(response) => self.on_response(response),
                 Err(status) => self.on_failure(status),
             },
-            // The probe has an answer. The feeds are created again on a further stream.
+            // The probe has an answer. The feeds are created again on its stream.
             Event::Replaced(_) => {
-                self.outage = None;
-                self.on_failure(Status::new(Code::Unavailable, "the member does not answer"));
+                tracing::debug!("the watch stream to a silent member has been replaced");
+                (self.outage, self.link_token) = (None, self.replacement_token.take());
+                self.table.reset();
+                self.silence.restart();
             }
+            Event::NotReplaced(_) => self.replace(PAUSE_MAX),
             Event::Failed(status) => self.on_failure(status),
         }
     }
@@ -215,7 +227,7 @@ impl Session {
             Some(Action::Leave) => {
                 self.outage.get_or_insert_with(Outage::new);
                 if !self.link.is_opening() {
-                    self.open(&probe(), Duration::ZERO);
+                    self.replace(Duration::ZERO);
                 }
             }
             None => {}

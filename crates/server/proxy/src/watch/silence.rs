@@ -8,7 +8,7 @@ use proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 
 /// The silent ticks before a probe. A member usually answers a progress request earlier.
 const PROBE_TICKS: u32 = 15;
-/// The silent ticks before the member is left, provided that another stream gets a response.
+/// The silent ticks before the member is left, provided that a member with a leader answers.
 const LEAVE_TICKS: u32 = 40;
 /// That limit doubles until a member has sent all history, which may take long to read.
 const DOUBLINGS_MAX: u32 = 5;

@@ -199,9 +199,14 @@ impl Table {
 
     /// Prepares the requests for a new stream to a member. Returns the first, if there is any feed.
     pub fn restart(&mut self) -> Option<WatchRequest> {
+        self.reset();
+        self.next_request()
+    }
+
+    /// Like [`Table::restart`], for a stream that is open already.
+    pub fn reset(&mut self) {
         self.feeds.restart();
         self.progress.restart();
-        self.next_request()
     }
 
     pub fn has_requests(&self) -> bool {

@@ -19,7 +19,12 @@ async fn a_learner_serves_repeated_ranges_and_fails_no_write() {
 
     let both = grpc_proxy(&cluster, &[]).await;
     let client = both.client();
-    futures_util::future::join_all((0..100).map(|_| put(&client, "other", ""))).await;
+    let write = PutRequest { key: "other".into(), ..PutRequest::default() };
+    until("the proxy has a connection to the voter", async || client.put(write.clone()).await.ok()).await;
+    // A busy client would need a further connection.
+    for _ in 0..20 {
+        futures_util::future::join_all((0..2).map(|_| put(&client, "other", ""))).await;
+    }
     let unreachable = format!(",127.0.0.1:{}", cluster.ports.port(8));
     for voter in ["", &unreachable] {
         let proxy = proxy_for(&cluster, learner.endpoint() + voter).await;
@@ -108,6 +113,54 @@ mod timed {
         for id in ids {
             assert_eq!(renewals.next().await.id, id);
         }
+    }
+
+    /// A member of another cluster stands for one that is cut off from its peers.
+    #[tokio::test]
+    async fn a_watch_does_not_move_to_a_member_without_a_leader() {
+        let labels = r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
+        let started = format!("grpc_server_started_total{{{labels}}}");
+        let streams = async |member: &Member| metric(member, "/metrics", &started).await;
+        let mut other = Cluster::start("proxy-cut-off", 2, &[]).await;
+        other.members[1].kill();
+        let (cut_off, cluster) = (&other.members[0], Cluster::start("proxy-stall", 1, &[]).await);
+        let has_leader = async || metric(cut_off, "/metrics", "etcd_server_has_leader").await;
+        until("the leader is lost", async || (has_leader().await == 0).then_some(())).await;
+        cut_off.pause();
+        let member = &cluster.members[0];
+        let proxy = proxy_for(&cluster, format!("{},{}", member.endpoint(), cut_off.endpoint())).await;
+        let (mut stream, _) = watch(&proxy, &[], create("k")).await;
+        let before = streams(member).await;
+        cut_off.signal(rustix::process::Signal::CONT);
+
+        member.pause();
+        until("the first round of probes has failed", async || (streams(cut_off).await >= 5).then_some(())).await;
+        member.signal(rustix::process::Signal::CONT);
+        let revision = put(&member.client(), "k", "").await;
+        assert_eq!(revisions_until(&mut stream, revision).await, [revision]);
+        assert_eq!(streams(member).await, before);
+    }
+
+    #[tokio::test]
+    async fn a_moved_watch_outlasts_the_loss_of_the_leader() {
+        let cluster = Cluster::start("proxy-moved", 3, &[]).await;
+        let (leader, proxy) = (cluster.leader().await, grpc_proxy(&cluster, &["--debug"]).await);
+        let (followers, direct) = (cluster.others(leader), cluster.members[leader].client());
+        let member_id = cluster.id(followers[0]).await;
+        let mut stream = until("a follower serves a watch", async || {
+            let (stream, created) = watch(&proxy, &[], create("k")).await;
+            (created.header?.member_id == member_id).then_some(stream)
+        })
+        .await;
+        cluster.members[followers[0]].pause();
+        put(&direct, "k", "").await;
+        let is_at_leader = stream.next().await.header.expect("a header").member_id == cluster.id(leader).await;
+
+        cluster.members[if is_at_leader { followers[1] } else { leader }].pause();
+        until("the stream to the member ends", async || proxy.output().contains("no leader").then_some(())).await;
+        cluster.members.iter().for_each(|member| member.signal(rustix::process::Signal::CONT));
+        let revision = put(&cluster.members[cluster.leader().await].client(), "k", "").await;
+        assert_eq!(revisions_until(&mut stream, revision).await, [revision]);
     }
 
     #[tokio::test]
