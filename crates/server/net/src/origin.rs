@@ -67,7 +67,8 @@ pub async fn check(stream: &Stream) -> Result<(), AddressMismatch> {
         Err(refusal) if dns_names.is_empty() => refusal.to_string(),
         Err(_) => match timeout(LOOKUP_TIMEOUT, look_up(address, &dns_names)).await {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(reason)) => reason,
+            Ok(Err(reason)) if ip_addresses.is_empty() => reason,
+            Ok(Err(reason)) => format!("{reason}; the certificate is for the IP addresses {ip_addresses:?}"),
             Err(_) => format!(
                 "DNS look-up timed out after {} s while matching {address} with {dns_names:?}",
                 LOOKUP_TIMEOUT.as_secs()
