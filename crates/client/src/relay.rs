@@ -367,15 +367,20 @@ async fn wait<T>(
     attempts: &Attempts,
     attempt: impl Future<Output = std::result::Result<T, Failed>>,
 ) -> std::result::Result<T, Failed> {
-    // Calls of other services may wait by design, as for a lock. A hedged attempt is dropped when another is answered.
-    let is_prompt = call.path.starts_with("/etcdserverpb.KV/") && attempts.hedge.is_none();
-    let mut wait = Wait { slot, since: is_prompt.then(Instant::now) };
+    // A hedged attempt is dropped when another is answered.
+    let mut wait = Wait { slot, since: (is_prompt(call.path) && attempts.hedge.is_none()).then(Instant::now) };
     let outcome = attempt.await;
     if outcome.is_ok() || !is_past(call.deadline) {
         wait.since.take();
         slot.answered();
     }
     outcome
+}
+
+/// Whether a healthy member answers at once. Other calls may wait by design, as for a lock or a defragmentation.
+fn is_prompt(path: &str) -> bool {
+    let starts = ["KV/", "Lease/", "Auth/", "Cluster/", "Maintenance/Status", "Maintenance/Alarm"];
+    path.strip_prefix("/etcdserverpb.").is_some_and(|rest| starts.iter().any(|start| rest.starts_with(start)))
 }
 
 /// A call that has no response. It is dropped when its caller gives up.

@@ -151,8 +151,8 @@ async fn every_caller_is_checked_by_a_member() {
 mod timed {
     use super::*;
 
-    #[tokio::test]
-    async fn a_user_gets_new_watches_while_a_member_hangs() {
+    /// A cluster with a paused follower, a proxy that has used all members, and a token.
+    async fn with_hung_follower() -> (Cluster, Member, String) {
         let cluster = Cluster::start("proxy-user-hang", 3, &["--bcrypt-cost=4"]).await;
         let (leader, proxy) = (cluster.leader().await, grpc_proxy(&cluster, &[]).await);
         let member = &cluster.members[leader];
@@ -167,8 +167,25 @@ mod timed {
         })
         .await;
 
-        let follower = &cluster.members[cluster.others(leader)[0]];
-        follower.pause();
+        cluster.members[cluster.others(leader)[0]].pause();
+        (cluster, proxy, token)
+    }
+
+    #[tokio::test]
+    async fn only_one_login_is_lost_at_a_member_that_hangs() {
+        let (_cluster, proxy, _) = with_hung_follower().await;
+        let mut lost = 0;
+        for _ in 0..12 {
+            let login = tokio::time::timeout(std::time::Duration::from_secs(2), log_in(&proxy, "root"));
+            lost += usize::from(login.await.is_err());
+        }
+        assert_eq!(lost, 1);
+    }
+
+    #[tokio::test]
+    async fn a_user_gets_new_watches_while_a_member_hangs() {
+        let (_cluster, proxy, token) = with_hung_follower().await;
+        let write = PutRequest { key: "k".into(), ..PutRequest::default() };
         let metadata = [("token", token.as_str())];
         let open = |_| watch(&proxy, &metadata, WatchCreateRequest { start_revision: 2, ..create("k") });
         for (mut stream, _) in futures_util::future::join_all((0..9).map(open)).await {
