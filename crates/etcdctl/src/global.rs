@@ -1,7 +1,8 @@
 //! Global flags, their environment variables, and the session built from them.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -119,6 +120,8 @@ pub struct Session {
     pub style: Style,
     /// How long a short command may take.
     pub command_timeout: Duration,
+    /// Whether a login has failed, in any clone of the session.
+    pub has_failed_login: Arc<AtomicBool>,
     /// How long a login may take.
     dial_timeout: Option<Duration>,
     /// Values from environment variables, by flag name.
@@ -191,8 +194,17 @@ impl Session {
         let client = Client::new(config).map_err(bad_connection)?;
         let reporter = tokio::spawn(log_failing_endpoints(client.clone(), command_timeout)).abort_handle();
         record_connection(matches);
-        let session =
-            Self { client, credentials, uses_tls, reporter, style, command_timeout, dial_timeout, environment };
+        let session = Self {
+            client,
+            credentials,
+            uses_tls,
+            reporter,
+            style,
+            command_timeout,
+            has_failed_login: Arc::default(),
+            dial_timeout,
+            environment,
+        };
         OPENED.get_or_init(|| session.clone());
         Ok(session)
     }
@@ -205,6 +217,7 @@ impl Session {
     /// Logs a client in within `--dial-timeout`, if it has a password.
     pub async fn log_in(&self, client: &Client) -> Result<()> {
         let result = client.clone().with_timeout(self.dial_timeout).log_in().await;
+        self.has_failed_login.fetch_or(result.is_err(), Ordering::Relaxed);
         result.map_err(|error| Failure::from(error).exiting(Exit::BadConnection))
     }
 

@@ -1,5 +1,7 @@
 //! Explains a failed command if the cluster has no leader. The error and the exit code stay those of etcd's etcdctl.
 
+use std::sync::atomic::Ordering;
+
 use client::Trouble;
 
 use crate::global::Session;
@@ -8,6 +10,8 @@ use crate::{advice, log};
 
 /// Each of the two steps may take this share of `--command-timeout`.
 const TIMEOUT_SHARE: u32 = 10;
+const LOGIN: &str = "A login with a password needs a quorum. For a snapshot or a serializable read, omit --user and \
+                     ETCDCTL_USER, and give a certificate as the user (--cert, --key). ";
 
 /// Whether a missing leader can cause this error.
 pub fn is_unavailable(error: &str) -> bool {
@@ -32,5 +36,6 @@ pub async fn explain(session: &Session, troubles: &mut Vec<Trouble>) {
         (None, None) => return,
     };
     troubles.retain(|trouble| surveyor.endpoints.iter().all(|(endpoint, _)| *endpoint != trouble.endpoint));
-    log::line("warn", &format!("{summary}. `{}` has the details", advice::command("etcdctl doctor")), &[]);
+    let login = if session.has_failed_login.load(Ordering::Relaxed) { LOGIN } else { "" };
+    log::line("warn", &format!("{summary}. {login}`{}` has the details", advice::command("etcdctl doctor")), &[]);
 }

@@ -116,8 +116,17 @@ mod with_tools {
         let put = operator.line("put a b") + " --command-timeout=3s";
         until("doctor has the details", async || {
             let warning = Some(operator.paste(&put).await.stderr).filter(|it| it.contains("has the details"))?;
+            assert!(!warning.contains("login"), "{warning}");
             operator.paste(advised(&warning, "doctor")).await.stdout.contains("there is no quorum").then_some(())
         })
         .await;
+
+        let with_password = Operator::at(&cluster.members[0], &files, Style::Password);
+        let save = format!("snapshot save {}", cluster.directory.join("saved.db").display());
+        for (arguments, code) in [(&*save, 5), ("get a --consistency=s", 2), ("du --consistency=s", 2)] {
+            let refused = with_password.paste(&(with_password.line(arguments) + " --dial-timeout=1s")).await;
+            refused.expect(code, &["needs a quorum", "a certificate as the user", "Error: context deadline exceeded"]);
+            operator.etcdctl(arguments).await.expect(0, &[]);
+        }
     }
 }
