@@ -16,6 +16,7 @@ use clap::ArgMatches;
 use client::Client;
 use proto::etcdserverpb::{Member, MemberListRequest};
 use proto::quoratepb::SurveyRequest;
+use syntax::shell_word;
 use tokio::time::sleep;
 
 use self::errors::{already_claimed, ambiguous_name, learner_limit, unknown_learner};
@@ -80,6 +81,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         typed,
         urls,
         name,
+        needs_name: false,
         old: None,
         is_marked: false,
         added: None,
@@ -102,6 +104,8 @@ struct Replacement {
     urls: Vec<String>,
     /// The preferred name of the new member, or empty.
     name: String,
+    /// Whether the name comes only from the member list, which loses it with the old member.
+    needs_name: bool,
     /// The old member, if it existed at the start of this run.
     old: Option<Member>,
     /// Whether this replacement has begun, in this run or according to a marker.
@@ -142,6 +146,7 @@ impl Replacement {
             let is_id = go::number::parse_uint(old.as_bytes(), 16).is_ok();
             let typed = if is_id { "" } else { old };
             self.name = self.old.as_ref().map_or(typed, |old| &old.name).to_owned();
+            self.needs_name = is_id && !self.name.is_empty();
         }
         let mut has_shown_settings = false;
         loop {
@@ -321,7 +326,8 @@ impl Replacement {
         if let Some(warning) = joining.warning() {
             out::warning(&warning);
         }
-        let other = if self.name.is_empty() { " Any other name that is free will do, too." } else { "" };
+        let unknown = " The old member's name is unknown, so the name is the new id. --name sets another.";
+        let other = if self.name.is_empty() { unknown } else { "" };
         let start = "Start the new member with these settings and an empty data directory. Move any old data aside.";
         out::line(&format!("\n{joining}\n{start}{other}"))
     }
@@ -337,7 +343,8 @@ impl Replacement {
                 if self.misses < MISSES_MAX {
                     return Err(Waiting::Cluster(why.to_owned()).into());
                 }
-                return Err(Failure::new(Exit::Error, format!("{why}. Run the command again to resume")).into());
+                let text = format!("{why}. Run the command again to resume{}", self.name_hint());
+                return Err(Failure::new(Exit::Error, text).into());
             }
             other => other.map_err(|failed| failed.error)?,
         };
@@ -399,10 +406,19 @@ impl Replacement {
         Ok(self.client.clone())
     }
 
+    /// What a resumed run needs to print the same name, as a further sentence.
+    fn name_hint(&self) -> String {
+        if self.needs_name {
+            format!(". Add --name={} to keep the name", shell_word(&self.name))
+        } else {
+            String::new()
+        }
+    }
+
     /// The failure for an interrupt or a timeout.
     fn unfinished(&self, cancelled: Cancelled, timeout: Duration) -> Failure {
         let advice = if self.can_resume {
-            "Run the same command again to resume"
+            &format!("Run the same command again to resume{}", self.name_hint())
         } else {
             "Run the same command again to resume, or to see how to complete the replacement"
         };

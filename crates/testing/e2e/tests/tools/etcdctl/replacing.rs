@@ -231,6 +231,17 @@ fn a_member_with_a_lost_disk_is_replaced_at_its_urls() {
 }
 
 #[test]
+fn an_interrupted_replacement_by_id_names_the_flag_for_the_name() {
+    let cluster = Cluster::new(1);
+    let mut first = cluster.start(&format!("member replace {} {}", cluster.id(&cluster.url(1)), cluster.url(2)));
+    first.line_with("Waiting: the new member has not started.");
+    assert_eq!(
+        first.stop().stderr,
+        "Interrupted. Run the same command again to resume. Add --name=m1 to keep the name."
+    );
+}
+
+#[test]
 fn the_only_member_moves() {
     let mut cluster = Cluster::new(1);
     let line = format!("member replace m1 {}", cluster.url(2));
