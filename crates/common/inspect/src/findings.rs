@@ -8,6 +8,7 @@ mod divergence;
 mod machines;
 mod space;
 
+pub use availability::client_tls_advice;
 pub(crate) use availability::transfers;
 pub(crate) use cluster::{Cluster, is_new};
 pub use cluster::{rejection, tls_error};

@@ -78,7 +78,13 @@ fn awaits_comparison(members: &[MemberSurvey], diagnosis: &Diagnosis) -> bool {
 pub async fn begin(session: &Session) -> Result<Surveyor> {
     let mut surveyor = Surveyor::new(session, session.command_timeout / TIMEOUT_SHARE)?.trusting_members();
     surveyor.log_in().await?;
-    surveyor.discover().await?;
+    surveyor.discover().await.inspect_err(|failure| {
+        for trouble in &failure.troubles {
+            if let Some(advice) = inspect::client_tls_advice(&trouble.reason) {
+                out::warning(&format!("TLS fails at {}. {advice}", trouble.endpoint));
+            }
+        }
+    })?;
     for (endpoint, _) in surveyor.endpoints.iter().filter(|(_, id)| surveyor.members.iter().all(|it| it.id != *id)) {
         out::warning(&format!("{endpoint} is not examined, because it is no member of the first endpoint's cluster"));
     }

@@ -70,32 +70,79 @@ fn health_check(member: &MemberSurvey) -> (&'static str, String) {
     }
 }
 
+/// The advice and the command for a member that has never joined.
+fn first_start(cluster: &Cluster<'_>, new: &MemberSurvey) -> (String, String) {
+    let check = rejection(cluster.members, new).map_or("", |_| {
+        "If it was started and has exited, first correct its certificate (--peer-cert-file), --peer-trusted-ca-file or \
+         the scheme of the peer URLs. "
+    });
+    // `membership` advises the promotion of this learner.
+    if new.is_learner && cluster.diagnosis.voters.is_multiple_of(2) {
+        let pairs = cluster.members.iter().flat_map(|member| {
+            let name = if member.id == new.id { "NAME" } else { &member.name };
+            member.peer_urls.iter().map(move |url| format!("{name}={url}"))
+        });
+        let advice = format!(
+            "{check}Unless it was added by mistake, give it an empty data directory and the settings ETCD_NAME=NAME \
+             ETCD_INITIAL_CLUSTER={} ETCD_INITIAL_ADVERTISE_PEER_URLS={} ETCD_INITIAL_CLUSTER_STATE=existing (NAME is \
+             any unused name). Start it, on its machine",
+            shell_word(&pairs.collect::<Vec<_>>().join(",")),
+            shell_word(&new.peer_urls.join(","))
+        );
+        (advice, START.to_owned())
+    } else if cluster.has_leader && check.is_empty() {
+        // A removal needs a quorum.
+        ("Start it, or remove it".to_owned(), format!("etcdctl member remove {:x}", new.id))
+    } else {
+        (format!("{check}Start it, on its machine"), START.to_owned())
+    }
+}
+
+/// The remedy if a client URL of the member has failed with a TLS error.
+fn client_tls(member: &MemberSurvey) -> Option<&'static str> {
+    let is_client_url = member.client_urls.iter().any(|url| member.error.contains(url));
+    client_tls_advice(&member.error).filter(|_| is_client_url)
+}
+
+/// The remedy if this error at a client port concerns a certificate.
+pub fn client_tls_advice(error: &str) -> Option<&'static str> {
+    if error.contains("tls: failed to verify certificate") {
+        Some("Correct the member's --cert-file and --key-file and restart it, or correct your --cacert")
+    } else if error.contains("remote error: tls:") && error.contains("certificate") {
+        Some("Correct your --cert and --key, or correct the member's --trusted-ca-file and restart it")
+    } else {
+        None
+    }
+}
+
 pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |member: &MemberSurvey| {
         let (name, error, severity) = (&member.name, &member.error, severity_of_loss(cluster, member));
-        let found = match (member.state(), tls_error(cluster.members, member)) {
+        let mut found = match (member.state(), tls_error(cluster.members, member)) {
             (_, Some(tls)) if is_new(member) => {
                 finding("tls", severity, format!("member {name} cannot join because of a TLS error"), tls, CHECK_TLS)
             }
             (State::Unreachable, _) if is_new(member) => {
                 let evidence = format!("it was added with {}, and has never joined", member.peer_urls.join(","));
-                let remove = format!("etcdctl member remove {:x}", member.id);
-                // A removal needs a quorum.
-                let next = if cluster.has_leader {
-                    ("Start it, or remove it", &*remove)
-                } else {
-                    ("Start it, on its machine", START)
-                };
-                finding("not-started", severity, format!("member {name} has not started"), evidence, next)
+                let (advice, command) = first_start(cluster, member);
+                finding(
+                    "not-started",
+                    severity,
+                    format!("member {name} has not started"),
+                    evidence,
+                    (&advice, &command),
+                )
             }
             (State::Unreachable, Some(tls)) => {
                 finding("unreachable", severity, format!("{name} is unreachable"), tls, CHECK_TLS)
             }
             (State::Unreachable, None) => {
                 let evidence = if error.is_empty() { "no member is connected to it" } else { error }.to_owned();
+                // A resumed replacement cannot look up the name of the removed member.
+                let keep_name = if shell_word(name) == *name { format!(" --name={name}") } else { String::new() };
                 let replace = format!(
-                    "It has stopped, hangs, or is cut off. If its data is lost, run `{}`. First read its log, on its \
-                     machine",
+                    "It has stopped, hangs, or is cut off. If its data is lost, run `{}{keep_name}`. First read its log, \
+                     on its machine",
                     replacement(member)
                 );
                 // A replacement needs a quorum, and the URLs from the member list.
@@ -113,10 +160,14 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
             _ if !error.is_empty() => {
                 let summary = format!("{name} does not answer, although other members are connected to it");
                 let (advice, command) = health_check(member);
+                let advice = client_tls(member).map_or(advice, |_| "Then check it");
                 finding("no-answer", Warning, summary, error.clone(), (advice, &command))
             }
             _ => return None,
         };
+        if let Some(first) = client_tls(member) {
+            found.advice = format!("{first}. {}", found.advice);
+        }
         Some(with_evidence(found, rejection(cluster.members, member)))
     };
     cluster.members.iter().filter_map(of).collect()
@@ -163,7 +214,8 @@ pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
     let evidence = format!("{voters} voters survive {failures}, and so do {}", voters.saturating_sub(1));
     let (advice, command) = match learners.min_by_key(|it| it.state() != State::Learner) {
         Some(it) => {
-            let when = "when it has caught up, unless it is meant to stay a learner";
+            let started = if is_new(it) { "started and " } else { "" };
+            let when = format!("when it has {started}caught up, unless it is meant to stay a learner");
             (format!("{RESUME} Otherwise promote {} {when}", it.name), promotion(it))
         }
         None => (

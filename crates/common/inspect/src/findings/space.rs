@@ -32,15 +32,13 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
     // Quorate names the minority. etcd may name any member that differs from its leader, and an import keeps that alarm.
     let quorate = cluster.observed().filter(|(_, observation)| observation.program == crate::QUORATE).count();
     let names_minority = cluster.has_list && quorate == cluster.members.len() && all_agree(cluster);
+    let free_space = freeing_space(newest, quorate == cluster.observed().count());
     let of_alarm = |(kind, ids): (AlarmType, Vec<u64>)| {
         let name = |id: &u64| if *id == 0 { "the cluster".to_owned() } else { cluster.name(*id) };
         let names: Vec<String> = ids.iter().map(name).collect();
         let replace = cluster.members.iter().find(|member| ids.contains(&member.id)).map(replacement);
         let next = match (kind, &replace) {
-            (AlarmType::Nospace, _) => (
-                "Delete keys, compact and defragment, or raise --quota-backend-bytes. Then run `etcdctl alarm disarm`",
-                DU,
-            ),
+            (AlarmType::Nospace, _) => (free_space.as_str(), DU),
             _ if ids.contains(&0) || !names_minority => {
                 ("Find the member whose hash differs, replace it, and run `etcdctl alarm disarm`", HASHES)
             }
@@ -56,6 +54,24 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
         finding("disk-full", Critical, format!("the disk of {} is full", member.name), evidence, next)
     });
     raised.into_iter().map(of_alarm).chain(full).collect()
+}
+
+/// The advice for the alarm NOSPACE. It leads to [`DU`].
+fn freeing_space(newest: Option<&Observation>, is_quorate: bool) -> String {
+    // A second compaction at the same revision fails.
+    let compact = newest.filter(|it| it.revision > it.compacted).map_or_else(
+        || "The history is compacted".to_owned(),
+        |it| format!("Run `etcdctl compaction {} --physical`, which discards the history of all keys", it.revision),
+    );
+    let then = if is_quorate {
+        "The alarm ends automatically once enough is free. Only if it stays then,"
+    } else {
+        "Defragment the members that run etcd, and"
+    };
+    format!(
+        "{compact}. {then} run `etcdctl alarm disarm`. If too little is free, raise --quota-backend-bytes, or delete keys \
+         and repeat this check. To find the largest prefixes"
+    )
 }
 
 pub(super) fn quota(cluster: &Cluster<'_>) -> Vec<Finding> {

@@ -16,7 +16,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("a_member_that_does_not_answer", &["endpoint health"]),
     ("a_member_that_lags", &["top"]),
     ("changing_leaders", &["endpoint status"]),
-    ("filling", &["du", "alarm disarm", "defrag"]),
+    ("filling", &["du", "compaction", "alarm disarm", "defrag"]),
     ("never_compacting", &["compaction"]),
     ("mixed_versions_are_found", &["migration status", "migration status", "doctor"]),
     ("checks_that_were_not_possible", &["doctor", "doctor"]),

@@ -140,8 +140,7 @@ async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
         has(&report, "even-size").and(has(&report, "not-started"))
     };
     let not_started = testkit::until("doctor finds three mistakes", all).await;
-    let command = not_started["command"].as_str().expect("a command");
-    Operator::at(first, &files, Style::Certificate).follow(&format!("`{command}`"), "member remove").await;
+    assert_eq!(not_started["command"], "systemctl start etcd", "`even-size` advises its promotion");
 
     patiently(first, "member remove m9")
         .await
@@ -150,6 +149,8 @@ async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
     patiently(first, &format!("member update db2 --peer-urls {}", second.peer_url())).await.expect(0, &["updated"]);
     patiently(second, "move-leader m1").await.expect(0, &[&format!("to {:x}", cluster.id(0).await)]);
     patiently(first, "member remove db2").await.expect(0, &["removed"]);
+    let operator = Operator::at(first, &files, Style::Certificate);
+    operator.follow(&operator.finding("not-started", "or remove it").await, "member remove").await;
     diagnosed(first, "", &[]).await;
 }
 
@@ -180,18 +181,20 @@ async fn filling(program: PathBuf) {
     testkit::until("the quota is exceeded", async || client.put(more.clone()).await.err()).await;
     let operator = Operator::at(member, &files, Style::Password);
     let alarm = operator.finding("alarm", "NOSPACE is active").await;
-    operator.follow(&alarm, "du").await.expect(0, &["k16"]);
+    operator.follow(&alarm, "du --depth").await.expect(0, &["k16"]);
     operator.etcdctl("del k --prefix").await.expect(0, &[]);
     let revision = &operator.etcdctl("del more -w json").await.json()["header"]["revision"];
-    operator.etcdctl(&format!("compaction {revision} --physical")).await.expect(0, &[]);
+    let alarm = operator.finding("alarm", &format!("compaction {revision} ")).await;
+    assert_eq!(alarm.contains("Defragment"), member.program != our_program(), "{alarm}");
+    operator.follow(&alarm, "compaction").await;
     if member.program != our_program() {
         // etcd frees the pages in later commits, and commits each new role.
         for role in ["a", "b", "c"] {
             operator.etcdctl(&format!("role add {role}")).await.expect(0, &[]);
         }
         operator.follow(&operator.finding("quota", "free pages").await, "defrag").await;
+        operator.follow(&alarm, "alarm disarm").await;
     }
-    operator.follow(&alarm, "alarm disarm").await;
     operator.ended("").await;
 }
 

@@ -31,6 +31,18 @@ mod with_tools {
         assert!(finding.contains("Connection refused") && finding.contains("member replace"), "{finding}");
     }
 
+    #[tokio::test]
+    async fn a_wrong_certificate_at_a_client_port_is_reported_with_its_flag() {
+        let (mut cluster, files) = secured("tls-client", vec![our_program(); 3], &[]).await;
+        cluster.make_leader(0).await;
+        cluster.members[2].kill();
+        cluster.members[2].arguments.extend(certificates::flags("", &files.elsewhere));
+        cluster.members[2].start();
+        let [other, own] = [0, 2].map(|number| Operator::at(&cluster.members[number], &files, Style::Certificate));
+        other.finding("no-answer", "--cert-file").await;
+        own.etcdctl("doctor").await.expect(1, &["--cert-file"]);
+    }
+
     /// Such a member exits, because it cannot fetch the member list.
     #[tokio::test]
     async fn a_replacement_names_each_error_of_the_new_member() {
@@ -54,7 +66,11 @@ mod with_tools {
             new.arguments.extend(flags);
             new.start();
             new.ended().await;
-            tokio::join!(operator.finding("not-started", error), replacing.printed(error));
+            let (finding, _) = tokio::join!(operator.finding("not-started", error), replacing.printed(error));
+            assert!(
+                finding.contains("first correct its certificate") && !finding.contains("member remove"),
+                "{finding}"
+            );
             new.arguments.clone_from(&right);
         }
         new.start();

@@ -95,7 +95,15 @@ mod with_tools {
         let operator = Operator::at(&cluster.members[1], &files, Style::Certificate);
         cluster.members[2].kill();
         let lost = operator.finding("unreachable", "member replace").await;
-        drop(operator.begin_replacement(advised(&lost, "member replace"), &mut cluster, 2).await);
+        let line = advised(&lost, "member replace");
+        let unnamed = line.replace(" --name=m3", "");
+        for (line, words) in [(line, "NAME=\"m3\""), (line, "NAME=\"m3\""), (&unnamed, "name is unknown")] {
+            operator.begin_replacement(line, &mut cluster, 2).await.printed(words).await;
+        }
+        let start = operator.finding("not-started", "empty data directory").await;
+        assert!(!start.contains("member remove"), "{start}");
+        let settings = start.replace("=NAME ", "=new ").replace("NAME=https", "new=https");
+        prepare(&mut cluster, 2, &settings.replace(' ', "\n")).await;
         cluster.members[2].start();
         operator
             .follow(&operator.finding("even-size", "If a replacement was interrupted").await, "member promote")
