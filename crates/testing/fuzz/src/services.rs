@@ -81,11 +81,15 @@ fn watch_all() -> Vec<u8> {
     prost::Message::encode_to_vec(&pb::WatchRequest { request_union: Some(create) })
 }
 
-/// Checks that each revision up to `revision` arrives once and in order, unless a compaction cancels the watch.
+/// Checks that each revision up to `revision` arrives once and in order, unless a compaction or a CORRUPT alarm ends
+/// the watch.
 async fn follow(all: &mut Call, before: i64, revision: i64) {
     let mut last = before;
     while last < revision {
-        let response: pb::WatchResponse = all.next().await;
+        let response: pb::WatchResponse = match all.try_next().await {
+            Ok(response) => response,
+            Err((_, reason)) => return assert_eq!(reason, "etcdserver: corrupt cluster"),
+        };
         if response.canceled {
             assert!(response.compact_revision > last, "{response:?} after {last}");
             return;

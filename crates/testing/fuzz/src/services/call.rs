@@ -71,11 +71,18 @@ impl Call {
 
     /// The next message. Panics if there is none.
     pub async fn next<R: Message + Default>(&mut self) -> R {
+        self.try_next().await.unwrap_or_else(|status| panic!("{} ended without a message: {status:?}", self.path))
+    }
+
+    /// The next message, or else the status code and message.
+    pub async fn try_next<R: Message + Default>(&mut self) -> Result<R, (String, String)> {
         loop {
             if let Some(message) = self.split() {
-                return R::decode(message).expect("a response");
+                return Ok(R::decode(message).expect("a response"));
             }
-            assert!(self.read().await, "{} ended without a message: {:?}", self.path, self.head);
+            if !self.read().await {
+                return Err(self.end().await);
+            }
         }
     }
 
