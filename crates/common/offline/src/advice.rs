@@ -30,15 +30,17 @@ pub fn move_back(now: &Path, path: &Path) -> String {
     format!("mv -T {} {}", argument(now), argument(target.as_deref().unwrap_or(path)))
 }
 
-/// The command that gives a data directory to the user of this process, or creates it. It changes nothing in a `dir`
-/// that has other directories but no `member`, because that path is probably wrong.
+/// The command that gives a member's directories to the user of this process, or creates them. It changes nothing in
+/// one that has only other data, because that path is probably wrong.
 pub fn chown(dir: &Path, wal_dir: Option<&Path>) -> String {
     let (user, group) = (geteuid().as_raw(), getegid().as_raw());
-    let create = |dir| is_unused(dir).then(|| format!("install -d -m 700 -o {user} -g {group} {}", argument(dir)));
     // A final slash makes `chown` follow a link.
-    let data = format!("chown -R {user}:{group} {0}/member/ && chown {user}:{group} {0}", argument(dir));
-    let log = wal_dir.map(|dir| create(dir).unwrap_or_else(|| format!("chown -R {user}:{group} {}/", argument(dir))));
-    [create(dir).unwrap_or(data)].into_iter().chain(log).collect::<Vec<_>>().join(" && ")
+    let command = |dir: &Path, part: &str| match argument(dir) {
+        word if is_unused(dir) => format!("install -d -m 700 -o {user} -g {group} {word}"),
+        word if has_etcd_log(dir) => format!("chown -R {user}:{group} {word}/"),
+        word => format!("chown -R {user}:{group} {word}/{part}/ && chown {user}:{group} {word}"),
+    };
+    command(dir, "member") + &wal_dir.map(|dir| format!(" && {}", command(dir, "log"))).unwrap_or_default()
 }
 
 /// Whether a directory is missing or empty. If it cannot be read, two links show that it has no subdirectory.

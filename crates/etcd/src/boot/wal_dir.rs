@@ -194,5 +194,6 @@ pub fn place(config: &Config, disk: OsDisk) -> OsDisk {
 pub fn unusable(config: &Config, error: &std::io::Error) -> String {
     let disk::PathAndReason { file, reason } = disk::path_and_reason(dirs::LOG, error);
     let file = if file == dirs::LOG { String::new() } else { format!("{file}: ") };
-    format!("cannot use the write-ahead log in {}: {file}{reason}", log(config).display())
+    let advice = super::errors::advice(config, error);
+    format!("cannot use the write-ahead log in {}: {file}{reason}{advice}", log(config).display())
 }
