@@ -14,7 +14,7 @@ fn build() -> PathBuf {
     let directory = profile_directory();
     let mut cargo = Command::new(env!("CARGO"));
     // With examples, cargo enables the features of dev-dependencies, so it reuses the libraries built for the test.
-    cargo.args(["build", "-q", "--bin", "etcd", "--bin", "etcdctl", "--bin", "etcdutl", "--examples"]);
+    cargo.args(["build", "-q", "--workspace", "--bin", "etcd", "--bin", "etcdctl", "--bin", "etcdutl", "--examples"]);
     if let Some(profile) = directory.file_name().filter(|name| *name != "debug") {
         cargo.arg("--profile").arg(profile);
     }

@@ -91,7 +91,7 @@ fn programs_except(excluded: &[&str]) -> Result<Vec<String>> {
 }
 
 fn command(programs: &[String], filter: &[&str]) -> Result<Command> {
-    let mut command = shell::cargo(&["test", "-q", "--no-fail-fast"]);
+    let mut command = shell::cargo(&["test", "-q", "--workspace", "--no-fail-fast"]);
     command.args(programs.iter().flat_map(|name| ["--test", name])).arg("--").args(filter);
     command.env("QUORATE_BIN", build::programs(&["etcd", "etcdctl", "etcdutl"])?);
     Ok(command)

@@ -1,7 +1,7 @@
-//! Builds each crate once for `cargo test` and for all steps of the check.
+//! Builds each crate once for `cargo t` and for all steps of the check.
 //!
 //! Cargo rebuilds a crate when another selection of packages changes its unified features. Commands therefore select
-//! targets, never packages.
+//! the whole workspace, and then targets.
 
 use crate::shell;
 use anyhow::Result;
@@ -14,7 +14,7 @@ pub const ALL_TARGETS: [&[&str]; 2] = [&["--bins", "--examples", "--tests"], &["
 /// Builds the programs with these names and returns the directory that holds them.
 pub fn programs(names: &[&str]) -> Result<PathBuf> {
     // With examples, cargo enables the features of dev-dependencies, as it does for tests.
-    let mut build = shell::cargo(&["build", "-q", "--examples"]);
+    let mut build = shell::cargo(&["build", "-q", "--workspace", "--examples"]);
     for name in names {
         build.args(["--bin", name]);
     }

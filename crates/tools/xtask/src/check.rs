@@ -59,8 +59,8 @@ const BASIC: [Step; 8] = [
     ("tidy", tidy::tidy),
     ("lints", || clippy(&["--", "-D", "warnings"])),
     ("documentation", documentation),
-    ("build", || for_all_targets(&["build", "-q"], &[])),
-    ("tests", || shell::run(shell::cargo(&["test", "-q", "--no-fail-fast"]))),
+    ("build", || for_all_targets(&["build", "-q", "--workspace"], &[])),
+    ("tests", || shell::run(shell::cargo(&["test", "-q", "--workspace", "--no-fail-fast"]))),
     ("sim", simulate),
     ("e2e", e2e::basic),
 ];
@@ -149,7 +149,7 @@ pub fn sim_unlimited_faults(seed: Option<u64>, seeds: Option<u64>) -> Result<()>
 /// Benchmarks Quorate and the real etcd under the same load.
 pub fn bench(rest: &[String]) -> Result<()> {
     let (real, real_v2) = (real_etcd::build_3_7()?, real_etcd::fetch_3_5()?);
-    let mut build = shell::cargo(&["build", "--profile", "dist"]);
+    let mut build = shell::cargo(&["build", "--workspace", "--profile", "dist"]);
     build.args(["etcd", "etcdutl", "bench"].iter().flat_map(|name| ["--bin", name]));
     shell::run(build)?;
     let bin = shell::target().join("dist");
@@ -170,11 +170,11 @@ fn simulate() -> Result<()> {
 fn inject_faults() -> Result<()> {
     chaos::run(&CHAOS)?;
     chaos::table(&[])?;
-    shell::run(shell::cargo(&["test", "-q", "--test", "cleanup"]))
+    shell::run(shell::cargo(&["test", "-q", "--workspace", "--test", "cleanup"]))
 }
 
 fn clippy(arguments: &[&str]) -> Result<()> {
-    for_all_targets(&["clippy", "-q", "--lib", "--benches"], arguments)
+    for_all_targets(&["clippy", "-q", "--workspace", "--lib", "--benches"], arguments)
 }
 
 fn for_all_targets(before: &[&str], after: &[&str]) -> Result<()> {
@@ -182,7 +182,7 @@ fn for_all_targets(before: &[&str], after: &[&str]) -> Result<()> {
 }
 
 fn documentation() -> Result<()> {
-    let mut command = shell::cargo(&["doc", "-q", "--no-deps", "--document-private-items"]);
+    let mut command = shell::cargo(&["doc", "-q", "--workspace", "--no-deps", "--document-private-items"]);
     command.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
     shell::run(command)
 }

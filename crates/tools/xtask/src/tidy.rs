@@ -102,7 +102,7 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
     for package in metadata["packages"].as_array().into_iter().flatten() {
         let name = package["name"].as_str().unwrap_or_default();
         let Some(allowed) = layers.get(name) else {
-            problems.push(format!("crate {name} is not listed in crates/testing/xtask/src/tidy.rs"));
+            problems.push(format!("crate {name} is not listed in crates/tools/xtask/src/tidy.rs"));
             continue;
         };
         for target in package["targets"].as_array().into_iter().flatten() {
@@ -149,7 +149,7 @@ fn sizes(problems: &mut Vec<String>) -> Result<()> {
         if lines > LINES_MAX {
             problems.push(format!("{name} has {lines} lines; {LINES_MAX} is the limit: split it"));
         }
-        if name != "crates/testing/xtask/src/tidy.rs" {
+        if name != "crates/tools/xtask/src/tidy.rs" {
             for (word, advice) in FORBIDDEN {
                 if text.contains(word) {
                     problems.push(format!("{name} contains {word}: {advice}"));
