@@ -51,7 +51,7 @@ impl Embedded {
         let (name, urls) = (config.name.clone(), config.advertise_client_urls.clone());
         runtime.spawn(async move {
             tasks::publish(&handle, &name, &urls).await;
-            let endpoint = Endpoint { listener: tls::Listener::Tcp(listener), tls_mode: TlsMode::Plain };
+            let endpoint = Endpoint { listener: socket::Listener::Tcp(listener), tls_mode: TlsMode::Plain };
             api::serve(endpoint, Protocols::All, edge, handle, stopped).await;
         });
         Ok(Embedded { address, stop, running: Some(running), runtime: Some(runtime), _lock: lock })

@@ -2,8 +2,8 @@
 //!
 //! rustls reads about 4 KiB at a time. This wrapper reads much more per system call and buffers the rest.
 
-use crate::socket::Socket;
 use bytes::{Buf, Bytes};
+use socket::Socket;
 use std::cell::RefCell;
 use std::io;
 use std::pin::Pin;

@@ -6,8 +6,8 @@
 use crate::client::Client;
 use crate::error::{HandshakeError, Rejected};
 use crate::server::Server;
-use crate::socket::Socket;
 use crate::stream::{DetachedStream, Stream};
+use socket::Socket;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use crate::buffered::BufferedSocket;
 use crate::error::explain;
-use crate::socket::{Detached, Socket};
 use crate::verify::CertificateInfo;
 use rustls::pki_types::CertificateDer;
+use socket::{Detached, Socket};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -40,7 +40,7 @@ pub async fn run(matches: &ArgMatches, mut signals: Signals) -> Result<SignalKin
     let retry_delay = Some(RETRY_DELAY.duration(matches).to_std()).filter(|delay| !delay.is_zero());
     signals.enable_graceful_shutdown();
     notify::ready();
-    tokio::spawn(tcp::serve(tls::Listener::Tcp(listener), targets, retry_delay.unwrap_or(RETRY_DELAY_UNSET)));
+    tokio::spawn(tcp::serve(socket::Listener::Tcp(listener), targets, retry_delay.unwrap_or(RETRY_DELAY_UNSET)));
     Ok(signals.next().await)
 }
 

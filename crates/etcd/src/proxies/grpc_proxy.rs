@@ -11,10 +11,10 @@ use etcdctl::commands::{CommandSpec, Flag, Kind};
 use grpc::Limits;
 use net::{Edge, Endpoint, TlsAcceptor, TlsMode, descriptors, shutdown_signal};
 use proxy::{Profiles, Proxy, Registration, Settings};
+use socket::Listener;
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::Url;
-use tls::Listener;
 use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 

@@ -2,12 +2,12 @@
 
 use config::Config;
 use net::{Endpoint, TlsAcceptor, TlsMode};
+use socket::Listener;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use syntax::Url;
-use tls::Listener;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 
 /// The length of the accept queue. The kernel may cap it.

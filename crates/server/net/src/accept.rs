@@ -27,7 +27,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct Endpoint {
     /// A port or a unix socket.
-    pub listener: tls::Listener,
+    pub listener: socket::Listener,
     /// With TLS or without.
     pub tls_mode: TlsMode,
 }

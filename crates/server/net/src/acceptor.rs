@@ -2,9 +2,10 @@
 
 use crate::dial::HANDSHAKE_TIMEOUT;
 use crate::origin;
+use socket::Socket;
 use std::io;
 use std::sync::Arc;
-use tls::{HandshakeError, Handshakes, Server, Socket, Stream};
+use tls::{HandshakeError, Handshakes, Server, Stream};
 
 /// The TLS acceptor of one kind of listener.
 #[derive(Clone, Debug)]

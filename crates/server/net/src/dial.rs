@@ -1,12 +1,13 @@
 //! Outgoing connections to members, over TCP or a unix socket, with TLS if the URL's scheme requires it.
 
 use crate::staggered::first_success;
+use socket::Socket;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
-use tls::{Client, Expiry, Handshakes, Socket, Stream};
+use tls::{Client, Expiry, Handshakes, Stream};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 /// The timeout of incoming and outgoing TLS handshakes (etcd's value).

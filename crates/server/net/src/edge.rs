@@ -4,11 +4,11 @@
 //! This module never reads from a connection.
 
 use crate::turn::take_turns;
+use socket::Socket;
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tls::Socket;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, oneshot};
 

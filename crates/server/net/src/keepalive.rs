@@ -1,9 +1,9 @@
 //! TCP keepalive, for accepted and dialled connections.
 
 use rustix::net::sockopt;
+use socket::Socket;
 use std::io;
 use std::time::Duration;
-use tls::Socket;
 
 /// The TCP keepalive idle time and probe interval, as in Go.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(15);

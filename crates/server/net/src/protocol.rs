@@ -10,9 +10,10 @@ use crate::acceptor::TlsAcceptor;
 use crate::keepalive::enable_keepalive;
 use bytes::{Bytes, BytesMut};
 use rustix::net::{RecvFlags, recv};
+use socket::Socket;
 use std::io;
 use std::os::fd::AsFd;
-use tls::{Socket, Stream};
+use tls::Stream;
 use tokio::io::{AsyncReadExt, Interest};
 
 /// The part of the HTTP/2 preface that is compared.

@@ -257,7 +257,7 @@ impl Peers {
     }
 
     /// Serves peers until the future is dropped, which closes every connection. If `tls` is set, TLS is required.
-    pub async fn serve(self, listener: tls::Listener, tls: Option<TlsAcceptor>) {
+    pub async fn serve(self, listener: socket::Listener, tls: Option<TlsAcceptor>) {
         server::serve(self.transport, listener, tls).await;
     }
 

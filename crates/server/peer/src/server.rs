@@ -18,7 +18,7 @@ use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, ResponseHeader};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use raft::MessageKind;
-use tls::Listener;
+use socket::Listener;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::is_rt_shutdown_err;
 use tokio::sync::Semaphore;

@@ -1,12 +1,13 @@
 //! `etcd gateway`: forwards TCP connections to the members. It does not read what they carry.
 
 use net::Dialer;
+use socket::{Listener, Socket};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
-use tls::{Listener, Socket, Stream};
+use tls::Stream;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 

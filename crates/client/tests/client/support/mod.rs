@@ -20,7 +20,8 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
-use tls::{Listener, ServerSettings, Socket, Stream};
+use socket::{Listener, Socket};
+use tls::{ServerSettings, Stream};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::task::JoinHandle;
 

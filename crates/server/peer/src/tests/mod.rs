@@ -261,7 +261,7 @@ async fn node_on(id: u64, port: u16, state: Option<Vec<u8>>, timeouts: Timeouts,
     });
     let identity = Identity { member_id: id, cluster_id: CLUSTER, peer_urls: vec![url.clone()] };
     let peers = Peers::new(identity, timeouts, local.clone(), runtimes, Dialer::default());
-    let serving = tokio::spawn(peers.clone().serve(tls::Listener::Tcp(listener), None));
+    let serving = tokio::spawn(peers.clone().serve(socket::Listener::Tcp(listener), None));
     Node { id, port, url, local, peers, events, serving }
 }
 

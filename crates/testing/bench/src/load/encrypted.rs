@@ -82,7 +82,8 @@ impl Encrypted {
 mod tests {
     use std::time::Duration;
 
-    use tls::{Protocol, Server, ServerSettings, Socket};
+    use socket::Socket;
+    use tls::{Protocol, Server, ServerSettings};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixStream;
     use tokio::time::timeout;

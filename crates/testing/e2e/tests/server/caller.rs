@@ -3,10 +3,11 @@
 use http::Request;
 use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse};
 use proto::methods::path;
+use socket::Socket;
 use std::path::Path;
 use tempfile::TempDir;
 use testkit::{TIMEOUT, http1, http2, in_time};
-use tls::{Client, ClientSettings, HandshakeError, Pair, Socket, Stream};
+use tls::{Client, ClientSettings, HandshakeError, Pair, Stream};
 use tokio::net::UnixStream;
 
 pub async fn tcp(port: u16) -> Socket {

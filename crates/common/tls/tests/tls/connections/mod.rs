@@ -4,11 +4,12 @@ mod refusals;
 mod rotation;
 mod streams;
 
+use socket::Socket;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tls::{Authority, Client, ClientSettings, Pair, Protocol, Server, ServerSettings, Socket, Stream, Trust};
+use tls::{Authority, Client, ClientSettings, Pair, Protocol, Server, ServerSettings, Stream, Trust};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 

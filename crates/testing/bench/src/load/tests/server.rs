@@ -13,7 +13,8 @@ use proto::etcdserverpb::{
     RangeRequest, RangeResponse, ResponseHeader, WatchRequest, WatchResponse,
 };
 use proto::mvccpb::{Event, KeyValue};
-use tls::{Protocol, ServerSettings, Socket, Stream, Trust};
+use socket::Socket;
+use tls::{Protocol, ServerSettings, Stream, Trust};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 

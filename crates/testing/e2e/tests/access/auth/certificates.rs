@@ -7,8 +7,9 @@ use proto::authpb::UserAddOptions;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::AuthUserAddRequest;
 use proto::methods::path;
+use socket::Socket;
 use testkit::{TIMEOUT, http1, v2};
-use tls::{Authority, ClientSettings, Socket};
+use tls::{Authority, ClientSettings};
 
 const MEMBER_LIST: &str = "/v3/cluster/member/list";
 

@@ -15,7 +15,11 @@ const TTL: u64 = 12;
 
 fn ours() -> PathBuf {
     let program = testkit::ours("examples/checkpointing_member");
-    assert!(program.is_file(), "{} is missing: run `cargo build --workspace --example checkpointing_member`", program.display());
+    assert!(
+        program.is_file(),
+        "{} is missing: run `cargo build --workspace --example checkpointing_member`",
+        program.display()
+    );
     program
 }
 

@@ -193,7 +193,7 @@ fn ours(listener: TcpListener, id: u64, real: u64, cluster_id: u64, real_url: &s
     let local = Arc::new(MockLocal { events, members });
     let peers =
         Peers::new(identity, Duration::from_secs(1), local, tokio::runtime::Handle::current(), net::Dialer::default());
-    tokio::spawn(peers.clone().serve(tls::Listener::Tcp(listener), None));
+    tokio::spawn(peers.clone().serve(socket::Listener::Tcp(listener), None));
     peers.set_remotes(vec![(real, vec![real_url.to_owned()])]);
     Ours { id, real, peers, events: receiver, log: Vec::new(), stored: None }
 }
