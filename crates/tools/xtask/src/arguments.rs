@@ -25,6 +25,8 @@ pub enum Task {
     Fix,
     /// Checks crate dependencies, import cycles, file sizes and references in the docs
     Tidy,
+    /// Checks the dependencies against RustSec's advisories, which it downloads from GitHub
+    Advisories,
     /// Writes the archive, the Debian package and the container image to target/dist
     Dist {
         /// The architecture; by default that of this machine

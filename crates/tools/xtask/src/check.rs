@@ -1,6 +1,6 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
-use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, real_etcd, shell, tidy};
+use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, real_etcd, shell, tidy, workflows};
 use anyhow::{Context, Result, bail};
 use std::process::Command;
 use std::time::Instant;
@@ -66,10 +66,11 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 16] = [
+const FURTHER: [Step; 17] = [
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
     ("console-lints", console::lint),
+    ("workflow-lints", workflows::lint),
     ("dependencies", dist::check_dependencies),
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),

@@ -1,4 +1,4 @@
-//! Builds the files that users install, and checks their licences and scripts.
+//! Builds the files that users install, and checks their dependencies and scripts.
 
 use crate::{build, shell, tools};
 use anyhow::{Context, Result, ensure};
@@ -96,8 +96,18 @@ fn glibc_version(text: &str) -> Option<(u32, u32)> {
 
 /// Checks the licences and the sources of all dependencies.
 pub fn check_dependencies() -> Result<()> {
+    cargo_deny(&["licenses", "sources"])
+}
+
+/// Checks all dependencies for known vulnerabilities. It is no step of `cargo x check`, because its result can change
+/// without a commit.
+pub fn check_advisories() -> Result<()> {
+    cargo_deny(&["advisories"])
+}
+
+fn cargo_deny(checks: &[&str]) -> Result<()> {
     let mut deny = Command::new("cargo-deny");
-    deny.args(["--locked", "check", "licenses", "sources"]).current_dir(shell::root());
+    deny.args(["--locked", "check"]).args(checks).current_dir(shell::root());
     deny.env("PATH", tools::path_with(tools::CARGO_DENY)?);
     shell::run(deny)
 }

@@ -24,6 +24,7 @@ mod shell;
 mod soak;
 mod tidy;
 mod tools;
+mod workflows;
 
 use anyhow::Result;
 use arguments::{Arguments, Task};
@@ -38,6 +39,7 @@ fn main() -> Result<()> {
         Task::Sim { seed, seeds, minutes, members, unlimited_faults: false } => {
             check::sim(seed, seeds, minutes, members)
         }
+        Task::Advisories => dist::check_advisories(),
         Task::Dist { arch } => dist::run(arch),
         Task::Bench { rest } => check::bench(&rest),
         Task::Compat { clients: Some(name), .. } => clients::run(Some(&name)),

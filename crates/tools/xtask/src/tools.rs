@@ -8,7 +8,7 @@ use std::process::Command;
 
 /// The name and the version of the program that writes the Debian package.
 pub const CARGO_DEB: (&str, &str) = ("cargo-deb", "3.8.0");
-/// The name and the version of the program that checks the licences and sources of dependencies.
+/// The name and the version of the program that checks the licences, sources and advisories of dependencies.
 pub const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.22.3");
 
 /// The packages of conda-forge that the tests of `deploy` run.

@@ -1,0 +1,33 @@
+name: Check
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: check-${{ github.head_ref && github.ref || github.sha }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    # The image has rustup, a C compiler, shellcheck, and Python with venv. No step needs root.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          # `cargo x` keeps Go's caches in .cache.
+          cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "20"
+      - run: .github/install-rust
+      - run: .ci/run
