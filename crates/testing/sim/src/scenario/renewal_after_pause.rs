@@ -1,4 +1,4 @@
-//! A leader can be suspended between its read round and its response to a renewal (seed 2007214). If it responds
+//! A leader can be suspended between its read round and its response to a renewal. If it responds
 //! seconds later, as etcd does, the new leader is already timing the lease from the start of its own term.
 //!
 //! Quorate deducts the age of the read round beyond an election timeout from the TTL.

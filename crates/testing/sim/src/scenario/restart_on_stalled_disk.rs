@@ -1,4 +1,4 @@
-//! A single member acknowledges a write, loses power, and restarts on a stalled disk (seed 1002262).
+//! A single member acknowledges a write, loses power, and restarts on a stalled disk.
 //!
 //! It does not know that the write is committed until it has written the first entry of its term. The checker must not
 //! report the write as lost before that, and the write must be present in the end.
