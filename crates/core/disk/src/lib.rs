@@ -1,4 +1,4 @@
-//! The only crate that touches files.
+//! File access for the crates in `core/`, which have no other.
 //!
 //! [`Disk`] is a small synchronous trait. [`OsDisk`] implements it on a directory. [`SimDisk`] implements it in memory
 //! and injects seeded faults: lost and torn unsynced writes, and corruption. [`Overlay`] reads files without changing

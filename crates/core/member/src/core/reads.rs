@@ -1,4 +1,4 @@
-//! Linearizable reads: many reads share one round of heartbeats.
+//! Linearizable reads: many reads share one round of heartbeats (Raft's ReadIndex).
 //!
 //! A round's number is never reused: not by a retry, after a restart or by another member. A delayed response can
 //! therefore only confirm reads that arrived before its round began (etcd #20418). It does confirm those, because on a
