@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeMap, hint::black_box, ops::Bound, time::Instant};
 
+use fastrand::Rng;
 use store::{
     keys::{Head, KeyRange, Keys, Location},
     revision::Revision,
@@ -14,30 +15,14 @@ use store::{
 const OPERATIONS: usize = 1_000_000;
 const VIEW_EVERY: usize = 100;
 
-struct Rng(u64);
-
-impl Rng {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound as u64) as usize
-    }
-}
-
 fn path(rng: &mut Rng) -> [u8; 45] {
-    let number = rng.next();
-    let name = format!("/registry/pods/ns-{:04}/{:022x}", number % 1000, u128::from(rng.next()) << 20);
+    let number = rng.u64(..);
+    let name = format!("/registry/pods/ns-{:04}/{:022x}", number % 1000, u128::from(rng.u64(..)) << 20);
     name.as_bytes().try_into().expect("45 bytes")
 }
 
 fn random(rng: &mut Rng) -> [u8; 45] {
-    std::array::from_fn(|_| rng.next() as u8)
+    std::array::from_fn(|_| rng.u8(..))
 }
 
 fn head(main: usize) -> Head {
@@ -64,7 +49,7 @@ fn timed(title: &str, count: usize, work: impl FnOnce()) {
 
 fn measure_keys(names: &[[u8; 45]]) {
     println!(" store::keys");
-    let mut rng = Rng(7);
+    let mut rng = Rng::with_seed(7);
     let before = resident_bytes();
     let mut keys = Keys::new();
     timed("insert", names.len(), || {
@@ -80,7 +65,7 @@ fn measure_keys(names: &[[u8; 45]]) {
     let mut update = |title: &str, keys: &mut Keys, view_every: usize| {
         timed(title, OPERATIONS, || {
             for at in 0..OPERATIONS {
-                black_box(keys.insert(&names[rng.below(names.len())], head(names.len() + at)));
+                black_box(keys.insert(&names[rng.usize(..names.len())], head(names.len() + at)));
                 if at % view_every == 0 {
                     view = keys.clone();
                 }
@@ -95,12 +80,12 @@ fn measure_keys(names: &[[u8; 45]]) {
 
     timed("get", OPERATIONS, || {
         for _ in 0..OPERATIONS {
-            black_box(keys.get(&names[rng.below(names.len())]));
+            black_box(keys.get(&names[rng.usize(..names.len())]));
         }
     });
     timed("count between two random keys", OPERATIONS / 4, || {
         for _ in 0..OPERATIONS / 4 {
-            let (a, b) = (&names[rng.below(names.len())], &names[rng.below(names.len())]);
+            let (a, b) = (&names[rng.usize(..names.len())], &names[rng.usize(..names.len())]);
             black_box(keys.count_live(KeyRange::Span { from: a.min(b), end: a.max(b) }));
         }
     });
@@ -145,7 +130,7 @@ fn measure_keys(names: &[[u8; 45]]) {
 
 fn measure_btree(names: &[[u8; 45]]) {
     println!(" std BTreeMap<Box<[u8]>, Head>, no views");
-    let mut rng = Rng(7);
+    let mut rng = Rng::with_seed(7);
     let before = resident_bytes();
     let mut map: BTreeMap<Box<[u8]>, Head> = BTreeMap::new();
     timed("insert", names.len(), || {
@@ -157,19 +142,19 @@ fn measure_btree(names: &[[u8; 45]]) {
     println!("  {:<52} {:>9.1}", "bytes per key, resident", resident as f64 / names.len() as f64);
     timed("random update, no view", OPERATIONS, || {
         for at in 0..OPERATIONS {
-            if let Some(location) = map.get_mut(&names[rng.below(names.len())][..]) {
+            if let Some(location) = map.get_mut(&names[rng.usize(..names.len())][..]) {
                 *location = head(at);
             }
         }
     });
     timed("get", OPERATIONS, || {
         for _ in 0..OPERATIONS {
-            black_box(map.get(&names[rng.below(names.len())][..]));
+            black_box(map.get(&names[rng.usize(..names.len())][..]));
         }
     });
     timed("count 5000 keys", 20, || {
         for _ in 0..20 {
-            let from = &names[rng.below(names.len())][..];
+            let from = &names[rng.usize(..names.len())][..];
             black_box(
                 map.range::<[u8], _>((Bound::Included(from), Bound::Unbounded))
                     .take(5000)
@@ -188,7 +173,7 @@ fn main() {
     for (title, make) in [("paths", path as fn(&mut Rng) -> [u8; 45]), ("random-bytes", random)] {
         for (map, measure) in [("keys", measure_keys as fn(&[[u8; 45]])), ("btree", measure_btree)] {
             if named(title) && named(map) {
-                let mut rng = Rng(1);
+                let mut rng = Rng::with_seed(1);
                 let names: Vec<[u8; 45]> = (0..count).map(|_| make(&mut rng)).collect();
                 println!("{count} keys of 45 bytes, {title}");
                 measure(&names);

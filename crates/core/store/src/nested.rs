@@ -108,6 +108,7 @@ fn take<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use fastrand::Rng;
     use proto::etcdserverpb::{Compare, PutRequest};
 
     fn operation(request: Request) -> RequestOp {
@@ -167,37 +168,25 @@ mod tests {
         (0..depth).fold(txn, |inner, _| field(0x12, &field(0x22, &inner)))
     }
 
-    /// A deterministic xorshift generator.
-    struct Rng(u64);
-
-    impl Rng {
-        fn below(&mut self, bound: u64) -> u64 {
-            self.0 ^= self.0 << 13;
-            self.0 ^= self.0 >> 7;
-            self.0 ^= self.0 << 17;
-            self.0 % bound
-        }
-    }
-
     /// An unusual encoding of a txn or an operation, with duplicate, conflicting, unknown or mistyped fields.
     fn unusual(rng: &mut Rng, is_txn: bool, depth: u64) -> Vec<u8> {
         let mut out = Vec::new();
-        for _ in 0..rng.below(5) {
+        for _ in 0..rng.u64(..5) {
             let inner = if depth == 0 { Vec::new() } else { unusual(rng, !is_txn, depth - 1) };
-            let key = [b'a' + rng.below(26) as u8];
+            let key = [b'a' + rng.u8(..26)];
             // A compare, range, put or delete. Its first field is a key or a result, and its second may hold bytes.
             let leaf = if is_txn { field(0x1a, &key) } else { [field(0x0a, &key), field(0x12, b"v")].concat() };
-            out.extend(match (rng.below(24), is_txn) {
+            out.extend(match (rng.u64(..24), is_txn) {
                 (0, _) => vec![0x78, 1],
                 (1, _) => vec![0x7b, 0x08, 1, 0x7c],
                 (2, _) => field(0x7a, b"unknown"),
-                (3, _) if rng.below(8) == 0 => vec![0x20, 1],
-                (4, _) if rng.below(8) == 0 => vec![0x12, 9, 0x22],
-                (5, _) if rng.below(8) == 0 => vec![0x23, 0x24],
+                (3, _) if rng.u64(..8) == 0 => vec![0x20, 1],
+                (4, _) if rng.u64(..8) == 0 => vec![0x12, 9, 0x22],
+                (5, _) if rng.u64(..8) == 0 => vec![0x23, 0x24],
                 (..12, true) => field(0x0a, &leaf),
                 (..18, true) => field(0x12, &inner),
                 (_, true) => field(0x1a, &inner),
-                (..10, false) => field([0x0a, 0x12, 0x1a][rng.below(3) as usize], &leaf),
+                (..10, false) => field([0x0a, 0x12, 0x1a][rng.usize(..3)], &leaf),
                 (_, false) => field(0x22, &inner),
             });
         }
@@ -207,7 +196,7 @@ mod tests {
     /// Unusual encodings decode at every depth as the library decodes them at shallow depth.
     #[test]
     fn deep_txns_have_the_rules_of_shallow_ones() {
-        let mut rng = Rng(0x5eed);
+        let mut rng = Rng::with_seed(0x5eed);
         let (mut read, mut merged) = (0, 0);
         for _ in 0..2_000 {
             let bytes: Bytes = unusual(&mut rng, true, 5).into();

@@ -9,12 +9,13 @@ use std::ops::Range;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use client::Client;
+use fastrand::Rng;
 use futures_util::future::try_join_all;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest};
 use proto::mvccpb::KeyValue;
 
-use crate::keyspace::{Keyspace, Rng};
+use crate::keyspace::Keyspace;
 
 /// The puts that are in flight while a dataset is written, and the minimum number of requests that carry them.
 const PUTS_IN_FLIGHT: usize = 256;
@@ -57,10 +58,8 @@ impl Dataset {
 
     /// The numbers of all keys, in an order that depends only on the seed.
     pub fn shuffled(&self, seed: u64) -> Vec<usize> {
-        let (mut numbers, mut rng): (Vec<usize>, _) = (self.all().collect(), Rng::new(seed));
-        for index in 1..numbers.len() {
-            numbers.swap(index, rng.below(index + 1));
-        }
+        let mut numbers: Vec<usize> = self.all().collect();
+        Rng::with_seed(seed).shuffle(&mut numbers);
         numbers
     }
 

@@ -6,6 +6,7 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use fastrand::Rng;
 
 /// How long keys are, in bytes.
 pub const KEY_BYTES: RangeInclusive<usize> = 17..=45;
@@ -25,17 +26,16 @@ impl Keyspace {
     pub fn new(count: usize, value_bytes: usize) -> Self {
         assert!(count > 0, "a load needs a key");
         assert!(value_bytes >= NUMBER_BYTES, "a value must hold its key number");
-        let mut rng = Rng::new(1);
-        let lengths = KEY_BYTES.end() - KEY_BYTES.start() + 1;
+        let mut rng = Rng::with_seed(1);
         let key = |number: usize| {
-            let length = KEY_BYTES.start() + rng.below(lengths);
+            let length = rng.usize(KEY_BYTES);
             // Multiplication by an odd number is a bijection, so the keys are distinct.
             let mixed = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let tail = "/registry/pods/default/objects";
             Bytes::from(format!("{mixed:016x}{tail}")[..length].to_owned())
         };
         let keys = (0..count).map(key).collect();
-        let filler = (NUMBER_BYTES..value_bytes).map(|_| rng.next() as u8).collect();
+        let filler = (NUMBER_BYTES..value_bytes).map(|_| rng.u8(..)).collect();
         Self { keys, filler }
     }
 
@@ -72,28 +72,6 @@ impl Keyspace {
     }
 }
 
-/// A deterministic pseudo-random generator (xorshift64*).
-pub struct Rng(u64);
-
-impl Rng {
-    /// Creates a generator from a seed.
-    pub fn new(seed: u64) -> Self {
-        Self(seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
-    }
-
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 32
-    }
-
-    /// A number below `end`.
-    pub fn below(&mut self, end: usize) -> usize {
-        (self.next() as usize * end) >> 32
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -122,15 +100,5 @@ mod tests {
         assert_eq!(keyspace.number_of(&keyspace.value(1234)), Some(1234));
         assert_eq!(keyspace.number_of(&value[..255]), None);
         assert!(Keyspace::new(1, 8).is_value(0, &[0; 8]));
-    }
-
-    #[test]
-    fn random_numbers_are_uniform() {
-        let (mut rng, mut seen) = (Rng::new(7), [0; 10]);
-        for _ in 0..10_000 {
-            seen[rng.below(10)] += 1;
-        }
-        assert!(seen.iter().all(|count| (800..1200).contains(count)), "{seen:?}");
-        assert_ne!(Rng::new(1).next(), Rng::new(2).next());
     }
 }

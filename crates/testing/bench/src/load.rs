@@ -20,10 +20,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use fastrand::Rng;
 use tokio::time::{Instant, timeout};
 
 use crate::histogram::Histogram;
-use crate::keyspace::{Keyspace, Rng};
+use crate::keyspace::Keyspace;
 use crate::request::Kind;
 use endpoint::Endpoint;
 use wire::{STREAM_TAG, TIMEOUT, Wire};
@@ -148,7 +149,7 @@ impl Worker {
             free: (0..in_flight as u32).rev().collect(),
             next: None,
             body: Vec::new(),
-            rng: Rng::new(seed),
+            rng: Rng::with_seed(seed),
             stats: Stats {
                 latencies: Histogram::new(),
                 answered: 0,
@@ -244,7 +245,7 @@ impl Run {
             self.left.set(left);
             return Some((left % self.keyspace.len() as u64) as usize);
         };
-        (now < end).then(|| rng.below(self.keyspace.len()))
+        (now < end).then(|| rng.usize(..self.keyspace.len()))
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
+use fastrand::Rng;
 use futures_util::future::try_join_all;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -15,7 +16,6 @@ use tokio::net::TcpStream;
 
 use crate::cluster::{Cluster, Shape};
 use crate::figure::Measurement;
-use crate::keyspace::Rng;
 use crate::load::{self, Extent};
 use crate::plan::Plan;
 
@@ -54,9 +54,9 @@ async fn rate(address: &str, method: &str, query: &str, plan: &Plan) -> Result<f
     let Extent::Time { warm_up, measured } = Extent::after_warm_up(plan.measured) else { unreachable!("it is a time") };
     let begin = Instant::now() + warm_up;
     let clients = (1..=CLIENTS as u64).map(|seed| async move {
-        let (mut client, mut rng, mut count) = (Client::connect(address, plan).await?, Rng::new(seed), 0);
+        let (mut client, mut rng, mut count) = (Client::connect(address, plan).await?, Rng::with_seed(seed), 0);
         while Instant::now() < begin + measured {
-            client.call(method, query, rng.below(plan.keys)).await?;
+            client.call(method, query, rng.usize(..plan.keys)).await?;
             count += u32::from((begin..begin + measured).contains(&Instant::now()));
         }
         anyhow::Ok(f64::from(count))

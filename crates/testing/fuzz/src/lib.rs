@@ -22,7 +22,7 @@ mod streams;
 mod tokens;
 mod v2_requests;
 
-pub use mutator::Mutator;
+pub use mutator::mutate;
 
 /// One entry point for external input.
 #[derive(Clone, Copy, Debug)]

@@ -88,19 +88,15 @@ fn a_truncated_image_is_an_error() {
 #[test]
 fn random_corruption_never_panics_and_is_often_detected() {
     let valid_image = valid_image();
-    let mut state = 7u64;
-    let mut draw = |bound: usize| {
-        state = state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        (state >> 33) as usize % bound
-    };
+    let mut rng = fastrand::Rng::with_seed(7);
     let mut errors = 0;
     for round in 0..8000 {
         let mut image = valid_image.clone();
         for _ in 0..1 + round % 4 {
             // Half of the corruption targets page headers and element tables.
-            let page = draw(image.len() / PAGE);
-            let at = page * PAGE + if draw(2) == 0 { draw(64) } else { draw(PAGE) };
-            image[at] = [image[at] ^ (1 << draw(8)), 0, 0xff, draw(256) as u8][draw(4)];
+            let page = rng.usize(..image.len() / PAGE);
+            let at = page * PAGE + if rng.usize(..2) == 0 { rng.usize(..64) } else { rng.usize(..PAGE) };
+            image[at] = [image[at] ^ (1 << rng.usize(..8)), 0, 0xff, rng.u8(..)][rng.usize(..4)];
         }
         if let Err(error) = read_all(&image) {
             assert!(!error.to_string().is_empty());

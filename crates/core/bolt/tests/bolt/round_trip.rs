@@ -64,17 +64,13 @@ fn check(buckets: &Buckets, image: &[u8], page_bytes: usize) {
 /// Pairs like etcd's: 17-byte keys and random value sizes below `value_bytes`. With `large`, some values span many
 /// pages.
 fn pairs(count: u64, value_bytes: u64, large: bool) -> Pairs {
-    let mut state = count;
-    let mut draw = |bound: u64| {
-        state = state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        (state >> 33) % bound
-    };
+    let mut rng = fastrand::Rng::with_seed(count);
     let mut pairs = Pairs::new();
     for number in 0..count {
         let mut key = number.to_be_bytes().to_vec();
         key.push(b'_');
         key.extend([0; 8]);
-        let len = if large && draw(50) == 0 { 20_000 + draw(100_000) } else { draw(value_bytes) };
+        let len = if large && rng.u64(..50) == 0 { 20_000 + rng.u64(..100_000) } else { rng.u64(..value_bytes) };
         pairs.push((key, vec![number as u8; len as usize]));
     }
     pairs

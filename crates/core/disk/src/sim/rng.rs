@@ -1,4 +1,6 @@
 //! The random number generator of a simulated disk: SplitMix64 (Steele, Lea, Flood 2014). Not cryptographic.
+//!
+//! The recorded seeds of the simulator depend on this sequence. Other code uses `fastrand`.
 
 /// A stream of numbers that depends on its seed alone.
 #[derive(Debug)]

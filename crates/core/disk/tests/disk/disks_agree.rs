@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk, SimDisk, SimFaults};
+use fastrand::Rng;
 
 /// A directory that is removed when dropped.
 struct Scratch(PathBuf);
@@ -23,34 +24,24 @@ impl Drop for Scratch {
     }
 }
 
-/// A deterministic generator, so that both disks get the same calls.
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        (self.0 >> 33) % bound
-    }
-}
-
 fn kind<T>(result: io::Result<T>) -> Result<T, io::ErrorKind> {
     result.map_err(|error| error.kind())
 }
 
 /// Runs `steps` random calls and records every result.
 fn trace<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
-    let mut rng = Rng(seed);
+    let mut rng = Rng::with_seed(seed);
     let mut trace = Vec::new();
     let mut files: Vec<D::File> = Vec::new();
     let paths = ["a", "b", "wal/0", "wal/1", "wal/deep/2", "none/3", "wal", "../x", "a//b", ""];
     for _ in 0..steps {
-        let path = paths[rng.below(paths.len() as u64) as usize];
-        let other = paths[rng.below(6) as usize];
-        let offset = rng.below(3000);
-        let size = rng.below(1500) as usize;
-        let line = match rng.below(14) {
+        let path = paths[rng.usize(..paths.len())];
+        let other = paths[rng.usize(..6)];
+        let offset = rng.u64(..3000);
+        let size = rng.usize(..1500);
+        let line = match rng.u64(..14) {
             0..=2 => {
-                let mode = [OpenMode::Read, OpenMode::ReadWrite, OpenMode::Create][rng.below(3) as usize];
+                let mode = [OpenMode::Read, OpenMode::ReadWrite, OpenMode::Create][rng.usize(..3)];
                 let opened = disk.open(path, mode);
                 let result = kind(opened.as_ref().map(|_| ()).map_err(|e| e.kind().into()));
                 // Read-only files are not kept: the error for writing to one differs between systems.
@@ -72,7 +63,7 @@ fn trace<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
             8 => format!("rename {path} {other}: {:?}", disk.rename(path, other).is_ok()),
             _ if files.is_empty() => continue,
             step => {
-                let which = rng.below(files.len() as u64) as usize;
+                let which = rng.usize(..files.len());
                 let file = &files[which];
                 match step {
                     9 | 10 => {

@@ -346,26 +346,22 @@ fn resume_makes_the_data_of_a_failed_sync_durable() {
 
 #[test]
 fn one_damaged_sector_yields_no_false_frame_and_loses_at_most_the_last_batch() {
-    let mut state = 11u64;
-    let mut draw = |bound: u64| {
-        state = state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        (state >> 33) % bound
-    };
+    let mut rng = fastrand::Rng::with_seed(11);
     let (mut noticed, mut cut) = (0, 0);
     for round in 0..3000 {
         let disk = faultless_disk();
         let (writer, expected) = write_three_batches(&disk);
         let sectors = writer.len() / 512;
-        let sector = 512 * draw(sectors + 1);
+        let sector = 512 * rng.u64(..=sectors);
         let mut bytes = vec![0; 512.min((writer.len() - sector) as usize)];
-        match draw(3) {
+        match rng.u64(..3) {
             // Zeros: a lost write.
             0 => {}
             // Random bytes.
-            1 => bytes.iter_mut().for_each(|byte| *byte = draw(256) as u8),
+            1 => bytes.iter_mut().for_each(|byte| *byte = rng.u8(..)),
             // Another sector of the same file: a misdirected write.
             _ => {
-                disk::DiskFile::read_at(&*writer.file(), 512 * draw(sectors), &mut bytes).unwrap();
+                disk::DiskFile::read_at(&*writer.file(), 512 * rng.u64(..sectors), &mut bytes).unwrap();
             }
         }
         overwrite(&disk, sector, &bytes);

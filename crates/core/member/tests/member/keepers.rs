@@ -5,6 +5,7 @@
 //! or may be committed after its term. A renewal follows a read round, so it runs on the current leader after all
 //! committed entries are applied.
 
+use fastrand::Rng;
 use member::keeper::{Granted, Keeper, Renewal};
 use std::collections::BTreeMap;
 use store::LeaseId;
@@ -17,22 +18,6 @@ enum Entry {
     Grant(LeaseId, i64),
     Revoke(LeaseId),
     Checkpoint(LeaseId, i64),
-}
-
-/// A seeded random number generator.
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 11) % bound
-    }
-
-    fn one_in(&mut self, bound: u64) -> bool {
-        self.below(bound) == 0
-    }
 }
 
 #[derive(Default)]
@@ -65,7 +50,7 @@ struct Cluster {
 impl Cluster {
     fn new(seed: u64, interval: Option<u64>) -> Cluster {
         let mut cluster = Cluster {
-            rng: Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1),
+            rng: Rng::with_seed(seed),
             keepers: (0..MEMBERS).map(|_| Keeper::new(interval)).collect(),
             applied: vec![0; MEMBERS],
             log: Vec::new(),
@@ -152,19 +137,19 @@ impl Cluster {
         self.waiting.clear();
         // Pending proposals are lost, or committed before any entry of the next term.
         while !self.proposed.is_empty() {
-            if self.rng.one_in(2) {
+            if self.rng.bool() {
                 self.commit();
             } else {
                 self.proposed.clear();
             }
         }
         self.changed = self.now;
-        self.leader = self.rng.below(MEMBERS as u64) as usize;
+        self.leader = self.rng.usize(..MEMBERS);
         self.term += 1;
-        if self.rng.one_in(2) {
+        if self.rng.bool() {
             self.apply(self.leader, self.log.len());
         }
-        if self.rng.one_in(3) {
+        if self.rng.u64(..3) == 0 {
             // The member has restarted and loads its leases from the store.
             let (mut leases, upto) = (BTreeMap::new(), self.applied[self.leader]);
             for entry in &self.log[..upto] {
@@ -199,25 +184,25 @@ impl Cluster {
     }
 
     fn step(&mut self, step: u64) {
-        self.now += self.rng.below(200);
-        match self.rng.below(12) {
+        self.now += self.rng.u64(..200);
+        match self.rng.u64(..12) {
             0 => {
-                let (id, ttl) = (step as LeaseId + 1, 1 + self.rng.below(20) as i64);
+                let (id, ttl) = (step as LeaseId + 1, 1 + self.rng.i64(0..20));
                 self.log.push(Entry::Grant(id, ttl));
                 self.promised.insert(id, (self.now + ttl as u64 * 1_000, ttl));
             }
             1..=3 => {
-                let at = self.rng.below(self.promised.len().max(1) as u64) as usize;
+                let at = self.rng.usize(..self.promised.len().max(1));
                 if let Some((&id, _)) = self.promised.iter().nth(at) {
                     self.keep_alive(id);
                 }
             }
-            4 if self.rng.one_in(10) => self.change_leader(),
+            4 if self.rng.u64(..10) == 0 => self.change_leader(),
             5..=7 => self.commit(),
             8 | 9 => {
-                let member = self.rng.below(MEMBERS as u64) as usize;
+                let member = self.rng.usize(..MEMBERS);
                 let behind = (self.log.len() - self.applied[member]) as u64;
-                let upto = self.applied[member] + self.rng.below(behind + 1) as usize;
+                let upto = self.applied[member] + self.rng.u64(..=behind) as usize;
                 self.apply(member, upto);
             }
             _ => {
@@ -230,10 +215,10 @@ impl Cluster {
                     assert_eq!(term, self.term);
                     self.proposed.extend(due.iter().map(|&(id, seconds)| Entry::Checkpoint(id, seconds)));
                     // The hardest case: a renewal concurrent with a checkpoint, followed by a leader change.
-                    if self.rng.one_in(2) {
+                    if self.rng.bool() {
                         self.keep_alive(due[0].0);
                     }
-                    if self.rng.one_in(4) {
+                    if self.rng.u64(..4) == 0 {
                         while !self.proposed.is_empty() {
                             self.commit();
                         }

@@ -16,8 +16,8 @@ fn content(store: &Store<SimDisk>) -> (bool, u64, Vec<User>, Vec<Role>) {
 }
 
 fn random_request(rng: &mut Rng, revision: i64) -> Request {
-    let (user, role) = (format!("user{}", rng.below(8)), format!("role{}", rng.below(3)));
-    match rng.below(16) {
+    let (user, role) = (format!("user{}", rng.u64(..8)), format!("role{}", rng.u64(..3)));
+    match rng.u64(..16) {
         0 | 1 => add_user(&user),
         2 => delete_user(&user),
         3 | 4 => add_role(&role),
@@ -33,7 +33,7 @@ fn random_request(rng: &mut Rng, revision: i64) -> Request {
 
 #[test]
 fn users_and_roles_survive_crashes_checkpoints_and_sweeps() {
-    let (mut disk, mut rng) = (SimDisk::new(3, SimFaults::default()), Rng::new(3));
+    let (mut disk, mut rng) = (SimDisk::new(3, SimFaults::default()), Rng::with_seed(3));
     let mut store = Store::create(disk.clone(), "store", short_frames()).unwrap();
     apply_all(&mut store, setup());
     let first = store.sync().unwrap();
@@ -44,7 +44,7 @@ fn users_and_roles_survive_crashes_checkpoints_and_sweeps() {
             let request = random_request(&mut rng, store.view().revision());
             apply_all(&mut store, vec![request]);
             states.push((content(&store), store.view().link()));
-            if rng.one_in(8) {
+            if rng.u64(..8) == 0 {
                 store.sync().unwrap();
             }
             swept += store.sweep(20_000).unwrap();

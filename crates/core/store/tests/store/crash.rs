@@ -31,7 +31,7 @@ struct Workload {
 const DIR: &str = "member/revisions";
 
 fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::with_seed(seed);
     let disk = SimDisk::new(seed, SimFaults::default());
     let mut store = Store::create(disk.clone(), DIR, settings.clone()).unwrap();
     let mut model = Model::default();
@@ -39,19 +39,19 @@ fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
     let mut steps = Vec::new();
     for _ in 0..length {
         let before = store.applied().0;
-        let step = match rng.below(13) {
+        let step = match rng.u64(..13) {
             0 | 1 => Step::Sync,
             12 => Step::Index,
-            2 if rng.one_in(4) => Step::Defragment,
-            2 | 3 => Step::Sweep(1 + rng.below(60_000)),
-            4 if rng.one_in(3) => {
+            2 if rng.u64(..4) == 0 => Step::Defragment,
+            2 | 3 => Step::Sweep(1 + rng.u64(..60_000)),
+            4 if rng.u64(..3) == 0 => {
                 let view = store.view();
                 model.changes = model.rows();
                 Step::Install(image_of(&view), before + 3, view.term())
             }
             _ => {
                 let mut entries = Vec::new();
-                for at in 0..1 + rng.below(12) {
+                for at in 0..1 + rng.u64(..12) {
                     let request = random_command(&mut rng, &model);
                     let _ = model.apply(&request);
                     models.push(model.clone());
@@ -139,7 +139,7 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     assert!(applied >= durable, "operation {operation}: {durable} was durable, {applied} was recovered");
     let is_at_boundary = workload.steps.iter().any(|(before, _, after)| [*before, *after].contains(&applied));
     assert!(is_at_boundary || workload.settings.frame_bytes < 1_000, "recovery ends at a batch boundary");
-    let mut rng = Rng::new(operation);
+    let mut rng = Rng::with_seed(operation);
     let model = &workload.models[applied as usize];
     assert_same(&store.view(), model, &mut rng);
     // Crash again while resuming.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Bound};
 
+use fastrand::Rng;
 use store::{
     keys::{Head, KeyRange, Keys, Location},
     revision::Revision,
@@ -9,49 +10,28 @@ use store::{
 
 type Model = BTreeMap<Vec<u8>, Head>;
 
-/// SplitMix64, a deterministic generator.
-struct Rng(u64);
+fn bytes(rng: &mut Rng, len: usize, letters: &[u8]) -> Vec<u8> {
+    (0..len).map(|_| letters[rng.usize(..letters.len())]).collect()
+}
 
-impl Rng {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
+/// A number of any width, so that columns widen.
+fn number(rng: &mut Rng, bits_max: u32) -> u64 {
+    let bits = rng.u32(..=bits_max);
+    if bits == 0 { 0 } else { rng.u64(..) >> (64 - bits) }
+}
 
-    fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound as u64) as usize
-    }
-
-    fn one_in(&mut self, bound: usize) -> bool {
-        self.below(bound) == 0
-    }
-
-    fn bytes(&mut self, len: usize, letters: &[u8]) -> Vec<u8> {
-        (0..len).map(|_| letters[self.below(letters.len())]).collect()
-    }
-
-    /// A number of any width, so that columns widen.
-    fn number(&mut self, bits_max: u32) -> u64 {
-        let bits = self.below(bits_max as usize + 1) as u32;
-        if bits == 0 { 0 } else { self.next() >> (64 - bits) }
-    }
-
-    fn head(&mut self) -> Head {
-        let (created, version) =
-            if self.one_in(4) { (0, 0) } else { (self.number(63) as i64, 1 + self.number(62) as i64) };
-        Head {
-            modified: Revision { main: self.number(63) as i64, sub: self.number(32) as u32 },
-            created,
-            version,
-            location: Location {
-                segment: self.number(32) as u32,
-                offset: self.number(40),
-                size_bytes: self.number(32) as u32,
-            },
-        }
+fn random_head(rng: &mut Rng) -> Head {
+    let (created, version) =
+        if rng.usize(..4) == 0 { (0, 0) } else { (number(rng, 63) as i64, 1 + number(rng, 62) as i64) };
+    Head {
+        modified: Revision { main: number(rng, 63) as i64, sub: number(rng, 32) as u32 },
+        created,
+        version,
+        location: Location {
+            segment: number(rng, 32) as u32,
+            offset: number(rng, 40),
+            size_bytes: number(rng, 32) as u32,
+        },
     }
 }
 
@@ -73,39 +53,39 @@ enum KeyPattern {
 fn key(rng: &mut Rng, pattern: KeyPattern, step: usize) -> Vec<u8> {
     match pattern {
         KeyPattern::Short => {
-            let len = rng.below(6);
-            rng.bytes(len, b"ab/\0")
+            let len = rng.usize(..6);
+            bytes(rng, len, b"ab/\0")
         }
         KeyPattern::Paths => {
-            let namespace = rng.below(20);
-            let kind = ["pods", "leases", "configmaps"][rng.below(3)];
-            format!("/registry/{kind}/namespace-{namespace:04}/{:06x}", rng.below(5000)).into_bytes()
+            let namespace = rng.usize(..20);
+            let kind = ["pods", "leases", "configmaps"][rng.usize(..3)];
+            format!("/registry/{kind}/namespace-{namespace:04}/{:06x}", rng.usize(..5000)).into_bytes()
         }
         KeyPattern::Binary => {
-            let len = rng.below(12);
-            rng.bytes(len, &[0, 0, 1, 0x7f, 0xfe, 0xff, 0xff])
+            let len = rng.usize(..12);
+            bytes(rng, len, &[0, 0, 1, 0x7f, 0xfe, 0xff, 0xff])
         }
         KeyPattern::Long => {
-            let len = rng.below(2001);
+            let len = rng.usize(..2001);
             let mut key = vec![b'x'; len];
             if let Some(last) = key.last_mut() {
-                *last = rng.next() as u8;
+                *last = rng.u8(..);
             }
-            if len > 0 && rng.one_in(3) {
-                let at = rng.below(len);
-                key[at] = rng.next() as u8;
+            if len > 0 && rng.usize(..3) == 0 {
+                let at = rng.usize(..len);
+                key[at] = rng.u8(..);
             }
             key
         }
         KeyPattern::Ascending => {
-            let back = rng.below(30);
+            let back = rng.usize(..30);
             format!("event/{:012}", step.saturating_sub(back)).into_bytes()
         }
     }
 }
 
 fn range<'a>(rng: &mut Rng, a: &'a [u8], b: &'a [u8]) -> KeyRange<'a> {
-    match rng.below(8) {
+    match rng.usize(..8) {
         0 => KeyRange::One(a),
         1 => KeyRange::From(a),
         2 => KeyRange::ALL,
@@ -167,35 +147,35 @@ fn built(model: &Model) -> Keys {
 }
 
 fn run(seed: u64, pattern: KeyPattern, steps: usize) {
-    let mut rng = Rng(seed);
+    let mut rng = Rng::with_seed(seed);
     let mut keys = Keys::new();
     let mut model = Model::new();
     let mut snapshots: Vec<(Keys, Model)> = Vec::new();
     // Alternate between growing and shrinking, so that a large tree undergoes both splits and merges.
     let mut shrinking = false;
     for step in 0..steps {
-        if rng.one_in(steps / 6) {
+        if rng.usize(..steps / 6) == 0 {
             shrinking = !shrinking;
         }
         let mut name = key(&mut rng, pattern, step);
-        if rng.one_in(if shrinking { 2 } else { 8 })
+        if rng.usize(..if shrinking { 2 } else { 8 }) == 0
             && let Some((near, _)) = model.range(name.clone()..).next()
         {
             name = near.clone();
         }
-        if rng.one_in(if shrinking { 2 } else { 10 }) {
+        if rng.usize(..if shrinking { 2 } else { 10 }) == 0 {
             assert_eq!(keys.remove(&name), model.remove(&name));
             assert_eq!(keys.get(&name), None);
         } else {
-            let head = rng.head();
+            let head = random_head(&mut rng);
             assert_eq!(keys.insert(&name, head), model.insert(name.clone(), head));
             assert_eq!(keys.get(&name), Some(head));
         }
         assert_eq!(keys.len(), model.len());
-        if rng.one_in(steps / 8) {
+        if rng.usize(..steps / 8) == 0 {
             snapshots.push((keys.clone(), model.clone()));
         }
-        if rng.one_in(150) {
+        if rng.usize(..150) == 0 {
             let (a, b) = (key(&mut rng, pattern, step), key(&mut rng, pattern, step));
             let range = range(&mut rng, &a, &b);
             check_range(&keys, &model, range);
@@ -211,7 +191,7 @@ fn run(seed: u64, pattern: KeyPattern, steps: usize) {
     // Remove all keys while the snapshots are still held.
     let mut names: Vec<Vec<u8>> = model.keys().cloned().collect();
     while !names.is_empty() {
-        let name = names.swap_remove(rng.below(names.len()));
+        let name = names.swap_remove(rng.usize(..names.len()));
         assert_eq!(keys.remove(&name), model.remove(&name));
         if names.len().is_multiple_of(64) {
             keys.check();

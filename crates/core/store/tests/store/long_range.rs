@@ -13,16 +13,16 @@ fn filled(rng: &mut Rng) -> Store<disk::SimDisk> {
     let mut store = Store::create(disk(), "store", settings()).unwrap();
     apply(&mut store, grant(9, 100)).unwrap();
     for step in 0..1_500 {
-        let key = format!("k{:03}", rng.below(400));
-        let request = match rng.below(10) {
+        let key = format!("k{:03}", rng.u64(..400));
+        let request = match rng.u64(..10) {
             0 => delete(&key, ""),
             1 => {
                 let put = Some(put_request(&key, "leased", 9));
                 pb::InternalRaftRequest { put, ..request() }
             }
             2 => put(&key, ""),
-            3 => put(&key, &"the same beginning and more".repeat(rng.below(40) as usize)),
-            _ => put(&key, &format!("the same {}", rng.below(30))),
+            3 => put(&key, &"the same beginning and more".repeat(rng.usize(..40))),
+            _ => put(&key, &format!("the same {}", rng.u64(..30))),
         };
         apply(&mut store, request).unwrap();
         if step == 500 {
@@ -34,15 +34,15 @@ fn filled(rng: &mut Rng) -> Store<disk::SimDisk> {
 
 fn random_request(rng: &mut Rng, revision: i64) -> pb::RangeRequest {
     let keys = [("k", "l"), ("k100", "k3"), ("\0", "\0"), ("k3", "\0"), ("k2", "k1"), ("k005", ""), ("zz", "")];
-    let (key, end) = keys[rng.below(keys.len() as u64) as usize];
+    let (key, end) = keys[rng.usize(..keys.len())];
     let mut request = range_request(key, end, 0);
-    request.sort_order = rng.below(3) as i32;
-    request.sort_target = rng.below(5) as i32;
-    request.limit = [0, 0, 1, 7, 150, 1_000][rng.below(6) as usize];
-    request.keys_only = rng.one_in(3);
-    request.count_only = rng.one_in(12);
-    if rng.one_in(3) {
-        request.revision = 200 + rng.below(revision as u64 - 150) as i64;
+    request.sort_order = rng.i32(0..3);
+    request.sort_target = rng.i32(0..5);
+    request.limit = [0, 0, 1, 7, 150, 1_000][rng.usize(..6)];
+    request.keys_only = rng.u64(..3) == 0;
+    request.count_only = rng.u64(..12) == 0;
+    if rng.u64(..3) == 0 {
+        request.revision = 200 + rng.i64(0..revision - 150);
     }
     for bound in [
         &mut request.min_mod_revision,
@@ -50,8 +50,8 @@ fn random_request(rng: &mut Rng, revision: i64) -> pb::RangeRequest {
         &mut request.min_create_revision,
         &mut request.max_create_revision,
     ] {
-        if rng.one_in(8) {
-            *bound = rng.below(revision as u64) as i64;
+        if rng.u64(..8) == 0 {
+            *bound = rng.i64(0..revision);
         }
     }
     request
@@ -59,7 +59,7 @@ fn random_request(rng: &mut Rng, revision: i64) -> pb::RangeRequest {
 
 #[test]
 fn concatenated_pieces_equal_the_whole_response() {
-    let mut rng = Rng::new(11);
+    let mut rng = Rng::with_seed(11);
     let store = filled(&mut rng);
     let view = store.view();
     let (mut succeeded, mut refused) = (0, 0);
@@ -69,7 +69,7 @@ fn concatenated_pieces_equal_the_whole_response() {
             (Ok(whole), Ok(mut long)) => {
                 let expected = whole.encode(&HEADER);
                 assert_eq!(long.encoded_len(&HEADER), expected.len(), "{request:?}");
-                let size = [1, 100, 4_000, 1 << 20][rng.below(4) as usize];
+                let size = [1, 100, 4_000, 1 << 20][rng.usize(..4)];
                 let mut joined = Vec::new();
                 while let Some(piece) = long.next_piece(&HEADER, size).unwrap() {
                     assert!(piece.len() < size + 1_200, "a piece exceeds its size by one KeyValue at most");
@@ -100,7 +100,7 @@ fn concatenated_pieces_equal_the_whole_response() {
 
 #[test]
 fn a_long_response_ignores_later_changes() {
-    let mut store = filled(&mut Rng::new(12));
+    let mut store = filled(&mut Rng::with_seed(12));
     let view = store.view();
     let request = range_request("k", "l", 0);
     let expected = view.range(&request).unwrap().encode(&HEADER);
@@ -131,7 +131,7 @@ fn txn_with(range: pb::RangeRequest) -> pb::TxnRequest {
 
 #[test]
 fn the_response_size_is_estimated_in_advance() {
-    let mut rng = Rng::new(13);
+    let mut rng = Rng::with_seed(13);
     let mut store = filled(&mut rng);
     // Some values are much larger than the rest, so the size depends on which keys are returned.
     for key in 0..20 {

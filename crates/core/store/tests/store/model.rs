@@ -22,15 +22,15 @@ fn reopen(disk: &SimDisk, settings: &Settings) -> (Store<SimDisk>, bool) {
 
 /// Returns the number of swept segments, the peak number of segments, and the number of starts from an index file.
 fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64, u64) {
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::with_seed(seed);
     let disk = disk();
     let mut store = Store::create(disk.clone(), "revisions", settings.clone()).unwrap();
     let mut model = Model::default();
     let mut kept = Vec::new();
     let (mut swept, mut segments, mut indexed) = (0, 0, 0);
     for step in 0..steps {
-        let bound = if rng.one_in(4) { 20 } else { 3 };
-        let count = 1 + rng.below(bound);
+        let bound = if rng.u64(..4) == 0 { 20 } else { 3 };
+        let count = 1 + rng.u64(..bound);
         let mut requests = Vec::new();
         let mut expected = Vec::new();
         let before = model.changes.len();
@@ -57,19 +57,19 @@ fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64, u64) {
             assert_same(&view, &model, &mut rng);
             assert_same_history(&view, &model, model.compacted.max(1));
         }
-        if rng.one_in(20) {
+        if rng.u64(..20) == 0 {
             kept.push((view, model.clone()));
         }
-        if rng.one_in(5) {
+        if rng.u64(..5) == 0 {
             store.flush().unwrap();
         }
-        if rng.one_in(10) {
-            store.sweep(1 + rng.below(50_000)).unwrap();
+        if rng.u64(..10) == 0 {
+            store.sweep(1 + rng.u64(..50_000)).unwrap();
         }
-        if rng.one_in(15) {
+        if rng.u64(..15) == 0 {
             write_index(&mut store).unwrap();
         }
-        if rng.one_in(60) {
+        if rng.u64(..60) == 0 {
             // Replace the store with a snapshot of its current state.
             let view = store.view();
             let image = image_of(&view);
@@ -81,7 +81,7 @@ fn run_seed(seed: u64, steps: u64, settings: &Settings) -> (u64, u64, u64) {
             // An image keeps no history below the compacted revision, and the model forgets it too.
             model.changes = model.rows();
         }
-        if rng.one_in(20) {
+        if rng.u64(..20) == 0 {
             store.sync().unwrap();
             swept += store.stats().segments_swept;
             drop(store);

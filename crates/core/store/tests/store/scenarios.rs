@@ -334,12 +334,12 @@ fn members_that_are_at_different_points_of_sweeping_hash_alike() {
     let disk = disk();
     let mut swept = Store::create(disk.clone(), "swept", settings()).unwrap();
     let mut whole = Store::create(disk, "whole", Settings { segment_bytes: 1 << 30, ..settings() }).unwrap();
-    let mut rng = Rng::new(3);
+    let mut rng = Rng::with_seed(3);
     for round in 0..60 {
         let requests: Vec<_> = (0..30)
             .map(|_| {
-                let key = format!("k{}", rng.below(40));
-                if rng.one_in(5) { delete(&key, "") } else { put(&key, &"v".repeat(rng.below(100) as usize)) }
+                let key = format!("k{}", rng.u64(..40));
+                if rng.u64(..5) == 0 { delete(&key, "") } else { put(&key, &"v".repeat(rng.usize(..100))) }
             })
             .collect();
         let a = apply_all(&mut swept, requests.clone());
@@ -540,15 +540,15 @@ fn a_negative_revision_hashes_no_rows() {
 #[test]
 fn cheap_entries_do_no_disk_io() {
     let disk = disk();
-    let mut rng = Rng::new(5);
+    let mut rng = Rng::with_seed(5);
     let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
     apply_all(&mut store, vec![grant(7, 60)]);
     let mut cheap = 0;
     for index in 2..2_000 {
-        let lease = if rng.one_in(5) { 7 } else { 0 };
-        let value = "v".repeat(rng.below(300) as usize);
+        let lease = if rng.u64(..5) == 0 { 7 } else { 0 };
+        let value = "v".repeat(rng.usize(..300));
         let put = pb::PutRequest {
-            key: format!("k{}", rng.below(50)).into_bytes().into(),
+            key: format!("k{}", rng.u64(..50)).into_bytes().into(),
             value: value.into_bytes().into(),
             lease,
             ..Default::default()
@@ -559,7 +559,7 @@ fn cheap_entries_do_no_disk_io() {
         store.apply(&entries, &|_| true).unwrap();
         cheap += u64::from(is_cheap);
         assert!(!is_cheap || disk.operations() == before, "entry {index} accessed the disk");
-        if rng.one_in(100) {
+        if rng.u64(..100) == 0 {
             store.flush().unwrap();
         }
     }

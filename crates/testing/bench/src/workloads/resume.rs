@@ -3,12 +3,12 @@
 //! The history is 60,000 puts to 10,000 keys. One operation lasts from connecting until every watcher has its events.
 
 use anyhow::Result;
+use fastrand::Rng;
 use futures_util::future::try_join_all;
 
 use super::session::{Group, Session, connect};
 use super::watchers::{Event, Watch, Watchers};
 use crate::dataset::{Dataset, revision_of};
-use crate::keyspace::Rng;
 use crate::load::on_this_thread;
 
 pub const GROUP: Group = Group { name: "watches", rows: &[RESUME, RECONNECT], run: |s| on_this_thread(run(s)) };
@@ -33,12 +33,12 @@ async fn run(session: &mut Session<'_>) -> Result<()> {
         resume(session, RESUME, &dataset, &watches, 10, 100).await?;
     }
     if session.plan.wants(RECONNECT) {
-        let mut rng = Rng::new(0);
+        let mut rng = Rng::with_seed(0);
         let watch = |number: usize| {
             let keys = if number.is_multiple_of(PREFIX_KEYS) { PREFIX_KEYS } else { 1 };
             // Every watcher has an event, which shows that it has caught up.
             let last = dataset.entry(number, 0).expect("every key is written").mod_revision;
-            let start = first + rng.below((last - first + 1) as usize) as i64;
+            let start = rng.i64(first..=last);
             Watch { numbers: number..number + keys, start, prev_kv: false }
         };
         let watches: Vec<Watch> = (0..KEYS).map(watch).collect();

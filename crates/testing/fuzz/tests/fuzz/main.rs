@@ -1,6 +1,6 @@
 //! Runs every target on the stored corpus, the seeds, and mutations of both.
 
-use fuzz::{ALL, Mutator, Target};
+use fuzz::{ALL, Target, mutate};
 use std::path::Path;
 
 /// Mutated inputs per target.
@@ -31,12 +31,12 @@ fn run(name: &str) {
     for input in &inputs {
         (target.run)(input);
     }
-    let mut mutator = Mutator::new(name.len() as u64);
+    let mut rng = fastrand::Rng::with_seed(name.len() as u64);
     let usual = if matches!(name, "services" | "v2_requests") { SERVICE_MUTATIONS } else { MUTATIONS };
     let given = std::env::var("QUORATE_FUZZ_MUTATIONS");
     for number in 0..given.map_or(usual, |count| count.parse().expect("QUORATE_FUZZ_MUTATIONS is a number")) {
-        let from = mutator.below(inputs.len());
-        let mutated = mutator.mutate(&inputs[from], &inputs);
+        let from = rng.usize(..inputs.len());
+        let mutated = mutate(&mut rng, &inputs[from], &inputs);
         let outcome = std::panic::catch_unwind(|| (target.run)(&mutated));
         assert!(outcome.is_ok(), "{name}: mutation {number} failed: {mutated:?}");
     }

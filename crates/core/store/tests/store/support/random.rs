@@ -9,11 +9,11 @@ use super::*;
 
 pub fn key(rng: &mut Rng) -> String {
     // A few hot keys and a wider space of cold ones.
-    if rng.one_in(3) { format!("hot/{}", rng.below(3)) } else { format!("k/{:03}", rng.below(60)) }
+    if rng.u64(..3) == 0 { format!("hot/{}", rng.u64(..3)) } else { format!("k/{:03}", rng.u64(..60)) }
 }
 
 fn end(rng: &mut Rng, key: &str) -> String {
-    match rng.below(6) {
+    match rng.u64(..6) {
         0 => "\0".to_owned(),
         1 => format!("{key}~"),
         2 => "k/030".to_owned(),
@@ -23,15 +23,15 @@ fn end(rng: &mut Rng, key: &str) -> String {
 }
 
 fn random_put(rng: &mut Rng) -> pb::PutRequest {
-    let value = "v".repeat(rng.below(200) as usize) + &rng.below(50).to_string();
-    let lease = if rng.one_in(4) { 1 + rng.below(4) as i64 } else { 0 };
+    let value = "v".repeat(rng.usize(..200)) + &rng.u64(..50).to_string();
+    let lease = if rng.u64(..4) == 0 { 1 + rng.i64(0..4) } else { 0 };
     let mut put = put_request(&key(rng), &value, lease);
-    put.prev_kv = rng.one_in(2);
-    if rng.one_in(8) {
+    put.prev_kv = rng.bool();
+    if rng.u64(..8) == 0 {
         put.ignore_value = true;
         put.value = Bytes::new();
     }
-    if rng.one_in(8) {
+    if rng.u64(..8) == 0 {
         put.ignore_lease = true;
         put.lease = 0;
     }
@@ -41,18 +41,18 @@ fn random_put(rng: &mut Rng) -> pb::PutRequest {
 pub fn random_range(rng: &mut Rng, model: &Model) -> pb::RangeRequest {
     let from = key(rng);
     let to = end(rng, &from);
-    let revision = if rng.one_in(2) { 0 } else { rng.below(model.revision as u64 + 3) as i64 };
+    let revision = if rng.bool() { 0 } else { rng.i64(0..model.revision + 3) };
     let mut range = range_request(&from, &to, revision);
-    range.limit = if rng.one_in(2) { rng.below(8) as i64 } else { 0 };
-    range.count_only = rng.one_in(8);
-    range.keys_only = rng.one_in(6);
-    if rng.one_in(4) {
-        range.sort_order = rng.below(3) as i32;
-        range.sort_target = [0, 3][rng.below(2) as usize];
+    range.limit = if rng.bool() { rng.i64(0..8) } else { 0 };
+    range.count_only = rng.u64(..8) == 0;
+    range.keys_only = rng.u64(..6) == 0;
+    if rng.u64(..4) == 0 {
+        range.sort_order = rng.i32(0..3);
+        range.sort_target = [0, 3][rng.usize(..2)];
     }
-    if rng.one_in(6) {
-        range.min_mod_revision = rng.below(model.revision as u64 + 1) as i64;
-        range.max_create_revision = rng.below(model.revision as u64 + 1) as i64;
+    if rng.u64(..6) == 0 {
+        range.min_mod_revision = rng.i64(0..=model.revision);
+        range.max_create_revision = rng.i64(0..=model.revision);
     }
     range
 }
@@ -60,12 +60,12 @@ pub fn random_range(rng: &mut Rng, model: &Model) -> pb::RangeRequest {
 fn random_compare(rng: &mut Rng, model: &Model) -> pb::Compare {
     use pb::compare::TargetUnion;
     let from = key(rng);
-    let range_end = if rng.one_in(3) { end(rng, &from) } else { String::new() };
-    let target = rng.below(5) as i32;
+    let range_end = if rng.u64(..3) == 0 { end(rng, &from) } else { String::new() };
+    let target = rng.i32(0..5);
     let number = match target {
-        0 => rng.below(4) as i64,
-        4 => rng.below(3) as i64,
-        _ => rng.below(model.revision as u64 + 1) as i64,
+        0 => rng.i64(0..4),
+        4 => rng.i64(0..3),
+        _ => rng.i64(0..=model.revision),
     };
     let union = match target {
         0 => TargetUnion::Version(number),
@@ -75,24 +75,24 @@ fn random_compare(rng: &mut Rng, model: &Model) -> pb::Compare {
         _ => TargetUnion::Lease(number),
     };
     pb::Compare {
-        result: rng.below(4) as i32,
+        result: rng.i32(0..4),
         target,
         key: from.into(),
         range_end: range_end.into(),
-        target_union: if rng.one_in(8) { None } else { Some(union) },
+        target_union: if rng.u64(..8) == 0 { None } else { Some(union) },
     }
 }
 
 fn random_txn(rng: &mut Rng, model: &Model, depth: u32) -> pb::TxnRequest {
     let branch = |rng: &mut Rng| -> Vec<pb::RequestOp> {
-        (0..rng.below(4))
+        (0..rng.u64(..4))
             .map(|_| {
-                let request = match rng.below(8) {
+                let request = match rng.u64(..8) {
                     0 | 1 => Request::RequestRange(random_range(rng, model)),
                     2..=4 => Request::RequestPut(random_put(rng)),
                     5 | 6 => {
                         let from = key(rng);
-                        let to = if rng.one_in(3) { end(rng, &from) } else { String::new() };
+                        let to = if rng.u64(..3) == 0 { end(rng, &from) } else { String::new() };
                         Request::RequestDeleteRange(delete_request(&from, &to))
                     }
                     _ if depth < 2 => Request::RequestTxn(random_txn(rng, model, depth + 1)),
@@ -104,17 +104,17 @@ fn random_txn(rng: &mut Rng, model: &Model, depth: u32) -> pb::TxnRequest {
     };
     let success = branch(rng);
     let failure = branch(rng);
-    let compare = (0..rng.below(3)).map(|_| random_compare(rng, model)).collect();
+    let compare = (0..rng.u64(..3)).map(|_| random_compare(rng, model)).collect();
     pb::TxnRequest { compare, success, failure }
 }
 
 /// Returns a random command that passes the edge's validation.
 pub fn random_command(rng: &mut Rng, model: &Model) -> pb::InternalRaftRequest {
-    match rng.below(100) {
+    match rng.u64(..100) {
         0..45 => pb::InternalRaftRequest { put: Some(random_put(rng)), ..request() },
         45..60 => {
             let from = key(rng);
-            let to = if rng.one_in(4) { end(rng, &from) } else { String::new() };
+            let to = if rng.u64(..4) == 0 { end(rng, &from) } else { String::new() };
             delete(&from, &to)
         }
         60..85 => loop {
@@ -123,9 +123,9 @@ pub fn random_command(rng: &mut Rng, model: &Model) -> pb::InternalRaftRequest {
                 return pb::InternalRaftRequest { txn: Some(txn), ..request() };
             }
         },
-        85..90 => compact(rng.below(model.revision as u64 + 2) as i64),
-        90..95 => grant(1 + rng.below(4) as i64, rng.below(100) as i64),
-        _ => revoke(1 + rng.below(5) as i64),
+        85..90 => compact(rng.i64(0..model.revision + 2)),
+        90..95 => grant(1 + rng.i64(0..4), rng.i64(0..100)),
+        _ => revoke(1 + rng.i64(0..5)),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Generates requests with one defect each: every extreme or invalid value in every field, including nested ones.
 
+use fastrand::Rng;
 use prost::Message;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{
@@ -155,12 +156,13 @@ fn unusual_fields() -> Vec<(&'static str, Form, Vec<u8>)> {
 
 /// Cases with several defects at once.
 fn random(schema: &Schema, method: &Method, cases: &mut Vec<Case>) {
-    let mut rng = Rng(SEED ^ method.path.bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(31) + u64::from(byte)));
+    let mut rng =
+        Rng::with_seed(SEED ^ method.path.bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(31) + u64::from(byte)));
     let fields = schema.fields(&method.input);
     for number in 0..RANDOM {
         let mut message = Vec::new();
         for field in &fields {
-            match rng.below(4) {
+            match rng.u64(..4) {
                 0 => {}
                 1 => {
                     let kept = wire::fields(&valid_message(&method.input));
@@ -169,27 +171,14 @@ fn random(schema: &Schema, method: &Method, cases: &mut Vec<Case>) {
                 }
                 _ => {
                     let mut values = invalid_values(field);
-                    message.extend(values.swap_remove(rng.below(values.len() as u64) as usize).2);
+                    message.extend(values.swap_remove(rng.usize(..values.len())).2);
                 }
             }
         }
-        if rng.below(4) == 0 {
-            message = (0..rng.below(60)).map(|_| rng.below(256) as u8).collect();
+        if rng.u64(..4) == 0 {
+            message = (0..rng.u64(..60)).map(|_| rng.u8(..)).collect();
         }
         cases.push(Case { title: format!("{} at random, {number}", method.name), message, form: Random });
-    }
-}
-
-/// A seeded random number generator (SplitMix64).
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % bound
     }
 }
 

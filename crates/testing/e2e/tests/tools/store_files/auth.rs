@@ -11,22 +11,18 @@ const USERS: [&str; 4] = ["root", "ann", "bob", ""];
 const ROLES: [&str; 4] = ["root", "one", "two", ""];
 const KEYS: [&str; 10] = ["\0", "a", "a\0", "b", "b\0", "c", "d", "e", "f", "g"];
 
-struct Rng(u64);
+/// Generates requests.
+struct Grammar(fastrand::Rng);
 
-impl Rng {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % bound
-    }
-
+impl Grammar {
     fn pick<T: Copy>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len())]
+        all[self.0.usize(..all.len())]
     }
 
     /// A single key or a range, which may be open, empty or reversed, together with these fields.
     fn range(&mut self, mut fields: Value) -> Value {
         fields["key"] = STANDARD.encode(self.pick(&KEYS)).into();
-        if self.below(3) > 0 {
+        if self.0.usize(..3) > 0 {
             fields["range_end"] = STANDARD.encode(self.pick(&KEYS)).into();
         }
         fields
@@ -39,11 +35,11 @@ impl Rng {
 
     fn management(&mut self) -> (&'static str, Value) {
         let (user, role) = (self.pick(&USERS), self.pick(&ROLES));
-        match self.below(20) {
+        match self.0.usize(..20) {
             0 => ("auth/disable", json!({})),
             1..=3 => ("auth/enable", json!({})),
             4..=6 => {
-                let options = json!({ "no_password": user != "root" && self.below(3) == 0 });
+                let options = json!({ "no_password": user != "root" && self.0.usize(..3) == 0 });
                 ("auth/user/add", json!({ "name": user, "password": "p", "options": options }))
             }
             7 => ("auth/user/delete", json!({ "name": user })),
@@ -63,9 +59,9 @@ impl Rng {
     }
 
     fn write(&mut self) -> (&'static str, Value) {
-        let (prev_kv, lease) = (self.below(3) == 0, self.below(3));
+        let (prev_kv, lease) = (self.0.usize(..3) == 0, self.0.usize(..3));
         let put = json!({ "key": STANDARD.encode(self.pick(&KEYS)), "lease": lease, "prev_kv": prev_kv });
-        match self.below(10) {
+        match self.0.usize(..10) {
             0 => ("lease/grant", json!({ "ID": 1, "TTL": 36_000 })),
             1 => ("lease/revoke", json!({ "ID": lease })),
             2 | 3 => ("kv/put", put),
@@ -100,35 +96,36 @@ impl Recorder {
     }
 
     /// Gives `ann` new roles, and writes as `ann`.
-    fn probe_permissions(&mut self, rng: &mut Rng) {
+    fn probe_permissions(&mut self, grammar: &mut Grammar) {
         self.log_in("root");
         for role in ["one", "two"] {
             self.send(("auth/role/delete", json!({ "role": role })));
             self.send(("auth/role/add", json!({ "name": role })));
             self.send(("auth/user/grant", json!({ "user": "ann", "role": role })));
-            (0..2 + rng.below(8)).for_each(|_| self.send(rng.grant(role)));
+            (0..grammar.0.usize(2..10)).for_each(|_| self.send(grammar.grant(role)));
         }
-        (0..5).for_each(|_| self.send(rng.write()));
+        (0..5).for_each(|_| self.send(grammar.write()));
         self.log_in("ann");
-        (0..50).for_each(|_| self.send(rng.write()));
+        (0..50).for_each(|_| self.send(grammar.write()));
     }
 }
 
 #[test]
 fn auth_entries_are_applied_as_in_etcd() {
-    let (mut client, mut rng) = (Recorder { etcd: Etcd::single(), token: None, sent: Vec::new() }, Rng(1));
+    let mut client = Recorder { etcd: Etcd::single(), token: None, sent: Vec::new() };
+    let mut grammar = Grammar(fastrand::Rng::with_seed(1));
 
     // This role passes through all the lengths for which Go sorts differently.
     client.send(("auth/role/add", json!({ "name": "long" })));
-    (0..110).for_each(|_| client.send(rng.grant("long")));
+    (0..110).for_each(|_| client.send(grammar.grant("long")));
     client.send(("auth/user/add", json!({ "name": "root", "password": "p" })));
     client.send(("auth/user/add", json!({ "name": "ann", "password": "p" })));
     client.send(("auth/user/grant", json!({ "user": "root", "role": "root" })));
     client.send(("auth/enable", json!({})));
-    (0..12).for_each(|_| client.probe_permissions(&mut rng));
+    (0..12).for_each(|_| client.probe_permissions(&mut grammar));
     for _ in 0..400 {
-        client.log_in(rng.pick(&["root", "root", "root", "ann", ""]));
-        client.send(rng.management());
+        client.log_in(grammar.pick(&["root", "root", "root", "ann", ""]));
+        client.send(grammar.management());
     }
     let saved = client.etcd.path("saved.db");
     client.etcd.ctl(&["snapshot", "save", &saved, "--user", "root:p"]);
