@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use http2::Head;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use proto::status::CODE_NAMES;
 
 /// gRPC's status codes, with their wire values.
@@ -133,18 +134,8 @@ impl fmt::Display for Status {
 
 /// gRPC's `Percent-Encoded`: `%` and all bytes outside printable ASCII become `%XX`.
 fn percent_encode(message: &str) -> Vec<u8> {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
-    let plain = |byte: u8| (b' '..=b'~').contains(&byte) && byte != b'%';
-    let mut encoded = Vec::with_capacity(message.len() + 16);
-    for byte in message.bytes() {
-        if plain(byte) {
-            encoded.push(byte);
-        } else {
-            let digits = [b'%', HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]];
-            encoded.extend_from_slice(&digits);
-        }
-    }
-    encoded
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(message, ESCAPED).to_string().into_bytes()
 }
 
 #[cfg(test)]

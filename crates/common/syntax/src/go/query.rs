@@ -1,7 +1,19 @@
 //! Percent-encoding and queries, as in Go's package `net/url`.
 
 use super::quote;
-use std::fmt::Write;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
+
+const ESCAPED_IN_VALUES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const ESCAPED_IN_PATHS: &AsciiSet = &ESCAPED_IN_VALUES
+    .remove(b'/')
+    .remove(b'$')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
 
 /// The names and values of a query or a form, in order. A malformed pair is an error with Go's message.
 pub fn pairs(query: &[u8]) -> impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), String>> {
@@ -31,43 +43,25 @@ pub fn unescape_path(path: &str) -> Result<Vec<u8>, String> {
 
 /// Encodes the path of a URL.
 pub fn escape_path(path: &[u8]) -> String {
-    escape(path, b"/$&+,:;=@")
+    percent_encode(path, ESCAPED_IN_PATHS).collect()
 }
 
 /// Encodes a name or a value of a query.
 pub fn escape_value(value: &[u8]) -> String {
-    escape(value, b"")
-}
-
-fn escape(bytes: &[u8], kept: &[u8]) -> String {
-    let mut out = String::with_capacity(bytes.len());
-    for byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(byte) || kept.contains(byte) {
-            out.push(char::from(*byte));
-        } else {
-            write!(out, "%{byte:02X}").expect("writing to a String cannot fail");
-        }
-    }
-    out
+    percent_encode(value, ESCAPED_IN_VALUES).collect()
 }
 
 /// Decodes `%XX`, and replaces `+` with `plus`.
-fn unescape(mut text: &[u8], plus: u8) -> Result<Vec<u8>, String> {
-    let mut plain = Vec::with_capacity(text.len());
-    while let Some(at) = text.iter().position(|byte| matches!(byte, b'%' | b'+')) {
-        plain.extend_from_slice(&text[..at]);
-        text = &text[at..];
-        let digit = |at: usize| char::from(*text.get(at)?).to_digit(16);
-        let (byte, length) = match (text[0], digit(1), digit(2)) {
-            (b'+', ..) => (plus, 1),
-            (_, Some(high), Some(low)) => ((high * 16 + low) as u8, 3),
-            _ => return Err(format!("invalid URL escape {}", quote(&text[..text.len().min(3)]))),
-        };
-        plain.push(byte);
-        text = &text[length..];
+fn unescape(text: &[u8], plus: u8) -> Result<Vec<u8>, String> {
+    // The library keeps malformed escapes. Go refuses them.
+    for at in (0..text.len()).filter(|at| text[*at] == b'%') {
+        let escape = &text[at..text.len().min(at + 3)];
+        if escape.len() < 3 || !escape[1..].iter().all(u8::is_ascii_hexdigit) {
+            return Err(format!("invalid URL escape {}", quote(escape)));
+        }
     }
-    plain.extend_from_slice(text);
-    Ok(plain)
+    let text: Vec<u8> = text.iter().map(|&byte| if byte == b'+' { plus } else { byte }).collect();
+    Ok(percent_decode(&text).collect())
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use syntax::go::query::escape_value;
 use testkit::certificates::{self, Certificates};
 use testkit::{Cluster, Member, Process, command, http1, in_time, manual, our_program, project_root, until};
 use tokio::task::JoinSet;
@@ -173,7 +174,10 @@ async fn expect_data_in_dashboard(prometheus: &Prometheus) {
         let arguments = text(&variable["query"]).strip_prefix("label_values(").and_then(|rest| rest.strip_suffix(')'));
         let (selector, label) = arguments.and_then(|both| both.rsplit_once(", ")).expect("a selector and a label");
         prometheus.expect_data(selector).await;
-        assert_eq!(prometheus.get(&format!("label/{label}/values?match[]={}", encode(selector))).await, json!([JOB]));
+        assert_eq!(
+            prometheus.get(&format!("label/{label}/values?match[]={}", escape_value(selector.as_bytes()))).await,
+            json!([JOB])
+        );
     }
     for query in list(&dashboard["panels"]).iter().flat_map(queries) {
         // In a query with `or`, one side could hide a wrong name on the other.
@@ -234,10 +238,6 @@ fn text(value: &Value) -> &str {
     value.as_str().expect("a string")
 }
 
-fn encode(parameter: &str) -> String {
-    parameter.bytes().map(|byte| format!("%{byte:02X}")).collect()
-}
-
 /// A Prometheus that scrapes a cluster and evaluates the rules every second.
 struct Prometheus {
     port: u16,
@@ -274,7 +274,7 @@ impl Prometheus {
     }
 
     async fn query(&self, query: &str) -> Vec<Value> {
-        list(&self.get(&format!("query?query={}", encode(query))).await["result"]).to_vec()
+        list(&self.get(&format!("query?query={}", escape_value(query.as_bytes()))).await["result"]).to_vec()
     }
 
     async fn rules(&self) -> Vec<Value> {
