@@ -1,10 +1,9 @@
 //! A cluster of Quorate and etcd processes. Dropping it kills them and removes their directory.
 
 use crate::lane::{Kind, Lane, Proxied};
-use crate::release::Release;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
-use testkit::{Member, Ports, STABLE};
+use testkit::{Member, Ports, Release, STABLE};
 
 /// The paths of the two programs.
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
 //! Known differences that are excluded from the comparison, by etcd release. Each is listed in COMPAT.md.
 
-use crate::release::Release;
+use testkit::Release;
 
 /// A difference with a reason.
 #[derive(Debug)]
@@ -20,8 +20,8 @@ impl Excluded {
     }
 }
 
-const OLD: &[Release] = &[Release::V3_5];
-const BOTH: &[Release] = &[Release::V3_5, Release::V3_7];
+const OLD: &[Release] = &[Release::V3_5_1];
+const BOTH: &[Release] = &[Release::V3_5_1, Release::V3_7];
 
 const fn excluded(name: &'static str, releases: &'static [Release], why: &'static str) -> Excluded {
     Excluded { name, releases, why }
@@ -127,7 +127,7 @@ mod tests {
         for Excluded { name, releases, .. } in EXCLUDED {
             let test = name.replace('-', "_");
             assert!(tests.contains(&format!("async fn {test}()")), "no test {test}");
-            let releases = releases.iter().map(Release::to_string).collect::<Vec<_>>().join(", ");
+            let releases = releases.iter().map(|release| release.series()).collect::<Vec<_>>().join(", ");
             let row = table.lines().find(|line| line.starts_with(&format!("| {name} | {releases} |")));
             assert!(row.is_some_and(|row| row.contains(&format!("`{test}`"))), "no row {name}, {releases}: {row:?}");
         }

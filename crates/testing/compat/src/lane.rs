@@ -1,7 +1,7 @@
 //! A lane is the test run of one seed: the clusters to compare, the number of steps, and the enabled parts of the
 //! grammar. It depends only on the seed and the etcd release, so `--seed N` repeats it.
 
-use crate::release::Release;
+use testkit::Release;
 
 /// The clusters that are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

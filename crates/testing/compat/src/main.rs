@@ -23,7 +23,6 @@ use clap::Parser;
 use cluster::Programs;
 use futures_util::future::join_all;
 use lane::{Lane, Proxied};
-use release::Release;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -93,7 +92,7 @@ struct Totals {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
-    let release = Release::of(&arguments.real)?;
+    let release = release::of(&arguments.real)?;
     let programs = Programs { ours: arguments.ours.clone(), real: arguments.real.clone(), release };
     let started = Instant::now();
     let totals = Totals {
@@ -110,7 +109,7 @@ async fn main() -> Result<ExitCode> {
     let load = |number: &AtomicU64| number.load(Ordering::Relaxed);
     let requests = load(&totals.requests);
     let differences = totals.differences.into_inner().unwrap_or_else(PoisonError::into_inner);
-    println!("not compared with etcd {release}:");
+    println!("not compared with etcd {}:", release.series());
     for excluded in excluded::EXCLUDED.iter().filter(|excluded| excluded.applies_to(release)) {
         println!("  {}: {}", excluded.name, excluded.why);
     }
@@ -185,7 +184,8 @@ async fn run_lane(programs: &Programs, lane: Lane, totals: &Totals) -> Result<()
         outcome.events,
         started.elapsed().as_secs_f64()
     );
-    let options = if lane.proxied.is_some() { "--proxies".to_owned() } else { format!("--release {}", lane.release) };
+    let options =
+        if lane.proxied.is_some() { "--proxies".to_owned() } else { format!("--release {}", lane.release.series()) };
     let repeat = format!("`cargo x compat {options} --seed {}`", lane.seed);
     let message = match (outcome.mismatch, outcome.interrupted) {
         (Some(mismatch), _) => {

@@ -5,7 +5,6 @@
 //! revisions; only server-assigned ids differ. Resolution uses no randomness or time, so a sequence is reproducible.
 
 use crate::excluded::{TOMBSTONE_AT_COMPACTED, WATCH_NEGATIVE_START};
-use crate::release::Release;
 use proto::etcdserverpb::compare::TargetUnion;
 use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -13,6 +12,7 @@ use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, HashKvRequest, LeaseGrantRequest, LeaseRevokeRequest,
     LeaseTimeToLiveRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest, WatchRequest,
 };
+use testkit::Release;
 
 /// A number within this distance of a base below is a symbol.
 const NEAR: u64 = 1 << 20;

@@ -2,7 +2,6 @@
 //! equal.
 
 use crate::excluded::{HASH_REVISION, KEYS_ONLY_LEASE, SORT_OPTION, TXN_REFUSAL_ORDER};
-use crate::release::Release;
 use crate::request::{Request, Symbols};
 use proto::etcdserverpb::response_op::Response as Op;
 use proto::etcdserverpb::{
@@ -11,6 +10,7 @@ use proto::etcdserverpb::{
     TxnResponse, WatchResponse,
 };
 use proto::mvccpb::KeyValue;
+use testkit::Release;
 
 /// A response or a refusal.
 #[derive(Clone, Debug, PartialEq)]

@@ -3,11 +3,11 @@
 use crate::cluster::Cluster;
 use crate::ledger::EMPTY;
 use crate::node::{Node, Program};
-use crate::release::Release;
 use crate::state::{self, State};
 use anyhow::{Context, Result, ensure};
 use proto::etcdserverpb::PutRequest;
 use std::collections::BTreeMap;
+use testkit::Release;
 
 /// Checks the cluster while the load continues. Failed requests are repeated; a wrong response fails at once.
 pub async fn check(cluster: &mut Cluster) -> Result<()> {

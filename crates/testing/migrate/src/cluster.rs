@@ -4,7 +4,6 @@
 use crate::load::Load;
 use crate::node::{Node, PASSWORD, Program};
 use crate::plan::Settings;
-use crate::release::Release;
 use crate::state::Objects;
 use crate::tally::Tally;
 use anyhow::{Context, Result, bail, ensure};
@@ -15,7 +14,7 @@ use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use testkit::{Member, Ports};
+use testkit::{Member, Ports, Release};
 
 /// Enough for the longest plan, in which each step of the history creates three members.
 const PORTS: u16 = 66;

@@ -1,7 +1,7 @@
 //! The settings and steps of a run, derived from its seed.
 
-use crate::release::Release;
 use fastrand::Rng;
+use testkit::Release;
 
 /// The number of voters between steps.
 pub const VOTERS: usize = 3;

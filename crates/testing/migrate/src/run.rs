@@ -4,7 +4,6 @@ use crate::check::check;
 use crate::cluster::Cluster;
 use crate::node::Program;
 use crate::plan::{Plan, Step};
-use crate::release::Release;
 use crate::tally::Tally;
 use crate::{data, founding, membership, switch};
 use anyhow::{Context, Result, anyhow};
@@ -14,6 +13,7 @@ use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use testkit::Release;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 

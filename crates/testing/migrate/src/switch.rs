@@ -5,7 +5,6 @@ use crate::cluster::Cluster;
 use crate::membership;
 use crate::moment::Moment;
 use crate::node::Program;
-use crate::release::Release;
 use crate::state::cluster_version;
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
@@ -13,7 +12,7 @@ use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::time::Instant;
-use testkit::{POLL, Process, TIMEOUT, command, log};
+use testkit::{POLL, Process, Release, TIMEOUT, command, log};
 
 /// The most kills of one import or export.
 const KILLS_MAX: u32 = 3;

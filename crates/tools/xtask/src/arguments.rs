@@ -1,6 +1,6 @@
 //! The command line of `cargo x`.
 
-use crate::{compat, dist, migrate};
+use crate::{dist, migrate};
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -65,8 +65,8 @@ pub enum Task {
         #[arg(long)]
         minutes: Option<u64>,
         /// Compare with one release of etcd only
-        #[arg(long)]
-        release: Option<compat::Release>,
+        #[arg(long, value_parser = ["3.5", "3.7"])]
+        release: Option<String>,
         /// Only the differential suite through the gRPC proxies, with etcd 3.7
         #[arg(long, conflicts_with_all = ["release", "clients"])]
         proxies: bool,

@@ -79,7 +79,8 @@ const FURTHER: [Step; 17] = [
     ("timed", e2e::timed),
     ("scale", e2e::scale),
     ("compat", || {
-        compat::differential(compat::Options::default()).and_then(|()| compat::proxies(compat::Options::default()))
+        compat::differential(compat::Options::default(), None)
+            .and_then(|()| compat::proxies(compat::Options::default()))
     }),
     ("clients", || clients::run(None)),
     ("console", console::test),

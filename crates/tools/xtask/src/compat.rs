@@ -12,19 +12,6 @@ pub struct Options {
     pub seed: Option<u64>,
     /// How long the differential suite runs against each release.
     pub minutes: Option<u64>,
-    /// Only this release of the real etcd.
-    pub release: Option<Release>,
-}
-
-/// The etcd releases that Quorate is compared with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Release {
-    /// etcd 3.5.1
-    #[value(name = "3.5")]
-    V3_5,
-    /// etcd 3.7.4
-    #[value(name = "3.7")]
-    V3_7,
 }
 
 /// The default number of seeds against 3.5.1: one per kind of lane. 3.7.4 runs all seeds, which cover every combination
@@ -34,19 +21,18 @@ const SEEDS_3_5: &str = "8";
 const SEEDS_PROXIES: &str = "6";
 
 /// Runs the differential suite. Without a seed or release, also runs the third-party clients.
-pub fn compat(options: Options) -> Result<()> {
-    differential(options)?;
-    if options.seed.is_none() && options.release.is_none() { clients::run(None) } else { Ok(()) }
+pub fn compat(options: Options, release: Option<&str>) -> Result<()> {
+    differential(options, release)?;
+    if options.seed.is_none() && release.is_none() { clients::run(None) } else { Ok(()) }
 }
 
-/// Sends the same requests to Quorate and to each release of the real etcd.
-pub fn differential(options: Options) -> Result<()> {
-    for release in options.release.map_or(vec![Release::V3_7, Release::V3_5], |only| vec![only]) {
-        let (real, seeds): (_, &[&str]) = match release {
-            Release::V3_5 => (real_etcd::fetch_3_5()?, &["--seeds", SEEDS_3_5]),
-            Release::V3_7 => (real_etcd::build_3_7()?, &[]),
-        };
-        run_suite(&real, seeds, options)?;
+/// Sends the same requests to Quorate and to one release of the real etcd, or else to both.
+pub fn differential(options: Options, release: Option<&str>) -> Result<()> {
+    if release.is_none_or(|only| only == "3.7") {
+        run_suite(&real_etcd::build_3_7()?, &[], options)?;
+    }
+    if release.is_none_or(|only| only == "3.5") {
+        run_suite(&real_etcd::fetch_3_5()?, &["--seeds", SEEDS_3_5], options)?;
     }
     Ok(())
 }

@@ -43,10 +43,10 @@ fn main() -> Result<()> {
         Task::Dist { arch } => dist::run(arch),
         Task::Bench { rest } => check::bench(&rest),
         Task::Compat { clients: Some(name), .. } => clients::run(Some(&name)),
-        Task::Compat { seed, minutes, proxies: true, .. } => {
-            compat::proxies(compat::Options { seed, minutes, release: None })
+        Task::Compat { seed, minutes, proxies: true, .. } => compat::proxies(compat::Options { seed, minutes }),
+        Task::Compat { seed, minutes, release, .. } => {
+            compat::compat(compat::Options { seed, minutes }, release.as_deref())
         }
-        Task::Compat { seed, minutes, release, .. } => compat::compat(compat::Options { seed, minutes, release }),
         Task::Fuzz { minutes, only } => fuzz::run(minutes, only.as_deref()),
         Task::Chaos { table, rows, .. } if table || !rows.is_empty() => chaos::table(&rows),
         Task::Chaos { minutes: None, seed: None, members: None, leaders: None, .. } => {

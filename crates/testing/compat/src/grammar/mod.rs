@@ -9,11 +9,11 @@ mod txn;
 mod watch;
 
 use crate::lane::Lane;
-use crate::release::Release;
 use crate::request::{self, Request, Step};
 use bytes::Bytes;
 use fastrand::Rng;
 use proto::etcdserverpb::{CompactionRequest, HashKvRequest};
+use testkit::Release;
 
 /// At most six keys: Go's sort in 3.5.1 is stable only up to that size (excluded: sort-ties).
 const KEYS: [&[u8]; 6] = [b"a", b"aa", b"b\0", b"c/1", b"c/2", b"\xff"];

@@ -59,8 +59,8 @@ mod tests {
     use super::*;
     use crate::grammar::Grammar;
     use crate::lane::Lane;
-    use crate::release::Release;
     use std::collections::HashSet;
+    use testkit::Release;
 
     #[test]
     fn combinations_are_distinct() {

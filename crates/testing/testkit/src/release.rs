@@ -1,5 +1,6 @@
-//! The etcd releases from which clusters are moved.
+//! The etcd releases that Quorate is tested with.
 
+use crate::programs;
 use clap::ValueEnum;
 use std::path::PathBuf;
 
@@ -26,7 +27,7 @@ impl Release {
         Release::value_variants()[(seed % 4) as usize]
     }
 
-    /// The value of `--release`.
+    /// The value of `cargo x migrate --release`.
     pub fn name(self) -> String {
         self.to_possible_value().expect("no release is skipped").get_name().to_owned()
     }
@@ -40,13 +41,18 @@ impl Release {
         }
     }
 
+    /// The major and minor version, such as `3.5`.
+    pub fn series(self) -> &'static str {
+        self.cluster_version().trim_end_matches(".0")
+    }
+
     /// One of its programs: `etcd`, `etcdctl` or `etcdutl`.
     pub fn program(self, name: &str) -> PathBuf {
         match self {
-            Release::V3_5_1 => testkit::etcd_3_5(name),
-            Release::V3_5 => testkit::etcd_3_5_newest(name),
-            Release::V3_6 => testkit::etcd_3_6(name),
-            Release::V3_7 => testkit::etcd_3_7(name),
+            Release::V3_5_1 => programs::etcd_3_5(name),
+            Release::V3_5 => programs::etcd_3_5_newest(name),
+            Release::V3_6 => programs::etcd_3_6(name),
+            Release::V3_7 => programs::etcd_3_7(name),
         }
     }
 
