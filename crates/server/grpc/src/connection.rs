@@ -328,15 +328,8 @@ mod tests {
             let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             let mut builder = client::Builder::new();
             builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
-            let (mut h2, connection) = builder.handshake::<_, Bytes>(stream).await.unwrap();
-            tokio::spawn(connection);
-            let mut responses = Vec::new();
-            for _ in 0..count {
-                let request = Request::post("http://localhost/a/b").header("content-type", "application/grpc");
-                let (response, mut body) = h2.send_request(request.body(()).unwrap(), false).unwrap();
-                body.send_data(Bytes::from_static(&[0; 5]), true).unwrap();
-                responses.push(response);
-            }
+            let mut client = testkit::http2::Client::with(stream, &builder).await;
+            let responses = (0..count).map(|_| client.start("/a/b", &()).response).collect();
             for _ in 0..10 {
                 yield_now().await;
             }

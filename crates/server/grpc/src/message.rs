@@ -253,13 +253,7 @@ pub fn too_large(length: usize) -> Status {
 mod tests {
     use super::*;
     use std::io::Write;
-
-    fn frame(flag: u8, message: &[u8]) -> Vec<u8> {
-        let mut bytes = vec![flag];
-        bytes.extend((message.len() as u32).to_be_bytes());
-        bytes.extend(message);
-        bytes
-    }
+    use testkit::http2::flagged;
 
     fn take(decoder: &mut Decoder) -> Result<Option<Bytes>, Status> {
         match decoder.take()? {
@@ -272,9 +266,9 @@ mod tests {
     /// The decoded messages do not depend on the boundaries of DATA frames.
     #[test]
     fn every_split_gives_the_same_messages() {
-        let mut stream = frame(0, b"first");
-        stream.extend(frame(0, b""));
-        stream.extend(frame(0, b"the third one"));
+        let mut stream = flagged(0, b"first");
+        stream.extend(flagged(0, b""));
+        stream.extend(flagged(0, b"the third one"));
         for size in 1..=stream.len() {
             let mut decoder = Decoder::new(Compression::Identity, 100);
             let mut messages = Vec::new();
@@ -291,7 +285,7 @@ mod tests {
 
     #[test]
     fn the_buffer_of_a_long_message_follows_the_received_bytes_and_ends_at_its_length() {
-        let stream = frame(0, &vec![7; (1 << 20) + 20]);
+        let stream = flagged(0, &vec![7; (1 << 20) + 20]);
         let mut decoder = Decoder::new(Compression::Identity, 2 << 20);
         let (most, last) = stream.split_at(stream.len() - 1);
         for piece in most.chunks(16_384) {
@@ -311,14 +305,14 @@ mod tests {
 
     #[test]
     fn bad_prefixes_are_refused() {
-        let status = refused(Compression::Identity, frame(0, &[0; 11]));
+        let status = refused(Compression::Identity, flagged(0, &[0; 11]));
         assert_eq!(status.code(), Code::ResourceExhausted);
         assert_eq!(status.message(), "grpc: received message larger than max (11 vs. 10)");
-        let status = refused(Compression::Identity, frame(1, b"x"));
+        let status = refused(Compression::Identity, flagged(1, b"x"));
         assert_eq!(status.message(), "grpc: compressed flag set with identity or empty encoding");
-        let status = refused(Compression::Gzip, frame(7, b"x"));
+        let status = refused(Compression::Gzip, flagged(7, b"x"));
         assert_eq!(status.message(), "grpc: received unexpected payload format 7");
-        assert_eq!(refused(Compression::Gzip, frame(1, b"no gzip")).code(), Code::Internal);
+        assert_eq!(refused(Compression::Gzip, flagged(1, b"no gzip")).code(), Code::Internal);
     }
 
     #[test]
@@ -334,12 +328,12 @@ mod tests {
         let gzip = |plain: &[u8]| {
             let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
             encoder.write_all(plain).unwrap();
-            frame(1, &encoder.finish().unwrap())
+            flagged(1, &encoder.finish().unwrap())
         };
         let mut decoder = Decoder::new(Compression::Gzip, 100);
         decoder.push(Bytes::from(gzip(b"hello")));
         assert_eq!(take(&mut decoder).unwrap().unwrap(), "hello");
-        decoder.push(Bytes::from(frame(0, b"plain")));
+        decoder.push(Bytes::from(flagged(0, b"plain")));
         assert_eq!(take(&mut decoder).unwrap().unwrap(), "plain");
         decoder.push(Bytes::from(gzip(&[0; 10_000])));
         assert_eq!(take(&mut decoder).unwrap_err().code(), Code::ResourceExhausted);

@@ -17,7 +17,7 @@ use proto::etcdserverpb::{
 };
 use std::path::Path;
 use std::time::{Duration, Instant};
-use tonic::client::Grpc;
+use testkit::grpc::ready;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
@@ -40,8 +40,7 @@ where
     R: prost::Message + Default + 'static,
 {
     with_timeout(path, async {
-        let mut grpc = Grpc::new(channel.clone()).max_decoding_message_size(usize::MAX);
-        grpc.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
+        let mut grpc = ready(channel).await?.max_decoding_message_size(usize::MAX);
         let mut request = tonic::Request::new(message);
         request.set_timeout(TIMEOUT);
         let path = PathAndQuery::from_static(path);
@@ -54,8 +53,7 @@ where
 async fn range_stream(channel: &Channel, request: RangeRequest) -> Result<Response, tonic::Status> {
     const PATH: &str = "/etcdserverpb.KV/RangeStream";
     with_timeout(PATH, async {
-        let mut grpc = Grpc::new(channel.clone()).max_decoding_message_size(usize::MAX);
-        grpc.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
+        let mut grpc = ready(channel).await?.max_decoding_message_size(usize::MAX);
         let path = PathAndQuery::from_static(PATH);
         let parts = grpc.server_streaming(tonic::Request::new(request), path, ProstCodec::default()).await;
         let (mut parts, mut whole) = (parts?.into_inner(), RangeResponse::default());
@@ -72,8 +70,7 @@ async fn range_stream(channel: &Channel, request: RangeRequest) -> Result<Respon
 async fn keep_alive(channel: &Channel, ids: Vec<i64>) -> Result<Response, tonic::Status> {
     const PATH: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
     with_timeout(PATH, async {
-        let mut grpc = Grpc::new(channel.clone());
-        grpc.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
+        let mut grpc = ready(channel).await?;
         let request = ids.into_iter().map(|id| proto::etcdserverpb::LeaseKeepAliveRequest { id });
         let request = tonic::Request::new(stream::iter(request));
         let path = PathAndQuery::from_static(PATH);

@@ -11,8 +11,8 @@ use proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use proto::mvccpb::Event;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use testkit::grpc::ready;
 use tokio::sync::mpsc;
-use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
@@ -101,9 +101,7 @@ struct Stream {
 impl Stream {
     async fn open(channel: &Channel, member: usize) -> Result<Stream, tonic::Status> {
         let (out, requests) = mpsc::channel(QUEUE);
-        let mut grpc = Grpc::new(channel.clone()).max_decoding_message_size(usize::MAX);
-        let ready = async { grpc.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string())) };
-        with_timeout("Watch", ready).await?;
+        let mut grpc = with_timeout("Watch", ready(channel)).await?.max_decoding_message_size(usize::MAX);
         let requested = stream::unfold(requests, |mut requests: mpsc::Receiver<WatchRequest>| async {
             requests.recv().await.map(|request| (request, requests))
         });

@@ -8,6 +8,10 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use http2::{Config, Connection, Event, Head, Prepared, Reason, StreamId};
+use testkit::http2_frames::{
+    ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, Frame, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS,
+    WINDOW_UPDATE, frame, split,
+};
 
 /// The peer's steps.
 const PEER_BYTES: u8 = 0;
@@ -28,19 +32,6 @@ const ASK_TURN: u8 = 13;
 const OPEN: u8 = 14;
 const SHUT_DOWN: u8 = 15;
 
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
-const PING: u8 = 6;
-const GOAWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
-const CONTINUATION: u8 = 9;
-const END_STREAM: u8 = 1;
-const ACK: u8 = 1;
-const END_HEADERS: u8 = 4;
-
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const DEFAULT_WINDOW_BYTES: i64 = 65_535;
 const PAYLOAD_BYTES_MAX: usize = 16_384;
 /// Every body repeats the bytes below this number.
@@ -68,20 +59,6 @@ impl<'a> Input<'a> {
     fn stream(&mut self) -> StreamId {
         self.byte().into()
     }
-}
-
-struct Frame<'a> {
-    kind: u8,
-    flags: u8,
-    stream: StreamId,
-    payload: &'a [u8],
-}
-
-fn next_frame<'a>(bytes: &mut &'a [u8]) -> Option<Frame<'a>> {
-    let (&[a, b, c, kind, flags, stream @ ..], rest) = bytes.split_first_chunk::<9>()?;
-    let (payload, rest) = rest.split_at_checked(u32::from_be_bytes([0, a, b, c]) as usize)?;
-    *bytes = rest;
-    Some(Frame { kind, flags, stream: u31(&stream), payload })
 }
 
 fn u31(bytes: &[u8]) -> u32 {
@@ -124,15 +101,16 @@ struct Model {
 impl Model {
     /// Accounts for a frame that the connection has consumed.
     fn on_input(&mut self, Frame { kind, flags, stream, payload }: Frame) {
+        let stream = u31(&stream.to_be_bytes());
         match kind {
             DATA => self.receive_window -= payload.len() as i64,
             SETTINGS if flags & ACK == 0 => {
                 let window = payload.chunks_exact(6).rfind(|setting| setting[..2] == [0, 4]);
                 self.settings.push_back(window.map(|setting| u31(&setting[2..])));
             }
-            PING if flags & ACK == 0 => self.pings.push_back(payload.to_vec()),
-            WINDOW_UPDATE if stream == 0 => self.send_window += i64::from(u31(payload)),
-            WINDOW_UPDATE => self.streams.entry(stream).or_default().credit += i64::from(u31(payload)),
+            PING if flags & ACK == 0 => self.pings.push_back(payload),
+            WINDOW_UPDATE if stream == 0 => self.send_window += i64::from(u31(&payload)),
+            WINDOW_UPDATE => self.streams.entry(stream).or_default().credit += i64::from(u31(&payload)),
             _ => {}
         }
     }
@@ -171,16 +149,16 @@ impl Model {
                 self.stream_window = window.map_or(self.stream_window, i64::from);
             }
             (SETTINGS, 0) => assert!(payload.len().is_multiple_of(6)),
-            (PING, ACK) => assert_eq!(self.pings.pop_front().as_deref(), Some(payload)),
+            (PING, ACK) => assert_eq!(self.pings.pop_front(), Some(payload)),
             (PING, 0) => assert_eq!(payload.len(), 8),
             (GOAWAY, 0) => {
-                assert!(self.last_go_away.is_none_or(|last| u31(payload) <= last), "the last stream id never grows");
-                self.last_go_away = Some(u31(payload));
+                assert!(self.last_go_away.is_none_or(|last| u31(&payload) <= last), "the last stream id never grows");
+                self.last_go_away = Some(u31(&payload));
                 self.has_error_in_output = payload[4..8] != [0; 4];
             }
             (WINDOW_UPDATE, 0) => {
-                assert!(payload.len() == 4 && u31(payload) > 0);
-                self.receive_window += i64::from(u31(payload));
+                assert!(payload.len() == 4 && u31(&payload) > 0);
+                self.receive_window += i64::from(u31(&payload));
             }
             other => panic!("an invalid frame of the connection: {other:?}"),
         }
@@ -209,7 +187,7 @@ impl Model {
                 assert_eq!(payload.len(), 4);
                 stream.is_reset_in_output = true;
             }
-            WINDOW_UPDATE => assert!(payload.len() == 4 && u31(payload) > 0),
+            WINDOW_UPDATE => assert!(payload.len() == 4 && u31(&payload) > 0),
             other => panic!("an invalid frame of a stream: {other}"),
         }
         assert!(!stream.is_end_in_output || stream.output_bytes == stream.given_bytes, "the end follows all data");
@@ -339,8 +317,7 @@ impl Driver {
     }
 
     fn receive_frame(&mut self, kind: u8, flags: u8, stream: StreamId, payload: &[u8]) {
-        let length = (payload.len() as u32).to_be_bytes();
-        self.receive(&[&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat());
+        self.receive(&frame(kind, flags, stream, payload));
     }
 
     fn receive(&mut self, bytes: &[u8]) {
@@ -353,7 +330,7 @@ impl Driver {
                 let outcome = self.connection.receive(&mut rest);
                 assert!(!self.has_failed || outcome.is_err(), "an error is final");
                 let mut consumed = &before[..before.len() - rest.len()];
-                while let Some(frame) = next_frame(&mut consumed) {
+                while let Some(frame) = split(&mut consumed) {
                     self.model.on_input(frame);
                 }
                 assert!(consumed.is_empty(), "only whole frames are consumed");
@@ -381,7 +358,7 @@ impl Driver {
     fn advance(&mut self, bytes_max: usize) -> usize {
         let output = self.connection.output();
         let mut unchecked = &output[self.checked_bytes..];
-        while let Some(frame) = next_frame(&mut unchecked) {
+        while let Some(frame) = split(&mut unchecked) {
             self.model.on_output(frame);
         }
         assert!(unchecked.is_empty(), "the output consists of whole frames");

@@ -120,7 +120,8 @@ where
     .await
 }
 
-async fn ready(channel: &Channel) -> Result<Grpc<Channel>, Status> {
+/// A client that is ready for one call. The caller sets the timeout.
+pub async fn ready(channel: &Channel) -> Result<Grpc<Channel>, Status> {
     let mut grpc = Grpc::new(channel.clone());
     grpc.ready().await.map_err(|error| Status::unavailable(format!("no connection: {error}")))?;
     Ok(grpc)

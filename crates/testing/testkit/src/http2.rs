@@ -41,9 +41,15 @@ impl Answer {
     }
 }
 
-fn status(fields: &HeaderMap) -> (String, String) {
+/// The gRPC code and message in these headers or trailers.
+pub fn status(fields: &HeaderMap) -> (String, String) {
     let text = |name| fields.get(name).map(|value| value.to_str().unwrap().to_owned()).unwrap_or_default();
     (text("grpc-status"), text("grpc-message"))
+}
+
+/// The headers of a valid gRPC call.
+pub fn grpc_request(path: &str) -> http::request::Builder {
+    Request::post(format!("http://localhost{path}")).header("te", "trailers").header("content-type", "application/grpc")
 }
 
 impl Client {
@@ -67,9 +73,7 @@ impl Client {
 
     /// Starts a gRPC call with additional headers.
     pub fn begin(&mut self, path: &str, fields: &[(&str, &str)]) -> Call {
-        let mut request = Request::post(format!("http://localhost{path}"))
-            .header("te", "trailers")
-            .header("content-type", "application/grpc");
+        let mut request = grpc_request(path);
         for (name, value) in fields {
             request = request.header(*name, *value);
         }
@@ -194,7 +198,7 @@ pub fn messages<M: Message + Default>(body: &[u8]) -> Vec<M> {
 }
 
 /// Splits off the first message, if it is complete.
-fn split(bytes: &mut BytesMut) -> Option<Bytes> {
+pub fn split(bytes: &mut BytesMut) -> Option<Bytes> {
     let [flag, length @ ..] = *bytes.first_chunk::<5>()?;
     assert_eq!(flag, 0, "nothing is compressed");
     let length = u32::from_be_bytes(length) as usize;

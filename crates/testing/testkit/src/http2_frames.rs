@@ -1,4 +1,6 @@
 //! Reads HTTP/2 frames, and encodes frames and headers, including invalid ones that no library writes.
+//!
+//! It shares no code with the crate `http2`, which it tests.
 
 use crate::wait::in_time;
 use std::io;
@@ -10,18 +12,28 @@ pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub const DATA: u8 = 0;
 /// The type of a HEADERS frame.
 pub const HEADERS: u8 = 1;
+/// The type of a PRIORITY frame.
+pub const PRIORITY: u8 = 2;
 /// The type of a RST_STREAM frame.
 pub const RST_STREAM: u8 = 3;
 /// The type of a SETTINGS frame.
 pub const SETTINGS: u8 = 4;
+/// The type of a PUSH_PROMISE frame.
+pub const PUSH_PROMISE: u8 = 5;
 /// The type of a PING frame.
 pub const PING: u8 = 6;
 /// The type of a GOAWAY frame.
 pub const GOAWAY: u8 = 7;
+/// The type of a WINDOW_UPDATE frame.
+pub const WINDOW_UPDATE: u8 = 8;
+/// The type of a CONTINUATION frame.
+pub const CONTINUATION: u8 = 9;
 /// The flag of the last frame of a stream.
 pub const END_STREAM: u8 = 1;
 /// The flag of the last frame of a header block.
 pub const END_HEADERS: u8 = 4;
+/// The flag of a frame with padding.
+pub const PADDED: u8 = 8;
 /// The flag that acknowledges SETTINGS or PING.
 pub const ACK: u8 = 1;
 
@@ -34,13 +46,23 @@ pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
+/// A WINDOW_UPDATE frame.
+pub fn window(stream: u32, increment: u32) -> Vec<u8> {
+    frame(WINDOW_UPDATE, 0, stream, &increment.to_be_bytes())
+}
+
+/// A string literal without the Huffman code.
+pub fn string(text: &[u8]) -> Vec<u8> {
+    let length = match text.len().checked_sub(127) {
+        None => vec![text.len() as u8],
+        Some(rest) => vec![127, rest as u8 | 0x80, (rest >> 7) as u8 | 0x80, (rest >> 14) as u8],
+    };
+    [&length, text].concat()
+}
+
 /// A literal field without indexing (RFC 7541, section 6.2.2).
 pub fn literal(name: &str, value: &str) -> Vec<u8> {
-    let text = |text: &str| {
-        assert!(text.len() < 127, "the length fits in one byte");
-        [&[text.len() as u8], text.as_bytes()].concat()
-    };
-    [vec![0], text(name), text(value)].concat()
+    [vec![0], string(name.as_bytes()), string(value.as_bytes())].concat()
 }
 
 /// The preface and empty settings, with which a client starts a connection.
@@ -72,6 +94,14 @@ pub struct Frame {
     pub stream: u32,
     /// The bytes after its header.
     pub payload: Vec<u8>,
+}
+
+/// Splits off the first frame, if it is complete. The stream id keeps its reserved bit.
+pub fn split(bytes: &mut &[u8]) -> Option<Frame> {
+    let (&[high, middle, low, kind, flags, stream @ ..], rest) = bytes.split_first_chunk::<9>()?;
+    let (payload, rest) = rest.split_at_checked(u32::from_be_bytes([0, high, middle, low]) as usize)?;
+    *bytes = rest;
+    Some(Frame { kind, flags, stream: u32::from_be_bytes(stream), payload: payload.to_vec() })
 }
 
 /// Reads the next frame.

@@ -201,11 +201,7 @@ async fn answer(
 
 /// Encodes a message with its gRPC length prefix.
 pub fn frame(message: &impl Message) -> Bytes {
-    let message = message.encode_to_vec();
-    let mut frame = vec![0];
-    frame.extend((message.len() as u32).to_be_bytes());
-    frame.extend(message);
-    frame.into()
+    testkit::http2::frame(&message.encode_to_vec()).into()
 }
 
 pub fn body(message: &impl Message) -> Answer {

@@ -6,23 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::Code;
 use prost::Message;
+use testkit::http2_frames::{
+    ACK, DATA, END_HEADERS, END_STREAM, Frame, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, frame, literal,
+    read, window,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
-
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
-const PING: u8 = 6;
-const GOAWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
-
-const ACK: u8 = 1;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
 
 /// The highest stream id. A GOAWAY with it excludes no stream.
 pub const ALL: u32 = u32::MAX >> 1;
@@ -90,15 +80,9 @@ impl Connection {
 
     async fn read_request(&mut self) -> Request {
         loop {
-            let mut head = [0; 9];
-            self.stream.read_exact(&mut head).await.unwrap();
-            let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, &byte| sum << 8 | u32::from(byte));
-            let mut payload = vec![0; number(&head[..3]) as usize];
-            self.stream.read_exact(&mut payload).await.unwrap();
-            match (head[3], head[4]) {
-                (DATA, _) if !payload.is_empty() => {
-                    return Request { stream: number(&head[5..]), message: payload.into() };
-                }
+            let Frame { kind, flags, stream, payload } = read(&mut self.stream).await.unwrap();
+            match (kind, flags) {
+                (DATA, _) if !payload.is_empty() => return Request { stream, message: payload.into() },
                 (SETTINGS, 0) => self.write(&frame(SETTINGS, ACK, 0, &[])).await,
                 (PING, 0) => self.write(&frame(PING, ACK, 0, &payload)).await,
                 _ => {}
@@ -135,7 +119,7 @@ impl Connection {
     }
 
     pub async fn widen_window(&mut self) {
-        self.write(&frame(WINDOW_UPDATE, 0, 0, &1_u32.to_be_bytes())).await;
+        self.write(&window(0, 1)).await;
     }
 
     /// Sends GOAWAY: streams above `last` were not processed.
@@ -150,15 +134,4 @@ impl Connection {
     async fn write(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).await.unwrap();
     }
-}
-
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
-    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
-}
-
-/// Encodes a header field as an HPACK literal.
-fn literal(name: &str, value: &str) -> Vec<u8> {
-    let length = |text: &str| u8::try_from(text.len()).unwrap();
-    [&[0, length(name)], name.as_bytes(), &[length(value)], value.as_bytes()].concat()
 }

@@ -2,22 +2,8 @@
 
 use bytes::Bytes;
 use http2::{Config, Connection, Event, Head, Reason};
+pub use testkit::http2_frames::*;
 
-pub const DATA: u8 = 0;
-pub const HEADERS: u8 = 1;
-pub const PRIORITY: u8 = 2;
-pub const RST_STREAM: u8 = 3;
-pub const SETTINGS: u8 = 4;
-pub const PUSH_PROMISE: u8 = 5;
-pub const PING: u8 = 6;
-pub const GOAWAY: u8 = 7;
-pub const WINDOW_UPDATE: u8 = 8;
-pub const CONTINUATION: u8 = 9;
-
-pub const ACK: u8 = 1;
-pub const END_STREAM: u8 = 1;
-pub const END_HEADERS: u8 = 4;
-pub const PADDED: u8 = 8;
 pub const HAS_PRIORITY: u8 = 0x20;
 
 pub const TABLE_SIZE: u16 = 1;
@@ -27,7 +13,6 @@ pub const INITIAL_WINDOW: u16 = 4;
 pub const FRAME_SIZE: u16 = 5;
 
 pub const U31_MAX: u32 = 0x7fff_ffff;
-pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The block of `POST http /`. Its size as a list is 124.
 pub const POST: &[u8] = b"\x83\x86\x84";
 pub const CONFIG: Config = Config {
@@ -36,10 +21,6 @@ pub const CONFIG: Config = Config {
     head_bytes_max: 16_384,
     streams_max: u32::MAX,
 };
-
-pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
-}
 
 /// A request with a body.
 pub fn open(stream: u32) -> Vec<u8> {
@@ -60,10 +41,6 @@ pub fn reset(stream: u32) -> Vec<u8> {
     frame(RST_STREAM, 0, stream, &[0, 0, 0, 8])
 }
 
-pub fn window(stream: u32, increment: u32) -> Vec<u8> {
-    frame(WINDOW_UPDATE, 0, stream, &increment.to_be_bytes())
-}
-
 pub fn settings(pairs: &[(u16, u32)]) -> Vec<u8> {
     let payload = pairs.iter().map(|(id, value)| [&id.to_be_bytes()[..], &value.to_be_bytes()].concat());
     frame(SETTINGS, 0, 0, &payload.collect::<Vec<_>>().concat())
@@ -71,20 +48,6 @@ pub fn settings(pairs: &[(u16, u32)]) -> Vec<u8> {
 
 pub fn ping() -> Vec<u8> {
     frame(PING, 0, 0, b"12345678")
-}
-
-/// A string literal without the Huffman code.
-pub fn string(text: &[u8]) -> Vec<u8> {
-    let length = match text.len().checked_sub(127) {
-        None => vec![text.len() as u8],
-        Some(rest) => vec![127, rest as u8 | 0x80, (rest >> 7) as u8 | 0x80, (rest >> 14) as u8],
-    };
-    [&length, text].concat()
-}
-
-/// A field that is not indexed.
-pub fn literal(name: &str, value: &str) -> Vec<u8> {
-    [vec![0], string(name.as_bytes()), string(value.as_bytes())].concat()
 }
 
 pub fn body(bytes: usize) -> Bytes {
@@ -95,37 +58,27 @@ pub fn ok() -> Head {
     Head::default().with(":status", b"200")
 }
 
-#[derive(Debug)]
-pub struct Frame {
-    pub kind: u8,
-    pub flags: u8,
-    pub stream: u32,
-    pub payload: Vec<u8>,
-}
-
-impl Frame {
-    fn text(&self) -> String {
-        let Frame { kind, flags, stream, ref payload } = *self;
-        let number = |at: usize| u32::from_be_bytes(*payload[at..].first_chunk().unwrap());
-        let end = end(flags & END_STREAM != 0);
-        let more = if flags & END_HEADERS == 0 { " more" } else { "" };
-        // Sections 4.1, 4.2 and 6: any other flag, stream id or length is wrong.
-        match (kind, flags, stream, payload.len()) {
-            (DATA, 0 | 1, 1..=U31_MAX, length @ ..=16_384) => format!("DATA {stream} {length}{end}"),
-            (HEADERS, 0 | 1 | 4 | 5, 1..=U31_MAX, ..=16_384) => format!("HEADERS {stream}{end}{more}"),
-            (CONTINUATION, 0 | 4, 1..=U31_MAX, ..=16_384) => format!("CONTINUATION {stream}{more}"),
-            (RST_STREAM, 0, 1..=U31_MAX, 4) => format!("RST {stream} {}", name(Reason(number(0)))),
-            (SETTINGS, ACK, 0, 0) => "ACK".to_owned(),
-            (SETTINGS, 0, 0, _) => {
-                let pair = |at: usize| format!(" {}={}", payload[at + 1], number(at + 2));
-                format!("SETTINGS{}", (0..payload.len()).step_by(6).map(pair).collect::<String>())
-            }
-            (PING, 0, 0, 8) => "PING".to_owned(),
-            (PING, ACK, 0, 8) => format!("PONG {}", payload.escape_ascii()),
-            (GOAWAY, 0, 0, 8..) => format!("GOAWAY {} {}", number(0), name(Reason(number(4)))),
-            (WINDOW_UPDATE, 0, ..=U31_MAX, 4) => format!("WINDOW {stream} {}", number(0)),
-            _ => panic!("an invalid frame: {self:?}"),
+fn describe(frame: &Frame) -> String {
+    let Frame { kind, flags, stream, ref payload } = *frame;
+    let number = |at: usize| u32::from_be_bytes(*payload[at..].first_chunk().unwrap());
+    let end = end(flags & END_STREAM != 0);
+    let more = if flags & END_HEADERS == 0 { " more" } else { "" };
+    // Sections 4.1, 4.2 and 6: any other flag, stream id or length is wrong.
+    match (kind, flags, stream, payload.len()) {
+        (DATA, 0 | 1, 1..=U31_MAX, length @ ..=16_384) => format!("DATA {stream} {length}{end}"),
+        (HEADERS, 0 | 1 | 4 | 5, 1..=U31_MAX, ..=16_384) => format!("HEADERS {stream}{end}{more}"),
+        (CONTINUATION, 0 | 4, 1..=U31_MAX, ..=16_384) => format!("CONTINUATION {stream}{more}"),
+        (RST_STREAM, 0, 1..=U31_MAX, 4) => format!("RST {stream} {}", name(Reason(number(0)))),
+        (SETTINGS, ACK, 0, 0) => "ACK".to_owned(),
+        (SETTINGS, 0, 0, _) => {
+            let pair = |at: usize| format!(" {}={}", payload[at + 1], number(at + 2));
+            format!("SETTINGS{}", (0..payload.len()).step_by(6).map(pair).collect::<String>())
         }
+        (PING, 0, 0, 8) => "PING".to_owned(),
+        (PING, ACK, 0, 8) => format!("PONG {}", payload.escape_ascii()),
+        (GOAWAY, 0, 0, 8..) => format!("GOAWAY {} {}", number(0), name(Reason(number(4)))),
+        (WINDOW_UPDATE, 0, ..=U31_MAX, 4) => format!("WINDOW {stream} {}", number(0)),
+        _ => panic!("an invalid frame: {frame:?}"),
     }
 }
 
@@ -195,11 +148,7 @@ impl Peer {
         let mut frames = Vec::new();
         while let mut rest @ [_, ..] = self.connection.output() {
             let count = rest.len();
-            while let [a, b, c, kind, flags, d, e, f, g, ref after @ ..] = *rest {
-                let payload;
-                (payload, rest) = after.split_at(u32::from_be_bytes([0, a, b, c]) as usize);
-                frames.push(Frame { kind, flags, stream: u32::from_be_bytes([d, e, f, g]), payload: payload.to_vec() });
-            }
+            frames.extend(std::iter::from_fn(|| split(&mut rest)));
             assert!(rest.is_empty(), "the output consists of whole frames");
             self.connection.advance(count);
         }
@@ -218,7 +167,7 @@ impl Peer {
 
     fn send_in_parts(&mut self, bytes: &[u8], part_bytes: usize) -> String {
         let mut texts: Vec<String> = bytes.chunks(part_bytes).flat_map(|part| self.write(part)).collect();
-        texts.extend(self.frames().iter().map(Frame::text));
+        texts.extend(self.frames().iter().map(describe));
         texts.join(", ")
     }
 }

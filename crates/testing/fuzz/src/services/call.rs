@@ -1,14 +1,15 @@
-//! A gRPC client that sends arbitrary bytes as messages. Every wait has a timeout.
+//! Calls on testkit's gRPC client that the member may end at any time. Every wait has a short timeout.
 
-use bytes::{Buf, Bytes, BytesMut};
-use h2::client::{ResponseFuture, SendRequest};
+use bytes::{Bytes, BytesMut};
+use h2::client::ResponseFuture;
 use h2::{Reason, RecvStream, SendStream};
-use http::{HeaderMap, Request};
+use http::HeaderMap;
 use prost::Message;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+use testkit::http2::{self, frame, split, status};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -18,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// h2 counts unread small frames against the connection window, and open calls accumulate many.
 const WINDOW_BYTES: u32 = 16 << 20;
 
-pub struct Client(SendRequest<Bytes>);
+pub struct Client(http2::Client);
 
 /// An open call. Dropping it cancels it.
 pub struct Call {
@@ -35,19 +36,11 @@ impl Client {
         let stream = TcpStream::connect(address).await.expect("the member listens");
         let mut builder = h2::client::Builder::new();
         builder.initial_connection_window_size(WINDOW_BYTES);
-        let (client, connection) = builder.handshake(stream).await.expect("the HTTP/2 handshake succeeds");
-        // The connection task exits when the member stops or the client is dropped.
-        tokio::spawn(connection);
-        Client(client)
+        Client(http2::Client::with(stream, &builder).await)
     }
 
     pub fn begin(&mut self, path: &'static str) -> Call {
-        let request = Request::post(format!("http://localhost{path}"))
-            .header("te", "trailers")
-            .header("content-type", "application/grpc")
-            .body(())
-            .expect("a request");
-        let (response, send) = self.0.send_request(request, false).expect("the connection is open");
+        let http2::Call { response, send } = self.0.begin(path, &[]);
         Call { path, send, response, body: None, head: HeaderMap::new(), bytes: BytesMut::new() }
     }
 
@@ -65,8 +58,7 @@ impl Client {
 impl Call {
     /// Sends a message. The member may have ended the call already.
     pub fn send(&mut self, message: &[u8], is_last: bool) {
-        let prefix = [&[0], &(message.len() as u32).to_be_bytes()[..]].concat();
-        let _ended = self.send.send_data(Bytes::from([&prefix, message].concat()), is_last);
+        let _ended = self.send.send_data(frame(message).into(), is_last);
     }
 
     /// The next message. Panics if there is none.
@@ -77,7 +69,7 @@ impl Call {
     /// The next message, or else the status code and message.
     pub async fn try_next<R: Message + Default>(&mut self) -> Result<R, (String, String)> {
         loop {
-            if let Some(message) = self.split() {
+            if let Some(message) = split(&mut self.bytes) {
                 return Ok(R::decode(message).expect("a response"));
             }
             if !self.read().await {
@@ -89,15 +81,13 @@ impl Call {
     /// Reads to the end. Returns the status code and message.
     pub async fn end(&mut self) -> (String, String) {
         while self.read().await {}
-        while let Some(message) = self.split() {
+        while let Some(message) = split(&mut self.bytes) {
             <()>::decode(message).expect("the response is valid protobuf");
         }
         assert!(self.bytes.is_empty(), "{}: a message is truncated", self.path);
         let body = self.body.as_mut().expect("the response headers have arrived");
         let ended = timeout(TIMEOUT, body.trailers()).await.expect("a call ends").expect("the connection is open");
-        let fields = ended.as_ref().unwrap_or(&self.head);
-        let field = |name| fields.get(name).map_or("", |value| value.to_str().unwrap_or("?")).to_owned();
-        (field("grpc-status"), field("grpc-message"))
+        status(ended.as_ref().unwrap_or(&self.head))
     }
 
     /// The messages received so far, without waiting.
@@ -114,7 +104,7 @@ impl Call {
                 self.bytes.extend_from_slice(&piece);
             }
         }
-        std::iter::from_fn(|| self.split()).collect()
+        std::iter::from_fn(|| split(&mut self.bytes)).collect()
     }
 
     /// Waits for more of the body. False at its end.
@@ -132,18 +122,6 @@ impl Call {
         body.flow_control().release_capacity(piece.len()).expect("only received bytes are released");
         self.bytes.extend_from_slice(&piece);
         true
-    }
-
-    /// Takes the first message, if it is complete.
-    fn split(&mut self) -> Option<Bytes> {
-        let [flag, length @ ..] = *self.bytes.first_chunk::<5>()?;
-        assert_eq!(flag, 0, "nothing is compressed");
-        let length = u32::from_be_bytes(length) as usize;
-        if self.bytes.len() < 5 + length {
-            return None;
-        }
-        self.bytes.advance(5);
-        Some(self.bytes.split_to(length).freeze())
     }
 }
 

@@ -2,11 +2,11 @@
 
 use crate::caller::{handshake, tcp};
 use bytes::Bytes;
-use http::Request;
 use proto::methods::path;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use testkit::certificates::{authority, flags, sign};
+use testkit::http2::grpc_request;
 use testkit::{Cluster, http1, in_time, our_program, until};
 use tls::Stream;
 
@@ -70,9 +70,7 @@ async fn serves_grpc(port: u16, setup: Setup) -> bool {
     let call = async {
         let (mut h2, connection) = h2::client::handshake(connect(port, setup, "h2").await?).await.ok()?;
         tokio::spawn(connection);
-        let request = Request::post(format!("http://localhost{}", path::STATUS));
-        let request = request.header("te", "trailers").header("content-type", "application/grpc");
-        let (response, mut body) = h2.send_request(request.body(()).unwrap(), false).ok()?;
+        let (response, mut body) = h2.send_request(grpc_request(path::STATUS).body(()).unwrap(), false).ok()?;
         body.send_data(Bytes::from_static(&[0; 5]), true).ok()?;
         let mut response = response.await.ok().filter(|response| response.status() == 200)?;
         response.body_mut().data().await?.ok()

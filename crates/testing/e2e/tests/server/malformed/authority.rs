@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use super::headers::answered;
 use super::member::start;
 use testkit::http2;
-use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, client_preface, frame, literal};
+use testkit::http2_frames::{DATA, END_HEADERS, END_STREAM, HEADERS, client_preface, frame, literal, string};
 
 /// Values from the Go client 3.5.0 and from gRPC's C core with several addresses, and made-up ones.
 const AUTHORITIES: [&str; 10] = [
@@ -28,8 +28,7 @@ const AUTHORITIES: [&str; 10] = [
 
 /// `:authority` as a literal with incremental indexing (RFC 7541, section 6.2.1).
 fn indexed(text: &str) -> Vec<u8> {
-    assert!(text.len() < 127, "the length fits in one byte");
-    [&[0x41, text.len() as u8], text.as_bytes()].concat()
+    [vec![0x41], string(text.as_bytes())].concat()
 }
 const LAST_INDEXED: [u8; 1] = [0x80 | 62];
 

@@ -14,15 +14,10 @@ use super::member::{start, state};
 use crate::single::Single;
 use testkit::TIMEOUT;
 use testkit::http2_frames::{
-    ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, client_preface, frame,
-    grpc_head, literal, read,
+    ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PADDED, PING, PREFACE, PRIORITY, PUSH_PROMISE,
+    RST_STREAM, SETTINGS, WINDOW_UPDATE, client_preface, frame, grpc_head, literal, read, window,
 };
 
-const PRIORITY: u8 = 2;
-const PUSH_PROMISE: u8 = 5;
-const WINDOW_UPDATE: u8 = 8;
-const CONTINUATION: u8 = 9;
-const PADDED: u8 = 8;
 /// The payload of the ping that probes the connection.
 const ALIVE: &[u8] = b"alive?!?";
 /// The number of frames in a flood.
@@ -58,7 +53,6 @@ fn invalid_inputs() -> Vec<(Outcome, &'static str, Vec<u8>)> {
     let open = |stream| frame(HEADERS, END_HEADERS, stream, &head());
     let with = |fields: Vec<u8>| frame(HEADERS, END_HEADERS | END_STREAM, 1, &[head(), fields].concat());
     let setting = |id: u16, value: u32| [&id.to_be_bytes()[..], &value.to_be_bytes()[..]].concat();
-    let window = |stream, by: u32| frame(WINDOW_UPDATE, 0, stream, &by.to_be_bytes());
     let twice = |one: Vec<u8>, other: Vec<u8>| [one, other].concat();
     let mut rapid = Vec::new();
     let mut settled = Vec::new();

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{HeaderValue, Request};
+use http::HeaderValue;
 use prost::Message;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
@@ -12,7 +12,7 @@ use proto::methods::path;
 use rustix::process::Signal;
 
 use crate::single::Single;
-use testkit::http2::{data, frame, messages};
+use testkit::http2::{data, frame, grpc_request, messages};
 use testkit::{http1, in_time};
 
 #[tokio::test]
@@ -20,10 +20,8 @@ async fn the_api_version_may_be_any_utf8_text() {
     let member = Single::start().await;
     let mut client = member.grpc().await;
     for (version, code) in [(&b"3.7"[..], "0"), (b"", "0"), (b"no version", "0"), (b"\xff\xfe", "3")] {
-        let request = Request::post(format!("http://localhost{}", path::STATUS))
-            .header("te", "trailers")
-            .header("content-type", "application/grpc")
-            .header("client-api-version", HeaderValue::from_bytes(version).unwrap());
+        let request =
+            grpc_request(path::STATUS).header("client-api-version", HeaderValue::from_bytes(version).unwrap());
         let mut call = client.send(request.body(()).unwrap(), false);
         call.send.send_data(Bytes::from(frame(b"")), true).unwrap();
         let (answered, message) = call.answer().await.grpc();
