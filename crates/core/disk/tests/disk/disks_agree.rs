@@ -2,27 +2,9 @@
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk, SimDisk, SimFaults};
 use fastrand::Rng;
-
-/// A directory that is removed when dropped.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new(name: &str) -> Scratch {
-        let path = std::env::temp_dir().join(format!("quorate-disk-{name}-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        Scratch(path)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 fn kind<T>(result: io::Result<T>) -> Result<T, io::ErrorKind> {
     result.map_err(|error| error.kind())
@@ -95,8 +77,8 @@ fn trace<D: Disk>(disk: D, seed: u64, steps: u32) -> Vec<String> {
 #[test]
 fn both_disks_give_the_same_answers() {
     for seed in 0..15 {
-        let scratch = Scratch::new(&format!("agree-{seed}"));
-        let os = trace(OsDisk::new(&scratch.0).unwrap(), seed, 300);
+        let scratch = tempfile::tempdir().unwrap();
+        let os = trace(OsDisk::new(scratch.path().join("data")).unwrap(), seed, 300);
         let sim = trace(SimDisk::new(seed, SimFaults::default()), seed, 300);
         for (number, (os, sim)) in os.iter().zip(&sim).enumerate() {
             assert_eq!(os, sim, "seed {seed}, call {number}");
@@ -107,8 +89,8 @@ fn both_disks_give_the_same_answers() {
 
 #[test]
 fn only_the_owner_may_read_the_files() {
-    let scratch = Scratch::new("modes");
-    let disk = OsDisk::new(scratch.0.join("data")).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let disk = OsDisk::new(scratch.path().join("new/data")).unwrap();
     disk.create_dir("wal/deep").unwrap();
     disk.open("wal/0", OpenMode::Create).unwrap();
     let mode = |path: &str| {
@@ -123,19 +105,19 @@ fn only_the_owner_may_read_the_files() {
 
 #[test]
 fn the_lock_of_a_data_directory_is_exclusive() {
-    let scratch = Scratch::new("lock");
-    let held = OsDisk::lock(&scratch.0).unwrap();
-    let error = OsDisk::lock(&scratch.0).unwrap_err();
+    let scratch = tempfile::tempdir().unwrap();
+    let held = OsDisk::lock(scratch.path().join("data")).unwrap();
+    let error = OsDisk::lock(scratch.path().join("data")).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
     assert!(error.to_string().contains("is already in use"), "{error}");
     drop(held);
-    OsDisk::lock(&scratch.0).unwrap();
+    OsDisk::lock(scratch.path().join("data")).unwrap();
 }
 
 #[test]
 fn errors_name_the_path() {
-    let scratch = Scratch::new("errors");
-    let disk = OsDisk::new(&scratch.0).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let disk = OsDisk::new(scratch.path().join("data")).unwrap();
     let error = disk.open("wal/7", OpenMode::Read).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::NotFound);
     assert!(error.to_string().contains("wal/7"), "{error}");
