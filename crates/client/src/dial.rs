@@ -190,7 +190,7 @@ pub(crate) fn tls(settings: &Tls, alpn: &'static str) -> Result<Arc<tls::Client>
         alpn_protocols: vec![alpn],
         ..tls::ClientSettings::default()
     };
-    tls::Client::new(settings).map(Arc::new).map_err(Error::Tls)
+    tls::Client::new(settings).map(Arc::new).map_err(|error| Error::Tls(error.to_string()))
 }
 
 /// Describes a failed TLS handshake.

@@ -12,19 +12,23 @@ mod import;
 mod learners;
 mod old_etcd;
 mod refusals;
+#[cfg(test)]
+mod tests;
 mod tuning;
 pub mod v2_keys;
 mod wal_dir;
+mod wal_path;
 mod writable;
 
 pub use discovery::{Discovered, discover};
-pub use errors::lost_data_message;
+pub use errors::lost_data;
 pub use identity::{Plan, pending_discovery, plan};
 pub use refusals::check_directory;
 
+use crate::StartError;
 use config::Config;
 use disk::{DirectoryLock, OsDisk};
-use errors::{unreadable, unusable};
+use errors::{refused, unreadable, unusable};
 use identity::resolve;
 use learners::refuse_many_learners;
 use member::boot::Opened;
@@ -60,7 +64,7 @@ pub struct Locks {
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
+pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError> {
     writable::check_file_size_limit(config)?;
     let disk = data_dir::open(config)?;
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
@@ -68,7 +72,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
     import::import(config, &disk, store_settings(config, plan.identity))?;
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
     let is_first_start = marked.and_then(|()| first_start::is_in_progress(&disk));
-    let is_first_start = is_first_start.map_err(|error| unusable(config, &error))?;
+    let is_first_start = is_first_start.map_err(|error| unusable(config, error))?;
     if plan.is_initialized {
         writable::check_directories(config, &disk, is_first_start)?;
     }
@@ -79,10 +83,11 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, String> {
         core_config(config, plan.identity, settings.request_timeout, seed),
         store_settings(config, plan.identity),
     )
-    .map_err(|fault| unreadable(config, &fault))?;
+    .map_err(|fault| unreadable(config, fault))?;
     if opened.identity != plan.identity {
         let data_dir = config.data_dir.display();
-        return Err(format!("data directory {data_dir} was claimed by another member while this one was starting"));
+        let message = format!("data directory {data_dir} was claimed by another member while this one was starting");
+        return Err(refused(config, message));
     }
     refuse_many_learners(config, opened.store.view().roster().members())?;
     data_dir::claim(config, &disk)?;

@@ -35,12 +35,13 @@ impl Embedded {
     pub fn start(config: &Config) -> Result<Embedded, String> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
-        let plan = runtime.block_on(boot::plan(config, &Dialer::default(), None))?;
+        let plan = runtime.block_on(boot::plan(config, &Dialer::default(), None)).map_err(|error| error.to_string())?;
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
         let listener = listener.map_err(|error| format!("cannot listen on loopback: {error}"))?;
         let address = listener.local_addr().map_err(|error| format!("cannot read the listener's address: {error}"))?;
         let edge = Arc::new(Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?);
-        let Booted { lock, disk, opened, settings, .. } = boot::boot(config, plan, seed())?;
+        let Booted { lock, disk, opened, settings, .. } =
+            boot::boot(config, plan, seed()).map_err(|error| error.to_string())?;
         api::configure_metrics(config.metrics_extensive, &config.feature_gates);
         let running = node::start(disk, opened, run_options(config, settings, Dialer::default()), runtime.handle());
         let (stop, stopped) = watch::channel(false);

@@ -7,6 +7,7 @@
 
 mod boot;
 pub mod embed;
+mod error;
 mod limits;
 mod notify;
 mod options;
@@ -16,3 +17,5 @@ mod secure;
 mod seed;
 pub mod serve;
 mod signals;
+
+pub use error::{DataPart, StartError, TlsError};

@@ -1,5 +1,6 @@
 //! Resource limits of the process: open files and locked memory.
 
+use crate::StartError;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Raises the soft limit on open files to the hard limit, as the Go runtime does for etcd.
@@ -14,7 +15,7 @@ pub fn raise_open_files() {
 ///
 /// # Errors
 /// If the limit on locked memory is finite. The process would reach it later and abort.
-pub fn lock_memory() -> Result<(), String> {
+pub fn lock_memory() -> Result<(), StartError> {
     let maximum = getrlimit(Resource::Memlock).maximum;
     // Any process may raise its soft limit to the hard limit.
     let is_unlimited = maximum.is_none() && setrlimit(Resource::Memlock, Rlimit { current: None, maximum }).is_ok();
@@ -22,7 +23,10 @@ pub fn lock_memory() -> Result<(), String> {
                   Docker, ulimit -l unlimited in a shell), or give the process the capability CAP_IPC_LOCK";
     if !is_unlimited && !os::may_exceed_lock_limit() {
         let limit = maximum.map_or_else(|| "too low".to_owned(), |bytes| format!("{bytes} bytes"));
-        return Err(format!("--memory-mlock: the limit on locked memory (RLIMIT_MEMLOCK) is {limit}; {advice}"));
+        return Err(StartError::Limit(format!(
+            "--memory-mlock: the limit on locked memory (RLIMIT_MEMLOCK) is {limit}; {advice}"
+        )));
     }
-    os::lock_memory().map_err(|error| format!("--memory-mlock: memory cannot be locked: {error}; {advice}"))
+    os::lock_memory()
+        .map_err(|error| StartError::Limit(format!("--memory-mlock: memory cannot be locked: {error}; {advice}")))
 }

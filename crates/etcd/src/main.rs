@@ -49,8 +49,8 @@ fn server() {
         .collect();
     match config::parse_with(&arguments[1..], &environment, &config::read) {
         Ok(Action::Run(config, records)) => {
-            if let Err(message) = logging::outputs::open(&config.log_targets) {
-                report_and_exit(&Exit::refused(records, message));
+            if let Err(error) = logging::outputs::open(&config.log_targets) {
+                report_and_exit(&Exit::refused(records, error.to_string()));
             }
             logging::install(config.log);
             records.iter().for_each(logging::emit);

@@ -117,7 +117,7 @@ async fn run(arguments: &Arguments) -> Result<i32, String> {
     let mut signals = signals()?;
     let mut restart = listen_for(SignalKind::user_defined1())?;
     let stop_requested = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));
-    let keys = arguments.tls.then(|| workspace.keys().and_then(|location| Keys::open(&location))).transpose()?;
+    let keys = arguments.tls.then(|| Keys::open(&workspace.keys()?).map_err(|error| error.to_string())).transpose()?;
     let dialer = keys.as_ref().map_or_else(Dialer::default, Keys::dialer);
     let outcome = match Commands::of(&members, &workspace, keys) {
         Err(reason) => Err(reason),

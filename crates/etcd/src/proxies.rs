@@ -57,7 +57,7 @@ fn run(path: &[&CommandSpec], matches: &ArgMatches) -> Result<(), String> {
     };
     let runtime = runtime.enable_all().build().map_err(|error| format!("cannot start the async runtime: {error}"))?;
     let ended = runtime.block_on(async {
-        let signals = Signals::listen()?;
+        let signals = Signals::listen().map_err(|error| error.to_string())?;
         if is_gateway { gateway::run(matches, signals).await } else { grpc_proxy::run(matches, signals).await }
     });
     runtime.shutdown_background();

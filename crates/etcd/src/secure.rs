@@ -3,6 +3,7 @@
 
 pub mod expiry;
 
+use crate::StartError;
 use config::{Config, Security, Side};
 use net::{Dialer, TlsAcceptor};
 use std::path::{Path, PathBuf};
@@ -33,8 +34,8 @@ impl TlsContext {
     /// `--peer-auto-tls`. With `peer_name`, the certificates of peers must have that name in place of their hosts.
     ///
     /// # Errors
-    /// One line that names the flag, the file and the cause.
-    pub fn open(config: &Config, peer_name: Option<String>) -> Result<TlsContext, String> {
+    /// If the flags are incomplete, or a file cannot be used.
+    pub fn open(config: &Config, peer_name: Option<String>) -> Result<TlsContext, StartError> {
         let security = &config.security;
         let client_urls = || config.listen_client_urls.iter().chain(&config.listen_client_http_urls);
         let clients = client_urls().find(|url| url.is_secure());
@@ -46,7 +47,9 @@ impl TlsContext {
         // Peer handshakes have their own threads, so that clients cannot delay them.
         let (for_clients, for_members) = (handshakes(clients.or(metrics))?, handshakes(peers)?);
         let secured = |threads: &Option<Arc<Handshakes>>, side: &Side, pair: &Option<Pair>, missing, alpn| {
-            let (Some(handshakes), Some(pair)) = (threads.clone(), pair.clone()) else { return Err(missing) };
+            let (Some(handshakes), Some(pair)) = (threads.clone(), pair.clone()) else {
+                return Err(StartError::Config(missing));
+            };
             Ok(TlsAcceptor {
                 handshakes,
                 server: server(security, side, pair, alpn)?,
@@ -58,7 +61,7 @@ impl TlsContext {
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
             );
             let secured = secured(&for_clients, &security.clients, &client_pair, missing, &HTTP[..])?;
-            Ok::<_, String>(TlsAcceptor { checks_address: false, ..secured })
+            Ok::<_, StartError>(TlsAcceptor { checks_address: false, ..secured })
         });
         let metrics = metrics.map(|url| {
             let missing = format!(
@@ -75,10 +78,10 @@ impl TlsContext {
         let (clients, metrics, peers) = (clients.transpose()?, metrics.transpose()?, peers.transpose()?);
         let is_configured = peer_pair.is_some() || security.peers.authorities.is_some();
         let owned = security.clone();
-        let dialer =
-            Dialer::new(move || client(&owned, peer_pair.clone(), peer_name.clone())).from(config.local_address);
+        let init = move || client(&owned, peer_pair.clone(), peer_name.clone());
+        let dialer = Dialer::new(init.clone()).from(config.local_address);
         if is_configured {
-            dialer.prepare()?;
+            dialer.prepare(init()?).map_err(no_threads)?;
         }
         Ok(TlsContext { clients, metrics, peers, dialer })
     }
@@ -97,13 +100,21 @@ impl TlsContext {
 }
 
 /// Threads for handshakes, if a URL needs them.
-fn handshakes(url: Option<&Url>) -> Result<Option<Arc<Handshakes>>, String> {
+fn handshakes(url: Option<&Url>) -> Result<Option<Arc<Handshakes>>, StartError> {
     let started = url.map(|_| Handshakes::start().map(Arc::new)).transpose();
-    started.map_err(|error| format!("cannot start threads for TLS: {error}"))
+    started.map_err(no_threads)
+}
+
+fn no_threads(error: std::io::Error) -> StartError {
+    StartError::system("start threads for TLS", error)
 }
 
 /// The server certificate and key: configured or generated.
-fn server_pair<'a>(config: &Config, side: &Side, urls: impl Iterator<Item = &'a Url>) -> Result<Option<Pair>, String> {
+fn server_pair<'a>(
+    config: &Config,
+    side: &Side,
+    urls: impl Iterator<Item = &'a Url>,
+) -> Result<Option<Pair>, StartError> {
     let prefix = side.prefix;
     if !side.generates() {
         if side.is_generated {
@@ -116,7 +127,7 @@ fn server_pair<'a>(config: &Config, side: &Side, urls: impl Iterator<Item = &'a 
     let directory = config.data_dir.join("fixtures").join(subdirectory);
     let hosts: Vec<String> = urls.map(|url| url.host().to_owned()).filter(|host| !host.is_empty()).collect();
     let generated = tls::self_signed(&directory, &hosts, config.security.generated_years);
-    generated.map(Some).map_err(|reason| format!("--{prefix}auto-tls: {reason}"))
+    generated.map(Some).map_err(|source| StartError::Tls { context: format!("--{prefix}auto-tls"), source })
 }
 
 /// A certificate and its key, from the two `flags`.
@@ -124,17 +135,21 @@ pub(crate) fn pair(
     flags: &[String; 2],
     certificate: Option<&Path>,
     key: Option<&Path>,
-) -> Result<Option<Pair>, String> {
+) -> Result<Option<Pair>, StartError> {
     let [certificate_flag, key_flag] = flags;
     match (certificate, key) {
         (None, None) => Ok(None),
         (Some(certificate), Some(key)) => Ok(Some(Pair { certificate: certificate.to_owned(), key: key.to_owned() })),
-        (None, Some(_)) => Err(format!("--{key_flag} is given without --{certificate_flag}: TLS needs both")),
-        (Some(_), None) => Err(format!("--{certificate_flag} is given without --{key_flag}: TLS needs both")),
+        (None, Some(_)) => {
+            Err(StartError::Config(format!("--{key_flag} is given without --{certificate_flag}: TLS needs both")))
+        }
+        (Some(_), None) => {
+            Err(StartError::Config(format!("--{certificate_flag} is given without --{key_flag}: TLS needs both")))
+        }
     }
 }
 
-fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -> Result<Arc<Server>, String> {
+fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -> Result<Arc<Server>, StartError> {
     // As in etcd, a CA file alone makes client certificates mandatory, unless the server certificate is generated.
     let is_requested = side.needs_certificate || side.authorities.is_some();
     let needs_certificate = is_requested && !side.generates();
@@ -150,7 +165,9 @@ fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -
         protocol: protocol(security)?,
         alpn_protocols: alpn.to_vec(),
     };
-    Server::new(settings).map(Arc::new).map_err(|reason| format!("TLS ({}): {reason}", flag_of(side, &reason)))
+    Server::new(settings)
+        .map(Arc::new)
+        .map_err(|source| StartError::Tls { context: format!("TLS ({})", flag_of(side, &source.to_string())), source })
 }
 
 /// The flag for the file that an error message mentions.
@@ -167,7 +184,7 @@ fn flag_of(side: &Side, reason: &str) -> String {
     named.map_or_else(|| format!("--{prefix}cert-file and others"), |(_, flag)| format!("--{flag}"))
 }
 
-fn client(security: &Security, listener_pair: Option<Pair>, server_name: Option<String>) -> Result<Client, String> {
+fn client(security: &Security, listener_pair: Option<Pair>, server_name: Option<String>) -> Result<Client, StartError> {
     let side = &security.peers;
     let names = [format!("{}client-cert-file", side.prefix), format!("{}client-key-file", side.prefix)];
     let own = pair(&names, side.client_certificate.as_deref(), side.client_key.as_deref())?;
@@ -179,12 +196,12 @@ fn client(security: &Security, listener_pair: Option<Pair>, server_name: Option<
         protocol: protocol(security)?,
         alpn_protocols: Vec::new(),
     };
-    Client::new(settings).map_err(|reason| format!("TLS between members: {reason}"))
+    Client::new(settings).map_err(|source| StartError::Tls { context: "TLS between members".to_owned(), source })
 }
 
 /// How the server certificates of peers are verified. As in etcd, a member without its own certificate allows all
 /// names.
-fn servers(side: &Side) -> Result<Trust, String> {
+fn servers(side: &Side) -> Result<Trust, StartError> {
     if side.is_empty() {
         let (authorities, revoked) = (side.authorities.clone(), side.revoked.clone());
         return Ok(Trust { authorities, revoked, ..Trust::default() });
@@ -192,7 +209,7 @@ fn servers(side: &Side) -> Result<Trust, String> {
     trust(side)
 }
 
-fn trust(side: &Side) -> Result<Trust, String> {
+fn trust(side: &Side) -> Result<Trust, StartError> {
     let (names, hosts) = (&side.allowed_names, &side.allowed_hosts);
     let allowed = match (names.is_empty(), hosts.is_empty()) {
         (true, true) => Allowed::Any,
@@ -200,18 +217,20 @@ fn trust(side: &Side) -> Result<Trust, String> {
         (true, false) => Allowed::Hostnames(hosts.clone()),
         (false, false) => {
             let prefix = if side.prefix.is_empty() { "client-" } else { side.prefix };
-            return Err(format!(
+            return Err(StartError::Config(format!(
                 "--{prefix}cert-allowed-cn and --{prefix}cert-allowed-hostname are mutually exclusive (cns={names:?}, \
                  hostnames={hosts:?})"
-            ));
+            )));
         }
     };
     Ok(Trust { authorities: side.authorities.clone(), revoked: side.revoked.clone(), allowed })
 }
 
-fn protocol(security: &Security) -> Result<Protocol, String> {
+fn protocol(security: &Security) -> Result<Protocol, StartError> {
     let mut protocol = Protocol::new(security.versions.0, security.versions.1);
-    let missing = protocol.restrict(&security.cipher_suites).map_err(|reason| format!("--cipher-suites: {reason}"))?;
+    let missing = protocol
+        .restrict(&security.cipher_suites)
+        .map_err(|source| StartError::Tls { context: "--cipher-suites".to_owned(), source })?;
     if !missing.is_empty() {
         tracing::warn!("not-supported" = ?missing, "some of --cipher-suites are weak and not supported; the others are used");
     }

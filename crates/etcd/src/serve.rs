@@ -1,5 +1,6 @@
 //! The lifecycle of a server process: boot, run, publish, serve, stop.
 
+use crate::StartError;
 use crate::boot::{self, Booted, Discovered};
 use crate::secure::{TlsContext, expiry};
 use crate::seed::seed;
@@ -36,19 +37,19 @@ pub fn main(config: &Config, commit: &str) -> i32 {
     export_build_info(commit);
     limits::raise_open_files();
     if let Err(reason) = descriptors::check_limit(config.quota_bytes.unwrap_or(0)) {
-        return fail(&reason);
+        return fail(&reason.to_string());
     }
     // The lock also covers threads and caches that are created later.
     if config.memory_mlock
         && let Err(reason) = limits::lock_memory()
     {
-        return fail(&reason);
+        return fail(&reason.to_string());
     }
     if let Err(error) = os::trim_heap_periodically() {
         return fail(&format!("cannot start a thread: {error}"));
     }
     if let Some(Err(reason)) = config.tracing.as_ref().map(traces::start) {
-        return fail(&reason);
+        return fail(&reason.to_string());
     }
     // The main thread accepts connections, publishes the member and waits for signals. Connections and components run
     // on other threads.
@@ -64,7 +65,7 @@ pub fn main(config: &Config, commit: &str) -> i32 {
             lifecycle_log::closing(config, "closed etcd server");
             signal.map_or(0, exit_by_signal)
         }
-        Err(reason) => fail(&reason),
+        Err(reason) => fail(&reason.to_string()),
     }
 }
 
@@ -100,7 +101,7 @@ async fn run_member(
     config: &Config,
     commit: &str,
     runtime: &tokio::runtime::Handle,
-) -> Result<Option<SignalKind>, String> {
+) -> Result<Option<SignalKind>, StartError> {
     let mut signals = Signals::listen()?;
     // Check the data directory first, because certificates may be generated in it.
     boot::check_directory(config)?;
@@ -143,7 +144,7 @@ async fn run_member(
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);
     let running =
         node::start(disk.clone(), opened, options::run_options(config, settings, secure.dialer.clone()), runtime);
-    let edge = Edge::start().map_err(|error| format!("cannot start the edge's threads: {error}"))?;
+    let edge = Edge::start().map_err(|error| StartError::system("start the edge's threads", error))?;
     let edge = Arc::new(edge);
     runtime.spawn(descriptors::divide());
     let (stop, stopped) = watch::channel(false);
@@ -225,7 +226,7 @@ async fn run_member(
 }
 
 /// Opens the TLS files, and finds the initial members if the member needs discovery.
-async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>), String> {
+async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>), StartError> {
     let Some(discovery) = boot::pending_discovery(config)? else { return Ok((TlsContext::open(config, None)?, None)) };
     let mut opened = None;
     // A registration takes a place in the cluster, so the peer ports and certificates are checked before it.
@@ -241,9 +242,9 @@ async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>
 }
 
 /// Resolves with an error message if this member started without data and a peer reports that it has run before.
-async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Option<(String, Member)>>) -> String {
+async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Option<(String, Member)>>) -> StartError {
     match has_run.wait_for(Option::is_some).await.as_deref() {
-        Ok(Some((url, me))) => boot::lost_data_message(config, me, url),
+        Ok(Some((url, me))) => boot::lost_data(config, me, url),
         _ => std::future::pending().await,
     }
 }
@@ -257,7 +258,7 @@ async fn serve_clients(
     running: &Running,
     (listeners, secured): (Vec<(Bound, Protocols)>, Option<&TlsAcceptor>),
     stopped: &watch::Receiver<bool>,
-) -> String {
+) -> StartError {
     let handle = &running.handle;
     if let Err(reason) = boot::v2_keys::complete_first_start(config, handle, disk).await {
         return reason;

@@ -164,10 +164,10 @@ pub fn trimmed(texts: &[String]) -> Vec<String> {
     trimmed.map(str::to_owned).collect()
 }
 
-fn parse_int(text: &str) -> Result<i64, String> {
+fn parse_int(text: &str) -> Result<i64, syntax::ParseError> {
     go::number::parse_int(text.as_bytes(), 0)
 }
 
-fn parse_uint(text: &str) -> Result<u64, String> {
+fn parse_uint(text: &str) -> Result<u64, syntax::ParseError> {
     go::number::parse_uint(text.as_bytes(), 0)
 }

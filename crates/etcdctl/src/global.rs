@@ -297,7 +297,7 @@ impl Values<'_> {
         &self,
         flag: &Flag,
         given: impl Fn(&ArgMatches) -> T,
-        parse: impl Fn(&str) -> std::result::Result<T, String>,
+        parse: impl Fn(&str) -> std::result::Result<T, syntax::ParseError>,
     ) -> Result<T> {
         let Some(text) = self.environment.get(flag.name) else {
             return Ok(given(self.matches));

@@ -60,7 +60,7 @@ fn parse(text: &str) -> Result<BTreeMap<String, Vec<Url>>, String> {
 }
 
 fn sorted_urls<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<Url>, String> {
-    let mut urls = texts.map(Url::parse).collect::<Result<Vec<Url>, String>>()?;
+    let mut urls = texts.map(Url::parse).collect::<Result<Vec<Url>, _>>()?;
     urls.sort();
     Ok(urls)
 }

@@ -64,7 +64,7 @@ pub fn export(
         return Ok(Exported::Before);
     }
     for part in links::linked(dir) {
-        links::check_link(dir, part).map_err(Error::Refused)?;
+        links::check_link(dir, part)?;
         locks.push(wait_for_lock(&dir.join(part), lock_timeout, || OsDisk::lock(dir.join(part)))?);
     }
     let _owner = AsOwner::of_member(dir, &links::PARTS, wal_dir);

@@ -14,7 +14,7 @@ use std::{fs, io};
 use disk::{Disk, DiskFile, OpenMode, OsDisk, is_same_directory};
 use member::boot::dirs::{self, OWNER};
 
-use crate::advice;
+use crate::{Error, advice};
 
 /// The remedy for a log that two data directories share.
 const OWN_LOG_ADVICE: &str = "Each member needs a --wal-dir of its own; for a copy of a data directory, copy the --wal-dir too and give the new path";
@@ -113,8 +113,8 @@ pub fn is_foreign(data: &Path, part: &str) -> bool {
 /// Refuses `target` as the `part` of `data` if another data directory uses it.
 ///
 /// # Errors
-/// One line with the cause and the remedies.
-pub fn check_owner(data: &Path, part: &str, target: &Path) -> Result<(), String> {
+/// [`Error::Refused`], with the cause and the remedies.
+pub fn check_owner(data: &Path, part: &str, target: &Path) -> Result<(), Error> {
     let Some(owner) = other_owner(data, part, target) else { return Ok(()) };
     let remedy = match part {
         dirs::LOG => OWN_LOG_ADVICE.to_owned(),
@@ -124,21 +124,21 @@ pub fn check_owner(data: &Path, part: &str, target: &Path) -> Result<(), String>
             advice::unused(&resolved(data), "new")
         ),
     };
-    Err(format!(
+    Err(Error::Refused(format!(
         "{} belongs to the data directory {}, and not to {}. {}. If this directory replaces that one, move the link {} aside",
         resolved(target).display(),
         owner.display(),
         data.display(),
         remedy,
         owner.join(part).display()
-    ))
+    )))
 }
 
 /// Refuses to write through the link `part` of `data` if its target may belong to another data directory.
 ///
 /// # Errors
-/// One line with the cause and the remedies.
-pub fn check_link(data: &Path, part: &str) -> Result<(), String> {
+/// [`Error::Refused`], with the cause and the remedies.
+pub fn check_link(data: &Path, part: &str) -> Result<(), Error> {
     let target = resolved(&data.join(part));
     check_owner(data, part, &target)?;
     // Without a record and an original nearby, file times reveal a copy of the log's link. They say nothing about other
@@ -150,29 +150,29 @@ pub fn check_link(data: &Path, part: &str) -> Result<(), String> {
         Some(dir) if target.ends_with("log") => format!("give --wal-dir {}", dir.display()),
         _ => format!("write the line {} to the file {}", resolved(data).display(), target.join(OWNER).display()),
     };
-    Err(format!(
+    Err(Error::Refused(format!(
         "{} is a copy, and its link {part} leads to {}, which the original may still use. {}. If this directory replaces \
          the original, {claim}",
         data.display(),
         target.display(),
         OWN_LOG_ADVICE
-    ))
+    )))
 }
 
 /// Refuses to read a linked log that another data directory has written to since `data` was copied.
-pub(crate) fn check_log_unchanged(data: &Path) -> Result<(), String> {
+pub(crate) fn check_log_unchanged(data: &Path) -> Result<(), Error> {
     let log = data.join(dirs::LOG);
     if other_owner(data, dirs::LOG, &log).is_none() || last_write(&log) <= created(data, dirs::LOG) {
         return Ok(());
     }
     let target = resolved(&log);
-    Err(format!(
+    Err(Error::Refused(format!(
         "the link {} leads to the write-ahead log in {}, to which another data directory has written since this one was \
          made. Point the link to the copy of the log that was made with this directory. To include the later writes, point \
          it to a new copy of that log",
         log.display(),
         target.display()
-    ))
+    )))
 }
 
 fn resolved(path: &Path) -> PathBuf {

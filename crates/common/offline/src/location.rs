@@ -135,7 +135,7 @@ pub(crate) fn read_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locke
 
 /// Opens the store of a Quorate data directory for writing, as its owner.
 pub(crate) fn open_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Locked<OsDisk>, Error> {
-    store_links(dir).try_for_each(|part| links::check_link(dir, part)).map_err(Error::Refused)?;
+    store_links(dir).try_for_each(|part| links::check_link(dir, part))?;
     lock_and_open(dir, lock_timeout, |disk| (disk, AsOwner::of_member(dir, &["member", dirs::STORE], None)))
 }
 
@@ -172,7 +172,7 @@ pub(crate) fn read_log(dir: &Path, lock_timeout: LockTimeout) -> Result<Recovere
         Err(_) => None,
     };
     if links::linked(dir).contains(&dirs::LOG) {
-        links::check_log_unchanged(dir).map_err(Error::Refused)?;
+        links::check_log_unchanged(dir)?;
     }
     let disk = Overlay::new(OsDisk::new(dir).map_err(Error::file("open", dir))?);
     Ok(Log::open(disk, dirs::LOG, LOG_SEGMENT_BYTES)?.1)

@@ -13,7 +13,7 @@
 mod lookup;
 pub mod resolv_conf;
 
-pub use lookup::ask;
+pub use lookup::{NoAnswer, ask};
 
 /// The URL that one SRV record stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]

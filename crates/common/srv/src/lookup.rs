@@ -8,6 +8,7 @@ use domain::resolv::StubResolver;
 use domain::resolv::stub::Answer;
 use domain::resolv::stub::conf::{ResolvConf, ServerConf};
 use std::cmp::Reverse;
+use std::net::SocketAddr;
 
 /// One SRV record.
 pub struct Record {
@@ -45,22 +46,30 @@ async fn query(settings: &ResolvConf, name: &Name<Vec<u8>>) -> Result<Vec<Record
                     let records = Some(usable_records(&answer)).filter(|records| !records.is_empty());
                     return records.ok_or_else(|| format!("{}: no such host", server.addr));
                 }
-                Err(reason) => failure = reason,
+                Err(reason) => failure = reason.to_string(),
             }
         }
     }
     Err(failure)
 }
 
+/// A DNS server gave no final response.
+#[derive(Debug, thiserror::Error)]
+#[error("{server}: {reason}")]
+pub struct NoAnswer {
+    server: SocketAddr,
+    reason: String,
+}
+
 /// Asks one server.
 ///
 /// # Errors
-/// `SERVER: REASON` if there is no final response, so that the next server should be asked.
+/// If there is no final response, so that the next server should be asked.
 pub async fn ask(
     settings: &ResolvConf,
     server: &ServerConf,
     question: Question<&Name<Vec<u8>>>,
-) -> Result<Answer, String> {
+) -> Result<Answer, NoAnswer> {
     let one = ResolvConf { servers: vec![server.clone()], options: settings.options.clone() };
     let reason = match StubResolver::from_conf(one).query(question).await {
         Ok(answer) if is_referral(&answer) => "lame referral".to_owned(),
@@ -68,7 +77,7 @@ pub async fn ask(
         Ok(answer) => format!("server misbehaving ({})", answer.header().rcode()),
         Err(error) => format!("no response ({error})"),
     };
-    Err(format!("{}: {reason}", server.addr))
+    Err(NoAnswer { server: server.addr, reason })
 }
 
 /// An empty response of a server that neither has the zone nor recurses says nothing about the name.

@@ -2,12 +2,14 @@
 //!
 //! Everything here is a pure function. Error messages are those of etcd and Go, because scripts depend on them.
 
+mod error;
 pub mod go;
 pub mod member_list;
 mod shell;
 pub mod url;
 pub mod version;
 
+pub use error::ParseError;
 pub use shell::shell_word;
 pub use url::Url;
 pub use version::Version;

@@ -1,5 +1,6 @@
 //! URLs as etcd accepts them: a scheme, a host and a port, without a path.
 
+use crate::ParseError;
 use std::fmt;
 
 /// One URL of a listener or a member. As in etcd, URLs are compared and ordered by their text.
@@ -14,9 +15,9 @@ const SCHEMES: [&str; 4] = ["http", "https", "unix", "unixs"];
 
 impl Url {
     /// Parses one URL. Errors use etcd's messages.
-    pub fn parse(text: &str) -> Result<Url, String> {
+    pub fn parse(text: &str) -> Result<Url, ParseError> {
         let text = text.trim();
-        let scheme_wrong = || format!("URL scheme must be http, https, unix, or unixs: {text}");
+        let scheme_wrong = || ParseError(format!("URL scheme must be http, https, unix, or unixs: {text}"));
         // Go also accepts `unix:/path`, without `//`.
         if let Some((scheme, path)) = text.split_once(':')
             && let Some(scheme) = SCHEMES.into_iter().find(|known| known.starts_with("unix") && *known == scheme)
@@ -29,9 +30,9 @@ impl Url {
             let before_colon = text.split(':').next().unwrap_or("");
             return Err(match before_colon.bytes().next() {
                 _ if !text.contains(':') => scheme_wrong(),
-                None => format!("parse {text:?}: missing protocol scheme"),
+                None => ParseError(format!("parse {text:?}: missing protocol scheme")),
                 Some(first) if !first.is_ascii_alphabetic() => {
-                    format!("parse {text:?}: first path segment in URL cannot contain colon")
+                    ParseError(format!("parse {text:?}: first path segment in URL cannot contain colon"))
                 }
                 Some(_) => scheme_wrong(),
             });
@@ -48,7 +49,7 @@ impl Url {
                 check_digits(text, port)?;
             }
             return match rest.is_empty() {
-                true => Err(format!("URL must have the path of a socket: {text}")),
+                true => Err(ParseError(format!("URL must have the path of a socket: {text}"))),
                 false => Ok(Url { scheme, authority: rest.to_owned() }),
             };
         }
@@ -58,7 +59,7 @@ impl Url {
         };
         check_authority(text, authority)?;
         if !tail.is_empty() {
-            return Err(format!("URL must not contain a path: {text}"));
+            return Err(ParseError(format!("URL must not contain a path: {text}")));
         }
         Ok(Url { scheme, authority: authority.to_owned() })
     }
@@ -99,20 +100,20 @@ impl Url {
     }
 
     /// Checks that the URL can be bound: a listener needs an IP address or `localhost`, not a domain name.
-    pub fn check_listen(&self) -> Result<(), String> {
+    pub fn check_listen(&self) -> Result<(), ParseError> {
         let host = self.host();
         if self.is_unix() || host == "localhost" || host.parse::<std::net::IpAddr>().is_ok() {
             return Ok(());
         }
-        Err(format!("expected IP in URL for binding ({self})"))
+        Err(ParseError(format!("expected IP in URL for binding ({self})")))
     }
 
     /// Checks that the URL can be advertised.
-    pub fn check_advertise(&self) -> Result<(), String> {
+    pub fn check_advertise(&self) -> Result<(), ParseError> {
         if self.is_unix() || !self.host().is_empty() {
             return Ok(());
         }
-        Err(format!("unexpected empty host ({self})"))
+        Err(ParseError(format!("unexpected empty host ({self})")))
     }
 }
 
@@ -123,36 +124,36 @@ impl fmt::Display for Url {
 }
 
 /// Parses comma-separated URLs, then sorts and deduplicates them.
-pub fn parse_list(text: &str) -> Result<Vec<Url>, String> {
+pub fn parse_list(text: &str) -> Result<Vec<Url>, ParseError> {
     let mut urls = text.split(',').map(Url::parse).collect::<Result<Vec<_>, _>>()?;
     urls.sort();
     urls.dedup();
     Ok(urls)
 }
 
-fn check_host_characters(text: &str, authority: &str) -> Result<(), String> {
+fn check_host_characters(text: &str, authority: &str) -> Result<(), ParseError> {
     let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
     match host.chars().find(|letter| *letter == ' ' || "\"<>\\^`{|}".contains(*letter)) {
-        Some(letter) => Err(format!("parse {text:?}: invalid character \"{letter}\" in host name")),
+        Some(letter) => Err(ParseError(format!("parse {text:?}: invalid character \"{letter}\" in host name"))),
         None => Ok(()),
     }
 }
 
-fn check_digits(text: &str, port: &str) -> Result<(), String> {
+fn check_digits(text: &str, port: &str) -> Result<(), ParseError> {
     match port.bytes().all(|letter| letter.is_ascii_digit()) {
         true => Ok(()),
-        false => Err(format!("parse {text:?}: invalid port \":{port}\" after host")),
+        false => Err(ParseError(format!("parse {text:?}: invalid port \":{port}\" after host"))),
     }
 }
 
-fn check_authority(text: &str, authority: &str) -> Result<(), String> {
+fn check_authority(text: &str, authority: &str) -> Result<(), ParseError> {
     check_host_characters(text, authority)?;
     let Some((_, port)) = split_host_port(authority) else {
-        return Err(format!("URL address does not have the form \"host:port\": {text}"));
+        return Err(ParseError(format!("URL address does not have the form \"host:port\": {text}")));
     };
     check_digits(text, port)?;
     if port.is_empty() || port.parse::<u16>().is_err() {
-        return Err(format!("invalid port {port:?} (expected 0 to 65535): {text}"));
+        return Err(ParseError(format!("invalid port {port:?} (expected 0 to 65535): {text}")));
     }
     Ok(())
 }
@@ -211,7 +212,7 @@ mod tests {
             ("http://bla:99999", "invalid port \"99999\" (expected 0 to 65535): http://bla:99999"),
         ];
         for (text, reason) in cases {
-            assert_eq!(Url::parse(text).unwrap_err(), reason);
+            assert_eq!(Url::parse(text).unwrap_err().to_string(), reason);
         }
     }
 
@@ -226,7 +227,10 @@ mod tests {
         assert!(Url::parse("http://localhost:1").unwrap().check_listen().is_ok());
         assert!(Url::parse("http://[::]:1").unwrap().check_listen().is_ok());
         let name = Url::parse("http://foo.bar:2380").unwrap();
-        assert_eq!(name.check_listen().unwrap_err(), "expected IP in URL for binding (http://foo.bar:2380)");
+        assert_eq!(
+            name.check_listen().unwrap_err().to_string(),
+            "expected IP in URL for binding (http://foo.bar:2380)"
+        );
         assert!(name.check_advertise().is_ok());
         assert!(Url::parse("http://:2380").unwrap().check_advertise().is_err());
     }

@@ -2,6 +2,7 @@
 
 use crate::identity::{Pair, identity};
 use crate::self_signed::{alternative_names, write};
+use crate::setup_error::SetupError;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber,
@@ -31,12 +32,12 @@ impl Authority {
     ///
     /// # Errors
     /// If the certificate cannot be generated or written.
-    pub fn new(directory: &Path, name: &str) -> Result<Authority, String> {
+    pub fn new(directory: &Path, name: &str) -> Result<Authority, SetupError> {
         let mut parameters = parameters(name, &[])?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().map_err(generation_error)?;
-        let issuer = CertifiedIssuer::self_signed(parameters, key).map_err(generation_error)?;
+        let key = KeyPair::generate().map_err(SetupError::generate)?;
+        let issuer = CertifiedIssuer::self_signed(parameters, key).map_err(SetupError::generate)?;
         let authority = Authority { issuer, directory: directory.to_owned() };
         write(&authority.certificate(), &authority.issuer.pem(), 0o644)?;
         Ok(authority)
@@ -51,14 +52,14 @@ impl Authority {
     ///
     /// # Errors
     /// If the certificate cannot be generated or written.
-    pub fn sign(&self, name: &str, hosts: &[String]) -> Result<Pair, String> {
+    pub fn sign(&self, name: &str, hosts: &[String]) -> Result<Pair, SetupError> {
         let mut parameters = parameters(name, hosts)?;
         // RFC 5280, section 4.2.1.1, requires it, and Python 3.13 enforces that.
         parameters.use_authority_key_identifier_extension = true;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate().map_err(generation_error)?;
-        let certificate = parameters.signed_by(&key, &self.issuer).map_err(generation_error)?;
+        let key = KeyPair::generate().map_err(SetupError::generate)?;
+        let certificate = parameters.signed_by(&key, &self.issuer).map_err(SetupError::generate)?;
         let path = |end: &str| self.directory.join(format!("{name}{end}"));
         let pair = Pair { certificate: path(".pem"), key: path("-key.pem") };
         write(&pair.certificate, &certificate.pem(), 0o644)?;
@@ -70,12 +71,13 @@ impl Authority {
     ///
     /// # Errors
     /// If a certificate cannot be read, or the list cannot be generated or written.
-    pub fn revoke(&self, pairs: &[&Pair]) -> Result<PathBuf, String> {
+    pub fn revoke(&self, pairs: &[&Pair]) -> Result<PathBuf, SetupError> {
         let now = SystemTime::now();
         let revoked = pairs.iter().map(|pair| {
             let identity = identity(pair)?.get();
             let certificate = identity.cert.first().and_then(|first| x509_parser::parse_x509_certificate(first).ok());
-            let (_, certificate) = certificate.ok_or_else(|| format!("cannot read {}", pair.certificate.display()))?;
+            let (_, certificate) = certificate
+                .ok_or_else(|| SetupError::Generate(format!("cannot read {}", pair.certificate.display())))?;
             Ok(RevokedCertParams {
                 serial_number: SerialNumber::from_slice(certificate.raw_serial()),
                 revocation_time: now.into(),
@@ -88,21 +90,17 @@ impl Authority {
             next_update: (now + VALIDITY).into(),
             crl_number: SerialNumber::from(1),
             issuing_distribution_point: None,
-            revoked_certs: revoked.collect::<Result<_, String>>()?,
+            revoked_certs: revoked.collect::<Result<_, SetupError>>()?,
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let list = parameters.signed_by(&self.issuer).map_err(generation_error)?;
+        let list = parameters.signed_by(&self.issuer).map_err(SetupError::generate)?;
         let path = self.directory.join("crl.pem");
-        write(&path, &list.pem().map_err(generation_error)?, 0o644)?;
+        write(&path, &list.pem().map_err(SetupError::generate)?, 0o644)?;
         Ok(path)
     }
 }
 
-fn generation_error(error: rcgen::Error) -> String {
-    format!("cannot generate a certificate: {error}")
-}
-
-fn parameters(name: &str, hosts: &[String]) -> Result<CertificateParams, String> {
+fn parameters(name: &str, hosts: &[String]) -> Result<CertificateParams, SetupError> {
     let mut parameters = CertificateParams::default();
     parameters.subject_alt_names = alternative_names(hosts)?;
     parameters.distinguished_name = rcgen::DistinguishedName::new();

@@ -4,6 +4,7 @@ use crate::buffered::BufferedSocket;
 use crate::error::{HandshakeError, explain};
 use crate::identity::{self, Expiry, Identity, Pair};
 use crate::protocol::Protocol;
+use crate::setup_error::SetupError;
 use crate::stream::Stream;
 use crate::trust::{Trust, Trusted, Verifier};
 use rustls::ClientConfig;
@@ -50,8 +51,8 @@ impl Client {
     /// Reads the files.
     ///
     /// # Errors
-    /// A message that names the file and the problem.
-    pub fn new(settings: ClientSettings) -> Result<Client, String> {
+    /// If a file is unreadable or invalid.
+    pub fn new(settings: ClientSettings) -> Result<Client, SetupError> {
         let identity = settings.pair.as_ref().map(identity::identity).transpose()?;
         Ok(Client {
             pair: settings.pair.zip(identity),

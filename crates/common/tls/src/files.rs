@@ -3,8 +3,9 @@
 //! The files are checked on every access, which is once per handshake. A failed reload keeps the previous value. For
 //! example, the old pair stays in use while the certificate has been replaced and its key has not.
 
+use crate::setup_error::SetupError;
 use std::fs::{self, File, Metadata};
-use std::io::Read;
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,7 +24,7 @@ const SETTLED_AFTER: Duration = Duration::from_secs(2);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Parses the files' contents.
-type Parse<T> = dyn Fn(&[Vec<u8>]) -> Result<T, String> + Send + Sync;
+type Parse<T> = dyn Fn(&[Vec<u8>]) -> Result<T, SetupError> + Send + Sync;
 
 /// A value parsed from files.
 pub(crate) struct FromFiles<T> {
@@ -67,12 +68,12 @@ impl<T> FromFiles<T> {
     /// Reads the files for the first time. Each may have up to `bytes_max` bytes.
     ///
     /// # Errors
-    /// A message that names the file.
+    /// If a file is unreadable or invalid.
     pub fn read(
         paths: Vec<PathBuf>,
         bytes_max: u64,
-        parse: impl Fn(&[Vec<u8>]) -> Result<T, String> + Send + Sync + 'static,
-    ) -> Result<FromFiles<T>, String> {
+        parse: impl Fn(&[Vec<u8>]) -> Result<T, SetupError> + Send + Sync + 'static,
+    ) -> Result<FromFiles<T>, SetupError> {
         let seen = fingerprints(&paths);
         let value = Arc::new(parse(&contents(&paths, bytes_max)?)?);
         let state = Mutex::new(State { value, seen, last_error: None });
@@ -94,7 +95,8 @@ impl<T> FromFiles<T> {
                 state.value = Arc::new(value);
                 state.last_error = None;
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 let is_logged =
                     |(known, logged_at): &(String, Instant)| *known == reason && logged_at.elapsed() < WARNING_INTERVAL;
                 if !state.last_error.as_ref().is_some_and(is_logged) {
@@ -123,19 +125,20 @@ fn fingerprints(paths: &[PathBuf]) -> Option<Vec<Fingerprint>> {
     paths.iter().map(fingerprint).collect()
 }
 
-fn contents(paths: &[PathBuf], bytes_max: u64) -> Result<Vec<Vec<u8>>, String> {
+fn contents(paths: &[PathBuf], bytes_max: u64) -> Result<Vec<Vec<u8>>, SetupError> {
     paths.iter().map(|path| read(path, bytes_max)).collect()
 }
 
-fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
-    let unreadable = |error: std::io::Error| format!("cannot read {}: {error}", path.display());
+fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, SetupError> {
+    let unreadable = |error| SetupError::io("read", path, error);
     let file = File::open(path).map_err(unreadable)?;
     let mut content = Vec::new();
     // A device or a pipe reports no size.
     if file.metadata().map_err(unreadable)?.len() > bytes_max
         || file.take(bytes_max + 1).read_to_end(&mut content).map_err(unreadable)? as u64 > bytes_max
     {
-        return Err(format!("cannot read {}: it is larger than {bytes_max} bytes; check the path", path.display()));
+        let reason = format!("it is larger than {bytes_max} bytes; check the path");
+        return Err(unreadable(io::Error::new(io::ErrorKind::FileTooLarge, reason)));
     }
     Ok(content)
 }
@@ -144,9 +147,9 @@ fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
 mod tests {
     use super::*;
 
-    fn text(read: &[Vec<u8>]) -> Result<String, String> {
+    fn text(read: &[Vec<u8>]) -> Result<String, SetupError> {
         let text = String::from_utf8_lossy(&read.concat()).into_owned();
-        if text.contains("bad") { Err("it is bad".to_owned()) } else { Ok(text) }
+        if text.contains("bad") { Err(SetupError::invalid(Path::new("file"), "it is bad")) } else { Ok(text) }
     }
 
     fn put(path: &Path, text: &str, age: Duration) {
@@ -195,13 +198,13 @@ mod tests {
         let value = FromFiles::read(vec![file.clone()], 9, text).unwrap();
         put(&file, "1234567890", Duration::ZERO);
         assert_eq!(*value.get(), "123456789");
-        let endless = FromFiles::read(vec!["/dev/zero".into()], 9, text).err().unwrap();
+        let endless = FromFiles::read(vec!["/dev/zero".into()], 9, text).err().unwrap().to_string();
         assert_eq!(endless, "cannot read /dev/zero: it is larger than 9 bytes; check the path");
     }
 
     #[test]
     fn an_error_names_the_file() {
-        let missing = FromFiles::read(vec!["/none/such".into()], 9, text).err().unwrap();
+        let missing = FromFiles::read(vec!["/none/such".into()], 9, text).err().unwrap().to_string();
         assert!(missing.starts_with("cannot read /none/such: "), "{missing}");
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::files::{FromFiles, PEM_BYTES_MAX};
 use crate::pem;
+use crate::setup_error::SetupError;
 use crate::verify::CertificateInfo;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -24,38 +25,29 @@ const KEYS: [&str; 5] =
 pub(crate) type Identity = FromFiles<CertifiedKey>;
 
 /// Loads the pair, and reloads it when its files change.
-pub(crate) fn identity(pair: &Pair) -> Result<Identity, String> {
+pub(crate) fn identity(pair: &Pair) -> Result<Identity, SetupError> {
     let named = pair.clone();
     FromFiles::read(vec![pair.certificate.clone(), pair.key.clone()], PEM_BYTES_MAX, move |read| {
-        certified(&read[0], &read[1]).map_err(|fault| match fault {
-            Fault::Certificate(reason) => format!("{}: {reason}", named.certificate.display()),
-            Fault::Key(reason) => format!("{}: {reason}", named.key.display()),
-            Fault::Pair(reason) => {
-                format!("{} and {}: {reason}", named.certificate.display(), named.key.display())
-            }
-        })
+        certified(&named, &read[0], &read[1])
     })
 }
 
-enum Fault {
-    Certificate(String),
-    Key(String),
-    Pair(String),
-}
-
-fn certified(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, Fault> {
-    let chain =
-        pem::certificates(certificate, &["CERTIFICATE"]).map_err(|error| Fault::Certificate(error.to_string()))?;
+fn certified(pair: &Pair, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, SetupError> {
+    let chain = pem::certificates(certificate, &["CERTIFICATE"])
+        .map_err(|error| SetupError::invalid(&pair.certificate, error))?;
     let chain: Vec<CertificateDer<'static>> = chain.into_iter().map(CertificateDer::from).collect();
     let Some(first) = chain.first() else {
-        return Err(Fault::Certificate("it holds no certificate (no \"-----BEGIN CERTIFICATE-----\")".to_owned()));
+        return Err(SetupError::invalid(
+            &pair.certificate,
+            "it holds no certificate (no \"-----BEGIN CERTIFICATE-----\")",
+        ));
     };
-    let info = CertificateInfo::of(first).map_err(|error| Fault::Certificate(error.to_string()))?;
-    let key = private_key(key).map_err(Fault::Key)?;
+    let info = CertificateInfo::of(first).map_err(|error| SetupError::invalid(&pair.certificate, error))?;
+    let key = private_key(key).map_err(|reason| SetupError::invalid(&pair.key, reason))?;
     let key = aws_lc_rs::sign::any_supported_type(&key)
-        .map_err(|error| Fault::Key(format!("the private key has an unsupported type: {error}")))?;
+        .map_err(|error| SetupError::invalid(&pair.key, format!("the private key has an unsupported type: {error}")))?;
     if key.public_key().is_some_and(|public| public[..] != info.public_key[..]) {
-        return Err(Fault::Pair("the key does not belong to the certificate".to_owned()));
+        return Err(SetupError::KeyMismatch { certificate: pair.certificate.clone(), key: pair.key.clone() });
     }
     Ok(CertifiedKey::new(chain, key))
 }

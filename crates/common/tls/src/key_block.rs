@@ -1,6 +1,7 @@
 //! Key files for uses other than TLS.
 
 use crate::pem;
+use crate::unreadable::Unreadable;
 use crate::verify::CertificateInfo;
 
 /// A key from a PEM file. It is not validated.
@@ -16,16 +17,16 @@ impl KeyBlock {
     ///
     /// # Errors
     /// If there is no block, or it is malformed or encrypted.
-    pub fn first(file: &[u8]) -> Result<KeyBlock, String> {
+    pub fn first(file: &[u8]) -> Result<KeyBlock, Unreadable> {
         let file = &pem::narrow(file)[..];
         let text = String::from_utf8_lossy(file);
-        let missing = "it holds no key in PEM format (no \"-----BEGIN\")";
+        let missing = || Unreadable::new("it holds no key in PEM format (no \"-----BEGIN\")");
         let mut blocks = text.split("-----BEGIN ").skip(1).filter_map(|block| block.split_once("-----"));
-        let (label, body) = blocks.find(|(label, _)| *label != "EC PARAMETERS").ok_or(missing)?;
+        let (label, body) = blocks.find(|(label, _)| *label != "EC PARAMETERS").ok_or_else(missing)?;
         if label.starts_with("ENCRYPTED") || body.contains("Proc-Type: 4,ENCRYPTED") {
-            return Err("the private key is encrypted; store it without a passphrase, as for etcd".to_owned());
+            return Err(Unreadable::new("the private key is encrypted; store it without a passphrase, as for etcd"));
         }
-        let der = pem::blocks(file, &[label]).into_iter().next().ok_or(missing)?.map_err(|error| error.to_string())?;
+        let der = pem::blocks(file, &[label]).into_iter().next().ok_or_else(missing)??;
         let certificate = CertificateInfo::of(&der.as_slice().into());
         Ok(KeyBlock { label: label.to_owned(), der: certificate.map_or(der, |info| info.public_key.to_vec()) })
     }
@@ -49,7 +50,7 @@ mod tests {
     #[test]
     fn encrypted_keys_are_refused() {
         for file in [block("ENCRYPTED PRIVATE KEY", "AQID"), block("EC PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nAQID")] {
-            assert!(KeyBlock::first(file.as_bytes()).is_err_and(|reason| reason.contains("passphrase")));
+            assert!(KeyBlock::first(file.as_bytes()).is_err_and(|error| error.to_string().contains("passphrase")));
         }
     }
 }

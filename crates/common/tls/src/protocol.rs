@@ -1,5 +1,6 @@
 //! Which versions and cipher suites a connection may use.
 
+use crate::setup_error::SetupError;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::{CipherSuite, ProtocolVersion, SupportedProtocolVersion};
 use std::sync::Arc;
@@ -49,7 +50,7 @@ impl Protocol {
     ///
     /// # Errors
     /// When none of the names is supported.
-    pub fn restrict<'a>(&mut self, suites: &'a [String]) -> Result<Vec<&'a str>, String> {
+    pub fn restrict<'a>(&mut self, suites: &'a [String]) -> Result<Vec<&'a str>, SetupError> {
         let official = |name: &'a str| ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, name)| name);
         let all = aws_lc_rs::ALL_CIPHER_SUITES;
         let is_supported = |name: &str| all.iter().any(|suite| name_of(suite.suite()) == name);
@@ -57,11 +58,11 @@ impl Protocol {
             suites.iter().map(String::as_str).partition(|name| is_supported(official(name)));
         if known.is_empty() && !missing.is_empty() {
             let supported: Vec<String> = all.iter().map(|suite| name_of(suite.suite())).collect();
-            return Err(format!(
+            return Err(SetupError::CipherSuites(format!(
                 "none of the cipher suites {} is supported; the supported suites are {}",
                 missing.join(", "),
                 supported.join(", ")
-            ));
+            )));
         }
         if !suites.is_empty() {
             let known: Vec<&str> = known.into_iter().map(official).collect();
@@ -75,7 +76,9 @@ impl Protocol {
             };
             self.versions.retain(|version| has(version.version));
             if self.versions.is_empty() {
-                return Err("the cipher suites require TLS 1.3, which is disabled".to_owned());
+                return Err(SetupError::CipherSuites(
+                    "the cipher suites require TLS 1.3, which is disabled".to_owned(),
+                ));
             }
         }
         Ok(missing)
@@ -114,11 +117,11 @@ mod tests {
     #[test]
     fn a_list_without_a_supported_suite_is_rejected() {
         let names = list(&["TLS_RSA_WITH_AES_128_CBC_SHA"]);
-        let error = Protocol::default().restrict(&names).unwrap_err();
+        let error = Protocol::default().restrict(&names).unwrap_err().to_string();
         assert!(error.starts_with("none of the cipher suites TLS_RSA_WITH_AES_128_CBC_SHA is supported; "), "{error}");
         assert!(error.contains("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"), "{error}");
         let names = list(&["TLS_AES_128_GCM_SHA256"]);
-        let error = Protocol::new(Version::Tls12, Version::Tls12).restrict(&names).unwrap_err();
+        let error = Protocol::new(Version::Tls12, Version::Tls12).restrict(&names).unwrap_err().to_string();
         assert_eq!(error, "the cipher suites require TLS 1.3, which is disabled");
     }
 

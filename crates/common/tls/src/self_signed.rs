@@ -1,6 +1,7 @@
 //! Self-signed certificates, for encryption without authentication.
 
 use crate::identity::{Pair, identity};
+use crate::setup_error::SetupError;
 use crate::verify::CertificateInfo;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
@@ -18,19 +19,18 @@ use std::time::{Duration, SystemTime};
 ///
 /// # Errors
 /// If the certificate cannot be generated or written.
-pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pair, String> {
+pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pair, SetupError> {
     let pair = Pair { certificate: directory.join("cert.pem"), key: directory.join("key.pem") };
     if pair.certificate.exists() && pair.key.exists() && is_usable(&pair) {
         return Ok(pair);
     }
-    let generation_error = |error: rcgen::Error| format!("cannot generate a certificate: {error}");
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).map_err(generation_error)?;
-    let certificate = parameters(hosts, years)?.self_signed(&key).map_err(generation_error)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).map_err(SetupError::generate)?;
+    let certificate = parameters(hosts, years)?.self_signed(&key).map_err(SetupError::generate)?;
     fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(directory)
-        .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+        .map_err(|error| SetupError::io("create", directory, error))?;
     write(&pair.certificate, &certificate.pem(), 0o644)?;
     write(&pair.key, &key.serialize_pem(), 0o600)?;
     Ok(pair)
@@ -46,17 +46,17 @@ fn is_usable(pair: &Pair) -> bool {
 }
 
 /// Converts hosts to subject alternative names.
-pub(crate) fn alternative_names(hosts: &[String]) -> Result<Vec<SanType>, String> {
+pub(crate) fn alternative_names(hosts: &[String]) -> Result<Vec<SanType>, SetupError> {
     let name = |host: &String| match host.parse::<IpAddr>() {
         Ok(address) => Ok(SanType::IpAddress(address)),
         Err(_) => Ia5String::try_from(host.as_str())
             .map(SanType::DnsName)
-            .map_err(|error| format!("{host:?} is not a valid host name: {error}")),
+            .map_err(|error| SetupError::Generate(format!("{host:?} is not a valid host name: {error}"))),
     };
     hosts.iter().map(name).collect()
 }
 
-fn parameters(hosts: &[String], years: u64) -> Result<CertificateParams, String> {
+fn parameters(hosts: &[String], years: u64) -> Result<CertificateParams, SetupError> {
     let mut parameters = CertificateParams::default();
     parameters.subject_alt_names = alternative_names(hosts)?;
     let mut name = DistinguishedName::new();
@@ -64,7 +64,9 @@ fn parameters(hosts: &[String], years: u64) -> Result<CertificateParams, String>
     parameters.distinguished_name = name;
     let now = SystemTime::now();
     let days = years.checked_mul(365).filter(|days| *days <= 365 * 1_000);
-    let days = days.ok_or_else(|| format!("certificates cannot be valid for {years} years; the maximum is 1000"))?;
+    let days = days.ok_or_else(|| {
+        SetupError::Generate(format!("certificates cannot be valid for {years} years; the maximum is 1000"))
+    })?;
     parameters.not_before = now.into();
     parameters.not_after = (now + Duration::from_secs(days * 24 * 60 * 60)).into();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -75,7 +77,7 @@ fn parameters(hosts: &[String], years: u64) -> Result<CertificateParams, String>
 }
 
 /// Replaces the file atomically. It is created with `mode`, so a key is never readable by other users.
-pub(crate) fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
+pub(crate) fn write(path: &Path, text: &str, mode: u32) -> Result<(), SetupError> {
     let temporary = path.with_extension("pem.new");
     let replace = || {
         // A leftover temporary file may have wider permissions.
@@ -88,5 +90,5 @@ pub(crate) fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
         file.sync_all()?;
         fs::rename(&temporary, path)
     };
-    replace().map_err(|error| format!("cannot write {}: {error}", path.display()))
+    replace().map_err(|error| SetupError::io("write", path, error))
 }

@@ -4,6 +4,7 @@ use crate::buffered::BufferedSocket;
 use crate::error::{HandshakeError, Rejected, explain};
 use crate::identity::{self, Expiry, Identity, Pair};
 use crate::protocol::Protocol;
+use crate::setup_error::SetupError;
 use crate::stream::{Stream, lingering_close};
 use crate::trust::{Trust, Trusted, Verifier};
 use rustls::ServerConfig;
@@ -46,8 +47,8 @@ impl Server {
     /// Reads the files.
     ///
     /// # Errors
-    /// A message that names the file and the problem.
-    pub fn new(settings: ServerSettings) -> Result<Server, String> {
+    /// If a file is unreadable or invalid.
+    pub fn new(settings: ServerSettings) -> Result<Server, SetupError> {
         Ok(Server {
             identity: identity::identity(&settings.pair)?,
             pair: settings.pair,

@@ -3,6 +3,7 @@
 use crate::files::{CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
 use crate::identity::Expiry;
 use crate::pem;
+use crate::setup_error::SetupError;
 use crate::verify::{self, Allowed, Refusal, RevocationList, Roots, Usage};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
@@ -53,8 +54,8 @@ struct CaFile {
 }
 
 impl CaFile {
-    fn read(path: &Path, text: &[u8]) -> Result<CaFile, String> {
-        let roots = Roots::from_pem(text).map_err(|error| format!("{}: {error}", path.display()))?;
+    fn read(path: &Path, text: &[u8]) -> Result<CaFile, SetupError> {
+        let roots = Roots::from_pem(text).map_err(|error| SetupError::invalid(path, error))?;
         let certificates = pem::blocks(text, &["CERTIFICATE"]).into_iter().flatten().map(CertificateDer::from);
         let mut hints = roots.subjects();
         if hints.iter().map(|name| name.as_ref().len() + 2).sum::<usize>() > HINT_BYTES_MAX {
@@ -65,7 +66,7 @@ impl CaFile {
 }
 
 impl Trusted {
-    pub fn read(trust: &Trust) -> Result<Trusted, String> {
+    pub fn read(trust: &Trust) -> Result<Trusted, SetupError> {
         let authorities = match &trust.authorities {
             None => Authorities::System(Arc::new(Roots::system())),
             Some(path) => {
@@ -77,9 +78,9 @@ impl Trusted {
         let revoked = match &trust.revoked {
             None => None,
             Some(path) => {
-                let shown = path.display().to_string();
+                let file = path.clone();
                 let parse = move |read: &[Vec<u8>]| {
-                    RevocationList::parse(&read[0]).map_err(|error| format!("{shown}: {error}"))
+                    RevocationList::parse(&read[0]).map_err(|error| SetupError::invalid(&file, error))
                 };
                 Some(FromFiles::read(vec![path.clone()], CRL_BYTES_MAX, parse)?)
             }

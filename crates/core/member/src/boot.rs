@@ -103,11 +103,12 @@ pub fn open_sized<D: Disk>(
         create_store(&disk, &store)?;
         Log::create(disk.clone(), dirs::LOG, identity, log_segment_bytes)?;
     } else if !Store::exists(&disk, dirs::STORE)? {
-        return Err(Fault::incomplete(&format!(
+        let what = format!(
             "there is a write-ahead log in {}, but no revision log in {}: put it back if it was moved",
             dirs::LOG,
             dirs::STORE
-        )));
+        );
+        return Err(Fault::incomplete(dirs::STORE, what));
     }
     let (mut log, mut recovered) = Log::open(disk.clone(), dirs::LOG, log_segment_bytes)?;
     let is_forced = matches!(start, Start::ForceNewCluster);
@@ -152,12 +153,15 @@ fn create_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fau
     // An empty store means that the process exited between creating the store and the log.
     match Store::open(disk.clone(), dirs::STORE, settings.clone())?.applied() {
         (0, _) => Ok(()),
-        (applied, _) => Err(Fault::incomplete(&format!(
-            "{} has applied index {applied}, but there is no write-ahead log in {}: \
-             put it back if it was moved",
-            dirs::STORE,
-            dirs::LOG
-        ))),
+        (applied, _) => Err(Fault::incomplete(
+            dirs::LOG,
+            format!(
+                "{} has applied index {applied}, but there is no write-ahead log in {}: \
+                 put it back if it was moved",
+                dirs::STORE,
+                dirs::LOG
+            ),
+        )),
     }
 }
 
@@ -198,7 +202,7 @@ pub(crate) fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered
         let conf_state = raft_conf_state(&conf_state);
         if conf_state.voters.is_empty() {
             let path = snapshot_path(index);
-            return Err(Fault::incomplete(&format!("{path} lists no voters")));
+            return Err(Fault::incomplete(&path, format!("{path} lists no voters")));
         }
         install(disk, store, &SnapshotMeta { index, term, conf_state })?;
     } else {
@@ -212,17 +216,19 @@ pub(crate) fn check<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Result<
     let (applied, _) = store.applied();
     let last = base + recovered.entries.len() as u64;
     if applied < base || applied > last {
-        return Err(Fault::incomplete(&format!(
+        let what = format!(
             "the revision log has applied index {applied}, but the write-ahead log holds {base} to {last}: \
              they come from different members or different times"
-        )));
+        );
+        return Err(Fault::incomplete(disk::parent(dirs::LOG), what));
     }
     let commit = recovered.hard_state.commit;
     if commit > last {
-        return Err(Fault::incomplete(&format!(
+        let what = format!(
             "the write-ahead log ends at index {last}, but index {commit} was committed: \
              its end is missing"
-        )));
+        );
+        return Err(Fault::incomplete(dirs::LOG, what));
     }
     Ok(())
 }

@@ -35,20 +35,48 @@ pub enum Fault {
         source: std::io::Error,
     },
     /// The write-ahead log is damaged in a place that a crash cannot explain.
-    #[error("write-ahead log is corrupt: {0}")]
-    Corrupt(String),
+    #[error("write-ahead log is corrupt: {what}")]
+    Corrupt {
+        /// File or directory, relative to the data directory.
+        path: String,
+        /// A description of the problem.
+        what: String,
+    },
     /// A segment of the write-ahead log cannot be read.
     #[error("write-ahead log {0}")]
     Segment(#[from] disk::SegmentError),
-    /// The two logs of this member do not belong together.
+    /// A part of the data is missing, or does not match the rest.
+    #[error("{what}; {REPAIR_ADVICE}")]
+    Incomplete {
+        /// The part, relative to the data directory. It is the parent of both logs if either may be the wrong one.
+        path: String,
+        /// A description of the problem.
+        what: String,
+    },
+    /// A new cluster is forced with a member that is not in its own member list.
+    #[error(
+        "member {id:x} {}, so --force-new-cluster cannot continue with it: use the data directory of another member, \
+         or move this one aside and restore a snapshot",
+        if *is_removed { "was removed from its cluster" } else { "has not received its cluster's data yet" }
+    )]
+    NotMember {
+        /// The member id.
+        id: u64,
+        /// Whether it was in the list earlier.
+        is_removed: bool,
+    },
+    /// The data is not in the state that an operation needs.
     #[error("{0}")]
     Mismatch(String),
 }
 
 impl Fault {
-    /// A part of the data is missing, or does not match the rest. Appends [`REPAIR_ADVICE`].
-    pub(crate) fn incomplete(what: &str) -> Fault {
-        Fault::Mismatch(format!("{what}; {REPAIR_ADVICE}"))
+    pub(crate) fn corrupt(path: &str, what: String) -> Fault {
+        Fault::Corrupt { path: path.to_owned(), what }
+    }
+
+    pub(crate) fn incomplete(path: &str, what: String) -> Fault {
+        Fault::Incomplete { path: path.to_owned(), what }
     }
 
     /// Returns the path and the reason, if this is an I/O error.
@@ -68,7 +96,7 @@ impl Fault {
     pub fn is_damage(&self) -> bool {
         matches!(
             self,
-            Fault::Corrupt(_)
+            Fault::Corrupt { .. }
                 | Fault::Segment(disk::SegmentError::Corrupt { .. })
                 | Fault::Store(store::Fault::Corrupt { .. })
         )

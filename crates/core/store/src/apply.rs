@@ -120,12 +120,17 @@ fn apply_batch<'a, D: Disk>(
     Ok(entries)
 }
 
+/// An entry is malformed, or carries something that this version cannot apply.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Undecodable(String);
+
 /// Checks that this version can decode an entry. A committed entry that cannot be decoded stops every member, so
 /// entries are checked before they enter the log.
 ///
 /// # Errors
 /// A description of the problem.
-pub fn check_decodable(entry: &Entry) -> Result<(), String> {
+pub fn check_decodable(entry: &Entry) -> Result<(), Undecodable> {
     match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => Ok(()),
         EntryKind::Normal => command::decode(&entry.data).and_then(|(_, _, command)| command.check_supported()),
@@ -134,6 +139,7 @@ pub fn check_decodable(entry: &Entry) -> Result<(), String> {
             roster::Command::decode_v2(&entry.data).map(|_| ()).map_err(|error| error.to_string())
         }
     }
+    .map_err(Undecodable)
 }
 
 /// The state needed to apply one batch.

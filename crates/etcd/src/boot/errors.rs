@@ -1,26 +1,89 @@
-//! Error messages of a failed start. Each is one line that names the cause and, where possible, the flag.
+//! The errors of a failed start. Each message is one line that names the cause and, where possible, the flag.
 
-use config::Config;
+use super::wal_path;
+use crate::{DataPart, StartError};
+use config::{ClusterError, Config};
+use disk::SegmentError;
 use member::Fault;
+use member::boot::dirs;
 use member::fault::REPAIR_ADVICE;
 use node::DISK_FULL_ADVICE;
 use offline::advice::chown;
 use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::Arc;
 use store::roster::Member;
 use syntax::shell_word;
 
-/// The error message for a data directory that cannot be accessed.
-pub fn unusable(config: &Config, error: &io::Error) -> String {
-    let advice = advice(config, error);
-    format!(
+/// The error for a data directory that cannot be accessed.
+pub fn unusable(config: &Config, error: io::Error) -> StartError {
+    let advice = advice(config, &error);
+    let message = format!(
         "cannot use data directory {} (--data-dir): {}{advice}",
         config.data_dir.display(),
-        disk::path_and_reason("", error)
-    )
+        disk::path_and_reason("", &error)
+    );
+    inaccessible(config, message, error)
 }
 
-/// The error message for a fault in the stored data, with advice if the fault does not include any.
-pub fn unreadable(config: &Config, fault: &Fault) -> String {
+/// Like [`unusable`], with another message.
+pub fn inaccessible(config: &Config, message: String, error: io::Error) -> StartError {
+    StartError::Directory { path: config.data_dir.clone(), source: Some(Arc::new(error)), message }
+}
+
+/// The error for a data directory with contents that this member must not use.
+pub fn refused(config: &Config, message: String) -> StartError {
+    StartError::Directory { path: config.data_dir.clone(), source: None, message }
+}
+
+/// The error for a fault in the stored data.
+pub fn unreadable(config: &Config, fault: Fault) -> StartError {
+    let message = fault_message(config, &fault);
+    match fault {
+        Fault::Log { source, .. }
+        | Fault::File { source, .. }
+        | Fault::Segment(SegmentError::Io { source, .. })
+        | Fault::Store(store::Fault::Disk { source, .. }) => inaccessible(config, message, source),
+        // Store does not know the file of a record in memory.
+        Fault::Store(store::Fault::Corrupt { file, .. }) if !file.starts_with(dirs::STORE) => {
+            damaged(config, dirs::STORE, message)
+        }
+        Fault::Corrupt { path, .. }
+        | Fault::Incomplete { path, .. }
+        | Fault::Segment(SegmentError::Corrupt { file: path, .. })
+        | Fault::Store(store::Fault::Corrupt { file: path, .. }) => damaged(config, &path, message),
+        Fault::Store(store::Fault::Image(_)) => damaged(config, dirs::SNAPSHOTS, message),
+        Fault::NotMember { id, is_removed: true } => StartError::Removed { member_id: id, message },
+        Fault::NotMember { .. } | Fault::Mismatch(_) | Fault::Store(store::Fault::Unknown { .. }) => {
+            refused(config, message)
+        }
+    }
+}
+
+/// The error for a fault during an import. Damage in etcd's files is not [`StartError::Damaged`], because it needs
+/// a different repair.
+pub fn unimportable(config: &Config, fault: Fault) -> StartError {
+    if fault.disk_error().is_some() {
+        unreadable(config, fault)
+    } else {
+        StartError::Import(fault_message(config, &fault))
+    }
+}
+
+/// The error for damage at `path`, which is relative to the data directory.
+pub fn damaged(config: &Config, path: &str, message: String) -> StartError {
+    let path = Path::new(path);
+    let (part, path) = match path.strip_prefix(dirs::LOG) {
+        Ok(file) => (DataPart::WriteAheadLog, wal_path::log(config).join(file)),
+        _ if path.starts_with(dirs::STORE) => (DataPart::RevisionLog, config.data_dir.join(path)),
+        _ if path.starts_with(dirs::SNAPSHOTS) => (DataPart::Snapshot, config.data_dir.join(path)),
+        _ => (DataPart::EitherLog, config.data_dir.join(path)),
+    };
+    StartError::Damaged { part, path, message }
+}
+
+/// Describes a fault, with advice if it does not include any.
+fn fault_message(config: &Config, fault: &Fault) -> String {
     let advice = match fault.disk_error() {
         Some(error) => advice(config, error.reason),
         None if fault.is_damage() => format!("; {REPAIR_ADVICE}"),
@@ -48,11 +111,11 @@ pub fn advice(config: &Config, error: &io::Error) -> String {
     format!("; {advice}")
 }
 
-/// The error message for a member that has run before but has no log. Under its old id it would vote and acknowledge
+/// The error for a member that has run before but has no log. Under its old id it would vote and acknowledge
 /// entries without its earlier state, and one more failure could lose acknowledged writes
 /// (docs/decisions/006-lost-data.md).
-pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
-    format!(
+pub fn lost_data(config: &Config, me: &Member, url: &str) -> StartError {
+    let message = format!(
         "member {:x} has already been bootstrapped: {url} reports that it has run before, but --data-dir {} contains no \
          write-ahead log (member/log). If this is another member, correct its --name. If its data is elsewhere (a volume that is not \
          mounted?), give that directory. If its data is lost \
@@ -63,7 +126,8 @@ pub fn lost_data_message(config: &Config, me: &Member, url: &str) -> String {
         config.data_dir.display(),
         me.id,
         advice_to_add(config, &me.peer_urls)
-    )
+    );
+    StartError::DataLost { member_id: me.id, message }
 }
 
 /// How to add this member to a running cluster.
@@ -76,21 +140,18 @@ pub fn advice_to_add(config: &Config, peer_urls: &[String]) -> String {
 }
 
 /// Adds a hint to etcd's error message about `--initial-cluster`.
-pub fn with_cluster_hint(config: &Config, reason: String) -> String {
-    let name = &config.name;
-    if reason.starts_with("couldn't find local name") {
-        return format!("{reason} (--name; --initial-cluster is {:?})", config.initial_cluster);
-    }
-    if reason.starts_with("error setting up initial cluster") {
-        return format!(
-            "{reason} (--initial-cluster is {:?}, not NAME=http://HOST:PORT,NAME=…)",
-            config.initial_cluster
-        );
-    }
-    if reason.contains("but missing from --initial-") {
-        return format!("{reason}: both must list the same URLs for {name}");
-    }
-    with_flag("--initial-cluster", reason)
+pub fn with_cluster_hint(config: &Config, error: ClusterError) -> StartError {
+    let Config { name, initial_cluster, .. } = config;
+    StartError::Config(match error {
+        ClusterError::NameMissing(_) => format!("{error} (--name; --initial-cluster is {initial_cluster:?})"),
+        ClusterError::Syntax(_) => {
+            format!("{error} (--initial-cluster is {initial_cluster:?}, not NAME=http://HOST:PORT,NAME=…)")
+        }
+        ClusterError::UrlMissing(_) => format!("{error}: both must list the same URLs for {name}"),
+        ClusterError::DuplicateUrl(_) | ClusterError::Unresolved(_) => {
+            with_flag("--initial-cluster", error.to_string())
+        }
+    })
 }
 
 /// Appends the flag to an error message that does not mention it.

@@ -7,8 +7,9 @@ use super::learners::refuse_many_learners;
 use super::old_etcd::refuse_old_etcd;
 use super::refusals::{PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost};
 use super::tuning::store_settings;
-use super::{data_dir, import, wal_dir};
-use config::{ClusterState, Config, Discovery, InitialCluster};
+use super::{data_dir, import, wal_path};
+use crate::StartError;
+use config::{ClusterError, ClusterState, Config, Discovery, InitialCluster};
 use disk::Overlay;
 use futures_util::future::{join_all, try_join, try_join_all};
 use member::boot::Start;
@@ -36,7 +37,7 @@ pub struct Plan {
 ///
 /// # Errors
 /// If the data directory cannot be read.
-pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, String> {
+pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, StartError> {
     let Some(discovery) = &config.discovery else { return Ok(None) };
     let Some(identity) = stored_identity(config)? else { return Ok(Some(discovery)) };
     // See `restart_mode`.
@@ -61,7 +62,7 @@ pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, String> 
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, String> {
+pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, StartError> {
     check_directory(config)?;
     match stored_identity(config)? {
         Some(identity) if config.force_new_cluster => {
@@ -98,16 +99,16 @@ fn restart_mode(config: &Config, identity: Identity, discovered: Option<InitialC
 }
 
 /// The identity in the data directory, if it contains a member.
-fn stored_identity(config: &Config) -> Result<Option<Identity>, String> {
+fn stored_identity(config: &Config) -> Result<Option<Identity>, StartError> {
     if let Some(identity) = import::identity(config)? {
         return Ok(Some(identity));
     }
-    if !wal_dir::log(config).is_dir() {
+    if !wal_path::log(config).is_dir() {
         return Ok(None);
     }
     // Another process may be writing these files.
     let _lock = data_dir::lock(config)?;
-    member::boot::identity(&data_dir::open(config)?).map_err(|fault| unreadable(config, &fault))
+    member::boot::identity(&data_dir::open(config)?).map_err(|fault| unreadable(config, fault))
 }
 
 /// Returns the cluster id and the initial members by id.
@@ -125,9 +126,9 @@ fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Memb
     (roster::identity::cluster_id(&ids), members)
 }
 
-async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, String> {
+async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, StartError> {
     let cluster = discovered.map_or_else(|| config.new_cluster(&resolve), Ok);
-    let cluster = cluster.map_err(|reason| with_cluster_hint(config, reason))?;
+    let cluster = cluster.map_err(|error| with_cluster_hint(config, error))?;
     if let Some(record) = cluster.warning() {
         telemetry::logging::emit(&record);
     }
@@ -135,7 +136,7 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     let me = members
         .values()
         .find(|member| member.name == config.name)
-        .ok_or_else(|| format!("couldn't find local name {:?} in the initial cluster configuration", config.name))?;
+        .ok_or_else(|| StartError::Config(ClusterError::NameMissing(config.name.clone()).to_string()))?;
     let identity = Identity { member_id: me.id, cluster_id };
     let others = members.values().filter(|member| member.id != me.id);
     let versions = refuse_old_etcd(dialer, others.clone().flat_map(|member| &member.peer_urls).collect());
@@ -160,9 +161,9 @@ fn uses_srv(config: &Config) -> bool {
     matches!(config.discovery, Some(Discovery::Srv { .. }))
 }
 
-async fn plan_join(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, String> {
+async fn plan_join(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, StartError> {
     let cluster = discovered.map_or_else(|| config.join_cluster(), Ok);
-    let cluster = cluster.map_err(|reason| with_cluster_hint(config, reason))?;
+    let cluster = cluster.map_err(|error| with_cluster_hint(config, error))?;
     let others: Vec<String> = cluster
         .members
         .iter()
@@ -191,12 +192,12 @@ async fn plan_join(config: &Config, dialer: &Dialer, discovered: Option<InitialC
         check_lost(&plan)?;
         return Ok(plan);
     }
-    Err(format!(
+    Err(StartError::Join(format!(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs \
          ({}, --initial-cluster-state existing): {}",
         source_flag(config),
         if reasons.is_empty() { "no other member is named".to_owned() } else { reasons.join("; ") }
-    ))
+    )))
 }
 
 /// The flag from which a joining member knows the others.
@@ -204,7 +205,7 @@ fn source_flag(config: &Config) -> &'static str {
     if uses_srv(config) { "--discovery-srv" } else { "--initial-cluster" }
 }
 
-fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) -> Result<Plan, String> {
+fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) -> Result<Plan, StartError> {
     let wanted = &cluster.members[&config.name];
     let mut wanted: Vec<String> = wanted.iter().map(Url::to_string).collect();
     wanted.sort();
@@ -217,19 +218,19 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
     let advice =
         me.map_or_else(|| format!("; add this member first: {}", advice_to_add(config, &wanted)), |_| String::new());
     if cluster.members.len() != remote.members.len() {
-        return Err(format!(
+        return Err(StartError::Join(format!(
             "error validating peerURLs: member count is unequal: {} names {}, the cluster has {}{advice}",
             source_flag(config),
             cluster.members.len(),
             remote.members.len()
-        ));
+        )));
     }
     let me = me.ok_or_else(|| {
-        format!(
+        StartError::Join(format!(
             "error validating peerURLs: the cluster has no member with the peer URLs {} of {}{advice}",
             wanted.join(","),
             source_flag(config)
-        )
+        ))
     })?;
     refuse_many_learners(config, remote.members.iter())?;
     let identity = Identity { member_id: me.id, cluster_id: remote.id };

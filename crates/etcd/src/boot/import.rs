@@ -1,9 +1,9 @@
 //! Imports a data directory that etcd has written (`member::migration`), and keeps etcd from starting on it afterwards.
 
-use super::errors::{unreadable, unusable};
+use super::errors::{refused, unimportable, unusable};
 use super::learners::refuse_many_learners;
 use super::{data_dir, writable};
-use crate::notify;
+use crate::{StartError, notify};
 use config::Config;
 use disk::OsDisk;
 use member::log::Identity;
@@ -19,30 +19,35 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 const START_EXTENSION: Duration = Duration::from_secs(300);
 
 /// Refuses etcd files that cannot be imported. Writes nothing.
-pub fn check(config: &Config) -> Result<(), String> {
+pub fn check(config: &Config) -> Result<(), StartError> {
     let data_dir = config.data_dir.display();
     let Some(disk) = open(config)? else { return Ok(()) };
-    offline::check_guard(&config.data_dir).map_err(|error| format!("data directory {data_dir}: {error}"))?;
-    match migration::find(&disk).map_err(|fault| unreadable(config, &fault))? {
+    offline::check_guard(&config.data_dir)
+        .map_err(|error| refused(config, format!("data directory {data_dir}: {error}")))?;
+    match migration::find(&disk).map_err(|fault| unimportable(config, fault))? {
         Found::Nothing | Found::Member | Found::Importing => Ok(()),
-        Found::Exporting => Err(format!(
-            "--data-dir {data_dir} holds an export that was interrupted: run `{}`. Afterwards etcd or Quorate can start \
-             on it",
-            advice::export(&config.data_dir, config.wal_dir.as_deref())
+        Found::Exporting => Err(refused(
+            config,
+            format!(
+                "--data-dir {data_dir} holds an export that was interrupted: run `{}`. Afterwards etcd or Quorate can start \
+                 on it",
+                advice::export(&config.data_dir, config.wal_dir.as_deref())
+            ),
         )),
-        Found::Mixed => {
-            Err(format!("--data-dir {data_dir} {}", advice::mixed(&config.data_dir, config.wal_dir.as_deref())))
-        }
-        Found::Incomplete { present, missing } => Err(format!(
+        Found::Mixed => Err(StartError::Import(format!(
+            "--data-dir {data_dir} {}",
+            advice::mixed(&config.data_dir, config.wal_dir.as_deref())
+        ))),
+        Found::Incomplete { present, missing } => Err(StartError::Import(format!(
             "--data-dir {data_dir} {}",
             offline::incomplete_etcd(present, missing, config.wal_dir.as_deref())
-        )),
+        ))),
     }
 }
 
 /// The identity of the etcd member to import, if there is one. Refuses a member that could not start after its import.
 /// Writes nothing.
-pub fn identity(config: &Config) -> Result<Option<Identity>, String> {
+pub fn identity(config: &Config) -> Result<Option<Identity>, StartError> {
     let Some(disk) = open(config)? else { return Ok(None) };
     // Another process may be importing these files.
     let _lock = data_dir::lock(config)?;
@@ -50,7 +55,7 @@ pub fn identity(config: &Config) -> Result<Option<Identity>, String> {
 }
 
 /// Imports the etcd member's data, if there is any. Leaves the guard in every data directory.
-pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Result<(), String> {
+pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Result<(), StartError> {
     let Some(Pending { source, _lock, .. }) = inspect(config, disk)? else {
         // A member must be able to start on a full disk.
         if let Err(error) = guard::place(disk) {
@@ -66,9 +71,9 @@ pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Resu
     let started = Instant::now();
     if let Some(source) = &source {
         log_findings(source);
-        import::convert(disk, source, settings, &reporter()).map_err(|fault| unreadable(config, &fault))?;
+        import::convert(disk, source, settings, &reporter()).map_err(|fault| unimportable(config, fault))?;
     }
-    let archive = import::finish(disk).map_err(|fault| unreadable(config, &fault))?;
+    let archive = import::finish(disk).map_err(|fault| unimportable(config, fault))?;
     tracing::warn!(
         took = ?started.elapsed(),
         applied_index = source.as_ref().map(|source| source.applied),
@@ -90,8 +95,8 @@ struct Pending {
     _lock: Option<File>,
 }
 
-fn inspect(config: &Config, disk: &OsDisk) -> Result<Option<Pending>, String> {
-    let refusal = |fault| unreadable(config, &fault);
+fn inspect(config: &Config, disk: &OsDisk) -> Result<Option<Pending>, StartError> {
+    let refusal = |fault| unimportable(config, fault);
     if !matches!(migration::find(disk).map_err(refusal)?, Found::Member | Found::Importing) {
         return Ok(None);
     }
@@ -135,24 +140,27 @@ fn reporter() -> impl Fn(Progress) {
 }
 
 /// Opens the data directory if it has a `member` directory.
-fn open(config: &Config) -> Result<Option<OsDisk>, String> {
+fn open(config: &Config) -> Result<Option<OsDisk>, StartError> {
     config.data_dir.join("member").is_dir().then(|| data_dir::open(config)).transpose()
 }
 
 /// Takes etcd's database lock, which fails while an etcd is running. The lock survives renaming the file.
-fn lock_database(config: &Config) -> Result<Option<File>, String> {
+fn lock_database(config: &Config) -> Result<Option<File>, StartError> {
     let path = config.data_dir.join(DATABASE);
     let file = match File::open(&path) {
         // An interrupted import has already moved the file.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        opened => opened.map_err(|error| unusable(config, &error))?,
+        opened => opened.map_err(|error| unusable(config, error))?,
     };
     match file.try_lock() {
         Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Err(format!(
-            "--data-dir {} is in use by a running etcd ({DATABASE}): stop it first",
-            config.data_dir.display()
-        )),
-        Err(TryLockError::Error(error)) => Err(unusable(config, &error)),
+        Err(TryLockError::WouldBlock) => Err(StartError::Locked {
+            path: config.data_dir.clone(),
+            message: format!(
+                "--data-dir {} is in use by a running etcd ({DATABASE}): stop it first",
+                config.data_dir.display()
+            ),
+        }),
+        Err(TryLockError::Error(error)) => Err(unusable(config, error)),
     }
 }

@@ -2,9 +2,10 @@
 //!
 //! No check writes anything. A member that has data is never refused because of a peer alone.
 
-use super::errors::{advice, lost_data_message, with_flag};
+use super::errors::{advice, inaccessible, lost_data, refused, with_flag};
 use super::tuning::store_settings;
 use super::{data_dir, import, v2_keys, wal_dir};
+use crate::StartError;
 use config::Config;
 use disk::Overlay;
 use futures_util::future::select_ok;
@@ -22,22 +23,25 @@ pub const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub fn check_directory(config: &Config) -> Result<(), String> {
+pub fn check_directory(config: &Config) -> Result<(), StartError> {
     let remedy = || config.data_dir.read_dir().err().map(|error| advice(config, &error)).unwrap_or_default();
-    config.check_data_dir().map_err(|reason| with_flag("--data-dir", reason) + &remedy())?;
+    config
+        .check_data_dir()
+        .map_err(|error| inaccessible(config, with_flag("--data-dir", error.to_string()) + &remedy(), error.source))?;
     refuse_foreign_directory(config)
 }
 
 /// Refuses a subdirectory of a data directory, where the member would start empty. Also refuses an interrupted restore,
 /// etcd data that cannot be imported, and a misplaced write-ahead log.
-fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
+fn refuse_foreign_directory(config: &Config) -> Result<(), StartError> {
     let data_dir = config.data_dir.display();
     for inside in [["log", "store"], ["wal", "snap"]] {
         if inside.iter().all(|name| config.data_dir.join(name).is_dir()) && !config.data_dir.join("member").exists() {
-            return Err(format!(
+            let message = format!(
                 "--data-dir {data_dir} is a subdirectory of a data directory ({}): give the directory above it",
                 inside.join(", ")
-            ));
+            );
+            return Err(refused(config, message));
         }
     }
     // The unit's data directory is /var/lib/etcd/default, but a backup is often restored to /var/lib/etcd.
@@ -46,16 +50,18 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
         && !has_member(&config.data_dir)
         && let Some(parent) = config.data_dir.parent().filter(|parent| has_member(parent))
     {
-        return Err(format!(
+        let message = format!(
             "--data-dir {data_dir} is a subdirectory of a data directory (member): give the directory above it, or \
              move {} into it",
             parent.join("member").display()
-        ));
+        );
+        return Err(refused(config, message));
     }
     if config.data_dir.join("restore.partial").exists() && !config.data_dir.join("member").exists() {
-        return Err(format!(
+        let message = format!(
             "--data-dir {data_dir} holds a restore that was interrupted (restore.partial): restore the backup again"
-        ));
+        );
+        return Err(refused(config, message));
     }
     import::check(config)?;
     v2_keys::check(config)?;
@@ -63,8 +69,8 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), String> {
 }
 
 /// Refuses a start without data if the peer at `url` reports that this member has run before.
-pub fn refuse_lost(config: &Config, identity: Identity, remote: &peer::Cluster, url: &str) -> Result<(), String> {
-    remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data_message(config, me, url)))
+pub fn refuse_lost(config: &Config, identity: Identity, remote: &peer::Cluster, url: &str) -> Result<(), StartError> {
+    remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data(config, me, url)))
 }
 
 /// Applies [`refuse_lost`] to each URL of `other` that responds for the same cluster.
@@ -73,7 +79,7 @@ pub async fn refuse_bootstrapped(
     dialer: &Dialer,
     other: &Member,
     identity: Identity,
-) -> Result<(), String> {
+) -> Result<(), StartError> {
     for url in &other.peer_urls {
         let Ok(remote) = peer::fetch_cluster(dialer, url, PEER_TIMEOUT).await else { continue };
         if remote.id == identity.cluster_id {
@@ -86,7 +92,7 @@ pub async fn refuse_bootstrapped(
 /// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.
 ///
 /// The member's own data and a peer of its cluster must agree, because either can be out of date.
-pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identity) -> Result<(), String> {
+pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identity) -> Result<(), StartError> {
     if !config.given_for_first_start.contains(&"initial-advertise-peer-urls") {
         return Ok(());
     }
@@ -102,7 +108,7 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
         return Ok(());
     }
     let stored = remote.members.iter().find(|member| member.id == identity.member_id);
-    Err(format!(
+    let message = format!(
         "--data-dir {} holds member {:x} ({}), but at --initial-advertise-peer-urls {} the cluster has member {:x} ({}), \
          according to {url}: were the data directories of two members exchanged, or their flags?",
         config.data_dir.display(),
@@ -111,7 +117,8 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
         advertised.join(","),
         owner.id,
         owner.name
-    ))
+    );
+    Err(refused(config, message))
 }
 
 /// The URL and the member list of the first peer in `--initial-cluster` that responds for this member's cluster.

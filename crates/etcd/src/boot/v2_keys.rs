@@ -4,6 +4,8 @@
 //! The keys are known only once the leader has sent its data. Store counts them in memory, so a file keeps their number
 //! for the next start.
 
+use super::errors::inaccessible;
+use crate::StartError;
 use config::Config;
 use disk::OsDisk;
 use member::boot::dirs::V2_KEYS;
@@ -12,7 +14,7 @@ use node::{Handle, tasks};
 use std::fs;
 
 /// Repeats the refusal of an earlier start. Writes nothing.
-pub fn check(config: &Config) -> Result<(), String> {
+pub fn check(config: &Config) -> Result<(), StartError> {
     match fs::read_to_string(config.data_dir.join(V2_KEYS)) {
         Ok(count) if !config.discard_v2_keys => Err(refusal(count.trim().parse().unwrap_or(1))),
         _ => Ok(()),
@@ -23,7 +25,7 @@ pub fn check(config: &Config) -> Result<(), String> {
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDisk) -> Result<(), String> {
+pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDisk) -> Result<(), StartError> {
     let marker = config.data_dir.join(V2_KEYS);
     let must_count = handle.peers().is_checking_first_start() && !config.discard_v2_keys;
     // Returns the number of keys, and records it if there are any.
@@ -31,15 +33,17 @@ pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDis
         0 => Ok(0),
         count => fs::write(&marker, format!("{count}\n"))
             .map(|()| count)
-            .map_err(|error| format!("{}: {error}", marker.display())),
+            .map_err(|error| inaccessible(config, format!("{}: {error}", marker.display()), error)),
     };
+    let unremoved =
+        |error| inaccessible(config, format!("cannot remove member/first-start in --data-dir: {error}"), error);
     let mut completed = std::pin::pin!(tasks::complete_first_start(handle, disk));
     tokio::select! {
-        outcome = &mut completed => outcome?,
+        outcome = &mut completed => outcome.map_err(unremoved)?,
         // The member may be stopped before it has caught up.
         () = first_key(handle), if must_count => {
             record()?;
-            completed.await?;
+            completed.await.map_err(unremoved)?;
         }
     }
     if must_count && let count @ 1.. = record()? {
@@ -50,12 +54,12 @@ pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDis
     Ok(())
 }
 
-fn refusal(count: usize) -> String {
-    format!(
+fn refusal(count: usize) -> StartError {
+    StartError::Join(format!(
         "{}. This member is already in the member list. If the cluster has no quorum without it, give the flag first: \
          the etcd members keep their keys, so they can be copied afterwards",
         v2_keys_refusal(count, None)
-    )
+    ))
 }
 
 /// Resolves when the etcd members have a v2 key.

@@ -7,7 +7,10 @@
 //! The link lets `etcdutl`, and a member started without the flag, find the log. This module never moves a log, because
 //! only the operator knows the mount layout. `offline::links` keeps a copy of the data directory from using the link.
 
+use super::errors::{damaged, refused};
 use super::first_start;
+use super::wal_path::{dir, log};
+use crate::StartError;
 use config::Config;
 use disk::OsDisk;
 use member::boot::dirs;
@@ -17,28 +20,18 @@ use member::migration::{self, import};
 use offline::{advice, links, stray};
 use std::path::{Path, PathBuf};
 
-/// The absolute path of `--wal-dir`.
-fn dir(config: &Config) -> Option<PathBuf> {
-    let dir = config.wal_dir.as_ref()?;
-    Some(std::path::absolute(dir).unwrap_or_else(|_| dir.clone()))
-}
-
-/// The path of the log, which may not exist yet.
-pub fn log(config: &Config) -> PathBuf {
-    dir(config).map_or_else(|| config.data_dir.join(dirs::LOG), |dir| dir.join("log"))
-}
-
 /// Refuses a log that is missing, belongs to another member, or is not in `--wal-dir`. Writes nothing.
-pub fn check(config: &Config) -> Result<(), String> {
+pub fn check(config: &Config) -> Result<(), StartError> {
+    let refusal = |message| refused(config, message);
     let data = config.data_dir.display();
     let inside = config.data_dir.join(dirs::LOG);
     let link = std::fs::read_link(&inside).ok();
     let mut used =
         links::linked(&config.data_dir).into_iter().filter(|part| *part != dirs::LOG || config.wal_dir.is_none());
-    used.try_for_each(|part| links::check_link(&config.data_dir, part))?;
+    used.try_for_each(|part| links::check_link(&config.data_dir, part)).map_err(|error| refusal(error.to_string()))?;
     let Some(dir) = dir(config) else {
         return match link {
-            Some(target) if !inside.is_dir() => Err(missing(config, &target)),
+            Some(target) if !inside.is_dir() => Err(refusal(missing(config, &target))),
             _ => check_log_exists(config, dirs::LOG),
         };
     };
@@ -47,35 +40,35 @@ pub fn check(config: &Config) -> Result<(), String> {
     // A relative link starts at the directory that contains it.
     let other = link.as_ref().map_or_else(|| inside.clone(), |target| inside.with_file_name("").join(target));
     match holds_files(&wanted) {
-        true if !config.data_dir.join(dirs::STORE).is_dir() => Err(format!(
+        true if !config.data_dir.join(dirs::STORE).is_dir() => Err(refusal(format!(
             "--wal-dir {dir} has the write-ahead log of a member whose data is not in --data-dir {data}: put the data back, or \
              give its directory. If the log belongs to another member, give this one a --wal-dir of its own. If the data is \
              lost, move {} aside. {LOSS_ADVICE}",
             wanted.display()
-        )),
+        ))),
         true => {
-            links::check_owner(&config.data_dir, dirs::LOG, &wanted)?;
+            links::check_owner(&config.data_dir, dirs::LOG, &wanted).map_err(|error| refusal(error.to_string()))?;
             if is_elsewhere { check_two_logs(config, &wanted, &other) } else { Ok(()) }
         }
-        false if is_elsewhere => Err(format!(
+        false if is_elsewhere => Err(refusal(format!(
             "the write-ahead log of --data-dir {data} is in {}, and not in --wal-dir {dir}. To copy it there, run `{}` while no \
              member uses it, and start again",
             other.display(),
             copy_command(&other, &wanted, link.is_none())
-        )),
+        ))),
         // The link is only created after its target, so a dangling link means a missing log.
-        false if link.is_some() && !inside.is_dir() => Err(missing(config, &wanted)),
-        false if !config.data_dir.join("member").exists() && has_etcd_log(config) => Err(format!(
+        false if link.is_some() && !inside.is_dir() => Err(refusal(missing(config, &wanted))),
+        false if !config.data_dir.join("member").exists() && has_etcd_log(config) => Err(refusal(format!(
             "--wal-dir {dir} has the log of an etcd member whose data is not in --data-dir {data}: put the data back, or give \
              this member a --wal-dir of its own"
-        )),
+        ))),
         false => check_log_exists(config, &wanted.display().to_string()),
     }
 }
 
 /// Decides whether the log in `--wal-dir` may take the place of the `other` one, which the data directory has or links
 /// to. It may if it is a complete copy, or if both directories were copied. The other log is left as it is.
-fn check_two_logs(config: &Config, wanted: &Path, other: &Path) -> Result<(), String> {
+fn check_two_logs(config: &Config, wanted: &Path, other: &Path) -> Result<(), StartError> {
     let inside = config.data_dir.join(dirs::LOG);
     let (is_link, is_complete) = (inside.is_symlink(), contains_all(wanted, other));
     let is_of_other_member = identity(wanted).zip(identity(other)).is_some_and(|(wanted, other)| wanted != other);
@@ -89,15 +82,17 @@ fn check_two_logs(config: &Config, wanted: &Path, other: &Path) -> Result<(), St
         other.display()
     );
     if is_complete {
-        return Err(format!("{both}. The first is a complete copy: run `{}`, and start again", aside_command(other)));
+        let message = format!("{both}. The first is a complete copy: run `{}`, and start again", aside_command(other));
+        return Err(refused(config, message));
     }
-    Err(format!(
+    let message = format!(
         "{both}. {}. To use the second, omit --wal-dir or give an empty directory. Only if you know that the first is the \
          latest log of this data directory, move {}{} aside",
         if is_of_other_member { "They belong to different members or clusters" } else { "They differ" },
         if is_link { "the link " } else { "" },
         inside.display()
-    ))
+    );
+    Err(refused(config, message))
 }
 
 /// The member that the log in an existing directory belongs to, if it can be read.
@@ -116,18 +111,19 @@ fn contains_all(copy: &Path, original: &Path) -> bool {
 
 /// Refuses member data without a log. This must happen before the first-start marker is written, because the marker
 /// would prevent a start after the log is restored.
-fn check_log_exists(config: &Config, log: &str) -> Result<(), String> {
+fn check_log_exists(config: &Config, log: &str) -> Result<(), StartError> {
     let data = &config.data_dir;
     // An interrupted first start or import from etcd is repeated.
     let is_initializing = first_start::is_marked(data) || data.join(migration::IMPORT_BEGUN).exists();
     if is_initializing || holds_files(&self::log(config)) || !holds_files(&data.join(dirs::STORE)) {
         return Ok(());
     }
-    Err(format!(
+    let message = format!(
         "--data-dir {} has the data of a member, but there is no write-ahead log in {log}: put it back. If the log is in \
          DIR/log, give --wal-dir DIR. If it is lost, move the data directory aside. {LOSS_ADVICE}",
         data.display()
-    ))
+    );
+    Err(damaged(config, dirs::LOG, message))
 }
 
 /// The shell command that copies a log. It can be interrupted and repeated: the copy gets its final name only when it is
@@ -190,10 +186,11 @@ pub fn place(config: &Config, disk: OsDisk) -> OsDisk {
     if has_old { disk.with_directory(migration::OLD_WAL, old) } else { disk }
 }
 
-/// The error message for a log that cannot be locked.
-pub fn unusable(config: &Config, error: &std::io::Error) -> String {
-    let disk::PathAndReason { file, reason } = disk::path_and_reason(dirs::LOG, error);
+/// The error for a log that cannot be locked.
+pub fn unusable(config: &Config, error: std::io::Error) -> StartError {
+    let disk::PathAndReason { file, reason } = disk::path_and_reason(dirs::LOG, &error);
     let file = if file == dirs::LOG { String::new() } else { format!("{file}: ") };
-    let advice = super::errors::advice(config, error);
-    format!("cannot use the write-ahead log in {}: {file}{reason}{advice}", log(config).display())
+    let advice = super::errors::advice(config, &error);
+    let message = format!("cannot use the write-ahead log in {}: {file}{reason}{advice}", log(config).display());
+    StartError::Directory { path: log(config), source: Some(error.into()), message }
 }

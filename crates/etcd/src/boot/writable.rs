@@ -4,6 +4,7 @@
 
 use super::errors::unusable;
 use super::tuning::STORE_SEGMENT_BYTES;
+use crate::StartError;
 use config::Config;
 use disk::{Disk, OpenMode, OsDisk};
 use member::boot::dirs;
@@ -16,16 +17,16 @@ use std::io;
 const PROBE: &str = "write-test.tmp";
 
 /// Refuses a limit on the file size that every full segment exceeds, and warns of any other limit.
-pub fn check_file_size_limit(config: &Config) -> Result<(), String> {
+pub fn check_file_size_limit(config: &Config) -> Result<(), StartError> {
     let Some(limit) = getrlimit(Resource::Fsize).current else { return Ok(()) };
     let advice = "remove the limit (LimitFSIZE=infinity in the systemd unit, ulimit -f unlimited in a shell)";
     // A segment ends with the write that exceeds its size.
     let needed = LOG_SEGMENT_BYTES.max(STORE_SEGMENT_BYTES).saturating_add(config.max_request_bytes as u64);
     if limit < needed {
-        return Err(format!(
+        return Err(StartError::Limit(format!(
             "the limit on the size of files (RLIMIT_FSIZE) is {limit} bytes, but files in --data-dir grow to {needed} \
              bytes and more: {advice}"
-        ));
+        )));
     }
     tracing::warn!(
         "limit-bytes" = limit,
@@ -37,7 +38,7 @@ pub fn check_file_size_limit(config: &Config) -> Result<(), String> {
 }
 
 /// Refuses existing data if the next segment could not be created. Warns if a snapshot could not be stored.
-pub fn check_directories(config: &Config, disk: &OsDisk, is_first_start: bool) -> Result<(), String> {
+pub fn check_directories(config: &Config, disk: &OsDisk, is_first_start: bool) -> Result<(), StartError> {
     let member = disk::parent(dirs::LOG);
     let check = || {
         // A missing directory is reported by recovery.
@@ -48,20 +49,20 @@ pub fn check_directories(config: &Config, disk: &OsDisk, is_first_start: bool) -
         }
         remove_unfinished_segments(disk)
     };
-    check().map_err(|error| unusable(config, &error))?;
+    check().map_err(|error| unusable(config, error))?;
     let snapshots = if disk.exists(dirs::SNAPSHOTS).unwrap_or(true) { dirs::SNAPSHOTS } else { member };
     if let Err(error) = probe(disk, snapshots) {
-        let error = unusable(config, &error);
+        let error = unusable(config, error).to_string();
         tracing::warn!(error, "snapshots cannot be stored: this member cannot catch up if it falls far behind");
     }
     Ok(())
 }
 
 /// Refuses an import that could not move etcd's files.
-pub fn check_before_import(config: &Config, disk: &OsDisk) -> Result<(), String> {
+pub fn check_before_import(config: &Config, disk: &OsDisk) -> Result<(), StartError> {
     let check = |dir: &str| if disk.exists(dir)? { probe(disk, dir) } else { Ok(()) };
     let moved = [disk::parent(dirs::LOG), dirs::SNAPSHOTS, migration::WAL, migration::OLD_WAL];
-    moved.into_iter().try_for_each(check).map_err(|error| unusable(config, &error))
+    moved.into_iter().try_for_each(check).map_err(|error| unusable(config, error))
 }
 
 /// Creates and removes a file in `dir`. A full disk passes, because a running member waits for space.

@@ -2,7 +2,7 @@
 
 use net::Dialer;
 use std::path::{Path, PathBuf};
-use tls::{Authority, Client, ClientSettings, Pair, Trust};
+use tls::{Authority, Client, ClientSettings, Pair, SetupError, Trust};
 
 /// Files with certificates and keys.
 #[derive(Clone)]
@@ -15,7 +15,7 @@ pub(super) struct Keys {
 impl Keys {
     /// Loads the certificates in this directory. If one is missing or expired, all are regenerated, because the CA's
     /// key is not kept.
-    pub fn open(directory: &Path) -> Result<Keys, String> {
+    pub fn open(directory: &Path) -> Result<Keys, SetupError> {
         let pair = |name: &str| Pair {
             certificate: directory.join(format!("{name}.pem")),
             key: directory.join(format!("{name}-key.pem")),
@@ -24,8 +24,11 @@ impl Keys {
         if keys.are_valid() {
             return Ok(keys);
         }
-        std::fs::create_dir_all(directory)
-            .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+        std::fs::create_dir_all(directory).map_err(|error| SetupError::Io {
+            action: "create",
+            path: directory.to_owned(),
+            source: error.into(),
+        })?;
         let authority = Authority::new(directory, "playground")?;
         let hosts = ["127.0.0.1", "::1", "localhost"].map(str::to_owned);
         Ok(Keys {
@@ -45,7 +48,7 @@ impl Keys {
         })
     }
 
-    fn client_with(&self, pair: &Pair) -> Result<Client, String> {
+    fn client_with(&self, pair: &Pair) -> Result<Client, SetupError> {
         let servers = Trust { authorities: Some(self.authority.clone()), ..Trust::default() };
         Client::new(ClientSettings { pair: Some(pair.clone()), servers: Some(servers), ..ClientSettings::default() })
     }

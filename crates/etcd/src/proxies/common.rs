@@ -55,7 +55,7 @@ pub fn listen_url(matches: &ArgMatches) -> Result<Url, String> {
 pub async fn listen(matches: &ArgMatches, endpoints: &[Endpoint]) -> Result<TcpListener, String> {
     let url = listen_url(matches)?;
     let failed = |reason: String| format!("--listen-addr {}: {reason}", url.authority());
-    let listener = bind::port(&url, bind::Options::default()).await.map_err(failed)?;
+    let listener = bind::port(&url, bind::Options::default()).await.map_err(|error| failed(error.to_string()))?;
     let own = listener.local_addr().map_err(|error| failed(error.to_string()))?;
     let is_own = |other: &SocketAddr| {
         let is_local = || std::net::UdpSocket::bind((other.ip(), 0)).is_ok();

@@ -234,7 +234,8 @@ async fn metrics_endpoint(matches: &ArgMatches, acceptor: Option<TlsAcceptor>) -
         Some(acceptor) => TlsMode::Tls(acceptor),
         None => return Err(failed("https needs --cert-file and --key-file, or --auto-tls")),
     };
-    let listener = Listener::Tcp(bind::port(&url, bind::Options::default()).await.map_err(|reason| failed(&reason))?);
+    let listener =
+        Listener::Tcp(bind::port(&url, bind::Options::default()).await.map_err(|error| failed(&error.to_string()))?);
     tracing::info!(address, "gRPC proxy listening for metrics");
     Ok(Some(Endpoint { listener, tls_mode }))
 }

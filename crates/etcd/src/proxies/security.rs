@@ -34,6 +34,7 @@ fn path(flag: Flag, matches: &ArgMatches) -> Option<PathBuf> {
 fn pair_of(certificate: Flag, key: Flag, matches: &ArgMatches) -> Result<Option<Pair>, String> {
     let names = [certificate.name, key.name].map(str::to_owned);
     pair(&names, path(certificate, matches).as_deref(), path(key, matches).as_deref())
+        .map_err(|error| error.to_string())
 }
 
 /// The versions and cipher suites for clients. As in etcd, they are checked even if TLS is not used.

@@ -13,7 +13,7 @@ fn config(line: &str) -> Config {
 }
 
 fn open(line: &str) -> Result<TlsContext, String> {
-    TlsContext::open(&config(line), None)
+    TlsContext::open(&config(line), None).map_err(|error| error.to_string())
 }
 
 const CLIENTS: &str = "--advertise-client-urls=https://h:1 --listen-client-urls=https://127.0.0.1:1";

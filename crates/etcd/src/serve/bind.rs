@@ -1,5 +1,6 @@
 //! Binds the member's listeners: TCP ports and Unix sockets.
 
+use crate::StartError;
 use config::Config;
 use net::{Endpoint, TlsAcceptor, TlsMode};
 use socket::Listener;
@@ -56,7 +57,12 @@ impl Drop for File {
 }
 
 /// Binds each address once: `http` and `https` URLs may share a port. An error names the flag and the URL.
-pub(super) async fn shared(config: &Config, urls: &[Url], flag: &str, files: &mut Files) -> Result<Vec<Bound>, String> {
+pub(super) async fn shared(
+    config: &Config,
+    urls: &[Url],
+    flag: &str,
+    files: &mut Files,
+) -> Result<Vec<Bound>, StartError> {
     let mut all: Vec<(&Url, Bound)> = Vec::new();
     for url in urls {
         if let Some((_, bound)) = all.iter_mut().find(|(other, _)| other.has_same_address(url)) {
@@ -70,7 +76,12 @@ pub(super) async fn shared(config: &Config, urls: &[Url], flag: &str, files: &mu
 }
 
 /// Binds one listener for each URL. An error names the flag and the URL.
-pub(super) async fn each(config: &Config, urls: &[Url], flag: &str, files: &mut Files) -> Result<Vec<Bound>, String> {
+pub(super) async fn each(
+    config: &Config,
+    urls: &[Url],
+    flag: &str,
+    files: &mut Files,
+) -> Result<Vec<Bound>, StartError> {
     let mut all = Vec::new();
     for url in urls {
         all.push(one(config, url, flag, files).await?);
@@ -78,13 +89,19 @@ pub(super) async fn each(config: &Config, urls: &[Url], flag: &str, files: &mut 
     Ok(all)
 }
 
-async fn one(config: &Config, url: &Url, flag: &str, files: &mut Files) -> Result<Bound, String> {
+async fn one(config: &Config, url: &Url, flag: &str, files: &mut Files) -> Result<Bound, StartError> {
+    let failed = |BindError { reason, source }| StartError::Listen {
+        address: url.authority().to_owned(),
+        source: source.into(),
+        message: format!("--{flag} {url}: {reason}"),
+    };
     let listener = if url.is_unix() {
         let made = unix(Path::new(url.authority()), files);
-        Listener::Unix(made.map_err(|error| format!("--{flag} {url}: cannot listen there: {error}"))?)
+        let made = made.map_err(|source| BindError { reason: format!("cannot listen there: {source}"), source });
+        Listener::Unix(made.map_err(failed)?)
     } else {
         let options = Options { reuse_port: config.socket_reuse_port, is_literal: shares_port(config, url) };
-        Listener::Tcp(port(url, options).await.map_err(|reason| format!("--{flag} {url}: {reason}"))?)
+        Listener::Tcp(port(url, options).await.map_err(failed)?)
     };
     let address = match &listener {
         Listener::Tcp(listener) => listener.local_addr().map(|address| address.to_string()),
@@ -101,6 +118,14 @@ fn shares_port(config: &Config, url: &Url) -> bool {
     url.port() != "0" && all.any(|other| !other.is_unix() && other.port() == url.port() && other.host() != url.host())
 }
 
+/// An address cannot be bound. The message does not name the flag.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct BindError {
+    reason: String,
+    source: io::Error,
+}
+
 /// How a TCP port is bound.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Options {
@@ -113,12 +138,15 @@ pub(crate) struct Options {
 ///
 /// As in Go, `0.0.0.0` and `[::]` both accept IPv4 and IPv6. If that fails, the address is bound as it is written: the
 /// host may lack IPv6, or another program may have the port in the other family.
-pub(crate) async fn port(url: &Url, options: Options) -> Result<TcpListener, String> {
+pub(crate) async fn port(url: &Url, options: Options) -> Result<TcpListener, BindError> {
     let address = address(url).await?;
     let literal = || {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
         let listener = socket.and_then(|socket| listen(socket, address, options));
-        listener.map_err(|error| format!("cannot listen on port {}: {error}", address.port()))
+        listener.map_err(|source| BindError {
+            reason: format!("cannot listen on port {}: {source}", address.port()),
+            source,
+        })
     };
     if options.is_literal || !address.ip().is_unspecified() {
         return literal();
@@ -139,11 +167,14 @@ fn dual_stack(port: u16, options: Options) -> io::Result<TcpListener> {
     listen(socket, (Ipv6Addr::UNSPECIFIED, port).into(), options)
 }
 
-async fn address(url: &Url) -> Result<SocketAddr, String> {
+async fn address(url: &Url) -> Result<SocketAddr, BindError> {
     let found = net::resolve(url.authority()).await;
     // Like Go, prefer IPv4. The resolver lists ::1 first for localhost.
     let first = found.ok().and_then(|found| found.into_iter().min_by_key(SocketAddr::is_ipv6));
-    first.ok_or_else(|| format!("{} is not an address of this machine", url.host()))
+    first.ok_or_else(|| BindError {
+        reason: format!("{} is not an address of this machine", url.host()),
+        source: io::ErrorKind::AddrNotAvailable.into(),
+    })
 }
 
 /// Sets `SO_REUSEADDR`, so that lingering connections of a previous process do not block the port.

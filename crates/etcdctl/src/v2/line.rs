@@ -107,7 +107,7 @@ impl Line {
                 return Err(format!("invalid boolean value {quoted} for -{name}: parse error"));
             }
             Kind::Duration if go::Duration::parse(&text).is_err() => return Err(invalid("parse error")),
-            Kind::Int => drop(go::number::parse_flag_int(&text).map_err(invalid)?),
+            Kind::Int => drop(go::number::parse_flag_int(&text).map_err(|error| invalid(&error.to_string()))?),
             _ => {}
         }
         self.has_repeated_flag |= self.flags.insert(flag.name, value.to_vec()).is_some();

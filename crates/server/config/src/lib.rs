@@ -16,5 +16,6 @@ pub use flags::file::read;
 pub use flags::help::{FlagHelp, flag_help};
 pub use parse::{Action, Exit, parse, parse_with};
 pub use settings::{
-    ClusterState, Config, Discovery, DiscoveryService, InitialCluster, Login, Resolve, Retention, Security, Side,
+    ClusterError, ClusterState, Config, DataDirError, Discovery, DiscoveryService, InitialCluster, Login, Resolve,
+    Retention, Security, Side,
 };

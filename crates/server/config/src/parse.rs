@@ -26,7 +26,8 @@ pub enum Action {
 }
 
 /// A startup error that makes the process exit.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[error("{message}")]
 pub struct Exit {
     /// The exit code: 2 for a syntax error, 1 for an invalid configuration.
     pub code: i32,

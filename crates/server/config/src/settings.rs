@@ -21,7 +21,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub use cluster::{InitialCluster, Resolve};
+pub use cluster::{ClusterError, InitialCluster, Resolve};
 pub use compaction::Retention;
 pub use discovery::{Discovery, DiscoveryService, Login};
 pub use security::{Security, Side};
@@ -181,26 +181,45 @@ impl Config {
     }
 
     /// Checks that the data directory is usable or does not exist yet.
-    pub fn check_data_dir(&self) -> Result<(), String> {
+    pub fn check_data_dir(&self) -> Result<(), DataDirError> {
         check_directory(&self.data_dir)
     }
 }
 
-fn check_directory(path: &Path) -> Result<(), String> {
+/// The data directory cannot be listed.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct DataDirError {
+    message: String,
+    /// The I/O error.
+    pub source: std::io::Error,
+}
+
+fn check_directory(path: &Path) -> Result<(), DataDirError> {
     let shown = path.display();
     match std::fs::metadata(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => match std::fs::read_link(path) {
-            Ok(target) => Err(format!(
-                "--data-dir {shown} is a symbolic link to {}, which does not exist; is its volume not mounted?",
-                target.display()
-            )),
+            Ok(target) => Err(DataDirError {
+                message: format!(
+                    "--data-dir {shown} is a symbolic link to {}, which does not exist; is its volume not mounted?",
+                    target.display()
+                ),
+                source: error,
+            }),
             Err(_) => Ok(()),
         },
-        Err(error) => Err(format!("cannot access data directory {shown}: {error}")),
-        Ok(found) if !found.is_dir() => Err(format!("--data-dir {shown} is not a directory")),
+        Err(error) => {
+            Err(DataDirError { message: format!("cannot access data directory {shown}: {error}"), source: error })
+        }
+        Ok(found) if !found.is_dir() => Err(DataDirError {
+            message: format!("--data-dir {shown} is not a directory"),
+            source: std::io::ErrorKind::NotADirectory.into(),
+        }),
         Ok(_) => match std::fs::read_dir(path) {
             Ok(_) => Ok(()),
-            Err(error) => Err(format!("failed to list data directory {shown}: {error}")),
+            Err(error) => {
+                Err(DataDirError { message: format!("failed to list data directory {shown}: {error}"), source: error })
+            }
         },
     }
 }

@@ -49,14 +49,21 @@ impl Shares {
     }
 }
 
+/// The limit of open files is too low for a member.
+#[derive(Debug, thiserror::Error)]
+#[error("the limit of open files is {limit}, but a member needs at least {LIMIT_MIN}; {REMEDY}")]
+pub struct LimitTooLow {
+    limit: usize,
+}
+
 /// Checks the limit before the member opens anything, and warns if data up to the quota could exceed it.
 ///
 /// # Errors
 /// If it is too low to run.
-pub fn check_limit(quota_bytes: u64) -> Result<(), String> {
+pub fn check_limit(quota_bytes: u64) -> Result<(), LimitTooLow> {
     let limit = os::open_files_limit();
     if limit < LIMIT_MIN {
-        return Err(format!("the limit of open files is {limit}, but a member needs at least {LIMIT_MIN}; {REMEDY}"));
+        return Err(LimitTooLow { limit });
     }
     let data_files = quota_bytes / DATA_BYTES_PER_FILE;
     if data_files > limit as u64 / 2 {

@@ -47,7 +47,8 @@ impl fmt::Debug for LazyTls {
 
 impl Dialer {
     /// `init` is called when the first URL requires TLS. Handshakes run on dedicated threads.
-    pub fn new(init: impl Fn() -> Result<Client, String> + Send + Sync + 'static) -> Dialer {
+    pub fn new<E: std::error::Error>(init: impl Fn() -> Result<Client, E> + Send + Sync + 'static) -> Dialer {
+        let init = move || init().map_err(|error| error.to_string());
         Dialer { tls: Some(Arc::new(LazyTls { init: Box::new(init), state: OnceLock::new() })), from: None }
     }
 
@@ -56,15 +57,16 @@ impl Dialer {
         Dialer { from: address, ..self }
     }
 
-    /// Reads the certificate files now instead of at the first connection.
+    /// Sets up TLS now with `client`, instead of calling `init` at the first connection.
     ///
     /// # Errors
-    /// When a file is unreadable or invalid.
-    pub fn prepare(&self) -> Result<(), String> {
-        match self.tls.as_ref().map(|tls| tls.get()) {
-            Some(Err(reason)) => Err(reason.clone()),
-            Some(Ok(_)) | None => Ok(()),
+    /// If the threads for handshakes cannot be started.
+    pub fn prepare(&self, client: Client) -> io::Result<()> {
+        if let Some(tls) = &self.tls {
+            let handshakes = Handshakes::start()?;
+            tls.state.get_or_init(|| Ok((handshakes, Arc::new(client))));
         }
+        Ok(())
     }
 
     /// The expiry times of the certificates in use.

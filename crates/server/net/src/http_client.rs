@@ -53,7 +53,7 @@ impl RequestError {
     }
 
     /// The error's text without the URL.
-    fn into_reason(self) -> String {
+    fn reason(&self) -> &str {
         let (RequestError::Unreachable { reason, .. } | RequestError::Failed { reason, .. }) = self;
         reason
     }
@@ -175,18 +175,29 @@ async fn read_limited(
     Ok(Response::from_parts(head, body.to_bytes()))
 }
 
+/// Why [`get`] failed. The message does not include the URL.
+#[derive(Debug, thiserror::Error)]
+pub enum GetError {
+    /// The connection or the request failed.
+    #[error("{}", .0.reason())]
+    Request(RequestError),
+    /// The timeout has passed.
+    #[error("no answer within {} ms", .0.as_millis())]
+    TimedOut(Duration),
+}
+
 /// Sends one GET request for `path` to `url`, on a connection of its own. The response may have up to 1 MiB.
 ///
 /// # Errors
-/// The reason as text. It does not include the URL.
-pub async fn get(dialer: &Dialer, url: &str, path: &str, timeout: Duration) -> Result<Response<Bytes>, String> {
+/// If no complete response arrives within `timeout`.
+pub async fn get(dialer: &Dialer, url: &str, path: &str, timeout: Duration) -> Result<Response<Bytes>, GetError> {
     let exchange = async {
         let stream = dialer.dial(url).await.map_err(|error| RequestError::unreachable(url, error))?;
         let mut connection = Connection::over(url, stream).await?;
         read_limited(url, connection.request(request(Method::GET, url, path, no_body())).await?, 1 << 20).await
     };
     match tokio::time::timeout(timeout, exchange).await {
-        Ok(response) => response.map_err(RequestError::into_reason),
-        Err(_) => Err(format!("no answer within {} ms", timeout.as_millis())),
+        Ok(response) => response.map_err(GetError::Request),
+        Err(_) => Err(GetError::TimedOut(timeout)),
     }
 }

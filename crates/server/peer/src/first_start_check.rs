@@ -41,7 +41,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                 // The peer belongs to another cluster, and its messages are refused anyway.
                 Ok(_) => remote.mark_url_failed(&url),
                 Err(error) => {
-                    transport.sender_filter.record_failure(remote.id, &url, &error);
+                    transport.sender_filter.record_failure(remote.id, &url, &error.to_string());
                     remote.mark_url_failed(&url);
                 }
             }

@@ -12,8 +12,19 @@ use super::transport::Transport;
 /// The body of the request is a [`PeerRequest`].
 pub(super) const PATH: &str = "/quorate/inspect";
 
+/// Why a member could not be inspected.
+#[derive(Debug, thiserror::Error)]
+pub enum InspectError {
+    /// There is no response.
+    #[error(transparent)]
+    Request(#[from] http_client::RequestError),
+    /// The member refused the request.
+    #[error("{0}")]
+    Refused(String),
+}
+
 /// See [`Peers::inspect`](crate::Peers::inspect).
-pub(super) async fn ask(transport: &Transport, id: u64, request: &PeerRequest) -> Result<Option<Bytes>, String> {
+pub(super) async fn ask(transport: &Transport, id: u64, request: &PeerRequest) -> Result<Option<Bytes>, InspectError> {
     let Some(remote) = transport.member(id) else { return Ok(None) };
     let Some(url) = remote.url() else { return Ok(None) };
     let build = || {
@@ -22,10 +33,10 @@ pub(super) async fn ask(transport: &Transport, id: u64, request: &PeerRequest) -
         transport.add_identity(request.headers_mut(), Some(id));
         request
     };
-    match exchange(transport, &remote, &url, build).await.map_err(|error| error.to_string())? {
+    match exchange(transport, &remote, &url, build).await? {
         Some((StatusCode::OK, body)) => Ok(Some(body)),
         Some((StatusCode::NOT_FOUND, _)) => Ok(None),
-        Some((status, _)) => Err(format!("{url} answers with {status}")),
-        None => Err(format!("{url} belongs to another cluster")),
+        Some((status, _)) => Err(InspectError::Refused(format!("{url} answers with {status}"))),
+        None => Err(InspectError::Refused(format!("{url} belongs to another cluster"))),
     }
 }

@@ -65,11 +65,12 @@ use raft::{Message, MessageKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use hashes::PeerHash;
+pub use inspection::InspectError;
 pub use lease::ForwardError;
 pub use local::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink, SnapshotWriter,
 };
-pub use membership::{Cluster, Versions, fetch_cluster, fetch_versions};
+pub use membership::{Cluster, FetchError, Versions, fetch_cluster, fetch_versions};
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use net::inline_poll::{self, InlineConnection};
@@ -283,7 +284,7 @@ impl Peers {
 
     /// Asks a member for its state or activity. Returns the encoded answer, or `None` if it runs etcd or an older
     /// Quorate. The caller sets the timeout.
-    pub async fn inspect(&self, id: u64, request: &PeerRequest) -> Result<Option<bytes::Bytes>, String> {
+    pub async fn inspect(&self, id: u64, request: &PeerRequest) -> Result<Option<bytes::Bytes>, InspectError> {
         inspection::ask(&self.transport, id, request).await
     }
 

@@ -21,19 +21,31 @@ impl Cluster {
     }
 }
 
+/// Why [`fetch_cluster`] failed. The message does not include the URL.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    /// There is no response.
+    #[error(transparent)]
+    Request(#[from] http_client::GetError),
+    /// The response is not that of a member.
+    #[error("{0}")]
+    Invalid(String),
+}
+
 /// Fetches the cluster id and the member list from a peer URL.
 ///
 /// # Errors
-/// The reason as text. It does not include the URL.
-pub async fn fetch_cluster(dialer: &Dialer, url: &str, timeout: Duration) -> Result<Cluster, String> {
+/// If there is no valid response.
+pub async fn fetch_cluster(dialer: &Dialer, url: &str, timeout: Duration) -> Result<Cluster, FetchError> {
     let response = http_client::get(dialer, url, "/members", timeout).await?;
     let id = response.headers().get("X-Etcd-Cluster-ID").and_then(|value| value.to_str().ok());
-    let id = id.and_then(|hex| u64::from_str_radix(hex, 16).ok()).ok_or("the response has no cluster id")?;
-    let list: Vec<&serde_json::value::RawValue> =
-        serde_json::from_slice(response.body()).map_err(|error| format!("cannot parse the member list: {error}"))?;
+    let id = id.and_then(|hex| u64::from_str_radix(hex, 16).ok());
+    let id = id.ok_or_else(|| FetchError::Invalid("the response has no cluster id".to_owned()))?;
+    let list: Vec<&serde_json::value::RawValue> = serde_json::from_slice(response.body())
+        .map_err(|error| FetchError::Invalid(format!("cannot parse the member list: {error}")))?;
     let members: Result<Vec<Member>, _> =
         list.iter().map(|one| roster::member_from_json(one.get().as_bytes())).collect();
-    Ok(Cluster { id, members: members.map_err(|error| error.to_string())? })
+    Ok(Cluster { id, members: members.map_err(|error| FetchError::Invalid(error.to_string()))? })
 }
 
 /// The versions that a member reports.

@@ -134,7 +134,7 @@ impl Transport {
         if message.kind == MessageKind::Prop {
             let mut refused = None;
             let mut is_understood =
-                |entry: &_| member::core::check_supported(entry).map_err(|why| refused = Some(why)).is_ok();
+                |entry: &_| member::core::check_supported(entry).map_err(|why| refused = Some(why.to_string())).is_ok();
             message.entries.retain(&mut is_understood);
             match refused.map(Rejected::Proposal) {
                 Some(refused) if message.entries.is_empty() => return Err(refused),

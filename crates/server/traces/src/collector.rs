@@ -33,18 +33,18 @@ pub(crate) struct Collector {
 
 impl Collector {
     /// The first export opens the connection.
-    pub fn new(address: &Url, runtime: Handle) -> Result<Collector, String> {
-        let invalid = |error: &dyn std::fmt::Display| format!("cannot export spans to {address}: {error}");
+    pub fn new(address: &Url, runtime: Handle) -> Result<Collector, crate::Error> {
+        let invalid = |source| crate::Error::Exporter(address.clone(), source);
         let origin = if address.is_unix() { "http://localhost".to_owned() } else { address.to_string() };
         let _entered = runtime.enter();
         let channel = Endpoint::from_shared(origin)
-            .map_err(|error| invalid(&error))?
+            .map_err(|error| invalid(error.into()))?
             .connect_timeout(EXPORT_TIMEOUT)
             .http2_keep_alive_interval(EXPORT_TIMEOUT)
             .keep_alive_timeout(EXPORT_TIMEOUT)
             .connect_with_connector_lazy(Connector(address.to_string()));
         let exporter = opentelemetry_otlp::SpanExporter::builder().with_tonic().with_channel(channel);
-        let exporter = exporter.with_timeout(EXPORT_TIMEOUT).build().map_err(|error| invalid(&error))?;
+        let exporter = exporter.with_timeout(EXPORT_TIMEOUT).build().map_err(|error| invalid(error.into()))?;
         let warnings = Mutex::new(Throttle::new(WARNING_INTERVAL));
         Ok(Collector { exporter, runtime: runtime.clone(), address: address.clone(), warnings })
     }

@@ -12,9 +12,11 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod collector;
+mod error;
 pub mod proposal;
 mod provider;
 mod span;
 
+pub use error::Error;
 pub use provider::{SAMPLING_RATE_MAX, Settings, is_enabled, start, stop};
 pub use span::Span;

@@ -1,5 +1,6 @@
 //! Starts and stops OpenTelemetry's SDK, with etcd's sampler and resource.
 
+use crate::Error;
 use crate::collector::Collector;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider;
@@ -48,10 +49,10 @@ static STARTED: OnceLock<Started> = OnceLock::new();
 /// Enables tracing for the process. The collector need not be reachable. Call this once, outside an async runtime.
 ///
 /// # Errors
-/// One line that names the cause.
-pub fn start(settings: &Settings) -> Result<(), String> {
+/// If the exporter cannot be started.
+pub fn start(settings: &Settings) -> Result<(), Error> {
     let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("traces").enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the thread for distributed tracing: {error}"))?;
+    let runtime = runtime.map_err(Error::Thread)?;
     let collector = Collector::new(&settings.address, runtime.handle().clone())?;
     let batches = BatchConfigBuilder::default()
         .with_max_queue_size(QUEUED_SPANS_MAX)

@@ -124,8 +124,8 @@ async fn peer_urls(request: Request<Body>) -> Result<Vec<String>, Failure> {
     let bad = |message: String| Failure::new(StatusCode::BAD_REQUEST, message);
     let (body, _share) = response::read(request.into_body(), BODY_BYTES_MAX).await.map_err(bad)?;
     let fields: Fields = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
-    let urls: Result<Vec<Url>, String> = fields.urls.iter().flatten().map(|text| Url::parse(text)).collect();
-    let mut urls = urls.map_err(bad)?;
+    let urls: Result<Vec<Url>, _> = fields.urls.iter().flatten().map(|text| Url::parse(text)).collect();
+    let mut urls = urls.map_err(|error| bad(error.to_string()))?;
     urls.sort();
     if urls.is_empty() { Err(bad("no valid URLs given".to_owned())) } else { Ok(url::to_strings(&urls)) }
 }

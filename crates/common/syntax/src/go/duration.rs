@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::quote;
+use crate::ParseError;
 
 /// A signed span of time in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,9 +23,9 @@ const SECOND: i64 = 1_000_000_000;
 
 impl Duration {
     /// Equivalent to `time.ParseDuration`.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
         let quoted = quote(text.as_bytes());
-        let invalid = || format!("time: invalid duration {quoted}");
+        let invalid = || ParseError(format!("time: invalid duration {quoted}"));
         let (negative, mut rest) = match text.as_bytes().first() {
             Some(b'-') => (true, &text[1..]),
             Some(b'+') => (false, &text[1..]),
@@ -47,11 +48,11 @@ impl Duration {
                 return Err(invalid());
             }
             if unit.is_empty() {
-                return Err(format!("time: missing unit in duration {quoted}"));
+                return Err(ParseError(format!("time: missing unit in duration {quoted}")));
             }
             let Some((_, scale)) = UNITS.iter().find(|(name, _)| *name == unit) else {
                 let unit = quote(unit.as_bytes());
-                return Err(format!("time: unknown unit {unit} in duration {quoted}"));
+                return Err(ParseError(format!("time: unknown unit {unit} in duration {quoted}")));
             };
             total += nanoseconds(number, i128::from(*scale)).ok_or_else(invalid)?;
             if total > i128::from(i64::MAX) + i128::from(negative) {
@@ -187,7 +188,7 @@ mod tests {
             ("5x", "time: unknown unit \"x\" in duration \"5x\""),
             ("9223372036854775808ns", "time: invalid duration \"9223372036854775808ns\""),
         ] {
-            assert_eq!(Duration::parse(text).unwrap_err(), error);
+            assert_eq!(Duration::parse(text).unwrap_err().to_string(), error);
         }
         assert!(Duration::parse(&format!("1s{}ns", i128::MAX)).is_err());
     }

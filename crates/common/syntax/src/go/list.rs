@@ -1,20 +1,23 @@
 //! Comma-separated lists in CSV syntax.
 
+use crate::ParseError;
+
 const BARE: &str = "bare \" in non-quoted-field";
 const UNCLOSED: &str = "extraneous or missing \" in quoted-field";
 
 /// Parses a list. A field may be quoted with `"`; inside it, `""` is one `"`.
 ///
 /// Newlines also separate fields. etcd's etcdctl reads only the first line.
-pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
+pub fn parse_list(text: &str) -> Result<Vec<String>, ParseError> {
     let mut all = Vec::new();
     for (number, line) in text.lines().enumerate() {
         let mut begin = 0;
         while begin <= line.len() {
             let rest = &line[begin..];
             let field = if rest.starts_with('"') { quoted(rest) } else { bare(rest) };
-            let (field, length) = field
-                .map_err(|(at, why)| format!("parse error on line {}, column {}: {why}", number + 1, begin + at + 1))?;
+            let (field, length) = field.map_err(|(at, why)| {
+                ParseError(format!("parse error on line {}, column {}: {why}", number + 1, begin + at + 1))
+            })?;
             all.push(field);
             // The field is followed by a comma or the end of the input.
             begin += length + 1;
@@ -83,7 +86,7 @@ mod tests {
             ("a, \"b\"", 4, BARE),
         ] {
             let expected = format!("parse error on line 1, column {column}: {why}");
-            assert_eq!(parse_list(text).unwrap_err(), expected, "{text:?}");
+            assert_eq!(parse_list(text).unwrap_err().to_string(), expected, "{text:?}");
         }
     }
 }

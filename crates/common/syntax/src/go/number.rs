@@ -1,82 +1,83 @@
 //! Parsing of numbers and booleans, with the rules and errors of `strconv`.
 
 use super::quote;
+use crate::ParseError;
 
 /// Equivalent to `strconv.ParseInt`. Base 0 takes the base from a prefix (`0x`, `0o`, `0b`, `0`) and allows underscores
 /// between digits.
-pub fn parse_int(text: &[u8], base: u32) -> Result<i64, String> {
-    signed(text, base).map_err(|error| error.text("ParseInt", text))
+pub fn parse_int(text: &[u8], base: u32) -> Result<i64, ParseError> {
+    signed(text, base).map_err(|invalid| invalid.for_function("ParseInt", text))
 }
 
 /// Equivalent to `strconv.ParseUint`.
-pub fn parse_uint(text: &[u8], base: u32) -> Result<u64, String> {
-    magnitude(text, base).map_err(|error| error.text("ParseUint", text))
+pub fn parse_uint(text: &[u8], base: u32) -> Result<u64, ParseError> {
+    magnitude(text, base).map_err(|invalid| invalid.for_function("ParseUint", text))
 }
 
 /// Parses the value of a signed flag, with the errors of Go's package `flag`.
-pub fn parse_flag_int(text: &str) -> Result<i64, &'static str> {
-    signed(text.as_bytes(), 0).map_err(ParseError::flag_text)
+pub fn parse_flag_int(text: &str) -> Result<i64, ParseError> {
+    signed(text.as_bytes(), 0).map_err(Invalid::for_flag)
 }
 
 /// Like [`parse_flag_int`], for an unsigned flag.
-pub fn parse_flag_uint(text: &str) -> Result<u64, &'static str> {
-    magnitude(text.as_bytes(), 0).map_err(ParseError::flag_text)
+pub fn parse_flag_uint(text: &str) -> Result<u64, ParseError> {
+    magnitude(text.as_bytes(), 0).map_err(Invalid::for_flag)
 }
 
 /// Equivalent to `strconv.ParseBool`.
-pub fn parse_bool(text: &str) -> Result<bool, String> {
+pub fn parse_bool(text: &str) -> Result<bool, ParseError> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        _ => Err(ParseError::Syntax.text("ParseBool", text.as_bytes())),
+        _ => Err(Invalid::Syntax.for_function("ParseBool", text.as_bytes())),
     }
 }
 
 #[derive(Clone, Copy)]
-enum ParseError {
+enum Invalid {
     Syntax,
     Range,
 }
 
-impl ParseError {
-    fn text(self, function: &str, text: &[u8]) -> String {
+impl Invalid {
+    fn for_function(self, function: &str, text: &[u8]) -> ParseError {
         let why = match self {
-            ParseError::Syntax => "invalid syntax",
-            ParseError::Range => "value out of range",
+            Invalid::Syntax => "invalid syntax",
+            Invalid::Range => "value out of range",
         };
-        format!("strconv.{function}: parsing {}: {why}", quote(text))
+        ParseError(format!("strconv.{function}: parsing {}: {why}", quote(text)))
     }
 
-    fn flag_text(self) -> &'static str {
+    fn for_flag(self) -> ParseError {
         match self {
-            ParseError::Syntax => "parse error",
-            ParseError::Range => "value out of range",
+            Invalid::Syntax => ParseError("parse error".to_owned()),
+            Invalid::Range => ParseError("value out of range".to_owned()),
         }
     }
 }
 
-fn signed(text: &[u8], base: u32) -> Result<i64, ParseError> {
+fn signed(text: &[u8], base: u32) -> Result<i64, Invalid> {
     let value = match text {
         [b'-', digits @ ..] => 0i64.checked_sub_unsigned(magnitude(digits, base)?),
         [b'+', digits @ ..] | digits => i64::try_from(magnitude(digits, base)?).ok(),
     };
-    value.ok_or(ParseError::Range)
+    value.ok_or(Invalid::Range)
 }
 
-fn magnitude(digits: &[u8], base: u32) -> Result<u64, ParseError> {
-    let text = std::str::from_utf8(digits).map_err(|_| ParseError::Syntax)?;
+fn magnitude(digits: &[u8], base: u32) -> Result<u64, Invalid> {
+    let text = std::str::from_utf8(digits).map_err(|_| Invalid::Syntax)?;
     let (base, text) = match base {
         0 => prefixed(text)?,
         base => (base, text.to_owned()),
     };
     if text.is_empty() || !text.chars().all(|character| character.is_digit(base)) {
-        return Err(ParseError::Syntax);
+        return Err(Invalid::Syntax);
     }
-    u64::from_str_radix(&text, base).map_err(|_| ParseError::Range)
+    u64::from_str_radix(&text, base).map_err(|_| Invalid::Range)
 }
 
 /// Returns the base that the prefix selects, and the digits with the prefix and underscores removed.
-fn prefixed(text: &str) -> Result<(u32, String), ParseError> {
+fn prefixed(text: &str) -> Result<(u32, String), Invalid> {
     let lower = text.to_ascii_lowercase();
     let (base, digits) = match lower.as_bytes() {
         [b'0', b'x', ..] => (16, &lower[2..]),
@@ -89,7 +90,7 @@ fn prefixed(text: &str) -> Result<(u32, String), ParseError> {
     let doubled = digits.contains("__") || digits.ends_with('_');
     let leading = digits.starts_with('_') && base == 10;
     if doubled || leading {
-        return Err(ParseError::Syntax);
+        return Err(Invalid::Syntax);
     }
     Ok((base, digits.replace('_', "")))
 }
@@ -105,19 +106,22 @@ mod tests {
         assert_eq!(parse_int(b"9223372036854775807", 10), Ok(i64::MAX));
         assert_eq!(parse_int(b"-9223372036854775808", 10), Ok(i64::MIN));
         assert_eq!(
-            parse_int(b"9223372036854775808", 10).unwrap_err(),
+            parse_int(b"9223372036854775808", 10).unwrap_err().to_string(),
             "strconv.ParseInt: parsing \"9223372036854775808\": value out of range"
         );
-        assert_eq!(parse_int(b"zz", 10).unwrap_err(), "strconv.ParseInt: parsing \"zz\": invalid syntax");
-        assert_eq!(parse_int(b"", 10).unwrap_err(), "strconv.ParseInt: parsing \"\": invalid syntax");
-        assert_eq!(parse_int(b"\xff", 10).unwrap_err(), "strconv.ParseInt: parsing \"\\xff\": invalid syntax");
+        assert_eq!(parse_int(b"zz", 10).unwrap_err().to_string(), "strconv.ParseInt: parsing \"zz\": invalid syntax");
+        assert_eq!(parse_int(b"", 10).unwrap_err().to_string(), "strconv.ParseInt: parsing \"\": invalid syntax");
+        assert_eq!(
+            parse_int(b"\xff", 10).unwrap_err().to_string(),
+            "strconv.ParseInt: parsing \"\\xff\": invalid syntax"
+        );
     }
 
     #[test]
     fn hexadecimal() {
         assert_eq!(parse_int(b"694d77aa9e38260f", 16), Ok(0x694d_77aa_9e38_260f));
         assert_eq!(parse_uint(b"FFFFFFFFFFFFFFFF", 16), Ok(u64::MAX));
-        assert_eq!(parse_uint(b"-1", 16).unwrap_err(), "strconv.ParseUint: parsing \"-1\": invalid syntax");
+        assert_eq!(parse_uint(b"-1", 16).unwrap_err().to_string(), "strconv.ParseUint: parsing \"-1\": invalid syntax");
         assert!(parse_int(b"0x12", 16).is_err());
     }
 
@@ -137,6 +141,6 @@ mod tests {
     fn booleans() {
         assert_eq!(parse_bool("T"), Ok(true));
         assert_eq!(parse_bool("0"), Ok(false));
-        assert_eq!(parse_bool("yes").unwrap_err(), "strconv.ParseBool: parsing \"yes\": invalid syntax");
+        assert_eq!(parse_bool("yes").unwrap_err().to_string(), "strconv.ParseBool: parsing \"yes\": invalid syntax");
     }
 }

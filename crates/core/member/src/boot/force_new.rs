@@ -37,7 +37,7 @@ pub(crate) fn make_sole_member<D: Disk>(
             (entry.kind, entry.data) = (EntryKind::Normal, Bytes::new());
             first_changed = first_changed.min(offset);
         }
-        check_supported(entry).map_err(|what| store::Fault::Unknown { index: entry.index, what })?;
+        check_supported(entry).map_err(|what| store::Fault::Unknown { index: entry.index, what: what.to_string() })?;
     }
     // A crash can keep the entries of a new term and lose the hard state that follows them.
     let last_term = entries.last().map_or(*base_term, |entry| entry.term).max(hard_state.term);
@@ -123,14 +123,7 @@ pub(crate) fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<
 /// Returns the changes that make this member a voter and then remove all others.
 fn changes(roster: &Roster, me: MemberId) -> Result<Vec<Vec<u8>>, Fault> {
     let Some(known) = roster.get(me) else {
-        let why = match roster.is_removed(me) {
-            true => "was removed from its cluster",
-            false => "has not received its cluster's data yet",
-        };
-        return Err(Fault::Mismatch(format!(
-            "member {me:x} {why}, so --force-new-cluster cannot continue with it: use the data directory of another \
-             member, or move this one aside and restore a snapshot"
-        )));
+        return Err(Fault::NotMember { id: me, is_removed: roster.is_removed(me) });
     };
     let change = |kind: Kind, node_id: u64, context: Vec<u8>| {
         raftpb::ConfChange { id: 0, r#type: kind.into(), node_id, context: context.into() }.encode_to_vec()

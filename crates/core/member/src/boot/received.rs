@@ -116,7 +116,7 @@ pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, F
     bytes.truncate(read);
     let check = bytes.split_off(bytes.len().saturating_sub(4));
     if check != crc32c::crc32c(&bytes).to_le_bytes() {
-        return Err(Fault::incomplete(&format!("{path} does not match its checksum and is corrupt")));
+        return Err(Fault::incomplete(&path, format!("{path} does not match its checksum and is corrupt")));
     }
     Ok(bytes)
 }
@@ -128,10 +128,13 @@ pub(super) fn open_snapshot<D: Disk>(disk: &D, index: Index) -> Result<Image<D::
             return store::Fault::disk(&path, error).into();
         }
         let disk::PathAndReason { file, reason } = disk::path_and_reason(&path, &error);
-        Fault::incomplete(&format!(
-            "the write-ahead log starts after index {index}, but the revision log ends before it, and there is no \
-             snapshot to close the gap ({file}: {reason}): it was deleted, or the logs come from different times"
-        ))
+        Fault::incomplete(
+            disk::parent(dirs::LOG),
+            format!(
+                "the write-ahead log starts after index {index}, but the revision log ends before it, and there is no \
+                 snapshot to close the gap ({file}: {reason}): it was deleted, or the logs come from different times"
+            ),
+        )
     })?;
     Ok(Image(file))
 }

@@ -4,7 +4,7 @@
 ///
 /// # Errors
 /// The reason why it cannot.
-pub fn check_supported(entry: &raft::Entry) -> Result<(), String> {
+pub fn check_supported(entry: &raft::Entry) -> Result<(), store::Undecodable> {
     store::check_decodable(&store_entry(entry.clone()))
 }
 

@@ -85,9 +85,10 @@ fn head(frame: &Frame<'_>) -> [u8; 25] {
 
 /// Decodes the body of a frame. The checksum was valid, so a body that does not parse was written by another program or
 /// version.
-pub(super) fn read(kind: u8, mut body: Bytes) -> Result<Read, Fault> {
+pub(super) fn read(path: &str, kind: u8, mut body: Bytes) -> Result<Read, Fault> {
     let length = body.len();
-    let wrong = || Fault::Corrupt(format!("frame of kind {kind} with {length} bytes is not one this version writes"));
+    let wrong =
+        || Fault::corrupt(path, format!("frame of kind {kind} with {length} bytes is not one this version writes"));
     let fixed = match kind {
         1 | 2 => 16,
         3 => 17,

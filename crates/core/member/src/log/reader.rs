@@ -49,7 +49,7 @@ impl<D: Disk> LogReader<D> {
                 reader = successor;
                 continue;
             };
-            if let Read::Entry(entry) = frame::read(frame.kind, frame.body)?
+            if let Read::Entry(entry) = frame::read(&self.dir, frame.kind, frame.body)?
                 && (entry.index, entry.term) == (next, fetch.term)
             {
                 bytes += entry.data.len() + size_of::<Entry>();
@@ -76,7 +76,7 @@ impl<D: Disk> LogReader<D> {
             // The second frame records where the log ended when this segment began.
             reader.next()?;
             if let Some(frame) = reader.next()?
-                && matches!(frame::read(frame.kind, frame.body)?, Read::Position { index: end, .. } if end < index)
+                && matches!(frame::read(&self.dir, frame.kind, frame.body)?, Read::Position { index: end, .. } if end < index)
             {
                 return Ok(Some(reader));
             }

@@ -46,11 +46,11 @@ pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>,
     let path = path_of(dir, newest);
     let mut reader = SegmentReader::open(disk, &path, SegmentPosition::Last)?;
     if let Some(frame) = reader.next()?
-        && let Read::Identity(identity) = frame::read(frame.kind, frame.body)?
+        && let Read::Identity(identity) = frame::read(&path, frame.kind, frame.body)?
     {
         return Ok(Some(identity));
     }
-    Err(Fault::Corrupt(format!("{path} has no member id")))
+    Err(Fault::corrupt(&path, format!("{path} has no member id")))
 }
 
 /// The contents of a log, and the state that is needed to append to it.
@@ -69,7 +69,7 @@ pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<R
     for pair in sequences.windows(2) {
         if pair[1] != pair[0] + 1 {
             let missing = path_of(dir, pair[0] + 1);
-            return Err(Fault::Corrupt(format!("segment {missing} is missing between its neighbours")));
+            return Err(Fault::corrupt(&missing, format!("segment {missing} is missing between its neighbours")));
         }
     }
     let mut replay = Replay::default();
@@ -87,10 +87,10 @@ pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<R
     writer.allocate(segment_bytes);
 
     let Some(identity) = replay.identity else {
-        return Err(Fault::Corrupt(format!("{path} has no member id")));
+        return Err(Fault::corrupt(&path, format!("{path} has no member id")));
     };
     let Some(terms) = replay.terms else {
-        return Err(Fault::Corrupt(format!("{path} has no start position")));
+        return Err(Fault::corrupt(&path, format!("{path} has no start position")));
     };
     let recovered = Recovered {
         identity,
@@ -135,14 +135,14 @@ impl Replay {
         reader.expect_header(SegmentHeader { kind: LogKind::WAL, sequence, chain_seed })?;
         let mut last_index = 0;
         while let Some(frame) = reader.next()? {
-            let index = self.frame(&path, frame.offset, frame::read(frame.kind, frame.body)?)?;
+            let index = self.frame(&path, frame.offset, frame::read(&path, frame.kind, frame.body)?)?;
             last_index = last_index.max(index);
         }
         let tail = reader.tail();
         self.chain = Some(tail.chain);
         let cut = match reader.ending() {
             Some(Ending::Torn { at: 0 }) => {
-                return Err(Fault::Corrupt(format!("{path} is corrupt at offset 0: the segment has no header")));
+                return Err(Fault::corrupt(&path, format!("{path} is corrupt at offset 0: the segment has no header")));
             }
             Some(Ending::Torn { at }) => Some(at),
             _ => None,
@@ -154,10 +154,13 @@ impl Replay {
     fn frame(&mut self, path: &str, offset: u64, frame: Read) -> Result<Index, Fault> {
         match frame {
             Read::Identity(identity) => match self.identity {
-                Some(known) if known != identity => Err(Fault::Corrupt(format!(
-                    "{path} at offset {offset} belongs to member {:x} of cluster {:x}, but the log before it to member {:x} of cluster {:x}",
-                    identity.member_id, identity.cluster_id, known.member_id, known.cluster_id
-                ))),
+                Some(known) if known != identity => Err(Fault::corrupt(
+                    path,
+                    format!(
+                        "{path} at offset {offset} belongs to member {:x} of cluster {:x}, but the log before it to member {:x} of cluster {:x}",
+                        identity.member_id, identity.cluster_id, known.member_id, known.cluster_id
+                    ),
+                )),
                 _ => {
                     self.identity = Some(identity);
                     Ok(0)
@@ -174,19 +177,19 @@ impl Replay {
             Read::Entry(entry) => {
                 let index = entry.index;
                 let terms = self.terms.as_mut().ok_or_else(|| {
-                    Fault::Corrupt(format!("{path} at offset {offset} has entry {index} before any position"))
+                    Fault::corrupt(path, format!("{path} at offset {offset} has entry {index} before any position"))
                 })?;
                 let (last, term) = terms.end();
                 if last.checked_add(1) != Some(index) {
-                    return Err(Fault::Corrupt(format!(
-                        "{path} at offset {offset} has entry {index} after entry {last}"
-                    )));
+                    let what = format!("{path} at offset {offset} has entry {index} after entry {last}");
+                    return Err(Fault::corrupt(path, what));
                 }
                 if entry.term < term {
-                    return Err(Fault::Corrupt(format!(
+                    let what = format!(
                         "{path} at offset {offset} has entry {index} of term {} after one of term {term}",
                         entry.term
-                    )));
+                    );
+                    return Err(Fault::corrupt(path, what));
                 }
                 terms.push(index, entry.term);
                 self.entries.push(entry);

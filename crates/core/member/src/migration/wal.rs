@@ -147,7 +147,7 @@ impl File {
     }
 
     fn corrupt(&self, what: impl std::fmt::Display) -> Fault {
-        Fault::Corrupt(format!("etcd's {} at offset {}: {what}", self.path, self.offset))
+        Fault::corrupt(&self.path, format!("etcd's {} at offset {}: {what}", self.path, self.offset))
     }
 }
 

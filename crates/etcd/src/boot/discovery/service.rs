@@ -23,7 +23,7 @@ enum Failure {
 
 /// Returns the members once all have registered. As in etcd, the wait has no time limit.
 pub async fn join(config: &Config, settings: &DiscoveryService) -> Result<InitialCluster, String> {
-    let own = config.join_cluster()?;
+    let own = config.join_cluster().map_err(|error| error.to_string())?;
     let urls = url::to_strings(&config.initial_advertise_peer_urls);
     let mut registry =
         Registry::new(&settings.token, store::roster::identity::member_id(&urls, &settings.token, None), &own);

@@ -17,7 +17,7 @@ const ID_DIGITS_MIN: usize = 14;
 
 /// The id for an argument. `invalid` makes etcd's error for one that is no id, and here no name either.
 pub async fn id_of(session: &Session, typed: &[u8], invalid: impl FnOnce(String) -> Failure) -> Result<u64> {
-    let id = parse_uint(typed, 16);
+    let id = parse_uint(typed, 16).map_err(String::from);
     if typed.is_empty() || (id.is_ok() && typed.len() >= ID_DIGITS_MIN) {
         return id.map_err(invalid);
     }

@@ -84,6 +84,7 @@ fn members(handle: &Handle) -> Vec<MemberSurvey> {
 
 async fn ask<M: Message + Default>(handle: &Handle, id: u64, request: &PeerRequest) -> Result<Option<M>, String> {
     let answer = tokio::time::timeout(PEER_TIMEOUT, handle.peers().inspect(id, request)).await;
-    let answer: Option<Bytes> = answer.map_err(|_| format!("no answer within {} ms", PEER_TIMEOUT.as_millis()))??;
+    let answer = answer.map_err(|_| format!("no answer within {} ms", PEER_TIMEOUT.as_millis()))?;
+    let answer: Option<Bytes> = answer.map_err(|error| error.to_string())?;
     answer.map(M::decode).transpose().map_err(|error| error.to_string())
 }

@@ -54,7 +54,7 @@ fn members(handle: &Handle, members: Result<Vec<Member>, Error>) -> Result<Bytes
 
 /// Validates and sorts peer URLs.
 pub(super) fn peer_urls(texts: &[String]) -> Result<Vec<String>, Status> {
-    let urls: Result<Vec<Url>, String> = texts.iter().map(|text| Url::parse(text)).collect();
+    let urls: Result<Vec<Url>, _> = texts.iter().map(|text| Url::parse(text)).collect();
     let mut urls = urls.ok().filter(|urls| !urls.is_empty()).ok_or_else(|| refused(Refusal::MemberBadUrls))?;
     urls.sort();
     Ok(url::to_strings(&urls))

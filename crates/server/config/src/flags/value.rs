@@ -90,7 +90,7 @@ impl Kind {
             Kind::Duration => Ok(Value::Duration(Duration::parse(text).map_err(|_| "parse error")?.0)),
             Kind::Urls if text.is_empty() => Ok(Value::Urls(None)),
             Kind::Origins if matches!(text, "" | "*") => Ok(Value::Urls(None)),
-            Kind::Urls | Kind::Origins => parse_list(text).map(|urls| Value::Urls(Some(urls))),
+            Kind::Urls | Kind::Origins => Ok(Value::Urls(Some(parse_list(text)?))),
             Kind::List if text.is_empty() => Ok(Value::List(Vec::new())),
             Kind::List => Ok(Value::List(text.split(',').map(|word| word.trim().to_owned()).collect())),
             Kind::OneOf(words) if words.contains(&text) => Ok(Value::Text(text.to_owned())),

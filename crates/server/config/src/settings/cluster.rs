@@ -16,13 +16,33 @@ pub struct InitialCluster {
     pub members: BTreeMap<String, Vec<Url>>,
 }
 
+/// Why `--initial-cluster` is refused. The messages are etcd's.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ClusterError {
+    /// A URL is malformed.
+    #[error("error setting up initial cluster: {0}")]
+    Syntax(#[source] syntax::ParseError),
+    /// This member's name is not listed.
+    #[error("couldn't find local name {0:?} in the initial cluster configuration")]
+    NameMissing(String),
+    /// A URL is listed twice.
+    #[error("initial cluster {0} has duplicate url")]
+    DuplicateUrl(InitialCluster),
+    /// A URL of this member is listed but not advertised, or the reverse.
+    #[error("{0}")]
+    UrlMissing(String),
+    /// The listed and the advertised URLs do not resolve to the same addresses.
+    #[error("{0}")]
+    Unresolved(String),
+}
+
 impl InitialCluster {
     /// Parses `name=url,name=url`. A repeated name adds a URL. An item without `=` is a name with an empty URL.
-    pub fn parse(text: &str) -> Result<InitialCluster, String> {
+    pub fn parse(text: &str) -> Result<InitialCluster, ClusterError> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         for part in text.split(',').filter(|part| !part.is_empty()) {
             let (name, url) = part.split_once('=').unwrap_or((part, ""));
-            let url = Url::parse(url).map_err(|reason| format!("error setting up initial cluster: {reason}"))?;
+            let url = Url::parse(url).map_err(ClusterError::Syntax)?;
             members.entry(name.trim().to_owned()).or_default().push(url);
         }
         members.values_mut().for_each(|urls| urls.sort());
@@ -60,20 +80,20 @@ pub type Resolve<'a> = &'a dyn Fn(&str) -> Option<std::net::SocketAddr>;
 
 impl Config {
     /// Returns the members of a new cluster. This member must be listed with the URLs it advertises.
-    pub fn new_cluster(&self, resolve: Resolve<'_>) -> Result<InitialCluster, String> {
+    pub fn new_cluster(&self, resolve: Resolve<'_>) -> Result<InitialCluster, ClusterError> {
         let cluster = self.join_cluster()?;
         self.check_advertised(&cluster, resolve)?;
         Ok(cluster)
     }
 
     /// The members this member expects to find when joining. Its URLs were announced by `member add`, not by its flags.
-    pub fn join_cluster(&self) -> Result<InitialCluster, String> {
+    pub fn join_cluster(&self) -> Result<InitialCluster, ClusterError> {
         let cluster = InitialCluster::parse(&self.initial_cluster)?;
         if !cluster.members.contains_key(&self.name) {
-            return Err(format!("couldn't find local name {:?} in the initial cluster configuration", self.name));
+            return Err(ClusterError::NameMissing(self.name.clone()));
         }
         if cluster.has_duplicate_url() && !self.has_only_own_duplicates(&cluster) {
-            return Err(format!("initial cluster {cluster} has duplicate url"));
+            return Err(ClusterError::DuplicateUrl(cluster));
         }
         Ok(cluster)
     }
@@ -94,7 +114,7 @@ impl Config {
         !once.has_duplicate_url()
     }
 
-    fn check_advertised(&self, cluster: &InitialCluster, resolve: Resolve<'_>) -> Result<(), String> {
+    fn check_advertised(&self, cluster: &InitialCluster, resolve: Resolve<'_>) -> Result<(), ClusterError> {
         let listed = &cluster.members[&self.name];
         let advertised = &self.initial_advertise_peer_urls;
         let show = |urls: &[Url]| urls.iter().map(Url::to_string).collect::<Vec<_>>();
@@ -109,25 +129,25 @@ impl Config {
                 0 | 1 => String::new(),
                 urls => format!("; {name} is listed {urls} times: is one of them another member?"),
             };
-            return Err(format!(
+            return Err(ClusterError::UrlMissing(format!(
                 "--initial-cluster has {} but missing from --initial-advertise-peer-urls={} ({difference}{twice})",
                 pairs(&missing),
                 show(advertised).join(",")
-            ));
+            )));
         }
         let missing: Vec<Url> = advertised.iter().filter(|url| !listed.contains(url)).cloned().collect();
         if !missing.is_empty() {
-            return Err(format!(
+            return Err(ClusterError::UrlMissing(format!(
                 "--initial-advertise-peer-urls has {} but missing from --initial-cluster={}",
                 show(&missing).join(","),
                 pairs(listed)
-            ));
+            )));
         }
-        Err(format!(
+        Err(ClusterError::Unresolved(format!(
             "failed to resolve {} to match --initial-cluster={} ({difference})",
             show(advertised).join(","),
             pairs(advertised)
-        ))
+        )))
     }
 }
 

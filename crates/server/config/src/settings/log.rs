@@ -12,7 +12,7 @@ pub(super) fn settings(values: &Values) -> Result<(logging::Settings, Targets), 
     }
     let Value::List(names) = values.get("log-outputs") else { return Err("log-outputs is not a list".to_owned()) };
     let rotation = values.boolean("enable-log-rotation").then(|| values.text("log-rotation-config-json"));
-    let (outputs, targets) = outputs::read(&names, rotation.as_deref())?;
+    let (outputs, targets) = outputs::read(&names, rotation.as_deref()).map_err(|error| error.to_string())?;
     let settings = logging::Settings {
         level: Level::parse(&values.text("log-level")).unwrap_or(Level::Info),
         format: match values.text("log-format").as_str() {

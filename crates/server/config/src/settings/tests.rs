@@ -21,7 +21,7 @@ fn resolve(address: &str) -> Option<SocketAddr> {
 }
 
 fn new_cluster(line: &str) -> Result<InitialCluster, String> {
-    config(line).new_cluster(&resolve)
+    config(line).new_cluster(&resolve).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -235,10 +235,10 @@ fn discouraged_settings_cause_warnings() {
 fn a_data_directory_that_is_a_file_is_rejected() {
     let mut config = config("");
     config.data_dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
-    let message = config.check_data_dir().unwrap_err();
+    let message = config.check_data_dir().unwrap_err().to_string();
     assert!(message.starts_with("--data-dir ") && message.ends_with("Cargo.toml is not a directory"), "{message}");
     config.data_dir = PathBuf::from("does/not/exist/yet");
-    assert_eq!(config.check_data_dir(), Ok(()));
+    assert!(config.check_data_dir().is_ok());
 }
 
 #[test]

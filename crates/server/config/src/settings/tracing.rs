@@ -107,7 +107,7 @@ mod tests {
             ("unix:///run/otel.sock", "unix:///run/otel.sock"),
             ("unix:otel.sock", "unix://otel.sock"),
         ] {
-            assert_eq!(address(given), Url::parse(url), "{given}");
+            assert_eq!(address(given).unwrap(), Url::parse(url).unwrap(), "{given}");
         }
         for given in ["", "collector", "collector:", "collector:70000", "https://c:4317", "c:4318/v1/traces", "unix:"] {
             assert!(address(given).unwrap_err().contains("must be \"host:port\""), "{given}");

@@ -26,8 +26,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// marker. Only after that may peers learn that this member has run.
 ///
 /// # Errors
-/// A message that describes the disk error. A failed sync is not retried.
-pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> Result<(), String> {
+/// If the marker cannot be removed. A failed sync is not retried.
+pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> std::io::Result<()> {
     let mut changes = handle.status_changes();
     while handle.peers().is_checking_first_start() {
         match handle.linearizable().await {
@@ -36,10 +36,7 @@ pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> Result<(), 
             Ok(_) => {
                 let disk = disk.clone();
                 let ended = tokio::task::spawn_blocking(move || first_start::end(&disk)).await;
-                ended
-                    .map_err(std::io::Error::other)
-                    .flatten()
-                    .map_err(|error| format!("cannot remove member/first-start in --data-dir: {error}"))?;
+                ended.map_err(std::io::Error::other).flatten()?;
                 handle.peers().end_first_start_check();
             }
             Err(_) if handle.is_stopping() => return std::future::pending().await,

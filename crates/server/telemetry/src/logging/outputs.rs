@@ -36,6 +36,25 @@ pub struct Targets {
     pub journal: bool,
 }
 
+/// The outputs or their rotation settings are invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidOutputs(String);
+
+/// Why an output cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// This log file cannot be opened.
+    #[error("--log-outputs: open sink {0:?}: {1}")]
+    File(PathBuf, #[source] io::Error),
+    /// The journal does not listen on this socket.
+    #[error("can't find journal ({0}: {1})")]
+    Journal(PathBuf, #[source] io::Error),
+    /// The thread that writes an output cannot be started.
+    #[error("--log-outputs: cannot start a thread: {0}")]
+    Thread(#[source] io::Error),
+}
+
 /// This output disables all others.
 const DEV_NULL: &str = "/dev/null";
 const JOURNAL: &str = "systemd/journal";
@@ -45,21 +64,21 @@ const JOURNAL: &str = "systemd/journal";
 ///
 /// # Errors
 /// etcd's message for an invalid combination.
-pub fn read(names: &[String], rotation: Option<&str>) -> Result<(Outputs, Targets), String> {
+pub fn read(names: &[String], rotation: Option<&str>) -> Result<(Outputs, Targets), InvalidOutputs> {
     if names.iter().any(|name| name == "default")
         && names.iter().any(|name| !matches!(name.as_str(), "default" | "stderr"))
     {
-        return Err("multi logoutput for \"default\" is not supported yet".to_owned());
+        return Err(InvalidOutputs("multi logoutput for \"default\" is not supported yet".to_owned()));
     }
     let distinct: BTreeSet<&str> = names.iter().map(String::as_str).collect();
     let rotation = rotation.map(|text| rotation_of(&distinct, text)).transpose()?;
     if distinct.contains(JOURNAL) && distinct.len() > 1 {
         let shown: Vec<String> = distinct.iter().map(|name| format!("{name:?}")).collect();
-        return Err(format!(
+        return Err(InvalidOutputs(format!(
             "running with systemd/journal but other '--log-outputs' values ([{}]) are configured with 'default'; override \
              'default' value with something else",
             shown.join(" ")
-        ));
+        )));
     }
     let mut outputs = Outputs { stderr: names.is_empty(), stdout: false };
     let mut targets = Targets { rotation, ..Targets::default() };
@@ -76,34 +95,36 @@ pub fn read(names: &[String], rotation: Option<&str>) -> Result<(Outputs, Target
 }
 
 /// Parses the rotation settings. Rejects several files, and a standard stream as the only output.
-fn rotation_of(names: &BTreeSet<&str>, text: &str) -> Result<Rotation, String> {
+fn rotation_of(names: &BTreeSet<&str>, text: &str) -> Result<Rotation, InvalidOutputs> {
     let files = names.iter().filter(|name| !matches!(**name, "default" | "stderr" | "stdout")).count();
     if files > 1 || (files == 0 && names.len() <= 1) {
-        return Err("--log-outputs requires a single file path when --log-rotate-config-json is defined".to_owned());
+        return Err(InvalidOutputs(
+            "--log-outputs requires a single file path when --log-rotate-config-json is defined".to_owned(),
+        ));
     }
-    Rotation::read(text)
+    Rotation::read(text).map_err(InvalidOutputs)
 }
 
 /// Opens the log files for appending, and the journal. Only the first call has an effect.
 ///
 /// # Errors
 /// The output that cannot be opened, and the reason.
-pub fn open(targets: &Targets) -> Result<(), String> {
+pub fn open(targets: &Targets) -> Result<(), OpenError> {
     let mut sinks = Vec::new();
     for path in &targets.files {
         let opened = match &targets.rotation {
             Some(rotation) => Rotating::open(path, rotation).map(Sink::Rotating),
             None => File::options().create(true).append(true).open(path).map(Sink::File),
         };
-        sinks.push(opened.map_err(|error| format!("--log-outputs: open sink {path:?}: {error}"))?);
+        sinks.push(opened.map_err(|error| OpenError::File(path.clone(), error))?);
     }
     if targets.journal {
         let path = journal::socket_path();
         let opened = Journal::open(&path);
-        sinks.push(Sink::Journal(opened.map_err(|error| format!("can't find journal ({}: {error})", path.display()))?));
+        sinks.push(Sink::Journal(opened.map_err(|error| OpenError::Journal(path, error))?));
     }
     let queues = sinks.into_iter().map(Queue::start).collect::<io::Result<_>>();
-    let _ = TARGETS.set(queues.map_err(|error| format!("--log-outputs: cannot start a thread: {error}"))?);
+    let _ = TARGETS.set(queues.map_err(OpenError::Thread)?);
     Ok(())
 }
 
@@ -164,7 +185,10 @@ mod tests {
         assert_eq!(read("stdout,stderr,a.log,a.log"), Ok((outputs(true, true), vec!["a.log".into()])));
         assert_eq!(read("a.log,/b"), Ok((outputs(false, false), vec!["/b".into(), "a.log".into()])));
         assert_eq!(read("stderr,a.log,/dev/null"), Ok((outputs(false, false), vec![])));
-        assert_eq!(read("default,a.log"), Err("multi logoutput for \"default\" is not supported yet".to_owned()));
+        assert_eq!(
+            read("default,a.log"),
+            Err(InvalidOutputs("multi logoutput for \"default\" is not supported yet".to_owned()))
+        );
         assert_eq!(super::read(&[], None), Ok((outputs(true, false), Targets::default())));
     }
 
@@ -174,7 +198,7 @@ mod tests {
         assert_eq!(outputs, Outputs { stderr: false, stdout: false });
         assert_eq!(targets, Targets { journal: true, ..Targets::default() });
         assert_eq!(
-            read(&names("systemd/journal,stderr"), None).unwrap_err(),
+            read(&names("systemd/journal,stderr"), None).unwrap_err().to_string(),
             "running with systemd/journal but other '--log-outputs' values ([\"stderr\" \"systemd/journal\"]) are \
              configured with 'default'; override 'default' value with something else"
         );
@@ -184,12 +208,12 @@ mod tests {
     fn one_file_can_be_rotated() {
         let refused = "--log-outputs requires a single file path when --log-rotate-config-json is defined";
         for text in ["default", "stderr", "a.log,b.log"] {
-            assert_eq!(read(&names(text), Some("{}")).unwrap_err(), refused, "{text}");
+            assert_eq!(read(&names(text), Some("{}")).unwrap_err().to_string(), refused, "{text}");
         }
         for text in ["a.log", "stderr,a.log"] {
             let (_, targets) = read(&names(text), Some("{\"maxsize\": 1}")).unwrap();
             assert_eq!(targets.rotation.map(|rotation| rotation.max_bytes), Some(1 << 20), "{text}");
         }
-        assert!(read(&names("a.log"), Some("{")).unwrap_err().starts_with("improperly formatted"));
+        assert!(read(&names("a.log"), Some("{")).unwrap_err().to_string().starts_with("improperly formatted"));
     }
 }

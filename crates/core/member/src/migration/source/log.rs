@@ -31,7 +31,7 @@ impl Outline {
         let torn = wal::read(disk, WAL, &mut |record| {
             match record {
                 Record::Identity(found) if *identity.get_or_insert(found) != found => {
-                    return Err(Fault::Corrupt(format!("etcd's {WAL} was written by two different members")));
+                    return Err(Fault::corrupt(WAL, format!("etcd's {WAL} was written by two different members")));
                 }
                 Record::Identity(_) => {}
                 Record::HardState(state) => hard_state = state,
@@ -40,7 +40,7 @@ impl Outline {
             }
             Ok(())
         })?;
-        let identity = identity.ok_or_else(|| Fault::Corrupt(format!("etcd's {WAL} has no member id")))?;
+        let identity = identity.ok_or_else(|| Fault::corrupt(WAL, format!("etcd's {WAL} has no member id")))?;
         snapshots.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.index));
         Ok(Outline { identity, hard_state, snapshots, last_written, torn })
     }
@@ -96,7 +96,7 @@ pub fn entries<D: Disk>(disk: &D, from: Index, applied: Index) -> Result<(Vec<En
     let tail = entries.split_off(entries.partition_point(|entry| entry.index <= applied));
     match tail.first() {
         Some(first) if first.index != applied + 1 => {
-            Err(Fault::Corrupt(format!("etcd's {WAL} has entry {} after entry {before_gap}", first.index)))
+            Err(Fault::corrupt(WAL, format!("etcd's {WAL} has entry {} after entry {before_gap}", first.index)))
         }
         _ => Ok((entries, tail)),
     }
