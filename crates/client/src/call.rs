@@ -9,7 +9,7 @@
 //!   own deadline. etcd's client also repeats a write after the last two, which can apply it twice.
 //!
 //! A pause follows each round over the endpoints, except the first round of lost connections, which are replaced
-//! immediately. No other code in this crate retries a unary call.
+//! immediately. Only `queue` and `listing` add retries of their own, for calls that are idempotent.
 
 use std::sync::Arc;
 use std::time::Duration;

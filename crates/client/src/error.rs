@@ -9,6 +9,8 @@ use proto::status::{CODE_NAMES, NO_CONNECTION, STALLED, STARTING};
 use tokio::time::Instant;
 pub use tonic::Code;
 
+use crate::error_kind::{ErrorKind, LEADERSHIP_LOST, SESSION_LOST, known};
+
 /// A result of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -60,13 +62,13 @@ impl Status {
 
     /// Whether the message is one that etcd's client has a typed error for.
     pub fn is_known(&self) -> bool {
-        KNOWN.contains(&self.message.as_str())
+        known(&self.message).is_some()
     }
 }
 
 impl fmt::Display for Status {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_known() {
+        if self.is_known() || matches!(&*self.message, SESSION_LOST | LEADERSHIP_LOST) {
             return out.write_str(&self.message);
         }
         let code = code_name(self.code);
@@ -75,6 +77,23 @@ impl fmt::Display for Status {
 }
 
 impl Error {
+    /// The cause, for matching without text.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Error::Config(_) | Error::Tls(_) => ErrorKind::Config,
+            Error::Deadline { .. } => ErrorKind::Timeout,
+            Error::Status(status) => ErrorKind::of(status.code, &status.message),
+        }
+    }
+
+    /// Whether the put, delete or transaction that failed may have been applied, or may still be. Otherwise it has had
+    /// no effect. In doubt the outcome counts as unknown, as after every timeout.
+    pub fn is_outcome_unknown(&self) -> bool {
+        use ErrorKind::{Corrupt, MessageTooLarge, NoSpace, Other, Timeout, Unavailable};
+        // etcd can apply the write that exceeds the quota, and still return the error.
+        matches!(self.kind(), Timeout | Unavailable | MessageTooLarge | NoSpace | Corrupt | Other)
+    }
+
     /// The code of the failure; None when no call was made.
     pub fn code(&self) -> Option<Code> {
         match self {
@@ -93,6 +112,10 @@ impl Error {
     #[deprecated(note = "use `has_message`")]
     pub fn says(&self, message: &str) -> bool {
         self.has_message(message)
+    }
+
+    pub(crate) fn session_lost() -> Self {
+        Error::Status(Status::new(Code::FailedPrecondition, SESSION_LOST))
     }
 
     /// A timeout without details about endpoints.
@@ -212,81 +235,28 @@ fn code_name(code: Code) -> &'static str {
     CODE_NAMES[code as usize]
 }
 
-/// Sent for an unknown lease.
-pub(crate) const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
-/// Sent when the revision of a watch or read has been compacted.
-pub const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-
-/// Sent for a future revision.
-pub const FUTURE_REVISION: &str = "etcdserver: mvcc: required revision is a future revision";
-
-/// Sent to clients that require a leader while there is none.
-pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
-
-/// Messages that etcd's client turns into typed errors, and prints bare.
-const KNOWN: &[&str] = &[
-    "etcdserver: key is not provided",
-    "etcdserver: key not found",
-    "etcdserver: value is provided",
-    "etcdserver: lease is provided",
-    "etcdserver: too many operations in txn request",
-    "etcdserver: duplicate key given in txn request",
-    "etcdserver: invalid sort option",
-    COMPACTED,
-    FUTURE_REVISION,
-    "etcdserver: mvcc: database space exceeded",
-    LEASE_NOT_FOUND,
-    "etcdserver: lease already exists",
-    "etcdserver: too large lease TTL",
-    "etcdserver: member ID already exist",
-    "etcdserver: Peer URLs already exists",
-    "etcdserver: re-configuration failed due to not enough started members",
-    "etcdserver: given member URLs are invalid",
-    "etcdserver: member not found",
-    "etcdserver: can only promote a learner member",
-    "etcdserver: can only promote a learner member which is in sync with leader",
-    "etcdserver: too many learner members in cluster",
-    "etcdserver: cluster ID mismatch",
-    "etcdserver: request is too large",
-    "etcdserver: too many requests",
-    "etcdserver: root user does not exist",
-    "etcdserver: root user does not have root role",
-    "etcdserver: user name already exists",
-    "etcdserver: user name is empty",
-    "etcdserver: user name not found",
-    "etcdserver: role name already exists",
-    "etcdserver: role name not found",
-    "etcdserver: role name is empty",
-    "etcdserver: authentication failed, invalid user ID or password",
-    "etcdserver: permission denied",
-    "etcdserver: role is not granted to the user",
-    "etcdserver: permission is not granted to the role",
-    "etcdserver: authentication is not enabled",
-    "etcdserver: invalid auth token",
-    "etcdserver: invalid auth management",
-    "etcdserver: revision of auth store is old",
-    NO_LEADER,
-    "etcdserver: not leader",
-    "etcdserver: leader changed",
-    "etcdserver: not capable",
-    "etcdserver: server stopped",
-    "etcdserver: request timed out",
-    "etcdserver: request timed out, possibly due to previous leader failure",
-    "etcdserver: request timed out, possibly due to connection lost",
-    "etcdserver: unhealthy cluster",
-    "etcdserver: corrupt cluster",
-    "etcdserver: rpc not supported for learner",
-    "etcdserver: bad leader transferee",
-    "etcdserver: wrong downgrade target version format",
-    "etcdserver: invalid downgrade target version",
-    "etcdserver: cluster version not found during downgrade",
-    "etcdserver: cluster has a downgrade job in progress",
-    "etcdserver: no inflight downgrade job",
-];
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error_kind::COMPACTED;
+
+    #[test]
+    fn only_refusals_count_as_not_applied() {
+        for (code, message, kind, is_unknown) in [
+            (Code::Unavailable, "connection error: host:1: refused", ErrorKind::Unreachable, false),
+            (Code::Unavailable, STARTING, ErrorKind::Unreachable, false),
+            (Code::Unavailable, "etcdserver: no leader", ErrorKind::NoLeader, false),
+            (Code::Unavailable, "connection error", ErrorKind::Unavailable, true),
+            (Code::Unavailable, "connection error: desc = \"EOF\"", ErrorKind::Unavailable, true),
+            (Code::Unavailable, "etcdserver: server stopped", ErrorKind::Unavailable, true),
+            (Code::Unknown, "context deadline exceeded", ErrorKind::Timeout, true),
+            (Code::ResourceExhausted, "grpc: received message larger than max", ErrorKind::MessageTooLarge, true),
+            (Code::Internal, "something new", ErrorKind::Other, true),
+        ] {
+            let error = Error::Status(Status::new(code, message));
+            assert_eq!((error.kind(), error.is_outcome_unknown()), (kind, is_unknown), "{message}");
+        }
+    }
 
     #[test]
     fn known_messages_print_bare_and_others_with_their_code() {

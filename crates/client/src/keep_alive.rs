@@ -10,7 +10,8 @@ use tonic::Code;
 use crate::Client;
 use crate::backoff::back_off;
 use crate::call::{Pending, refused_by_learner};
-use crate::error::{Error, LEASE_NOT_FOUND, Result, Status};
+use crate::error::{Error, Result, Status};
+use crate::error_kind::LEASE_NOT_FOUND;
 use crate::streams::Bidi;
 use crate::transport::HTTP_ERROR;
 use crate::watch::is_transient;
@@ -49,6 +50,7 @@ impl Client {
             id,
             stream: None,
             send_at: Instant::now(),
+            sent_at: Instant::now(),
             expires_at: None,
             failures: 0,
             is_renewed: false,
@@ -72,6 +74,8 @@ pub struct KeepAlive {
     stream: Option<Renewals>,
     /// When the next renewal is due.
     send_at: Instant,
+    /// When the last successful renewal was sent.
+    sent_at: Instant,
     /// When the lease counts as lost unless a response arrives. `None` before the first renewal.
     expires_at: Option<Instant>,
     /// Consecutive stream failures.
@@ -114,7 +118,7 @@ impl KeepAlive {
             match result {
                 Ok(response) if response.ttl <= 0 => return Ok(None),
                 Ok(response) => {
-                    (self.failures, self.is_renewed) = (0, true);
+                    (self.failures, self.is_renewed, self.sent_at) = (0, true, now);
                     let left = Duration::from_secs(response.ttl.unsigned_abs());
                     self.send_at = Instant::now() + left / 3;
                     self.expires_at = Some(Instant::now() + left);
@@ -130,6 +134,15 @@ impl KeepAlive {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Allows the first renewal this much time, for a lease whose TTL is known.
+    pub(crate) fn expiring_in(self, ttl: Duration) -> KeepAlive {
+        KeepAlive { expires_at: Some(Instant::now() + ttl), ..self }
+    }
+
+    pub(crate) fn sent_at(&self) -> Instant {
+        self.sent_at
     }
 
     /// etcd's client repeats a renewal after any error. Here, a member's lasting refusal is reported.

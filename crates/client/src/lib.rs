@@ -2,7 +2,10 @@
 //!
 //! [`Client`] presents several endpoints as one server. It connects lazily, balances calls over the endpoints that
 //! respond, and skips the others. Each RPC has one method, which takes and returns the protobuf messages unchanged.
-//! Nothing is cached.
+//! They are in [`etcdserverpb`]. Nothing is cached.
+//!
+//! Most programs need only [`Client::kv`] for keys, transactions and watches, [`Client::session`] for locks and
+//! elections, and [`Error::kind`]. `docs/guides/rust.md` introduces them.
 //!
 //! Module `call` implements retries. A read-only or idempotent call is retried while the response is `Unavailable`.
 //! A call that changes keys or members is retried only if no server can have processed it: it was never sent, or the
@@ -13,8 +16,8 @@
 //! since. This includes streams. A client without credentials, whose certificate names its user, repeats a call that
 //! a change of permissions has overtaken.
 //!
-//! Two types outlive a call. [`Watcher`] survives broken connections without losing or repeating an event, and
-//! [`KeepAlive`] keeps a lease from expiring.
+//! [`Watcher`] survives broken connections without losing or repeating an event, and [`KeepAlive`] keeps a lease from
+//! expiring.
 //!
 //! This crate must never print, log, read the environment or exit the process.
 //! It needs a tokio runtime and starts no thread of its own.
@@ -22,23 +25,10 @@
 //! ```no_run
 //! # async fn example() -> Result<(), client::Error> {
 //! use client::{Client, Config};
-//! use proto::etcdserverpb::{PutRequest, RangeRequest};
 //!
-//! let client = Client::new(Config::to(["127.0.0.1:2379"]))?;
-//! client
-//!     .put(PutRequest {
-//!         key: "greeting".into(),
-//!         value: "hello".into(),
-//!         ..PutRequest::default()
-//!     })
-//!     .await?;
-//! let found = client
-//!     .range(RangeRequest {
-//!         key: "greeting".into(),
-//!         ..RangeRequest::default()
-//!     })
-//!     .await?;
-//! assert_eq!(found.kvs[0].value, "hello");
+//! let kv = Client::new(Config::to(["127.0.0.1:2379"]))?.kv();
+//! kv.put("greeting", "hello").await?;
+//! assert!(kv.get("greeting").await?.is_some_and(|found| found.value == "hello"));
 //! # Ok(())
 //! # }
 //! ```
@@ -52,35 +42,58 @@ mod cluster;
 mod config;
 mod connector;
 mod dial;
+mod election;
 mod endpoints;
 mod error;
+mod error_kind;
+mod events;
 mod inspect;
 mod keep_alive;
 mod kv;
 mod lease;
+mod listing;
 mod liveness;
 mod login;
 mod maintenance;
 mod metrics;
+mod mutex;
 mod peer_urls;
+mod plain;
 mod pool;
+mod queue;
 pub mod range;
 pub mod relay;
 mod resolver;
+mod session;
 mod snapshot;
 mod streams;
 mod token;
 mod transport;
+mod txn;
 mod watch;
 
+pub use bytes::Bytes;
 pub use call::Client;
 pub use config::{Config, Credentials, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Tls};
 pub use connector::{ConnectError, Connector};
-pub use error::{COMPACTED, Code, Error, FUTURE_REVISION, Result, Status, Trouble};
+pub use election::{Election, Leadership, Observer};
+pub use error::{Code, Error, Result, Status, Trouble};
+pub use error_kind::{COMPACTED, ErrorKind, FUTURE_REVISION};
+pub use events::Events;
 pub use keep_alive::KeepAlive;
+pub use listing::Listing;
 pub use metrics::Page;
+pub use mutex::MutexGuard;
+pub use plain::Kv;
+pub use proto::etcdserverpb::compare::CompareResult;
+pub use proto::mvccpb::event::EventType;
+pub use proto::mvccpb::{Event, KeyValue};
+pub use proto::{authpb, etcdserverpb, mvccpb, quoratepb};
+pub use queue::{Turn, Waiter};
+pub use session::Session;
 pub use snapshot::Snapshot;
-pub use tls::Pair;
+pub use tls::{Pair, Stream};
+pub use txn::{Compare, Op, Txn, TxnOutcome};
 pub use watch::{WatchStream, Watcher};
 
 /// The API version of this client. Every call carries it, for the server's count of requests by version.

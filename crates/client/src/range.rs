@@ -34,6 +34,13 @@ pub fn widen(key: &mut Bytes, range_end: &mut Bytes, prefix: bool, from_key: boo
     }
 }
 
+/// The start and the end of the range of one key, or of all keys with that prefix.
+pub fn range_of(key: &[u8], is_prefix: bool) -> (Bytes, Bytes) {
+    let (mut key, mut range_end) = (Bytes::copy_from_slice(key), Bytes::new());
+    widen(&mut key, &mut range_end, is_prefix, false);
+    (key, range_end)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

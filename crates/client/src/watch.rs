@@ -23,7 +23,8 @@ use tonic::Code;
 
 use crate::Client;
 use crate::backoff::back_off;
-use crate::error::{COMPACTED, Error, FUTURE_REVISION, NO_LEADER, Result, Status};
+use crate::error::{Error, Result, Status};
+use crate::error_kind::{COMPACTED, FUTURE_REVISION, NO_LEADER};
 use crate::streams::Bidi;
 
 /// The backoff is reset after this time without a failure. Longer than any backoff pause.

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use client::Trouble;
+use client::{ErrorKind, Trouble};
 
 /// etcdctl's exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +101,17 @@ pub fn troubles(error: &client::Error) -> &[Trouble] {
     match error {
         client::Error::Deadline { troubles } => troubles,
         _ => &[],
+    }
+}
+
+/// Converts the errors of a listing at this revision.
+pub fn while_listing(revision: i64) -> impl Fn(client::Error) -> Failure + Copy {
+    move |error| match error.kind() {
+        ErrorKind::Compacted => Failure::new(
+            Exit::Error,
+            format!("revision {revision} has been compacted while it was read; run the command again"),
+        ),
+        _ => error.into(),
     }
 }
 

@@ -14,7 +14,8 @@ use tonic::Code;
 
 use crate::call::refused_by_learner;
 use crate::endpoints::slot::{Destination, SILENCE_MIN};
-use crate::error::{Error, NO_LEADER, Result};
+use crate::error::{Error, Result};
+use crate::error_kind::NO_LEADER;
 
 /// The time after which a response is overdue.
 pub const HEDGE_DELAY: Duration = Duration::from_millis(1250);

@@ -4,13 +4,14 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 use clap::ArgMatches;
-use client::Client;
+use client::range::range_of;
+use client::{Client, Listing};
 use inspect::words::count;
+use proto::etcdserverpb::RangeRequest;
 use serde_json::json;
 
-use super::pages::{Pages, range_of};
 use super::past::{history_command, readable};
-use crate::fail::{Failure, Result};
+use crate::fail::{Failure, Result, while_listing};
 use crate::flag::Flag;
 use crate::global::{Session, record_connection};
 use crate::out;
@@ -67,7 +68,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
         listed.push(change.json());
     }
-    let to = changes.after.revision;
+    let to = changes.after.revision();
     out::line(&match is_json {
         true => json!({ "from": from, "to": to, "changes": listed }).to_string(),
         false => format!("{} from revision {from} to {to}.", count(found, "change")),
@@ -86,22 +87,27 @@ pub fn is_json(session: &Session) -> Result<bool> {
 
 /// The keys of a range that differ between two revisions, in order.
 pub struct Changes {
-    pub before: Pages,
-    pub after: Pages,
+    pub before: Listing,
+    pub after: Listing,
 }
 
 impl Changes {
     /// A revision of 0 is the current one.
     pub async fn open(client: &Client, range: (Bytes, Bytes), before: i64, after: i64) -> Result<Changes> {
+        let (key, range_end) = range;
+        let range = RangeRequest { key, range_end, ..RangeRequest::default() };
+        let list = |revision| client.list(RangeRequest { revision, ..range.clone() });
         Ok(Changes {
-            before: Pages::open(client, range.clone(), before).await?,
-            after: Pages::open(client, range, after).await?,
+            before: list(before).await.map_err(while_listing(before))?,
+            after: list(after).await.map_err(while_listing(after))?,
         })
     }
 
     pub async fn next(&mut self) -> Result<Option<Change>> {
+        let (in_before, in_after) = (while_listing(self.before.revision()), while_listing(self.after.revision()));
         loop {
-            let order = match (self.before.peek().await?, self.after.peek().await?) {
+            let before = self.before.peek().await.map_err(in_before)?;
+            let order = match (before, self.after.peek().await.map_err(in_after)?) {
                 (None, None) => return Ok(None),
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,

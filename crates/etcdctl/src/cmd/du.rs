@@ -1,6 +1,7 @@
 //! `du`: sizes by prefix. Quorate adds them up itself. From etcd, all values are read, and no history.
 
 use clap::ArgMatches;
+use client::range::range_of;
 use client::{Client, Code};
 use inspect::Usage;
 use inspect::words::grouped;
@@ -9,8 +10,7 @@ use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use proto::quoratepb::{UsageRequest, UsageResponse};
 
 use super::get::serializable;
-use super::pages::{Pages, range_of};
-use crate::fail::Result;
+use crate::fail::{Result, while_listing};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
@@ -70,17 +70,17 @@ async fn history(client: &Client, request: UsageRequest) -> client::Result<Optio
 async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress) -> Result<UsageResponse> {
     let (key, range_end) = range_of(&request.prefix, true);
     let range = RangeRequest { key, range_end, serializable: request.serializable, ..RangeRequest::default() };
-    let mut pages = Pages::of(client, range).await?;
+    let mut listing = client.list(range).await?;
     let (mut usage, mut done) = (Usage::new(request), 0);
-    while let Some(kv) = pages.next().await? {
+    while let Some(kv) = listing.next().await.map_err(while_listing(listing.revision()))? {
         usage.add(&kv.key, kv.encoded_len() as u64, kv.version);
         done += 1;
         if done % PROGRESS_KEYS == 1 {
-            progress.set(format!("{} of {} keys are read", grouped(done), grouped(pages.count)));
+            progress.set(format!("{} of {} keys are read", grouped(done), grouped(listing.count())));
         }
     }
     Ok(UsageResponse {
-        header: Some(ResponseHeader { revision: pages.revision, ..Default::default() }),
+        header: Some(ResponseHeader { revision: listing.revision(), ..Default::default() }),
         ..usage.finish()
     })
 }

@@ -1,12 +1,10 @@
 //! `elect`: campaigns in an election, or observes its leader.
 
 use clap::ArgMatches;
-use client::Code;
-use proto::etcdserverpb::{RangeResponse, WatchCreateRequest};
-use proto::mvccpb::KeyValue;
-use proto::mvccpb::event::EventType;
+use client::{ErrorKind, Waiter};
+use proto::etcdserverpb::RangeResponse;
 
-use super::queue::{Signals, Waiter, first, prefix_of};
+use super::waiter::{Signals, enqueue, leave, or_expired};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -17,6 +15,7 @@ use crate::spec::{CommandSpec, arguments};
 const LISTEN: Flag = Flag::switch("listen", "observation mode").short('l');
 /// The TTL of a candidate's lease, in seconds.
 const TTL: i64 = 60;
+const EXPIRED: &str = "elect: session expired";
 
 /// The command.
 pub const COMMAND: CommandSpec =
@@ -38,19 +37,18 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 async fn campaign(session: &Session, name: &[u8], proposal: &[u8]) -> Result<()> {
     let mut signals = Signals::listen()?;
-    let mut waiter = signals.or(Waiter::enqueue(&session.client, name, TTL, proposal)).await?;
-    let led = lead(session, &mut signals, &mut waiter).await;
-    let left = waiter.leave(&mut signals).await;
+    let waiter = signals.or(or_expired(EXPIRED, enqueue(&session.client, name, TTL, proposal))).await?;
+    let led = lead(session, &mut signals, &waiter).await;
+    let left = leave(waiter, &mut signals).await;
     led.and(left)
 }
 
-async fn lead(session: &Session, signals: &mut Signals, waiter: &mut Waiter) -> Result<()> {
-    let expired = || Failure::new(Exit::Error, "elect: session expired");
-    let turn = signals.or(waiter.turn()).await?.ok_or_else(expired)?;
+async fn lead(session: &Session, signals: &mut Signals, waiter: &Waiter) -> Result<()> {
+    let turn = signals.or(or_expired(EXPIRED, waiter.turn())).await?;
     session.style.show(&Answer::Get(turn.own))?;
     tokio::select! {
         () = signals.next() => Ok(()),
-        () = waiter.lost() => Err(expired()),
+        () = waiter.session().lost() => Err(Failure::new(Exit::Error, EXPIRED)),
     }
 }
 
@@ -64,83 +62,19 @@ async fn observe(session: &Session, name: &[u8]) -> Result<()> {
 
 /// Prints each leader and its proposals indefinitely.
 async fn follow(session: &Session, name: &[u8]) -> Result<()> {
+    let mut observer = session.client.election(name).observe();
     loop {
-        let found = first(&session.client, name).await.map_err(unreadable)?;
-        let header = found.header.unwrap_or_default();
-        let leader = match found.kvs.into_iter().next() {
-            Some(kv) => RangeResponse { header: Some(header), kvs: vec![kv], ..RangeResponse::default() },
-            None => match first_after(session, name, header.revision).await? {
-                Some(leader) => leader,
-                None => continue,
-            },
-        };
-        follow_leader(session, leader).await?;
+        let kvs = vec![observer.next().await.map_err(unreadable)?];
+        let leader = RangeResponse { header: Some(observer.header()), kvs, ..RangeResponse::default() };
+        session.style.show(&Answer::Get(leader))?;
     }
-}
-
-/// Waits for the first candidate. Returns `None` if a compaction cancels the watch.
-async fn first_after(session: &Session, name: &[u8], revision: i64) -> Result<Option<RangeResponse>> {
-    let prefix = prefix_of(name);
-    let mut watcher = session.client.watch(WatchCreateRequest {
-        range_end: client::range::prefix_end(&prefix),
-        key: prefix.into(),
-        start_revision: revision,
-        ..WatchCreateRequest::default()
-    });
-    loop {
-        let response = watcher.next().await?.ok_or_else(observer_lost)?;
-        if response.canceled {
-            return Ok(None);
-        }
-        let put = response.events.into_iter().find(|event| event.r#type() == EventType::Put);
-        if let Some(kv) = put.and_then(|event| event.kv) {
-            let header = response.header.map(|header| at(header, kv.mod_revision));
-            return Ok(Some(RangeResponse { header, kvs: vec![kv], ..RangeResponse::default() }));
-        }
-    }
-}
-
-/// Prints a leader's proposals until its key is deleted.
-async fn follow_leader(session: &Session, leader: RangeResponse) -> Result<()> {
-    let (key, revision) = {
-        let kv: &KeyValue = &leader.kvs[0];
-        (kv.key.clone(), leader.header.as_ref().map_or(0, |header| header.revision))
-    };
-    session.style.show(&Answer::Get(leader))?;
-    let create = WatchCreateRequest { key, start_revision: revision + 1, ..WatchCreateRequest::default() };
-    let mut watcher = session.client.watch(create);
-    loop {
-        let response = watcher.next().await?.ok_or_else(observer_lost)?;
-        if response.canceled {
-            return Ok(());
-        }
-        for event in response.events {
-            if event.r#type() == EventType::Delete {
-                return Ok(());
-            }
-            let kvs = event.kv.into_iter().collect();
-            session.style.show(&Answer::Get(RangeResponse {
-                header: response.header,
-                kvs,
-                ..RangeResponse::default()
-            }))?;
-        }
-    }
-}
-
-fn at(header: proto::etcdserverpb::ResponseHeader, revision: i64) -> proto::etcdserverpb::ResponseHeader {
-    proto::etcdserverpb::ResponseHeader { revision, ..header }
 }
 
 /// As in etcd's etcdctl, a missing permission appears only in the log.
 fn unreadable(error: client::Error) -> Failure {
-    if error.code() != Some(Code::PermissionDenied) {
+    if error.kind() != ErrorKind::PermissionDenied {
         return error.into();
     }
     log::line("warn", "cannot read the election", &[("error", &error.to_string())]);
-    observer_lost()
-}
-
-fn observer_lost() -> Failure {
     Failure::new(Exit::Error, "elect: observer lost")
 }

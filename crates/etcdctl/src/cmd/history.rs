@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::ArgMatches;
+use client::range::range_of;
 use client::{Client, Watcher};
 use inspect::words::count;
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 use syntax::Version;
 use tokio::time::timeout;
 
-use super::pages::range_of;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;

@@ -5,9 +5,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::Stdio;
 
 use clap::ArgMatches;
+use client::Waiter;
 use tokio::process::Command;
 
-use super::queue::{Signals, Waiter};
+use super::waiter::{Signals, enqueue, leave, or_expired};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
@@ -19,6 +20,7 @@ use crate::spec::{CommandSpec, arguments};
 const TTL: Flag = Flag::new("ttl", Kind::Int, "10", "timeout for session");
 /// Replaces a TTL that is not positive. This is the default of Go's sessions, not of the flag.
 const DEFAULT_SESSION_TTL: i64 = 60;
+const EXPIRED: &str = "mutex: session is expired";
 
 /// The command.
 pub const COMMAND: CommandSpec =
@@ -33,39 +35,37 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let ttl = Some(TTL.number(matches)).filter(|&ttl| ttl > 0).unwrap_or(DEFAULT_SESSION_TTL);
     let session = Session::open(matches).await?;
     let mut signals = Signals::listen()?;
-    let mut waiter = signals.or(Waiter::enqueue(&session.client, name, ttl, b"")).await?;
-    let held = hold(&session, &mut signals, &mut waiter, program).await;
+    let waiter = signals.or(or_expired(EXPIRED, enqueue(&session.client, name, ttl, b""))).await?;
+    let held = hold(&session, &mut signals, &waiter, program).await;
     // If both fail, the first error is more useful than the error from releasing the lock.
-    let left = waiter.leave(&mut signals).await;
+    let left = leave(waiter, &mut signals).await;
     held.and(left)
 }
 
-async fn hold(session: &Session, signals: &mut Signals, waiter: &mut Waiter, program: &[Vec<u8>]) -> Result<()> {
-    let Some(turn) = signals.or(waiter.turn()).await? else {
-        return Err(Failure::new(Exit::Error, "mutex: session is expired"));
-    };
+async fn hold(session: &Session, signals: &mut Signals, waiter: &Waiter, program: &[Vec<u8>]) -> Result<()> {
+    let turn = signals.or(or_expired(EXPIRED, waiter.turn())).await?;
     if !program.is_empty() {
         // As in Go's mutex, this is the revision of the response that granted the lock.
         let later = turn.own.header.map_or(0, |header| header.revision);
-        let revision = if turn.waited { later } else { waiter.created };
+        let revision = if turn.waited { later } else { waiter.revision() };
         return execute(signals, waiter, revision, program).await;
     }
     session.style.show(&Answer::Get(turn.own))?;
     tokio::select! {
         () = signals.next() => Ok(()),
-        () = waiter.lost() => Err(Failure::new(Exit::Error, "session expired")),
+        () = waiter.session().lost() => Err(Failure::new(Exit::Error, "session expired")),
     }
 }
 
 /// Runs the program with the key and revision in its environment, and passes on its exit code.
 ///
 /// As in etcdctl, neither a signal to this process nor the expiry of the lease stops the program.
-async fn execute(signals: &mut Signals, waiter: &mut Waiter, revision: i64, program: &[Vec<u8>]) -> Result<()> {
+async fn execute(signals: &mut Signals, waiter: &Waiter, revision: i64, program: &[Vec<u8>]) -> Result<()> {
     let word = |word: &Vec<u8>| OsStr::from_bytes(word).to_owned();
     let started = Command::new(word(&program[0]))
         .args(program[1..].iter().map(word))
         .stdin(Stdio::null())
-        .env("ETCD_LOCK_KEY", OsStr::from_bytes(&waiter.key))
+        .env("ETCD_LOCK_KEY", OsStr::from_bytes(waiter.key()))
         .env("ETCD_LOCK_REV", revision.to_string())
         .spawn();
     let mut child = started.map_err(|error| Failure::new(Exit::Error, not_started(&program[0], &error)))?;
@@ -74,7 +74,7 @@ async fn execute(signals: &mut Signals, waiter: &mut Waiter, revision: i64, prog
         tokio::select! {
             status = child.wait() => break status?,
             () = signals.next() => {}
-            () = waiter.lost(), if !is_lost => {
+            () = waiter.session().lost(), if !is_lost => {
                 is_lost = true;
                 log::line("warn", "the session has expired: the lock is lost while its program runs", &[]);
             }

@@ -7,11 +7,8 @@ use std::time::Duration;
 use clap::ArgMatches;
 use client::Client;
 use client::range::{FROM_KEY, prefix_end};
-use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{
-    DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchResponse,
-};
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
 use tokio::task::JoinSet;
 
@@ -70,8 +67,6 @@ pub const COMMAND: CommandSpec =
         DEST_PASSWORD,
     ]);
 
-/// Keys per range request, as in etcdctl.
-const KEYS_MAX: i64 = 1000;
 /// The maximum number of puts in flight. Their order does not matter during the initial copy.
 const PUTS_MAX: usize = 64;
 /// The interval at which the number of copied changes is printed.
@@ -163,40 +158,19 @@ struct Mirror {
 impl Mirror {
     /// Copies all keys at one revision, and returns that revision.
     async fn copy_all(&self) -> Result<i64> {
-        let (mut first, end) = self.keys.range();
-        let mut revision = 0;
+        let mut listing = self.source.kv().list(&self.keys.prefix).await?;
         let mut puts = JoinSet::new();
-        loop {
-            let request = RangeRequest {
-                key: first.into(),
-                range_end: end.clone().into(),
-                limit: KEYS_MAX,
-                revision,
-                sort_order: SortOrder::Ascend.into(),
-                sort_target: SortTarget::Key.into(),
-                ..RangeRequest::default()
-            };
-            let found = self.source.range(request).await?;
-            if revision == 0 {
-                revision = found.header.map_or(0, |header| header.revision);
+        while let Some(pair) = listing.next().await? {
+            if puts.len() >= PUTS_MAX {
+                self.record_put(puts.join_next().await)?;
             }
-            first = found.kvs.last().map(|last| [&last.key[..], &[0]].concat()).unwrap_or_default();
-            for pair in found.kvs {
-                if puts.len() >= PUTS_MAX {
-                    self.record_put(puts.join_next().await)?;
-                }
-                let (destination, key) = (self.destination.clone(), self.keys.renamed(&pair.key));
-                let put = PutRequest { key: key.into(), value: pair.value, ..PutRequest::default() };
-                puts.spawn(async move { destination.put(put).await.map(drop) });
-            }
-            if !found.more {
-                break;
-            }
+            let (destination, key) = (self.destination.kv(), self.keys.renamed(&pair.key));
+            puts.spawn(async move { destination.put(key, pair.value).await.map(drop) });
         }
         while let Some(put) = puts.join_next().await {
             self.record_put(Some(put))?;
         }
-        Ok(revision)
+        Ok(listing.revision())
     }
 
     fn record_put(&self, put: Option<std::result::Result<client::Result<()>, tokio::task::JoinError>>) -> Result<()> {

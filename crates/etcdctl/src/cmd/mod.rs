@@ -29,10 +29,8 @@ pub mod migration;
 pub mod move_leader;
 mod no_leader;
 pub mod options;
-mod pages;
 mod past;
 pub mod put;
-pub mod queue;
 mod revert;
 pub mod role;
 pub mod snapshot;
@@ -40,6 +38,7 @@ mod top;
 pub mod txn;
 pub mod user;
 pub mod version;
+mod waiter;
 pub mod watch;
 
 use clap::ArgMatches;

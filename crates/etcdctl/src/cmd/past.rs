@@ -1,10 +1,10 @@
 //! Checks that keys can be read as they were at a revision of the command line.
 
 use bytes::Bytes;
+use client::range::range_of;
 use client::{COMPACTED, Client, FUTURE_REVISION};
 use proto::etcdserverpb::RangeRequest;
 
-use super::pages::range_of;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::print::keys::argument;

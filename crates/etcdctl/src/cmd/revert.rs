@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
 use clap::ArgMatches;
+use client::range::range_of;
 use client::{Client, Code};
 use inspect::words::{count, grouped};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -17,7 +18,6 @@ use serde_json::{Value, json};
 
 use super::diff::{Changes, is_json};
 use super::history;
-use super::pages::{Pages, range_of};
 use super::past::{history_command, readable};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
@@ -111,7 +111,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 /// The revision before the last change of a key.
 async fn previous_revision(session: &Session, key: &[u8]) -> Result<i64> {
-    let mut last = Pages::open(&session.timed(), range_of(key, false), 0).await?.next().await?;
+    let mut last = session.timed().kv().get(key).await?;
     if last.is_none() {
         last = history::read(session, range_of(key, false), 1).await?.versions.pop_front();
     }
@@ -152,7 +152,7 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
         }
         plan.changes.push(change);
     }
-    if changes.after.count == 0 && !DELETE_NEW.is_on(matches) {
+    if changes.after.count() == 0 && !DELETE_NEW.is_on(matches) {
         let text = match (is_prefix, plan.kept) {
             (true, _) => format!(
                 "no key with this prefix existed at revision {revision}. To undo a deletion, give the revision before \

@@ -1,0 +1,48 @@
+//! A watch that returns only events, and reports its end as an error.
+
+use bytes::Bytes;
+use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use proto::mvccpb::Event;
+
+use crate::Client;
+use crate::error::{Error, Result};
+use crate::watch::Watcher;
+
+/// The changes of a key or a range, each once and in order.
+///
+/// The watch moves to another member if its member fails or has no leader. Dropping it closes the stream.
+#[derive(Debug)]
+pub struct Events {
+    watcher: Watcher,
+    /// Why the watch has ended.
+    ended: Option<Error>,
+}
+
+impl Events {
+    pub(crate) fn new(client: &Client, (key, range_end): (Bytes, Bytes), start_revision: i64) -> Events {
+        // Progress notifications keep the resume revision of an idle watch ahead of compactions.
+        let create = WatchCreateRequest { key, range_end, start_revision, progress_notify: true, ..Default::default() };
+        Events { watcher: client.clone().with_require_leader().watch(create), ended: None }
+    }
+
+    /// Waits for the events of one or more whole revisions. Cancel safe.
+    ///
+    /// An error ends the watch, and further calls repeat it. After [`Compacted`](crate::ErrorKind::Compacted), changes
+    /// may have been missed: list the keys again.
+    pub async fn next(&mut self) -> Result<Vec<Event>> {
+        Ok(self.next_response().await?.events)
+    }
+
+    pub(crate) async fn next_response(&mut self) -> Result<WatchResponse> {
+        loop {
+            if let Some(error) = &self.ended {
+                return Err(error.clone());
+            }
+            match self.watcher.next().await.transpose().expect("a watcher ends after an error or a cancellation") {
+                Ok(response) if !response.canceled && !response.events.is_empty() => return Ok(response),
+                Ok(response) => self.ended = Watcher::cancellation(&response),
+                Err(error) => self.ended = Some(error),
+            }
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! How `lock` and `elect` join and leave their queue.
+//!
+//! No wait for an unresponsive cluster is longer than the lease, and a signal cancels every wait.
+
+use std::time::Duration;
+
+use client::{Client, ErrorKind, Op, Waiter};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::fail::{Exit, Failure, Result};
+
+/// The timeout for leaving the queue after a signal, so that the user need not wait for the whole TTL.
+const LEAVE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
+
+/// Grants a lease of `ttl` seconds and joins the end of the queue.
+pub async fn enqueue(client: &Client, name: &[u8], ttl: i64, value: &[u8]) -> client::Result<Waiter> {
+    client.session(Duration::from_secs(ttl.unsigned_abs())).await?.enqueue(name, value).await
+}
+
+/// Runs `work`. If the session is lost, fails with the message `expired`.
+pub async fn or_expired<T>(expired: &str, work: impl Future<Output = client::Result<T>>) -> Result<T> {
+    work.await.map_err(|error| match error.kind() {
+        ErrorKind::SessionLost => Failure::new(Exit::Error, expired),
+        _ => error.into(),
+    })
+}
+
+/// Leaves the queue, unless the lease is lost. The timeout is the TTL, after which the key expires anyway. A signal
+/// shortens the timeout, and a second signal cancels the attempt.
+pub async fn leave(waiter: Waiter, signals: &mut Signals) -> Result<()> {
+    if waiter.session().is_lost() {
+        return Ok(());
+    }
+    let ttl = waiter.session().ttl();
+    // A signal that arrives just as the program exits counts as the first one.
+    if !signals.received {
+        tokio::select! {
+            biased;
+            released = release(&waiter, ttl) => return released,
+            () = signals.next() => {}
+        }
+    }
+    signals.or(release(&waiter, ttl.min(LEAVE_AFTER_SIGNAL))).await
+}
+
+/// Unlike [`Waiter::leave`], this reports the first error.
+async fn release(waiter: &Waiter, timeout: Duration) -> Result<()> {
+    let client = waiter.session().client().clone().with_timeout(Some(timeout));
+    client.kv().txn().when(waiter.is_queued()).then(Op::delete(waiter.key())).commit().await?;
+    // The lease may already have expired.
+    drop(client.lease_revoke(waiter.session().lease()).await);
+    Ok(())
+}
+
+/// The signals that stop these commands gracefully.
+pub struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+    /// Whether a signal has arrived.
+    received: bool,
+}
+
+impl Signals {
+    /// Installs the handlers. The signals no longer terminate the process.
+    pub fn listen() -> Result<Signals> {
+        Ok(Signals {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+            received: false,
+        })
+    }
+
+    /// Waits for a signal.
+    pub async fn next(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+        self.received = true;
+    }
+
+    /// Runs `work`. On a signal, fails with etcdctl's message.
+    pub async fn or<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            biased;
+            outcome = work => outcome,
+            () = self.next() => Err(Failure::new(Exit::Error, "context canceled")),
+        }
+    }
+}
