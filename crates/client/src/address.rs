@@ -28,38 +28,19 @@ impl Address {
         if endpoint.is_empty() {
             return Err(bad("it is empty"));
         }
-        // As in etcd, `unix:` does not specify whether to use TLS.
-        for (scheme, is_tls) in [("unix:", None), ("unixs:", Some(true))] {
-            if let Some(path) = endpoint.strip_prefix(scheme) {
-                let path = path.strip_prefix("//").unwrap_or(path);
-                return match path {
-                    "" => Err(bad("it has no path")),
-                    path => Ok(Address { location: Location::Unix(path.into()), is_tls }),
-                };
-            }
-        }
-        let (host, is_tls) = match endpoint.split_once("://") {
-            // Schemes are case-insensitive (RFC 3986, section 3.1).
-            Some((scheme, rest)) => match scheme.to_ascii_lowercase().as_str() {
-                "http" => (rest, Some(false)),
-                "https" => (rest, Some(true)),
-                _ => return Err(bad(&format!("unknown scheme {scheme:?}"))),
-            },
-            None => (endpoint, None),
+        let parts = syntax::endpoint::split(endpoint);
+        let location = match (parts.scheme, parts.address) {
+            (_, "") if parts.is_unix() => return Err(bad("it has no path")),
+            (_, path) if parts.is_unix() => Location::Unix(path.into()),
+            (Some(scheme), _) if parts.is_tls().is_none() => return Err(bad(&format!("unknown scheme {scheme:?}"))),
+            (_, "") => return Err(bad("it has no host")),
+            _ if !parts.has_port() => return Err(bad("it has no port")),
+            // As in Go, a port alone is on this machine.
+            (_, port) if port.starts_with(':') => Location::Tcp(format!("localhost{port}")),
+            // In a URL, `%25` precedes the zone of an IPv6 address.
+            (_, host) => Location::Tcp(host.replacen("%25", "%", 1)),
         };
-        // etcd's client uses only host and port. A trailing slash is common.
-        let authority = host.split(['/', '?', '#']).next().unwrap_or_default();
-        match authority.rsplit('@').next() {
-            None | Some("") => Err(bad("it has no host")),
-            // Ignore the colons inside the brackets of an IPv6 address.
-            Some(host) if !host.rsplit(']').next().is_some_and(|end| end.contains(':')) => Err(bad("it has no port")),
-            // As in Go, a port alone is on this machine. In a URL, `%25` precedes the zone of an IPv6 address.
-            Some(host) => {
-                let host =
-                    if host.starts_with(':') { format!("localhost{host}") } else { host.replacen("%25", "%", 1) };
-                Ok(Address { location: Location::Tcp(host), is_tls })
-            }
-        }
+        Ok(Address { location, is_tls: parts.is_tls() })
     }
 
     /// The `:authority` of requests. For a Unix socket it is the file name, as in etcd's client.

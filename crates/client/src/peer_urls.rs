@@ -1,7 +1,9 @@
 //! Validation of peer URLs.
 //!
 //! etcd's client rejects invalid URLs before sending a request. The messages are those of its `types.NewURLs` and of
-//! Go's `net/url`.
+//! Go's `net/url`. [`syntax::Url`] is stricter: it also refuses a query, and a port above 65535.
+
+use syntax::endpoint::{Parts, split};
 
 use crate::error::{Error, Result};
 
@@ -29,10 +31,10 @@ fn check_one(url: &str) -> std::result::Result<(), String> {
         _ => return Err(format!("URL scheme must be http, https, unix, or unixs: {url}")),
     }
     let bad_address = || Err(format!("URL address does not have the form \"host:port\": {url}"));
-    let Some(rest) = rest.strip_prefix("//") else { return bad_address() };
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let (authority, path) = rest.split_at(end);
-    let host = authority.rsplit('@').next().unwrap_or_default();
+    if !rest.starts_with("//") {
+        return bad_address();
+    }
+    let Parts { address: host, path, .. } = split(url);
     let (name, port) = match host.strip_prefix('[') {
         None => host.rsplit_once(':').unwrap_or((host, "none")),
         Some(inside) => match inside.split_once(']') {

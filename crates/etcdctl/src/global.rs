@@ -188,8 +188,7 @@ impl Session {
             error => Failure::from(error).exiting(Exit::BadConnection),
         };
         let credentials = config.credentials.clone();
-        let is_secure =
-            |endpoint: &String| is_tls_url(endpoint) || (config.tls.is_some() && !endpoint.starts_with("http://"));
+        let is_secure = |endpoint: &String| syntax::endpoint::split(endpoint).is_tls().unwrap_or(config.tls.is_some());
         let uses_tls = config.endpoints.iter().any(is_secure);
         let client = Client::new(config).map_err(bad_connection)?;
         let reporter = tokio::spawn(log_failing_endpoints(client.clone(), command_timeout)).abort_handle();
@@ -266,7 +265,7 @@ pub fn record_connection(matches: &ArgMatches) {
 
 /// Whether the scheme of a URL asks for TLS.
 pub fn is_tls_url(url: &str) -> bool {
-    url.starts_with("https:") || url.starts_with("unixs:")
+    syntax::endpoint::split(url).is_tls() == Some(true)
 }
 
 /// Periodically logs failing endpoints, so that a command without a timeout does not hang silently. Unreachable

@@ -2,6 +2,7 @@
 //!
 //! Everything here is a pure function. Error messages are those of etcd and Go, because scripts depend on them.
 
+pub mod endpoint;
 mod error;
 pub mod go;
 pub mod member_list;

@@ -102,20 +102,19 @@ impl Endpoint {
     pub fn new(url: &str, tls: Option<&Tls>, dial_timeout: Duration) -> Result<Endpoint, Error> {
         let connector =
             |url: &str| Connector::new(url, tls, dial_timeout).map_err(|error| Error::Other(error.to_string()));
-        if let Some(socket) = url.strip_prefix("unix:").or(url.strip_prefix("unixs:")) {
-            let authority = socket.strip_prefix("//").unwrap_or(socket).to_owned();
+        let parts = syntax::endpoint::split(url);
+        let authority = parts.address.to_owned();
+        if parts.is_unix() {
             return Ok(Endpoint { url: url.to_owned(), authority, prefix: String::new(), connector: connector(url)? });
         }
-        let (scheme, rest) = url.split_once("://").unwrap_or((if tls.is_some() { "https" } else { "http" }, url));
-        let (authority, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        let authority = authority.rsplit('@').next().unwrap_or_default().to_owned();
-        let port = match authority.rsplit(']').next() {
-            Some(end) if end.contains(':') || authority.is_empty() => "",
-            _ if scheme.eq_ignore_ascii_case("https") => ":443",
-            _ => ":80",
+        let scheme = parts.scheme.unwrap_or(if tls.is_some() { "https" } else { "http" });
+        let port = match parts.is_tls().unwrap_or(tls.is_some()) {
+            _ if parts.has_port() || authority.is_empty() => "",
+            true => ":443",
+            false => ":80",
         };
         let connector = connector(&format!("{scheme}://{authority}{port}"))?;
-        let prefix = prefix.trim_end_matches('/').to_owned();
+        let prefix = parts.path.trim_end_matches('/').to_owned();
         Ok(Endpoint { url: format!("{scheme}://{authority}{prefix}"), authority, prefix, connector })
     }
 

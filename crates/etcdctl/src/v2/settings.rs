@@ -90,7 +90,7 @@ fn with_schemes(list: &str) -> Vec<String> {
     let urls = crate::flag::trimmed(&urls);
     let first =
         ["http://", "https://"].into_iter().find(|scheme| urls.first().is_some_and(|url| url.starts_with(scheme)));
-    let has_scheme = |url: &str| url.contains("://") || url.starts_with("unix:") || url.starts_with("unixs:");
+    let has_scheme = |url: &str| syntax::endpoint::split(url).scheme.is_some();
     urls.iter().map(|url| format!("{}{url}", first.filter(|_| !has_scheme(url)).unwrap_or_default())).collect()
 }
 

@@ -82,9 +82,8 @@ impl Dialer {
     /// # Errors
     /// When the connection or the handshake fails. The error does not include the URL.
     pub async fn dial(&self, url: &str) -> io::Result<Stream> {
-        let (scheme, authority) = url.split_once("://").unwrap_or(("http", url));
-        let authority = authority.trim_end_matches('/');
-        let is_unix = scheme.starts_with("unix");
+        let parts = syntax::endpoint::split(url);
+        let (authority, is_unix) = (parts.address.trim_end_matches('/'), parts.is_unix());
         let socket = if is_unix {
             Socket::Unix(UnixStream::connect(Path::new(authority)).await?)
         } else {
@@ -93,7 +92,7 @@ impl Dialer {
         socket.set_nodelay()?;
         // The connection works without it.
         let _ = crate::keepalive::enable_keepalive(&socket);
-        if !matches!(scheme, "https" | "unixs") {
+        if parts.is_tls() != Some(true) {
             return Ok(Stream::Plain(socket));
         }
         // For a unix socket, the certificate names the socket file without its directory.

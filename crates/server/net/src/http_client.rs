@@ -137,7 +137,7 @@ pub fn request(method: Method, url: &str, path: &str, body: RequestBody) -> Requ
     *request.method_mut() = method;
     // Callers build paths from constants and numbers, so parsing does not fail.
     *request.uri_mut() = path.parse().unwrap_or_default();
-    let authority = url.split_once("://").map_or(url, |(_, authority)| authority);
+    let authority = syntax::endpoint::split(url).address;
     if let Ok(host) = HeaderValue::from_str(authority) {
         request.headers_mut().insert(http::header::HOST, host);
     }

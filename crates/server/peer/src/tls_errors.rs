@@ -48,7 +48,7 @@ fn rejections(transport: &Transport, remote: &Remote) -> Vec<(IpAddr, String)> {
 }
 
 async fn rejection_of(url: &str, rejected: Vec<(IpAddr, String)>) -> Option<String> {
-    let authority = url.split_once("://")?.1.trim_end_matches('/');
+    let authority = syntax::endpoint::split(url).address;
     let addresses = tokio::time::timeout(RESOLVE_TIMEOUT, net::resolve(authority)).await.ok()?.ok()?;
     // Connections on loopback come from 127.0.0.1, whatever address their process listens on.
     let is_at = |host: IpAddr, own: &SocketAddr| own.ip() == host || (own.ip().is_loopback() && host.is_loopback());

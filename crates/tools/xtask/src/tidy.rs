@@ -28,7 +28,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("offline", "inspect member store raft disk proto bolt v2keys syntax os"),
     ("telemetry", "os syntax proto"),
     ("fair", "telemetry"),
-    ("net", "telemetry os tls socket srv"),
+    ("net", "telemetry os syntax tls socket srv"),
     ("traces", "net telemetry syntax tls"),
     ("auth", "fair telemetry os tls store"),
     ("grpc", "net http2 proto"),
@@ -38,7 +38,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("node", "peer auth fair traces net offline telemetry v2keys syntax member store raft disk proto"),
     ("v2", "node peer fair net telemetry v2keys syntax member store raft proto"),
     ("api", "inspect v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto"),
-    ("client", "os proto tls socket"),
+    ("client", "os proto syntax tls socket"),
     ("proxy", "client grpc fair net telemetry os tls socket proto"),
     ("etcdctl", "inspect client offline v2keys syntax proto tls srv"),
     (

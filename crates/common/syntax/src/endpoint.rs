@@ -1,0 +1,44 @@
+//! Splits an address that is dialled. Nothing is refused here; [`Url`](crate::Url) validates the URLs of a member.
+
+/// The parts of `[scheme://][user@]host[:port][/path]`, `unix:path` or `unixs:path`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Parts<'a> {
+    /// The scheme as written.
+    pub scheme: Option<&'a str>,
+    /// Host and port, or the path of a unix socket.
+    pub address: &'a str,
+    /// What follows host and port, if it begins with a slash.
+    pub path: &'a str,
+}
+
+/// Splits an endpoint.
+pub fn split(endpoint: &str) -> Parts<'_> {
+    if let Some((scheme @ ("unix" | "unixs"), socket)) = endpoint.split_once(':') {
+        return Parts { scheme: Some(scheme), address: socket.strip_prefix("//").unwrap_or(socket), path: "" };
+    }
+    let (scheme, rest) = endpoint.split_once("://").map_or((None, endpoint), |(scheme, rest)| (Some(scheme), rest));
+    let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let address = authority.rsplit('@').next().unwrap_or_default();
+    Parts { scheme, address, path: if tail.starts_with('/') { tail } else { "" } }
+}
+
+impl Parts<'_> {
+    /// Whether the address is that of a unix socket.
+    pub fn is_unix(&self) -> bool {
+        matches!(self.scheme, Some("unix" | "unixs"))
+    }
+
+    /// Whether to use TLS, if the scheme specifies it. As in etcd's client, `unix` does not.
+    pub fn is_tls(&self) -> Option<bool> {
+        // Schemes are case-insensitive (RFC 3986, section 3.1).
+        match self.scheme? {
+            scheme if scheme == "unixs" || scheme.eq_ignore_ascii_case("https") => Some(true),
+            scheme => scheme.eq_ignore_ascii_case("http").then_some(false),
+        }
+    }
+
+    /// Whether the address has a colon outside the brackets of an IPv6 address.
+    pub fn has_port(&self) -> bool {
+        self.address.rsplit(']').next().is_some_and(|end| end.contains(':'))
+    }
+}
