@@ -19,3 +19,8 @@ pub mod serve;
 mod signals;
 
 pub use error::{DataPart, StartError, TlsError};
+
+/// Compiles the code in the guide.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/guides/rust.md")]
+struct Guide;

@@ -5,6 +5,7 @@ mod goaway;
 mod intermediaries;
 mod relayed;
 mod retries;
+mod sessions;
 mod silent;
 mod support;
 mod tls;

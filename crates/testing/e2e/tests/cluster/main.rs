@@ -16,6 +16,7 @@ mod invalid_peers;
 mod joining;
 mod leader_loss;
 mod leases;
+mod library;
 mod locks;
 mod majority;
 mod membership;

@@ -1,0 +1,73 @@
+//! Sessions and their keys when responses are lost or late.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use client::etcdserverpb::response_op::Response;
+use client::etcdserverpb::{LeaseGrantResponse, LeaseKeepAliveResponse, RangeResponse, ResponseOp, TxnResponse};
+use client::{Code, KeyValue};
+use proto::methods::path;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use crate::support::{Answer, NO_LEADER, Server, body, client, clock};
+
+const TTL: Duration = Duration::from_secs(60);
+
+/// Grants and renews lease 10. Other calls get an empty message.
+fn lease(path: &str, ttl: i64) -> Answer {
+    match path {
+        path::LEASE_GRANT => body(&LeaseGrantResponse { id: 10, ttl, ..Default::default() }),
+        path::LEASE_KEEP_ALIVE => body(&LeaseKeepAliveResponse { id: 10, ttl, header: None }),
+        _ => body(&()),
+    }
+}
+
+#[tokio::test]
+async fn a_put_with_an_unknown_outcome_keeps_its_place_and_is_deleted_again() {
+    static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+    static DELETES: Semaphore = Semaphore::const_new(0);
+    clock::start();
+    let server = Server::new(|_, path, _| match path {
+        path::TXN if !HAS_FAILED.swap(true, Ordering::SeqCst) => {
+            Answer::Error(Code::Unavailable, "etcdserver: request timed out")
+        }
+        path::TXN => {
+            let kvs = vec![KeyValue { key: "name/a".into(), create_revision: 7, ..Default::default() }];
+            let response = Some(Response::ResponseRange(RangeResponse { kvs, ..Default::default() }));
+            body(&TxnResponse { responses: vec![ResponseOp { response }], ..Default::default() })
+        }
+        _ => {
+            DELETES.add_permits(usize::from(path == path::DELETE_RANGE));
+            lease(path, 60)
+        }
+    })
+    .await;
+    let session = client(&[&server.endpoint]).session(TTL).await.unwrap();
+    let waiter = session.enqueue("name", "").await.unwrap();
+    assert_eq!(waiter.revision(), 7);
+    waiter.leave().await.unwrap();
+    assert!(timeout(TTL, DELETES.acquire_many(2)).await.is_ok());
+}
+
+#[tokio::test]
+async fn a_key_that_cannot_be_deleted_ends_its_session() {
+    clock::start();
+    let server = Server::new(|_, path, _| match path {
+        path::DELETE_RANGE => Answer::Error(Code::PermissionDenied, "etcdserver: permission denied"),
+        _ => lease(path, 60),
+    })
+    .await;
+    let session = client(&[&server.endpoint]).session(TTL).await.unwrap();
+    drop(session.enqueue("name", "").await.unwrap());
+    assert!(timeout(TTL, session.lost()).await.is_ok());
+}
+
+#[tokio::test]
+async fn a_session_is_renewed_after_a_grant_that_took_longer_than_its_ttl() {
+    clock::start();
+    let server = Server::new(|count, path, _| if count < 10 { NO_LEADER } else { lease(path, 1) }).await;
+    let ttl = Duration::from_secs(1);
+    let session = client(&[&server.endpoint]).session(ttl).await.unwrap();
+    assert!(timeout(3 * ttl, session.lost()).await.is_err());
+}
