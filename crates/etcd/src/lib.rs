@@ -1,14 +1,27 @@
-//! The program `etcd`: it assembles the crates of the server into a process.
+//! A member of an etcd cluster as a library, and the program `etcd`.
 //!
-//! `boot` checks the flags against the data directory and the peers, and opens the data. [`serve`] binds the listeners,
-//! starts the member and waits for signals. This library exists for `main.rs`, for tests and for fuzzers.
+//! [`Server`] runs a member in this process, and [`LocalCluster`] several of them for a test. [`serve`] adds what the
+//! program needs: signals, limits and the exit code.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let server = etcd::Server::start(etcd::parse_flags(["--data-dir=data"])?).await?;
+//! server.ready().await?;
+//! println!("serving {:?}", server.client_urls());
+//! server.shutdown().await?;
+//! # Ok(())
+//! # }
+//! ```
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod boot;
 pub mod embed;
 mod error;
+mod exit;
+mod flags;
 mod limits;
+mod local_cluster;
 mod notify;
 mod options;
 pub mod playground;
@@ -16,9 +29,16 @@ pub mod proxies;
 mod secure;
 mod seed;
 pub mod serve;
+mod server;
 mod signals;
 
+pub use config::Config;
 pub use error::{DataPart, StartError, TlsError};
+pub use flags::parse_flags;
+pub use local_cluster::LocalCluster;
+pub use member::Fault;
+pub use node::Failure;
+pub use server::Server;
 
 /// Compiles the code in the guide.
 #[cfg(doctest)]

@@ -71,6 +71,7 @@ fn server() {
 /// Writes a startup error as etcd does: as plain text on stderr, or as log records. Records are followed by one plain
 /// line, like every other startup error.
 fn report_and_exit(exit: &Exit) -> ! {
+    logging::install(logging::Settings::default());
     exit.records.iter().for_each(logging::emit);
     match exit.text.as_str() {
         "" => logging::plain(&format!("etcd: {}", exit.message)),

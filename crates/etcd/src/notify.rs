@@ -14,6 +14,14 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 /// Whether a status was sent. systemd shows it until it is replaced.
 static HAS_STATUS: AtomicBool = AtomicBool::new(false);
 
+/// False in other hosts than the program `etcd`, because the service is theirs.
+static SENDS_PROGRESS: AtomicBool = AtomicBool::new(false);
+
+/// Enables [`extend_start`].
+pub fn enable_progress() {
+    SENDS_PROGRESS.store(true, Ordering::Relaxed);
+}
+
 /// Sends the notification if a socket is configured. Like etcd, this logs both lines even without a socket: tools wait
 /// for the second one as the end of startup.
 pub fn ready() {
@@ -30,6 +38,9 @@ pub fn ready() {
 
 /// Asks for `more` time from now on to finish the start, and shows `status` in `systemctl status`.
 pub fn extend_start(more: Duration, status: &str) {
+    if !SENDS_PROGRESS.load(Ordering::Relaxed) {
+        return;
+    }
     let state = format!("EXTEND_TIMEOUT_USEC={}\nSTATUS={status}", more.as_micros());
     if let Some(Err(error)) = socket().map(|socket| send(&socket, state.as_bytes())) {
         tracing::warn!(%error, "failed to extend systemd's start timeout");

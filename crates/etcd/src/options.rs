@@ -5,7 +5,7 @@ use config::Config;
 use member::ids::MemberId;
 use net::Dialer;
 use node::tasks::Retention;
-use node::{Options, Settings};
+use node::{OnHalt, Options, Settings};
 use syntax::url;
 
 /// The settings of the member with these ids.
@@ -25,6 +25,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         enable_console: config.enable_console,
         has_auto_compaction: config.retention.is_some(),
         client_cert_auth: config.security.clients.needs_certificate,
+        is_program: false,
         enable_pprof: config.enable_pprof,
         warning_unary_request_duration: config.warning_unary_request_duration,
         warning_apply_duration: config.warning_apply_duration,
@@ -39,7 +40,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
 }
 
 /// The options for running a member.
-pub fn run_options(config: &Config, settings: Settings, dialer: Dialer) -> Options {
+pub fn run_options(config: &Config, settings: Settings, dialer: Dialer, on_halt: OnHalt) -> Options {
     Options {
         settings,
         dialer,
@@ -49,6 +50,7 @@ pub fn run_options(config: &Config, settings: Settings, dialer: Dialer) -> Optio
         lease_checkpoint_interval: config.lease_checkpoint_interval,
         auth: config.auth.clone(),
         id_seed: seed(),
+        on_halt,
     }
 }
 

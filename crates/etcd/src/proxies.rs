@@ -61,6 +61,6 @@ fn run(path: &[&CommandSpec], matches: &ArgMatches) -> Result<(), String> {
         if is_gateway { gateway::run(matches, signals).await } else { grpc_proxy::run(matches, signals).await }
     });
     runtime.shutdown_background();
-    node::exit_by_signal(ended?);
+    crate::exit::exit_by_signal(ended?);
     Ok(())
 }

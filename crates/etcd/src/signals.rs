@@ -1,6 +1,6 @@
 //! Signal handling: shutdown, and changing the log level.
 
-use node::is_pid_1;
+use crate::exit::is_pid_1;
 use signal_hook::flag;
 use std::future::pending;
 use std::sync::Arc;
@@ -50,7 +50,13 @@ impl Signals {
 
     /// From now on, signals are only reported through [`Signals::next`].
     pub fn enable_graceful_shutdown(&self) {
-        self.exits_immediately.store(false, Ordering::SeqCst);
+        self.graceful_shutdown_switch()();
+    }
+
+    /// A function with which another thread can call [`Signals::enable_graceful_shutdown`].
+    pub fn graceful_shutdown_switch(&self) -> impl Fn() + Send + Sync + use<> {
+        let exits_immediately = self.exits_immediately.clone();
+        move || exits_immediately.store(false, Ordering::SeqCst)
     }
 
     /// Waits for the next signal.

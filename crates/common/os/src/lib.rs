@@ -9,6 +9,7 @@ mod linux;
 mod names;
 #[cfg_attr(target_os = "linux", expect(dead_code, reason = "compiled so that it is checked"))]
 mod portable;
+pub mod threads;
 mod usage;
 
 #[cfg(target_os = "linux")]

@@ -79,7 +79,8 @@ impl Handshakes {
 
 impl Drop for Handshakes {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
+        // Async code must not block. Elsewhere, dropping the runtime waits for its threads.
+        if let Some(runtime) = self.runtime.take_if(|_| Handle::try_current().is_ok()) {
             runtime.shutdown_background();
         }
     }

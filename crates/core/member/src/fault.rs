@@ -12,7 +12,7 @@ pub const LOSS_ADVICE: &str = "If the other members have a majority, replace thi
     lost its data\"). Otherwise continue with another member's data (\"The majority is lost\"), or, as for a single \
     member, restore a backup";
 
-/// A fatal error. The process reports it and exits; a restart recovers from the log.
+/// A fatal error. The member reports it and stops; a restart recovers from the log.
 #[derive(Debug, Error)]
 pub enum Fault {
     /// The revision log or the state it holds.

@@ -6,7 +6,6 @@
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
-use std::thread;
 use std::time::Duration;
 
 type Job = dyn Fn() + Send + Sync;
@@ -31,7 +30,7 @@ pub(super) fn run<T: Send + 'static>(timeout: Duration, work: impl Fn() -> T + C
 fn start() -> SyncSender<Weak<Job>> {
     let (sender, jobs) = sync_channel::<Weak<Job>>(1);
     // Without the thread, every computation times out and runs on the caller.
-    let _ = thread::Builder::new().name("low-priority".to_owned()).spawn(move || {
+    let _ = os::threads::spawn("low-priority", move || {
         if let Err(error) = os::lower_thread_priority() {
             tracing::warn!(%error, "cannot lower the priority of password checks");
         }
@@ -44,6 +43,7 @@ fn start() -> SyncSender<Weak<Job>> {
 mod tests {
     use super::*;
     use std::sync::Mutex;
+    use std::thread;
 
     #[test]
     #[cfg(target_os = "linux")]

@@ -57,8 +57,8 @@ impl Pool {
         if *threads < self.threads_max.min(self.scheduler.used()) {
             let admitted = self.admitted.clone();
             let jobs = std::iter::from_fn(move || admitted.lock().ok()?.recv().ok());
-            match thread::Builder::new().name(self.name.to_owned()).spawn(move || jobs.for_each(|job| job())) {
-                Ok(_) => *threads += 1,
+            match os::threads::spawn(self.name, move || jobs.for_each(|job| job())) {
+                Ok(()) => *threads += 1,
                 Err(_) if *threads > 0 => {}
                 Err(error) => return Err(Error::Failed(format!("cannot start the thread {}: {error}", self.name))),
             }

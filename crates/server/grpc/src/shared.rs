@@ -306,7 +306,8 @@ impl Drop for Shared {
 
 /// Locks the state of a connection. Only a call that has passed its stream to another task causes contention.
 pub fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    shared.lock().expect("the connection's lock is not poisoned")
+    // Destructors take this lock, and a second panic would abort the process.
+    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 /// The handle of a call to its stream.

@@ -59,6 +59,7 @@ impl Edge {
         let socket = socket.detach()?;
         let thread = &self.threads[self.next.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
         thread.runtime.spawn(async move {
+            let _panics = os::threads::PanicGuard;
             match socket.attach() {
                 Ok(socket) => take_turns(pin!(serve(socket))).await,
                 Err(error) => tracing::warn!(%error, "cannot poll a client's connection"),
@@ -73,11 +74,7 @@ impl Thread {
         let runtime = Builder::new_current_thread().max_blocking_threads(BLOCKING_THREADS_MAX).enable_all().build()?;
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel();
-        std::thread::Builder::new().name("edge".to_owned()).spawn(move || {
-            runtime.block_on(run_until_stopped(stopped));
-            // Do not wait for blocking tasks that are still running.
-            runtime.shutdown_background();
-        })?;
+        os::threads::spawn("edge", move || runtime.block_on(run_until_stopped(stopped)))?;
         Ok(Thread { runtime: handle, _stop: stop })
     }
 }

@@ -36,10 +36,11 @@ use member::corruption;
 use member::ids::{IdGenerator, MemberId, RequestId};
 use peer::Peers;
 use proto::quoratepb::KeyComparison;
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use store::Header;
 use tokio::sync::watch;
@@ -47,6 +48,9 @@ use tokio::sync::watch;
 /// How long a request waits on a full disk. This exceeds the latency of a healthy cluster, and is below the timeouts of
 /// clients and probes.
 const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The number of types for [`Handle::extension`].
+const EXTENSIONS_MAX: usize = 8;
 
 /// An immutable snapshot of this member's store.
 pub type View = store::View<OsDisk>;
@@ -90,6 +94,8 @@ pub struct Parts {
     /// Shared with Store's worker, which reports logins and revocations.
     pub tokens: Arc<Tokens>,
     pub passwords: Passwords,
+    /// See [`Handle::extension`].
+    pub extensions: [OnceLock<Box<dyn Any + Send + Sync>>; EXTENSIONS_MAX],
 }
 
 /// A reference that does not keep the member's state alive. The peer transport uses it, because the handle owns the
@@ -116,6 +122,19 @@ impl Handle {
     /// The member's settings.
     pub fn settings(&self) -> &Settings {
         &self.0.settings
+    }
+
+    /// This member's value of type `T`, created at its first use. Front ends keep their state here, because all members
+    /// of a process would share a static. `T` must not contain a handle.
+    pub fn extension<T: Any + Default + Send + Sync>(&self) -> &T {
+        let mut values = self.0.extensions.iter().map(|slot| slot.get_or_init(|| Box::new(T::default())));
+        values.find_map(|value| value.downcast_ref()).expect("each type has a slot")
+    }
+
+    /// Halts the member because a request could not read the store. Returns the error for that request.
+    pub fn fail(&self, fault: store::Fault) -> Error {
+        self.0.fatal.read_failed(fault);
+        Unavailable::Stopped.into()
     }
 
     /// The latest published View.
@@ -260,6 +279,9 @@ impl Handle {
     }
 
     async fn read_round(&self, as_leader: bool) -> Result<(), Error> {
+        if self.0.fatal.is_halted() {
+            return Err(Unavailable::Stopped.into());
+        }
         let started = Instant::now();
         let _span = traces::Span::in_scope("read_index");
         let reads = &self.0.waiters.reads;

@@ -9,7 +9,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod access;
-mod exit;
+mod failure;
 pub mod first_start;
 mod handle;
 pub mod metrics;
@@ -21,10 +21,9 @@ pub mod shares;
 mod start;
 pub mod tasks;
 
-pub use exit::{exit_by_signal, is_pid_1};
+pub use failure::Failure;
 pub use handle::{Error, Handle, Origin, Unavailable, View};
-pub use run::fail::exit_on_fault;
-pub use run::fail::{DISK_FULL_ADVICE, FULL};
+pub use run::fail::{DISK_FULL_ADVICE, FULL, OnHalt};
 pub use run::hub_loop::WatchStream;
 pub use run::hub_views::StreamViews;
 pub use settings::Settings;

@@ -17,15 +17,16 @@ use crate::run::waiters::AllWaiters;
 use disk::OsDisk;
 use member::boot::Opened;
 use member::core::Input;
+use os::threads::{self, guarded};
 use peer::Runtimes;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
 use store::roster::Member;
 use tokio::sync::{oneshot, watch};
 use wiring::{Queues, Wiring, start_runtime};
 
-/// A running member.
+/// A running member. Dropping it begins the shutdown.
 pub struct Running {
     /// The interface for requests.
     pub handle: Handle,
@@ -45,38 +46,53 @@ pub struct Running {
     waiters: Arc<AllWaiters>,
     stopping: Arc<AtomicBool>,
     /// Dropping these stops the links and appends threads.
-    links_stop: [oneshot::Sender<()>; 2],
-    /// The threads that shutdown waits for. Hub and Keeper are not among them, because clients keep them running.
-    threads: [JoinHandle<()>; 3],
+    _links_stop: [oneshot::Sender<()>; 2],
+    writers: watch::Sender<()>,
 }
 
-/// Starts the threads of an opened member.
-pub fn start(disk: OsDisk, opened: Opened<OsDisk>, options: Options, runtime: &tokio::runtime::Handle) -> Running {
+/// Starts the threads of an opened member, in the current group of [`os::threads`]. The last of them exit when the
+/// member has stopped and all its handles are dropped.
+///
+/// # Errors
+/// If a thread or a runtime cannot be created. The other threads then exit.
+pub fn start(
+    disk: OsDisk,
+    opened: Opened<OsDisk>,
+    options: Options,
+    runtime: &tokio::runtime::Handle,
+) -> io::Result<Running> {
+    crate::metrics::register_all(options.settings.warning_apply_duration);
+    let wiring = Wiring::new(options, disk, &opened.core, opened.store.view());
+    let (fatal, for_panics, inbox) = (wiring.fatal.clone(), wiring.fatal.clone(), wiring.inbox.clone());
+    threads::on_panic(move || for_panics.panicked());
+    start_threads(wiring, opened, runtime).inspect_err(|_| {
+        fatal.halt();
+        inbox.shut_down();
+    })
+}
+
+fn start_threads(wiring: Wiring, opened: Opened<OsDisk>, runtime: &tokio::runtime::Handle) -> io::Result<Running> {
     let Opened { core, log, store, has_unconfirmed_restriction, .. } = opened;
     let committed_at_start = core.status().commit;
-    crate::metrics::register_all(options.settings.warning_apply_duration);
-    let wiring = Wiring::new(options, disk, &core, store.view());
-
-    wiring.start_file_check();
-    let keeper = wiring.start_keeper(store.view());
-    let hub = wiring.start_hub();
-    let (store, store_thread) = wiring.start_store(store, committed_at_start, &hub, &keeper);
-    let (log, log_thread) = wiring.start_log(log);
-    let queues = Queues { log, store, hub, keeper };
-
     // Peer traffic has its own threads, so a message wakes only one thread and busy clients do not delay heartbeats.
     // Appends are separate from the other messages, because their thread may block on the disk.
-    let (links, links_stop) = start_runtime("links");
-    let (appends, appends_stop) = start_runtime("appends");
+    let (links, links_stop) = start_runtime("links")?;
+    let (appends, appends_stop) = start_runtime("appends")?;
+
+    wiring.start_file_check()?;
+    let keeper = wiring.start_keeper(store.view())?;
+    let hub = wiring.start_hub()?;
+    let store = wiring.start_store(store, committed_at_start, &hub, &keeper)?;
+    let queues = Queues { log: wiring.start_log(log)?, store, hub, keeper };
     let handle = Handle::new(|handle| {
         let peers = wiring.peers(&queues, Runtimes { links: links.clone(), appends }, handle);
         wiring.handle_parts(&queues, peers, runtime)
     });
 
-    let core_thread = wiring.start_core(core, &queues, handle.peers().clone());
-    links.spawn(crate::tasks::chain::drive(handle.clone(), queues.store));
-    links.spawn(crate::tasks::write_window::maintain(handle.clone(), queues.log, wiring.waiters.clone()));
-    Running {
+    wiring.start_core(core, &queues, handle.peers().clone())?;
+    links.spawn(guarded(crate::tasks::chain::drive(handle.clone(), queues.store)));
+    links.spawn(guarded(crate::tasks::write_window::maintain(handle.clone(), queues.log, wiring.waiters.clone())));
+    Ok(Running {
         handle,
         roster_changes: wiring.roster_changes,
         committed_at_start,
@@ -87,9 +103,9 @@ pub fn start(disk: OsDisk, opened: Opened<OsDisk>, options: Options, runtime: &t
         inbox: wiring.inbox,
         waiters: wiring.waiters,
         stopping: wiring.stopping,
-        links_stop: [links_stop, appends_stop],
-        threads: [core_thread, log_thread, store_thread],
-    }
+        _links_stop: [links_stop, appends_stop],
+        writers: wiring.writers,
+    })
 }
 
 impl Running {
@@ -99,21 +115,21 @@ impl Running {
         let _ = self.inbox.request(Input::Campaign);
     }
 
-    /// Shuts down gracefully. All acknowledged writes are durable when this returns.
-    pub fn stop(self) {
+    /// Fails the waiting requests and closes the peer ports at once. The future resolves when both logs are closed.
+    pub fn stop(self) -> impl Future<Output = ()> {
+        let writers = self.writers.clone();
+        async move { writers.closed().await }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // If the owner is panicking, the member must halt before its last sync.
+        drop(threads::PanicGuard);
         self.stopping.store(true, Ordering::Relaxed);
         self.waiters.proposals.clear();
         self.waiters.reads.clear();
         self.inbox.close();
         self.handle.peers().stop();
-        let Running { handle, threads, links_stop, .. } = self;
-        drop(handle);
-        drop(links_stop);
-        for thread in threads {
-            let name = thread.thread().name().map(str::to_owned);
-            if thread.join().is_err() {
-                tracing::error!(thread = name, "a thread of this member panicked while stopping");
-            }
-        }
     }
 }

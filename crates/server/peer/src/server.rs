@@ -74,6 +74,7 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
         let mut slot = PEERS.admit(PEERS_MAX).await;
         let (transport, security, id) = (transport.clone(), security.clone(), slot.id());
         connections.spawn(async move {
+            let _panics = os::threads::PanicGuard;
             let serving = pin!(async {
                 let address = socket.peer();
                 // Messages are small and latency matters. The socket still works if the option cannot be set.

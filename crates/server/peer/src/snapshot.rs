@@ -43,6 +43,7 @@ pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Me
     let task_transport = transport.clone();
     // The task is not aborted with the peer's other tasks, because raft must always get the result.
     transport.runtimes.links.spawn(async move {
+        let _panics = os::threads::PanicGuard;
         let transfer = crate::metrics::Transfer::to(remote.id);
         let sent = send(&task_transport, &remote, message).await;
         remote.is_sending_snapshot.store(false, Ordering::Relaxed);

@@ -77,12 +77,12 @@ impl Transport {
 
     /// Spawns a task that is aborted when `remote` is stopped.
     pub fn spawn(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
-        remote.add_task(self.runtimes.links.spawn(task).abort_handle());
+        remote.add_task(self.runtimes.links.spawn(os::threads::guarded(task)).abort_handle());
     }
 
     /// The same, on the runtime that may block on the disk.
     pub fn spawn_appends(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
-        remote.add_task(self.runtimes.appends.spawn(task).abort_handle());
+        remote.add_task(self.runtimes.appends.spawn(os::threads::guarded(task)).abort_handle());
     }
 
     /// Adds the headers that identify this member to a request.

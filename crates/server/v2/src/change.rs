@@ -6,7 +6,7 @@
 use crate::tree::{self, Node};
 use crate::{json, time};
 use node::View;
-use store::{Event, EventKind};
+use store::{Event, EventKind, Fault};
 use v2keys::{Action, Path};
 
 /// What a revision did to a node.
@@ -27,15 +27,21 @@ impl Change {
 
     /// Reads the change of the node at `path` from its event. The revision before it must not be compacted. `removal`
     /// is the action if the event is a deletion.
-    pub fn read(view: &View, revision: i64, path: Path, event: &Event, removal: Action) -> Option<Change> {
-        let previous = tree::node_at(view, &path, revision - 1);
+    pub fn read(
+        view: &View,
+        revision: i64,
+        path: Path,
+        event: &Event,
+        removal: Action,
+    ) -> Result<Option<Change>, Fault> {
+        let previous = tree::node_at(view, &path, revision - 1)?;
         if event.kind == EventKind::Delete {
-            return previous.map(|node| Change::removal(removal, revision, node));
+            return Ok(previous.map(|node| Change::removal(removal, revision, node)));
         }
         let node = Node::decode(path, &event.kv);
         let change = Change { action: node.record.action, revision, node, previous };
         // A client of version 3 can store any action.
-        Some(if change.is_removal() { Change { action: Action::Set, ..change } } else { change })
+        Ok(Some(if change.is_removal() { Change { action: Action::Set, ..change } } else { change }))
     }
 
     /// Whether the node no longer exists.

@@ -8,7 +8,7 @@ use node::View;
 use proto::etcdserverpb::RangeRequest;
 use std::collections::{BTreeSet, HashMap};
 use store::keys::KeyRange;
-use store::{EventKind, Revision};
+use store::{EventKind, Fault, Revision};
 use v2keys::Path;
 
 /// The number of keys that are read at once.
@@ -34,23 +34,24 @@ impl Deadlines {
     }
 
     /// Catches up with a View. This may read all nodes.
-    pub fn follow(&mut self, view: &View) {
+    pub fn follow(&mut self, view: &View) -> Result<(), Fault> {
         if self.revision == 0 || self.revision < view.compacted() {
             *self = Deadlines::default();
             let (start, range_end) = Path::root().descendants();
             let (range, mut rest) = (RangeRequest { range_end, ..RangeRequest::default() }, Some(start));
             while let Some(from) = rest {
                 let found;
-                (found, rest) = tree::scan(view, &range, &from, SCAN_KEYS);
+                (found, rest) = tree::scan(view, &range, &from, SCAN_KEYS)?;
                 found.iter().for_each(|encoded| self.update(tree::fields(encoded).key, Some(encoded)));
             }
         } else {
             for found in view.events_from(Revision { main: self.revision + 1, sub: 0 }) {
-                let (_, event) = tree::intact(found);
+                let (_, event) = found?;
                 self.update(&event.key, (event.kind == EventKind::Put).then_some(&event.kv));
             }
         }
         self.revision = view.revision();
+        Ok(())
     }
 
     /// The nodes whose TTL has ended at `now`, earliest first.

@@ -1,11 +1,12 @@
 //! `/v2/keys`
 
 use crate::access::{Credentials, Identified, Mode};
+use crate::counts::Counts;
 use crate::error::{Code, Error};
 use crate::request::{self, Request, Write};
 use crate::tree::{self, Lookup};
 use crate::wait::{self, Filter};
-use crate::{counts, listing, response, time, write};
+use crate::{listing, response, time, write};
 use http::{Method, Response, StatusCode};
 use net::page::Body;
 use node::Unavailable;
@@ -51,7 +52,7 @@ async fn serve(
     let (response, index) = match request {
         Request::Get { path, is_recursive, is_quorum } => {
             let outcome = get(credentials, &path, is_recursive, is_quorum).await;
-            counts::GETS.count(outcome.is_ok());
+            handle.extension::<Counts>().gets.count(outcome.is_ok());
             outcome?
         }
         Request::Wait { path, is_recursive, index, is_stream } => {
@@ -71,21 +72,22 @@ async fn get(
     is_recursive: bool,
     is_quorum: bool,
 ) -> Result<(Response<Body>, i64), Error> {
+    let handle = credentials.handle;
     if is_quorum {
-        credentials.handle.linearizable().await?;
+        handle.linearizable().await?;
     }
     let may_read = |who: &Identified| {
-        let node = || tree::node_at(&who.view, path, who.view.revision());
+        let node = || tree::node_at(&who.view, path, who.view.revision()).map_err(|fault| handle.fail(fault));
         match [false, true].map(|is_dir| who.may_access(Mode::Read, path, is_dir)) {
             [key, dir] if key == dir => key,
-            [_, dir] => node().is_none_or(|node| node.is_dir() == dir),
+            [_, dir] => node().is_ok_and(|node| node.is_none_or(|node| node.is_dir() == dir)),
         }
     };
     let Identified { view, caller, .. } = credentials.permit(may_read).await?;
     let flow = credentials.flow.with_user(&caller.user);
     let index = view.revision();
-    let node = Lookup::new(&view, path).and_then(Lookup::found).map_err(|error| error.at(index))?;
-    Ok((listing::respond(credentials.handle, flow, view, node, is_recursive), index))
+    let node = Lookup::new(handle, &view, path).and_then(Lookup::found).map_err(|error| error.at(index))?;
+    Ok((listing::respond(handle, flow, view, node, is_recursive)?, index))
 }
 
 async fn change(
@@ -94,7 +96,7 @@ async fn change(
     omits_nodes: bool,
 ) -> Result<(Response<Body>, i64), Error> {
     let outcome = write::execute(credentials, write).await;
-    counts::of(write.action).count(outcome.is_ok());
+    credentials.handle.extension::<Counts>().of(write.action).count(outcome.is_ok());
     let change = outcome?;
     let is_created = matches!(change.action, Action::Set | Action::Create) && change.previous.is_none();
     let status = if is_created { StatusCode::CREATED } else { StatusCode::OK };

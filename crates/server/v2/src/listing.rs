@@ -13,6 +13,7 @@ use node::{Handle, View};
 use proto::etcdserverpb::RangeRequest;
 use std::io;
 use std::time::Duration;
+use store::Fault;
 use tokio::sync::mpsc;
 use v2keys::Path;
 
@@ -23,31 +24,40 @@ const PIECE_STEPS: usize = 250;
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The response for `node`. Children of directories below it are listed only if `is_recursive`.
-pub(crate) fn respond(handle: &Handle, flow: Flow, view: View, node: Node, is_recursive: bool) -> Response<Body> {
+pub(crate) fn respond(
+    handle: &Handle,
+    flow: Flow,
+    view: View,
+    node: Node,
+    is_recursive: bool,
+) -> Result<Response<Body>, node::Error> {
     let mut listing = Listing { view, is_recursive, now: time::now(), open: Vec::new() };
     let mut first = r#"{"action":"get","node":"#.to_owned();
     listing.begin(&mut first, node, true);
-    if listing.fill(&mut first) {
-        return response::json(StatusCode::OK, first);
+    if listing.fill(&mut first).map_err(|fault| handle.fail(fault))? {
+        return Ok(response::json(StatusCode::OK, first));
     }
     let (sender, pieces) = mpsc::channel(1);
     let handle = handle.clone();
     tokio::spawn(async move {
+        let _panics = os::threads::PanicGuard;
         let mut piece = (first, false);
         while sender.send_timeout(piece, UNREAD_TIMEOUT).await.is_ok() && !listing.open.is_empty() {
             let fill = move || {
                 let mut text = String::new();
-                let is_last = listing.fill(&mut text);
-                (listing, (text, is_last))
+                listing.fill(&mut text).map(|is_last| (listing, (text, is_last)))
             };
-            (listing, piece) = handle.shares().read(&flow, true, fill).await;
+            (listing, piece) = match handle.shares().read(&flow, true, fill).await {
+                Ok(filled) => filled,
+                Err(fault) => return drop(handle.fail(fault)),
+            };
         }
     });
-    response::streamed(stream::try_unfold(Some(pieces), async |pieces| {
+    Ok(response::streamed(stream::try_unfold(Some(pieces), async |pieces| {
         let Some(mut pieces) = pieces else { return Ok(None) };
         let (text, is_last) = pieces.recv().await.ok_or(io::ErrorKind::TimedOut)?;
         Ok(Some((text, (!is_last).then_some(pieces))))
-    }))
+    })))
 }
 
 struct Listing {
@@ -67,17 +77,17 @@ struct Directory {
 
 impl Listing {
     /// Appends the next piece. Returns whether the response is complete.
-    fn fill(&mut self, out: &mut String) -> bool {
+    fn fill(&mut self, out: &mut String) -> Result<bool, Fault> {
         for _ in 0..PIECE_STEPS {
             if self.open.is_empty() || out.len() >= PIECE_BYTES {
                 break;
             }
-            self.step(out);
+            self.step(out)?;
         }
         if self.open.is_empty() {
             out.push_str("}\n");
         }
-        self.open.is_empty()
+        Ok(self.open.is_empty())
     }
 
     fn begin(&mut self, out: &mut String, node: Node, has_children: bool) {
@@ -92,12 +102,13 @@ impl Listing {
     }
 
     /// Handles the next key of the innermost directory, or closes it.
-    fn step(&mut self, out: &mut String) {
-        let Some(mut directory) = self.open.pop() else { return };
-        let (found, _) = tree::scan(&self.view, &directory.rest, &directory.rest.key, 1);
+    fn step(&mut self, out: &mut String) -> Result<(), Fault> {
+        let Some(mut directory) = self.open.pop() else { return Ok(()) };
+        let (found, _) = tree::scan(&self.view, &directory.rest, &directory.rest.key, 1)?;
         let Some(key) = found.first().map(|encoded| tree::fields(encoded).key) else {
             out.extend(directory.has_listed.then_some(']'));
-            return json::close(out, &directory.node, directory.node.modified());
+            json::close(out, &directory.node, directory.node.modified());
+            return Ok(());
         };
         let start = directory.node.path.key().len() + 1;
         let slash = key[start..].iter().position(|byte| *byte == b'/');
@@ -107,7 +118,7 @@ impl Listing {
             None => [key, b"\0"].concat(),
         });
         let path = Path::of_key(key).filter(|_| slash.is_none() && !key[start..].starts_with(b"_"));
-        let child = path.and_then(|path| tree::node_at(&self.view, &path, self.view.revision()));
+        let child = path.map_or(Ok(None), |path| tree::node_at(&self.view, &path, self.view.revision()))?;
         if child.is_some() {
             out.push_str(if directory.has_listed { "," } else { r#","nodes":["# });
             directory.has_listed = true;
@@ -116,5 +127,6 @@ impl Listing {
         if let Some(child) = child {
             self.begin(out, child, self.is_recursive);
         }
+        Ok(())
     }
 }

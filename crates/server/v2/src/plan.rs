@@ -9,7 +9,7 @@ use crate::error::{Code, Error};
 use crate::request::Write;
 use crate::tree::{self, Lookup, Node};
 use bytes::Bytes;
-use node::View;
+use node::{Handle, View};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
@@ -19,9 +19,8 @@ use store::AlarmKind;
 use store::keys::KeyRange;
 use v2keys::{Action, Path, Record};
 
-/// The hashes of directories, each with the highest name of an in-order key that this member has proposed in it.
-/// Concurrent requests thus get different names.
-static LAST_NAMES: [Mutex<(u64, u64)>; 1024] = [const { Mutex::new((0, 0)) }; _];
+/// The number of directories in [`LastNames`].
+const DIRECTORIES_MAX: usize = 1024;
 /// After this many conflicts, a write compares no more than its request demands. It would otherwise always lose against
 /// a stream of other writes to the key.
 const STRICT_CONFLICTS_MAX: u32 = 2;
@@ -41,19 +40,19 @@ pub(crate) struct Plan {
 ///
 /// # Errors
 /// If the write is refused in this View.
-pub(crate) fn plan(who: &Identified, write: &Write, conflicts: u32) -> Result<Plan, Error> {
+pub(crate) fn plan(handle: &Handle, who: &Identified, write: &Write, conflicts: u32) -> Result<Plan, Error> {
     let Write { action, path, .. } = write;
     let require = |is_allowed: bool| if is_allowed { Ok(()) } else { Err(Error::unauthorized()) };
     if write.is_in_order {
         require(who.may_access(Mode::Write, path, true))?;
-        return in_order(&who.view, write, conflicts);
+        return in_order(handle, &who.view, write, conflicts);
     }
     let is_new = matches!(action, Action::Set | Action::Create);
     require(if is_new { who.may_access(Mode::Write, path, write.is_dir) } else { who.may_look_up(Mode::Write, path) })?;
     if path.is_root() && *action != Action::CompareAndDelete {
         return Err(Error::new(Code::RootReadOnly, "/"));
     }
-    let node = match Lookup::new(&who.view, path)? {
+    let node = match Lookup::new(handle, &who.view, path)? {
         Lookup::Missing { parent, paths } if is_new && !write.is_refresh => return Ok(create(write, &parent, paths)),
         lookup => lookup.found()?,
     };
@@ -109,18 +108,19 @@ fn create(write: &Write, parent: &Node, mut paths: Vec<Path>) -> Plan {
 
 /// Creates an in-order key. Its name is the next revision, if no other write comes first. The transaction ensures only
 /// that names rise in the order in which keys are created.
-fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
-    let (parent, mut paths) = match Lookup::new(view, &write.path)? {
+fn in_order(handle: &Handle, view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
+    let (parent, mut paths) = match Lookup::new(handle, view, &write.path)? {
         Lookup::Found(node) if node.is_dir() => (node, Vec::new()),
         Lookup::Found(_) => return Err(Error::new(Code::NotDir, write.path.text())),
         Lookup::Missing { parent, paths } => (parent, paths),
     };
     let order_key = write.path.order_key();
-    let highest = tree::number(view, &order_key);
-    let next_index = tree::number(view, v2keys::OFFSET.as_bytes()).unwrap_or(0) + view.revision().cast_unsigned() + 1;
+    let number = |key: &[u8]| tree::number(view, key).map_err(|fault| handle.fail(fault));
+    let highest = number(&order_key)?;
+    let next_index = number(v2keys::OFFSET.as_bytes())?.unwrap_or(0) + view.revision().cast_unsigned() + 1;
     // Without the skip, a follower would always lose against the newer names of a busy leader.
     let lowest = next_index.max(highest.unwrap_or(0) + 4u64.pow(conflicts.saturating_sub(1).min(SKIPS_MAX)));
-    let name = format!("{:020}", next_name(&write.path, lowest));
+    let name = format!("{:020}", next_name(handle.extension(), &write.path, lowest));
     paths.insert(0, Path::new(&[write.path.text(), b"/", name.as_bytes()].concat()));
     let mut plan = create(write, &parent, paths);
     plan.txn.compare.push(match highest {
@@ -131,10 +131,20 @@ fn in_order(view: &View, write: &Write, conflicts: u32) -> Result<Plan, Error> {
     Ok(plan)
 }
 
+/// The hashes of directories, each with the highest name of an in-order key that this member has proposed in it.
+/// Concurrent requests thus get different names.
+struct LastNames([Mutex<(u64, u64)>; DIRECTORIES_MAX]);
+
+impl Default for LastNames {
+    fn default() -> LastNames {
+        LastNames([const { Mutex::new((0, 0)) }; _])
+    }
+}
+
 /// Reserves a name from `lowest` on. It does not depend on other directories, which may belong to other users.
-fn next_name(directory: &Path, lowest: u64) -> u64 {
+fn next_name(names: &LastNames, directory: &Path, lowest: u64) -> u64 {
     let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(directory);
-    let mut last = LAST_NAMES[hash as usize % LAST_NAMES.len()].lock().expect("no holder panics");
+    let mut last = names.0[hash as usize % DIRECTORIES_MAX].lock().expect("no holder panics");
     *last = (hash, if last.0 == hash { lowest.max(last.1 + 1) } else { lowest });
     last.1
 }
@@ -243,9 +253,10 @@ mod tests {
 
     #[test]
     fn high_names_in_one_directory_do_not_raise_those_of_others() {
-        assert_eq!([(); 2].map(|()| next_name(&Path::new(b"high"), 1 << 63)), [1 << 63, (1 << 63) + 1]);
-        for number in 0..20 * LAST_NAMES.len() {
-            assert_eq!(next_name(&Path::new(number.to_string().as_bytes()), 5), 5);
+        let names = LastNames::default();
+        assert_eq!([(); 2].map(|()| next_name(&names, &Path::new(b"high"), 1 << 63)), [1 << 63, (1 << 63) + 1]);
+        for number in 0..20 * DIRECTORIES_MAX {
+            assert_eq!(next_name(&names, &Path::new(number.to_string().as_bytes()), 5), 5);
         }
     }
 }

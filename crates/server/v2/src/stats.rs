@@ -1,20 +1,26 @@
 //! `/v2/stats/self`, `/v2/stats/leader` and `/v2/stats/store`
 
 use crate::access::Credentials;
+use crate::counts::Counts;
 use crate::error::Failure;
-use crate::{counts, response, time};
+use crate::{response, time};
 use http::{Method, Response, StatusCode};
 use net::page::Body;
 use node::Handle;
 use peer::LinkStats;
 use raft::Role;
 use serde_json::json;
-use std::sync::LazyLock;
 use store::auth::Operation;
 use syntax::{go, hex};
 
 /// When this member started.
-pub(crate) static STARTED: LazyLock<u64> = LazyLock::new(time::now);
+pub(crate) struct Started(u64);
+
+impl Default for Started {
+    fn default() -> Started {
+        Started(time::now())
+    }
+}
 
 /// Returns the JSON of a page.
 pub(crate) type Page = fn(&Handle) -> Result<String, Failure>;
@@ -24,7 +30,7 @@ pub(crate) fn page(path: &[u8]) -> Option<Page> {
     match path {
         b"/self" => Some(member),
         b"/leader" => Some(leader),
-        b"/store" => Some(|_| Ok(counts::to_json())),
+        b"/store" => Some(|handle| Ok(handle.extension::<Counts>().to_json())),
         _ => None,
     }
 }
@@ -48,11 +54,11 @@ fn member(handle: &Handle) -> Result<String, Failure> {
         Role::Candidate => "StateCandidate",
         Role::Leader => "StateLeader",
     };
-    let now = time::now();
-    let uptime = handle.leader_elected().map_or(now.saturating_sub(*STARTED), |at| at.elapsed().as_nanos() as u64);
+    let (now, started) = (time::now(), handle.extension::<Started>().0);
+    let uptime = handle.leader_elected().map_or(now.saturating_sub(started), |at| at.elapsed().as_nanos() as u64);
     let links = handle.peers().link_stats();
     let sum = |count: fn(&LinkStats) -> u64| links.values().map(count).sum::<u64>();
-    let (name, id, started) = (go::json::string(&handle.settings().name), hex(status.id), time::format(*STARTED));
+    let (name, id, started) = (go::json::string(&handle.settings().name), hex(status.id), time::format(started));
     let leader = if status.leader == 0 { String::new() } else { hex(status.leader) };
     let (elected, uptime) = (time::format(now.saturating_sub(uptime)), go::Duration(uptime.cast_signed()));
     let (received, sent) = (sum(|link| link.received_appends), sum(|link| link.sent_appends));

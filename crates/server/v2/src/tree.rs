@@ -2,7 +2,7 @@
 
 use crate::error::{Code, Error};
 use bytes::Bytes;
-use node::{View, exit_on_fault};
+use node::{Handle, View};
 use proto::etcdserverpb::RangeRequest;
 use store::reply::key_value::KeyValueRef;
 use store::{Fault, ReadError};
@@ -57,33 +57,33 @@ pub(crate) fn fields(encoded: &[u8]) -> KeyValueRef<'_> {
     KeyValueRef::decode(encoded).expect("Store holds valid key-values")
 }
 
-/// The result of a read. A fault exits the process.
-pub(crate) fn intact<T>(result: Result<T, Fault>) -> T {
-    result.unwrap_or_else(|fault| exit_on_fault(fault))
-}
-
 /// The node at `path` as it was at a revision that is not compacted.
-pub(crate) fn node_at(view: &View, path: &Path, revision: i64) -> Option<Node> {
+pub(crate) fn node_at(view: &View, path: &Path, revision: i64) -> Result<Option<Node>, Fault> {
     if path.is_root() {
         let record = plain_directory();
-        return Some(Node { path: path.clone(), record, written: 0, key_created: 0, is_foreign: false });
+        return Ok(Some(Node { path: path.clone(), record, written: 0, key_created: 0, is_foreign: false }));
     }
-    intact(view.kv_at(path.key(), revision)).map(|encoded| Node::decode(path.clone(), &encoded))
+    Ok(view.kv_at(path.key(), revision)?.map(|encoded| Node::decode(path.clone(), &encoded)))
 }
 
 /// The number in a key's value, if the key exists. Any other value counts as 0.
-pub(crate) fn number(view: &View, key: &[u8]) -> Option<u64> {
-    let encoded = intact(view.kv_at(key, view.revision()))?;
+pub(crate) fn number(view: &View, key: &[u8]) -> Result<Option<u64>, Fault> {
+    let Some(encoded) = view.kv_at(key, view.revision())? else { return Ok(None) };
     let parsed = std::str::from_utf8(fields(&encoded).value).ok().and_then(|text| text.parse::<i64>().ok());
-    Some(parsed.map_or(0, |number| number.max(0).cast_unsigned()))
+    Ok(Some(parsed.map_or(0, |number| number.max(0).cast_unsigned())))
 }
 
 /// The encoded `KeyValue`s of up to `keys_max` keys in a range, and the key at which more may follow.
-pub(crate) fn scan(view: &View, range: &RangeRequest, from: &[u8], keys_max: usize) -> (Vec<Bytes>, Option<Bytes>) {
+pub(crate) fn scan(
+    view: &View,
+    range: &RangeRequest,
+    from: &[u8],
+    keys_max: usize,
+) -> Result<(Vec<Bytes>, Option<Bytes>), Fault> {
     const BYTES_MAX: usize = 1 << 20;
     match view.range_part(range, from, keys_max, BYTES_MAX) {
-        Ok(part) => (part.kvs, part.rest),
-        Err(ReadError::Fault(fault)) => exit_on_fault(fault),
+        Ok(part) => Ok((part.kvs, part.rest)),
+        Err(ReadError::Fault(fault)) => Err(fault),
         Err(ReadError::Refusal(refusal)) => unreachable!("the latest revision is readable: {refusal:?}"),
     }
 }
@@ -100,11 +100,11 @@ pub(crate) enum Lookup {
 
 impl Lookup {
     /// # Errors
-    /// If an ancestor is not a directory.
-    pub fn new(view: &View, path: &Path) -> Result<Lookup, Error> {
+    /// If an ancestor is not a directory, or the store cannot be read.
+    pub fn new(handle: &Handle, view: &View, path: &Path) -> Result<Lookup, Error> {
         let (mut paths, mut next) = (Vec::new(), path.clone());
         loop {
-            match node_at(view, &next, view.revision()) {
+            match node_at(view, &next, view.revision()).map_err(|fault| handle.fail(fault))? {
                 Some(node) if paths.is_empty() => return Ok(Lookup::Found(node)),
                 Some(parent) if parent.is_dir() => return Ok(Lookup::Missing { parent, paths }),
                 Some(_) => return Err(Error::new(Code::NotDir, next.text())),

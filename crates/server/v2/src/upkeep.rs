@@ -4,16 +4,17 @@
 //! makes no progress.
 
 use crate::compaction::History;
+use crate::counts::Counts;
 use crate::expiry::Deadlines;
-use crate::{counts, plan, serving, stats, time, tree, write};
+use crate::{plan, serving, stats, time, tree, write};
 use futures_util::future::join_all;
 use node::Handle;
 use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
-use std::sync::LazyLock;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
-use store::Refusal;
 use store::auth::Caller;
 use store::keys::KeyRange;
+use store::{Fault, Refusal};
 use v2keys::{Action, PREFIX, PREFIX_END, Path};
 
 /// The interval between checks for expired nodes.
@@ -29,31 +30,36 @@ const LOGGED_KEY_BYTES_MAX: usize = 128;
 
 /// Runs for as long as the member does. Without `compacts`, compaction is left to the operator.
 pub async fn upkeep(handle: Handle, compacts: bool) {
-    LazyLock::force(&stats::STARTED);
+    handle.extension::<stats::Started>();
     if compacts {
-        tokio::spawn(compact(handle.clone()));
+        tokio::spawn(os::threads::guarded(compact(handle.clone())));
     }
+    let Err(fault) = expire(handle.clone()).await;
+    handle.fail(fault);
+}
+
+async fn expire(handle: Handle) -> Result<Infallible, Fault> {
     let (mut deadlines, mut backlog) = (Deadlines::default(), Backlog::Empty);
     loop {
         let view = handle.view();
         if !deadlines.skip_to(&view) {
             let view = view.clone();
-            deadlines = net::blocking(move || {
-                deadlines.follow(&view);
-                deadlines
-            })
-            .await;
+            deadlines = net::blocking(move || deadlines.follow(&view).map(|()| deadlines)).await?;
         }
         let now = leader_time(&handle).filter(|_| serving::check(&handle, &view).is_ok()).unwrap_or(0);
         let is_stalled = backlog.is_stalled(deadlines.due(now).next(), Instant::now());
         let due = deadlines.due(now).take(if handle.leads() || is_stalled { EXPIRY_BATCH_MAX } else { 0 });
-        let nodes = due.filter_map(|path| tree::node_at(&view, path, view.revision()));
+        let nodes = due.filter_map(|path| tree::node_at(&view, path, view.revision()).transpose());
+        let nodes = nodes.collect::<Result<Vec<_>, _>>()?.into_iter();
         let (plans, paths): (Vec<_>, Vec<_>) = nodes.map(|node| (plan::expire(&view, &node), node.path)).unzip();
         drop(view);
         let root = node::Origin { caller: &Caller::root(), flow: &fair::Flow::default().in_group("expiry") };
         let outcomes =
             join_all(plans.into_iter().map(|plan| write::propose(&handle, root, Action::Expire, plan))).await;
-        outcomes.iter().flatten().for_each(|change| counts::of(Action::Expire).count(change.is_some()));
+        outcomes
+            .iter()
+            .flatten()
+            .for_each(|change| handle.extension::<Counts>().of(Action::Expire).count(change.is_some()));
         let mut failure = None;
         for (path, outcome) in paths.iter().zip(&outcomes) {
             match outcome {

@@ -16,7 +16,7 @@ use std::io;
 use std::ops::RangeInclusive;
 use store::auth::Caller;
 use store::keys::KeyRange;
-use store::{Event, EventKind, Revision};
+use store::{Event, EventKind, Fault, Revision};
 use v2keys::{Action, Path};
 
 /// After this many revisions without a result, a search continues at the next change of a covered key.
@@ -56,50 +56,52 @@ impl Filter {
 
     /// Decides about a change that the filter covers. An ancestor matters only if it is removed as a directory. As in
     /// etcd, the watched node must have existed then, unless that happened before the request.
-    fn reports(&self, who: &Identified, change: &Change, is_past: bool) -> bool {
+    fn reports(&self, who: &Identified, change: &Change, is_past: bool) -> Result<bool, Fault> {
         if self.path.below(&change.node.path).is_some() {
-            let exists_at = |revision| tree::node_at(&who.view, &self.path, revision).is_some();
+            let exists_at = |revision| tree::node_at(&who.view, &self.path, revision).map(|node| node.is_some());
             // A client of version 3 can delete a directory without its content.
-            let is_gone = change.is_removal() && change.node.is_dir() && !exists_at(change.revision);
-            return is_gone && (is_past || exists_at(change.revision - 1));
+            let is_gone = change.is_removal() && change.node.is_dir() && !exists_at(change.revision)?;
+            return Ok(is_gone && (is_past || exists_at(change.revision - 1)?));
         }
         let may_read = |node: &tree::Node| who.may_access(Mode::Read, &node.path, node.is_dir());
-        change.action != Action::Refresh && may_read(&change.node) && change.previous.iter().all(may_read)
+        Ok(change.action != Action::Refresh && may_read(&change.node) && change.previous.iter().all(may_read))
     }
 
     /// Whether the compacted revisions from `from` on are known to have no change to report.
-    fn has_lost_nothing(&self, view: &View, from: i64) -> bool {
-        match tree::node_at(view, &self.path, view.compacted()) {
+    fn has_lost_nothing(&self, view: &View, from: i64) -> Result<bool, Fault> {
+        Ok(match tree::node_at(view, &self.path, view.compacted())? {
             // The client has seen the version that the compaction kept. With a later index, it may have seen one that a
             // restore has dropped.
             Some(node) if node.written + 1 == from && !(self.is_recursive && node.is_dir()) => true,
             Some(node) if node.written >= from && node.record.action != Action::Refresh => false,
             // Revision 1 has no events.
-            _ => view.compacted() - from < SEARCH_REVISIONS_MAX && self.is_log_unrelated(view, from.max(2)),
-        }
+            _ => view.compacted() - from < SEARCH_REVISIONS_MAX && self.is_log_unrelated(view, from.max(2))?,
+        })
     }
 
     /// Whether the revision log still has each compacted revision from `from` on, and none has a change to report.
     /// Sweeps and restores leave gaps.
-    fn is_log_unrelated(&self, view: &View, from: i64) -> bool {
+    fn is_log_unrelated(&self, view: &View, from: i64) -> Result<bool, Fault> {
         // The position of the next event that names the node of its revision, or precedes that of a removal.
         let mut expected = Revision { main: from, sub: 0 };
         let mut bytes = 0;
-        for (main, event) in
-            view.events_from(expected).map(tree::intact).take_while(|(main, _)| *main <= view.compacted())
-        {
+        for found in view.events_from(expected) {
+            let (main, event) = found?;
+            if main > view.compacted() {
+                break;
+            }
             let position = Revision { main, sub: event.sub };
             // A restore raises the revision with an event that has no key.
             let is_gap = position > expected || event.key.is_empty();
             let is_related = (position == expected || event.key == self.path.key()) && self.may_report(&event);
             bytes += event.kv.len();
             if is_gap || is_related || bytes > COMPACTED_BYTES_MAX {
-                return false;
+                return Ok(false);
             }
             let is_marker = event.sub == 0 && event.key == v2keys::REMOVAL;
             expected = if is_marker { Revision { main, sub: 1 } } else { Revision { main: main + 1, sub: 0 } };
         }
-        expected.main > view.compacted()
+        Ok(expected.main > view.compacted())
     }
 
     /// Like [`Filter::reports`], for a past event whose previous node is unknown.
@@ -111,24 +113,25 @@ impl Filter {
     }
 
     /// A revision from `from` on, before which no covered key changes. It reads only the records of covered keys.
-    fn skip(&self, view: &View, from: i64) -> i64 {
+    fn skip(&self, view: &View, from: i64) -> Result<i64, Fault> {
         let nodes: Vec<Path> = std::iter::successors(Some(self.path.clone()), Path::parent).collect();
         let (first, end) = self.path.descendants();
         let below = self.is_recursive.then_some(KeyRange::Span { from: &first, end: &end });
         let first_change = |keys| match view.history_of(keys, from, LOOKED_UP_CHANGES_MAX) {
-            Some(mut history) => history.next().map_or(history.upto() + 1, |events| tree::intact(events).revision),
-            None => from,
+            Some(mut history) => history.next().map_or(Ok(history.upto() + 1), |events| events.map(|it| it.revision)),
+            None => Ok(from),
         };
-        nodes.iter().map(|path| KeyRange::One(path.key())).chain(below).map(first_change).min().unwrap_or(from)
+        let mut ranges = nodes.iter().map(|path| KeyRange::One(path.key())).chain(below);
+        ranges.try_fold(i64::MAX, |first, keys| Ok(first.min(first_change(keys)?)))
     }
 
     /// The first change to report in these revisions. Those up to `started` precede the request.
-    fn search(&self, who: &Identified, revisions: RangeInclusive<i64>, started: i64) -> Option<Change> {
+    fn search(&self, who: &Identified, revisions: RangeInclusive<i64>, started: i64) -> Result<Option<Change>, Fault> {
         let mut marked = None;
         let events_from = |main| who.view.events_from(Revision { main, sub: 0 });
         let mut events = events_from(*revisions.start());
         while let Some(found) = events.next() {
-            let (revision, event) = tree::intact(found);
+            let (revision, event) = found?;
             let removal = marked.take().filter(|_| event.sub == 1);
             if revision > *revisions.end() {
                 break;
@@ -140,19 +143,20 @@ impl Filter {
             let is_past = revision <= started;
             if (event.sub == 0 || removal.is_some())
                 && let Some(path) = Path::of_key(&event.key).filter(|path| self.covers(path, is_past))
-                && let Some(change) = Change::read(&who.view, revision, path, &event, removal.unwrap_or(Action::Delete))
-                && self.reports(who, &change, is_past)
+                && let Some(change) =
+                    Change::read(&who.view, revision, path, &event, removal.unwrap_or(Action::Delete))?
+                && self.reports(who, &change, is_past)?
             {
-                return Some(change);
+                return Ok(Some(change));
             }
             // A client of version 3 can delete the watched node after other keys, in the same revision.
             if (event.key == self.path.key() || event.sub >= SKIPPED_EVENTS_MAX || revision == *revisions.end())
-                && tree::node_at(&who.view, &self.path, revision).is_none()
-                && let Some(node) = tree::node_at(&who.view, &self.path, revision - 1)
+                && tree::node_at(&who.view, &self.path, revision)?.is_none()
+                && let Some(node) = tree::node_at(&who.view, &self.path, revision - 1)?
                 && let change = Change::removal(Action::Delete, revision, node)
-                && self.reports(who, &change, is_past)
+                && self.reports(who, &change, is_past)?
             {
-                return Some(change);
+                return Ok(Some(change));
             }
             if revision == *revisions.end() {
                 break;
@@ -161,7 +165,7 @@ impl Filter {
                 events = events_from(revision + 1);
             }
         }
-        None
+        Ok(None)
     }
 }
 
@@ -182,14 +186,15 @@ pub(crate) async fn respond(
     let flow = credentials.flow.with_user(&user);
     if is_compacted(&who.view, next) {
         let (oldest, view, filter) = (who.view.compacted() + 1, who.view, filter.clone());
-        if !handle.shares().read(&flow, true, move || filter.has_lost_nothing(&view, next)).await {
+        let is_complete = handle.shares().read(&flow, true, move || filter.has_lost_nothing(&view, next)).await;
+        if !is_complete.map_err(|fault| handle.fail(fault))? {
             let cause = format!("the requested history has been cleared [{oldest}/{index}]");
             return Err(Error::new(Code::IndexCleared, cause).at(started));
         }
         next = oldest;
     }
-    let waiter =
-        Waiter { handle, user, flow, filter, started, next, last: started, watch: None, _counted: counts::watcher() };
+    let _counted = counts::watcher(&handle);
+    let waiter = Waiter { handle, user, flow, filter, started, next, last: started, watch: None, _counted };
     Ok(response::streamed(stream::try_unfold(Some(waiter), move |waiter| async move {
         let Some(mut waiter) = waiter else { return Ok(None) };
         Ok(waiter.next_change().await?.map(|change| (change.to_json(), is_stream.then_some(waiter))))
@@ -235,15 +240,16 @@ impl Waiter {
             let search = move || {
                 let search_from = |from: i64, revisions: i64| {
                     let upto = last.min(from + revisions);
-                    (upto, (from <= upto).then(|| filter.search(&who, from..=upto, started)).flatten())
+                    Ok::<_, Fault>((upto, if from <= upto { filter.search(&who, from..=upto, started)? } else { None }))
                 };
-                match search_from(next, UNSKIPPED_REVISIONS_MAX) {
-                    (upto, None) if upto < last => search_from(filter.skip(&who.view, upto + 1), SEARCH_REVISIONS_MAX),
-                    near => near,
+                match search_from(next, UNSKIPPED_REVISIONS_MAX)? {
+                    (upto, None) if upto < last => search_from(filter.skip(&who.view, upto + 1)?, SEARCH_REVISIONS_MAX),
+                    near => Ok(near),
                 }
             };
             // Revisions of other keys can be large.
-            let (upto, found) = self.handle.shares().read(&self.flow, last > next, search).await;
+            let searched = self.handle.shares().read(&self.flow, last > next, search).await;
+            let (upto, found) = searched.map_err(|fault| io::Error::other(self.handle.fail(fault)))?;
             self.next = found.as_ref().map_or(upto, |change| change.revision) + 1;
             if found.is_some() {
                 return Ok(found);

@@ -31,7 +31,7 @@ pub(crate) async fn execute(credentials: &Credentials<'_>, write: &Write) -> Res
     let mut conflicts = 0;
     while started.elapsed() < handle.settings().request_timeout {
         let who = credentials.identify().await?;
-        let planned = plan::plan(&who, write, conflicts).map_err(|error| error.at(who.view.revision()));
+        let planned = plan::plan(handle, &who, write, conflicts).map_err(|error| error.at(who.view.revision()));
         // The transaction also touches ancestors and the keys of the format, so it runs as root. It is refused if users
         // or roles have changed since the caller was checked.
         let root = Caller { user: ROOT.to_owned(), revision: who.caller.revision };

@@ -44,6 +44,7 @@ pub fn run(bytes: &[u8]) {
         let (status, found) = send("POST", "/v3/kv/range", range.as_bytes());
         assert_eq!((status, found.get("kvs")), (200, None));
     }
+    assert_eq!(MEMBER.with(|(member, _)| member.failure().map(|failure| failure.to_string())), None);
 }
 
 /// Returns the status and the JSON. With HTTP/1.0, the body is not chunked.

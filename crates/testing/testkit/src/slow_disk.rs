@@ -1,10 +1,11 @@
-//! Delays or blocks the syncs and writes of a process below a directory. Needs no privileges.
+//! Delays, blocks or fails the syncs and writes of a process below a directory. Needs no privileges.
 //!
 //! Reads, changes of directories and `write` are not affected. Quorate writes its data with `pwrite`, and etcd syncs
 //! after each `write`. A blocked process can still be killed.
 
 use crate::seccomp::{Call, Listener};
 use libc::c_long;
+use rustix::io::Errno;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
@@ -43,6 +44,7 @@ struct Fault {
     directory: PathBuf,
     calls: &'static [c_long],
     delay: Duration,
+    error: Option<Errno>,
 }
 
 impl SlowDisk {
@@ -68,12 +70,23 @@ impl SlowDisk {
         self.set(Some(Fault::new(directory, SYNCS_AND_WRITES, Duration::MAX)));
     }
 
+    /// Fails each sync below an existing directory.
+    pub fn fail_syncs(&self, directory: &Path, error: Errno) {
+        self.set(Some(Fault { error: Some(error), ..Fault::new(directory, SYNCS, Duration::ZERO) }));
+    }
+
+    /// Fails each write below an existing directory.
+    pub fn fail_writes(&self, directory: &Path, error: Errno) {
+        let writes = &[libc::SYS_pwrite64, libc::SYS_pwritev];
+        self.set(Some(Fault { error: Some(error), ..Fault::new(directory, writes, Duration::ZERO) }));
+    }
+
     /// Ends the fault, and resumes the waiting calls.
     pub fn release(&self) {
         self.set(None);
     }
 
-    /// The number of calls that the current fault has delayed or blocked.
+    /// The number of calls that the current fault has delayed, blocked or failed.
     pub fn affected_calls(&self) -> u64 {
         self.state().affected_calls
     }
@@ -97,8 +110,12 @@ impl SlowDisk {
                     listener.resume(&call);
                     continue;
                 };
-                let (delay, generation) = (fault.delay, state.generation);
+                let (delay, error, generation) = (fault.delay, fault.error, state.generation);
                 state.affected_calls += 1;
+                if let Some(error) = error {
+                    listener.fail(&call, error.raw_os_error());
+                    continue;
+                }
                 scope.spawn(move || {
                     let is_current = |state: &mut State| state.generation == generation;
                     drop(self.0.changed.wait_timeout_while(self.state(), delay, is_current));
@@ -111,7 +128,7 @@ impl SlowDisk {
 
 impl Fault {
     fn new(directory: &Path, calls: &'static [c_long], delay: Duration) -> Fault {
-        Fault { directory: directory.canonicalize().expect("the directory exists"), calls, delay }
+        Fault { directory: directory.canonicalize().expect("the directory exists"), calls, delay, error: None }
     }
 
     fn affects(&self, call: &Call) -> bool {

@@ -2,7 +2,7 @@
 //!
 //! A user without the role root sees only the calls for keys that it may read, and no client.
 
-use super::samples::{self, SLOW_MAX, Sample};
+use super::samples::{SLOW_MAX, Sample, Samples};
 use bytes::Bytes;
 use node::Handle;
 use node::access::lasting;
@@ -31,7 +31,8 @@ pub(super) fn of_member(handle: &Handle, request: ActivityRequest, user: &str) -
     let (now, time) = (Instant::now(), inspect::seconds(SystemTime::now()));
     let depth = if request.depth == 0 { DEPTH_DEFAULT } else { request.depth as usize };
 
-    let (samples, window) = samples::recent(now);
+    let kept = handle.extension::<Samples>();
+    let (samples, window) = kept.recent(now);
     let (mut prefixes, mut clients) = (Vec::new(), Vec::new());
     for (sample, weight) in samples.iter().filter(|(sample, _)| is_visible(sample)) {
         let rate = f64::from(*weight) / window.as_secs_f64();
@@ -52,7 +53,7 @@ pub(super) fn of_member(handle: &Handle, request: ActivityRequest, user: &str) -
         client: if is_filtered { String::new() } else { sample.client.clone() },
         outcome: sample.outcome.to_owned(),
     };
-    let slow = samples::slow(now).iter().filter(|sample| is_visible(sample)).map(|sample| slow(sample)).collect();
+    let slow = kept.slow(now).iter().filter(|sample| is_visible(sample)).map(|sample| slow(sample)).collect();
     let delayed = if is_filtered { Vec::new() } else { delayed(handle) };
     let (prefixes, clients) = (busiest(prefixes), busiest(clients));
     ActivityResponse { prefixes, clients, slow, delayed, is_filtered, ..Default::default() }

@@ -12,7 +12,8 @@ pub(super) const READING_INTERVAL: Duration = Duration::from_secs(180);
 const READINGS_MAX: usize = 5;
 
 /// Oldest first.
-static READINGS: Mutex<VecDeque<Counters>> = Mutex::new(VecDeque::new());
+#[derive(Default)]
+struct Readings(Mutex<VecDeque<Counters>>);
 
 /// The observation, with what only Quorate knows about its peers.
 pub(super) async fn observe(handle: Handle) -> Observation {
@@ -24,7 +25,7 @@ pub(super) async fn observe(handle: Handle) -> Observation {
 /// Takes a few milliseconds.
 fn read(handle: &Handle) -> Observation {
     // Observations take turns, so that an edge thread waits for at most one when it serves `/metrics`.
-    let readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
+    let readings = handle.extension::<Readings>().0.lock().unwrap_or_else(PoisonError::into_inner);
     let (metrics, status) = (metrics::render(handle), status::status(handle));
     let now = inspect::observe(&String::from_utf8_lossy(&metrics), Some(&status), inspect::seconds(SystemTime::now()));
     let earlier = readings.front().filter(|_| readings.len() == READINGS_MAX).cloned();
@@ -33,7 +34,7 @@ fn read(handle: &Handle) -> Observation {
 
 pub(super) fn keep_reading(handle: &Handle) {
     let counters = read(handle).counters;
-    let mut readings = READINGS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut readings = handle.extension::<Readings>().0.lock().unwrap_or_else(PoisonError::into_inner);
     if readings.len() == READINGS_MAX {
         readings.pop_front();
     }

@@ -39,9 +39,12 @@ pub(crate) struct Sample {
 /// A sample, and the number of calls that it stands for.
 pub(super) type Weighted = (Arc<Sample>, u32);
 
-/// Oldest first.
-static SAMPLES: Mutex<VecDeque<Weighted>> = Mutex::new(VecDeque::new());
-static SLOW: Mutex<VecDeque<Arc<Sample>>> = Mutex::new(VecDeque::new());
+/// The samples of a member, oldest first.
+#[derive(Default)]
+pub(crate) struct Samples {
+    drawn: Mutex<VecDeque<Weighted>>,
+    slow: Mutex<VecDeque<Arc<Sample>>>,
+}
 
 /// The calls of one thread in its current second.
 #[derive(Clone, Copy)]
@@ -65,37 +68,41 @@ pub(crate) fn draw(now: Instant, is_slow: bool) -> (Option<u32>, bool) {
     ((fastrand::u32(..weight) == 0).then_some(weight), is_slow && slow_calls < SLOW_PER_SECOND_MAX)
 }
 
-/// Records a call that was drawn, was slow, or both.
-pub(crate) fn record(sample: Sample, weight: Option<u32>, is_slow: bool) {
-    let sample = Arc::new(sample);
-    if is_slow {
-        let mut slow = SLOW.lock().unwrap_or_else(PoisonError::into_inner);
-        if slow.len() == SLOW_MAX {
-            slow.pop_front();
+impl Samples {
+    /// Records a call that was drawn, was slow, or both.
+    pub(crate) fn record(&self, sample: Sample, weight: Option<u32>, is_slow: bool) {
+        let sample = Arc::new(sample);
+        if is_slow {
+            let mut slow = self.slow.lock().unwrap_or_else(PoisonError::into_inner);
+            if slow.len() == SLOW_MAX {
+                slow.pop_front();
+            }
+            slow.push_back(sample.clone());
         }
-        slow.push_back(sample.clone());
-    }
-    if let Some(weight) = weight {
-        let mut samples = SAMPLES.lock().unwrap_or_else(PoisonError::into_inner);
-        while samples.len() == SAMPLES_MAX || samples.front().is_some_and(|(it, _)| sample.ended - it.ended > WINDOW) {
-            samples.pop_front();
+        if let Some(weight) = weight {
+            let mut samples = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
+            while samples.len() == SAMPLES_MAX
+                || samples.front().is_some_and(|(it, _)| sample.ended - it.ended > WINDOW)
+            {
+                samples.pop_front();
+            }
+            samples.push_back((sample, weight));
         }
-        samples.push_back((sample, weight));
     }
-}
 
-/// The recent samples, and the period that they cover.
-pub(super) fn recent(now: Instant) -> (Vec<Weighted>, Duration) {
-    let samples = SAMPLES.lock().unwrap_or_else(PoisonError::into_inner);
-    let oldest = samples.front().filter(|_| samples.len() == SAMPLES_MAX);
-    let window = oldest.map_or(WINDOW, |(oldest, _)| (now - oldest.ended).clamp(Duration::from_millis(1), WINDOW));
-    (samples.iter().filter(|(sample, _)| now - sample.ended <= window).cloned().collect(), window)
-}
+    /// The recent samples, and the period that they cover.
+    pub(super) fn recent(&self, now: Instant) -> (Vec<Weighted>, Duration) {
+        let samples = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
+        let oldest = samples.front().filter(|_| samples.len() == SAMPLES_MAX);
+        let window = oldest.map_or(WINDOW, |(oldest, _)| (now - oldest.ended).clamp(Duration::from_millis(1), WINDOW));
+        (samples.iter().filter(|(sample, _)| now - sample.ended <= window).cloned().collect(), window)
+    }
 
-/// The recent slow calls.
-pub(super) fn slow(now: Instant) -> Vec<Arc<Sample>> {
-    let slow = SLOW.lock().unwrap_or_else(PoisonError::into_inner);
-    slow.iter().filter(|sample| now - sample.ended <= SLOW_WINDOW).cloned().collect()
+    /// The recent slow calls.
+    pub(super) fn slow(&self, now: Instant) -> Vec<Arc<Sample>> {
+        let slow = self.slow.lock().unwrap_or_else(PoisonError::into_inner);
+        slow.iter().filter(|sample| now - sample.ended <= SLOW_WINDOW).cloned().collect()
+    }
 }
 
 #[cfg(test)]
@@ -118,7 +125,7 @@ mod tests {
 
     #[test]
     fn memory_is_bounded_and_the_period_shrinks_instead() {
-        let start = Instant::now();
+        let (start, kept) = (Instant::now(), Samples::default());
         let at = |number| start + Duration::from_micros(100) * number;
         for number in 0..10_000 {
             let (method, took, client) = (&proto::methods::METHODS[0], Duration::ZERO, String::new());
@@ -132,11 +139,11 @@ mod tests {
                 client,
                 outcome: "",
             };
-            record(sample, Some(1), true);
+            kept.record(sample, Some(1), true);
         }
-        let (samples, window) = recent(at(10_000));
+        let (samples, window) = kept.recent(at(10_000));
         assert_eq!((samples.len(), window), (SAMPLES_MAX, Duration::from_micros(100) * SAMPLES_MAX as u32));
-        assert_eq!(slow(at(10_000)).len(), SLOW_MAX);
-        assert!(recent(at(100_000)).0.is_empty() && slow(at(10_000) + SLOW_WINDOW).is_empty());
+        assert_eq!(kept.slow(at(10_000)).len(), SLOW_MAX);
+        assert!(kept.recent(at(100_000)).0.is_empty() && kept.slow(at(10_000) + SLOW_WINDOW).is_empty());
     }
 }

@@ -10,7 +10,6 @@ use std::future::Future;
 use store::{ReadError, Refusal, Reply, nested};
 
 pub(super) use crate::status::wire_header;
-pub(super) use node::exit_on_fault;
 
 /// Decodes a request.
 pub(super) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
@@ -80,10 +79,15 @@ pub(super) fn refused(refusal: Refusal) -> Status {
     Status::new(Code::from_number(refusal.code()), refusal.message())
 }
 
-/// Converts a read error to a gRPC status. A fault exits the process.
-pub(super) fn read_error(error: ReadError) -> Status {
+/// Converts a read error to a gRPC status. A fault halts the member.
+pub(super) fn read_error(handle: &Handle, error: ReadError) -> Status {
     match error {
         ReadError::Refusal(refusal) => refused(refusal),
-        ReadError::Fault(fault) => exit_on_fault(fault),
+        ReadError::Fault(fault) => failed(handle, fault),
     }
+}
+
+/// Halts the member because a read has failed. Returns the status for the call.
+pub(super) fn failed(handle: &Handle, fault: store::Fault) -> Status {
+    status_of(&handle.fail(fault))
 }

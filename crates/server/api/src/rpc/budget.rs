@@ -8,7 +8,7 @@
 //! longer need. A client that stops reading cannot take the reserve. If others wait nevertheless, the edge cancels
 //! its responses.
 
-use super::answer::{exit_on_fault, status_of};
+use super::answer::{failed, read_error, status_of};
 use super::gate::Permit;
 use bytes::Bytes;
 use disk::OsDisk;
@@ -83,7 +83,7 @@ pub(super) async fn measured(
         metrics::range_read(started.elapsed(), range.is_ok());
         range
     });
-    let range = measured.await.map_err(super::answer::read_error)?;
+    let range = measured.await.map_err(|error| read_error(handle, error))?;
     if let Some(reservation) = &mut reservation {
         reservation.shrink(2 * PIECE_BYTES + range.held_bytes());
     }
@@ -118,7 +118,7 @@ impl LongMessage for StreamedRange {
             let (range, piece) =
                 self.handle.shares().read_reserved(&self.flow, true, &mut self.reservation, read).await;
             self.range = Some(range);
-            piece.map_err(|fault| -> Status { exit_on_fault(fault) })
+            piece.map_err(|fault| failed(&self.handle, fault))
         })
     }
 

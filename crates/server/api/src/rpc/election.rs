@@ -69,7 +69,7 @@ pub(super) async fn leader(mut permit: Permit<'_>, request: LeaderRequest) -> Re
     let queue = Queue::new(&request.name);
     let view = permit.range_view(queue.read()).await.map_err(|error| without_code(&error))?;
     let revision = view.revision();
-    match oldest(&Actor::new(&permit), view, &queue, revision).await.map_err(read_error)? {
+    match oldest(&Actor::new(&permit), view, &queue, revision).await.map_err(|error| read_error(handle, error))? {
         Some(kv) => Ok(response(handle, revision, kv)),
         None => Err(Status::new(Code::Unknown, "election: no leader")),
     }
@@ -128,7 +128,7 @@ impl Observer<'_> {
                 None => return Ok(End::Interrupted),
             },
             Err(ReadError::Refusal(Refusal::Compacted)) => return Ok(End::Interrupted),
-            Err(error) => return Err(read_error(error)),
+            Err(error) => return Err(read_error(&self.actor.handle, error)),
         };
         let mut watching = Pieces::open(&self.actor);
         watching.stream.create(

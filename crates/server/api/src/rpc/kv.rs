@@ -1,6 +1,6 @@
 //! `etcdserverpb.KV`: keys and values.
 
-use super::answer::{exit_on_fault, linearizable, propose, read_error, refused, status_of};
+use super::answer::{failed, linearizable, propose, read_error, refused, status_of};
 use super::budget::{
     INLINE_BYTES_MAX, INLINE_BYTES_MIN, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range, reserve_response,
     reserve_temporary, with_reservation,
@@ -68,7 +68,7 @@ fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<B
     if !matches!(reply, Ok(None)) {
         metrics::range_read(started.elapsed(), reply.is_ok());
     }
-    reply.map_err(read_error)
+    reply.map_err(|error| read_error(handle, error))
 }
 
 pub(super) fn put(permit: Permit<'_>, request: PutRequest) -> impl Future<Output = Result<Answer, Status>> + Send {
@@ -99,7 +99,7 @@ pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answe
             return Err(refused(Refusal::NoSpace));
         }
     }
-    let (bytes, request) = txn_bytes(&permit, request).await;
+    let (bytes, request) = txn_bytes(&permit, request).await?;
     propose_with_budget(permit, InternalRaftRequest { txn: Some(request), ..Default::default() }, bytes).await
 }
 
@@ -137,7 +137,7 @@ async fn deleted_bytes(permit: &Permit<'_>, request: DeleteRangeRequest) -> (usi
 }
 
 /// Estimates the response size of a txn, and passes the request back.
-async fn txn_bytes(permit: &Permit<'_>, request: TxnRequest) -> (usize, TxnRequest) {
+async fn txn_bytes(permit: &Permit<'_>, request: TxnRequest) -> Result<(usize, TxnRequest), Status> {
     let handle = permit.handle();
     // The estimate may need memory for sorting.
     let sorted = handle.view().txn_sorted_bytes(&request);
@@ -146,7 +146,7 @@ async fn txn_bytes(permit: &Permit<'_>, request: TxnRequest) -> (usize, TxnReque
     let is_long = view.txn_work(&request) > WORK_INLINE_MAX;
     let estimate = move || (view.txn_response_bytes(&request), request);
     let (bytes, request) = permit.read_reserved(is_long, &mut reservation, estimate).await;
-    (bytes.unwrap_or_else(|fault| exit_on_fault(fault)), request)
+    Ok((bytes.map_err(|fault| failed(handle, fault))?, request))
 }
 
 async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
@@ -156,13 +156,13 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
         // The size of the response is not revealed to a caller who has lost the permission.
         permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     }
-    let (bytes, request) = txn_bytes(&permit, request).await;
+    let (bytes, request) = txn_bytes(&permit, request).await?;
     let mut reservation = reserve_response(&permit, bytes).await?;
     let view = permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     let is_long = bytes > INLINE_BYTES_MAX || view.txn_work(&request) > WORK_INLINE_MAX;
     let handle = handle.clone();
     let read = move || {
-        let reply = view.txn(&request).map_err(read_error)?;
+        let reply = view.txn(&request).map_err(|error| read_error(&handle, error))?;
         metrics::txn_read(request.compare.len() + reply.responses.len());
         Ok(Bytes::from(reply.encode(&handle.header(reply.revision))))
     };

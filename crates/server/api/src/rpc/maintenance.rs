@@ -1,6 +1,6 @@
 //! `etcdserverpb.Maintenance`: administration of one member.
 
-use super::answer::{encoded, exit_on_fault, propose, read_error, status_of, wire_header};
+use super::answer::{encoded, failed, propose, read_error, status_of, wire_header};
 use super::gate::Permit;
 use crate::metrics;
 use bytes::Bytes;
@@ -28,7 +28,7 @@ pub(super) async fn hash(permit: Permit<'_>, _: HashRequest) -> Result<Bytes, St
     let view = handle.view();
     let header = handle.header(view.revision());
     let started = Instant::now();
-    let hash = permit.read(true, move || view.hash().unwrap_or_else(|fault| exit_on_fault(fault))).await;
+    let hash = permit.read(true, move || view.hash()).await.map_err(|fault| failed(handle, fault))?;
     metrics::hashed(started, false);
     Ok(encoded(&HashResponse { header: Some(wire_header(&header)), hash }))
 }
@@ -39,7 +39,7 @@ pub(super) async fn hash_kv(permit: Permit<'_>, request: HashKvRequest) -> Resul
     let header = handle.header(view.revision());
     let revision = request.revision;
     let started = Instant::now();
-    let hashed = permit.read(true, move || view.hash_kv(revision)).await.map_err(read_error)?;
+    let hashed = permit.read(true, move || view.hash_kv(revision)).await.map_err(|error| read_error(handle, error))?;
     metrics::hashed(started, true);
     Ok(encoded(&HashKvResponse {
         header: Some(wire_header(&header)),

@@ -4,7 +4,7 @@
 //! client, so a stream buffers one part regardless of the size of the range. Only the last part has a header, `more`
 //! and `count`. Merging the parts gives the response of a Range.
 
-use super::answer::{exit_on_fault, linearizable, read_error, refused, status_of};
+use super::answer::{failed, linearizable, read_error, refused, status_of};
 use super::budget::{is_long, measured};
 use super::gate::Permit;
 use super::streams::Responses;
@@ -47,7 +47,10 @@ pub(super) async fn range_stream(
     let mut keys_max = FIRST_PART_KEYS;
     // Validate the revision and count the keys before sending the first part.
     let (counting, count) = (view.clone(), RangeRequest { count_only: true, ..request.clone() });
-    let counted = permit.read(is_long(&view, &count), move || counting.range(&count)).await.map_err(read_error)?;
+    let counted = permit
+        .read(is_long(&view, &count), move || counting.range(&count))
+        .await
+        .map_err(|error| read_error(handle, error))?;
     loop {
         let RangePart { kvs, rest } = if request.count_only {
             RangePart::default()
@@ -55,7 +58,7 @@ pub(super) async fn range_stream(
             let (view, request, keys_max) = (view.clone(), request.clone(), keys_max.min(left));
             let is_short = keys_max <= FIRST_PART_KEYS && request.revision <= 0;
             let read = move || view.range_part(&request, &from, keys_max, PART_BYTES);
-            permit.read(!is_short, read).await.map_err(read_error)?
+            permit.read(!is_short, read).await.map_err(|error| read_error(handle, error))?
         };
         left -= kvs.len();
         outbound.ready().await?;
@@ -86,7 +89,7 @@ async fn sorted(mut permit: Permit<'_>, request: RangeRequest, outbound: Respons
             (range, kvs)
         };
         (range, kvs) = permit.read_reserved(true, &mut reservation, read).await;
-        let kvs = kvs.unwrap_or_else(|fault| exit_on_fault(fault));
+        let kvs = kvs.map_err(|fault| failed(handle, fault))?;
         // The sorted keys are not kept for a client that has stopped reading.
         let delays_others = || reservation.as_ref().is_some_and(Grant::delays_others);
         outbound.ready_unless_stalled(Limits::default().stall_timeout, delays_others).await?;

@@ -7,7 +7,7 @@
 //! The image is generated from one immutable View while it is sent, as fast as the client reads. Writes continue
 //! meanwhile. Memory holds a few pieces, however large the state is.
 
-use super::answer::{encoded, exit_on_fault, status_of};
+use super::answer::{encoded, failed, status_of};
 use super::gate::Permit;
 use super::streams::Responses;
 use aws_lc_rs::digest::{Context, SHA256};
@@ -45,7 +45,8 @@ pub(super) async fn snapshot(
     let _reading = node::metrics::InFlight::reading();
     // The blocking threads hold the slot, because they outlive a cancelled call.
     let (plan, slot) = net::blocking(move || (view.image(), slot)).await;
-    let plan = plan.unwrap_or_else(|fault| exit_on_fault(fault));
+    let handle = permit.handle().clone();
+    let plan = plan.map_err(|fault| failed(&handle, fault))?;
     let total = plan.size_bytes();
     tracing::info!("total-bytes" = total, "storage-version" = version, "sending database snapshot to client");
 
@@ -58,8 +59,7 @@ pub(super) async fn snapshot(
             let (pieces, unhashed) = mpsc::channel(PIECES_MAX);
             let encoder = thread::Builder::new().name("snapshot".to_owned());
             encoder.spawn_scoped(scope, || encode(unhashed, total, &version, &responses))?;
-            write(&plan, piece_bytes, &pieces);
-            io::Result::Ok(())
+            io::Result::Ok(write(&plan, piece_bytes, &pieces).map_err(|fault| failed(&handle, fault)))
         })
     });
     while let Some(response) = queue.recv().await {
@@ -67,7 +67,7 @@ pub(super) async fn snapshot(
         outbound.send(response)?;
     }
     let written = writer.await.map_err(|error| Status::new(Code::Internal, error.to_string()))?;
-    written.map_err(|error| Status::new(Code::Unknown, error.to_string()))?;
+    written.map_err(|error| Status::new(Code::Unknown, error.to_string()))??;
     tracing::info!("total-bytes" = total, took = ?started.elapsed(), "successfully sent database snapshot to client");
     Ok(())
 }
@@ -81,11 +81,11 @@ async fn unless_stalled(ready: impl Future<Output = Result<(), Status>>) -> Resu
 }
 
 /// Queues the image in pieces. Returns early if the call has ended.
-fn write(plan: &ImagePlan<disk::OsDisk>, piece_bytes: usize, pieces: &mpsc::Sender<Bytes>) {
+fn write(plan: &ImagePlan<disk::OsDisk>, piece_bytes: usize, pieces: &mpsc::Sender<Bytes>) -> Result<(), store::Fault> {
     let send = |piece| pieces.blocking_send(piece).map_err(|_| io::ErrorKind::BrokenPipe.into());
     match plan.write(&mut |bytes| bytes.chunks(piece_bytes).map(Bytes::copy_from_slice).try_for_each(send)) {
-        Ok(()) | Err(WriteError::Sink(_)) => {}
-        Err(WriteError::Fault(fault)) => exit_on_fault(fault),
+        Ok(()) | Err(WriteError::Sink(_)) => Ok(()),
+        Err(WriteError::Fault(fault)) => Err(fault),
     }
 }
 

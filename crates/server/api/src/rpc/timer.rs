@@ -2,7 +2,7 @@
 //! clock, a copy of its first bytes and a random number.
 
 use crate::client::Client;
-use crate::inspection::samples::{self, Sample};
+use crate::inspection::samples::{self, Sample, Samples};
 use grpc::{Answer, Code, Status};
 use node::Handle;
 use proto::methods::{METHODS, path};
@@ -78,7 +78,7 @@ impl Timer<'_> {
             client: self.client.last_flow().to_string(),
             outcome: code.name(),
         };
-        samples::record(sample, weight, is_slow);
+        self.handle.extension::<Samples>().record(sample, weight, is_slow);
     }
 
     #[cold]

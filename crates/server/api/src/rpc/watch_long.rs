@@ -4,7 +4,7 @@
 //! A stream that waits for its client holds one piece and no shared budget, so it delays nobody.
 
 use super::actor::Actor;
-use super::answer::exit_on_fault;
+use super::answer::failed;
 use super::streams::Responses;
 use super::watch_wire::{encode, field_len, put_event};
 use fair::Flow;
@@ -88,7 +88,7 @@ async fn read<T: Default + Send + 'static>(
     })
     .await;
     *events = rest;
-    Ok((result, stop.unwrap_or_else(|fault| exit_on_fault(fault))))
+    Ok((result, stop.map_err(|fault| failed(handle, fault))?))
 }
 
 fn lost() -> Status {

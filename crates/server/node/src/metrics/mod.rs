@@ -45,7 +45,6 @@ pub(crate) fn applied(took: Duration, entries: &[store::Entry], applied: &store:
     raise(&TABLE.deletes, stats.deletes);
     raise(&TABLE.txns_applied, stats.txns);
     raise(&TABLE.ranges_applied, stats.ranges);
-    TABLE.keys.set(saturating_i64(stats.live_keys));
     for change in &applied.leases {
         match change {
             LeaseChange::Granted { ttl_seconds, .. } => {

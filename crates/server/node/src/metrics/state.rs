@@ -4,8 +4,9 @@ use super::table::TABLE;
 use crate::settings::Settings;
 use disk::OsDisk;
 use member::core::{Stall, Status, TransferReason};
-use prometheus::IntGaugeVec;
+use prometheus::{IntCounter, IntGaugeVec};
 use store::View;
+use store::keys::KeyRange;
 use syntax::{hex, version};
 use telemetry::metrics::{raise, saturating_i64};
 
@@ -17,24 +18,26 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings)
     table.has_leader.set(i64::from(status.leader != 0));
     table.is_leader.set(i64::from(status.leader == status.id));
     table.is_learner.set(i64::from(status.is_learner));
-    raise(&table.leader_changes, status.leader_changes);
+    set(&table.leader_changes, status.leader_changes);
     // A counter that appears with its first increase is missed by `increase()`.
     TransferReason::ALL.into_iter().for_each(|reason| drop(table.transfers.with_label_values(&[reason.label()])));
     for stall in [Stall::Log, Stall::Store, Stall::Replication] {
         table.stalled.with_label_values(&[stall.label()]).set(i64::from(status.stall == Some(stall)));
     }
-    raise(&table.reads_failed, status.lost_rounds);
+    set(&table.reads_failed, status.lost_rounds);
     table.proposals_applied.set(saturating_i64(status.applied));
     table.proposals_committed.set(saturating_i64(status.commit));
     table.quota.set(settings.quota_bytes.map_or(0, saturating_i64));
     set_info(&table.server_id, &[&me]);
     set_info(&table.server_version, &[version::SERVER]);
+    table.cluster_version.reset();
     if let Some(version) = view.roster().cluster_version() {
         set_info(&table.cluster_version, &[major_minor(version)]);
     }
 
     table.size.set(saturating_i64(view.size_bytes()));
     table.size_in_use.set(saturating_i64(view.size_in_use_bytes()));
+    table.keys.set(saturating_i64(view.count(KeyRange::from_wire(&[0], &[0])) as u64));
     table.current_revision.set(view.revision());
     table.compact_revision.set(view.compacted());
     table.auth_revision.set(saturating_i64(view.auth().revision()));
@@ -44,6 +47,12 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings)
     for alarm in view.alarms().iter() {
         table.alarms.with_label_values(&[hex(alarm.member), alarm.kind.to_string()]).set(1);
     }
+}
+
+/// The last scrape may have been for another member of this process.
+fn set(counter: &IntCounter, count: u64) {
+    counter.reset();
+    counter.inc_by(count);
 }
 
 /// Sets a single row to 1. Its labels carry the information.

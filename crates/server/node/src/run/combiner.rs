@@ -10,13 +10,12 @@
 //! - An owner finishes with [`Guard::release`], which wakes the dedicated thread if work is left, or with
 //!   [`Guard::hand_over`].
 //!
-//! This module contains no policy. Each executor decides which work runs inline.
+//! This module contains no policy. Each executor decides which work runs inline. Poisoned locks are ignored: a
+//! panic halts the member, and shutdown must still drop the component.
 
 use std::ops::{Deref, DerefMut};
-use std::sync::{Condvar, Mutex, MutexGuard};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-const NOT_POISONED: &str = "the executor's locks are not poisoned";
 
 /// The pending input of a component.
 pub trait Queue: Default {
@@ -59,7 +58,7 @@ impl<Q: Queue, C> Combiner<Q, C> {
 
     /// Locks the queue. Never run the component while holding this lock.
     pub fn lock(&self) -> Guard<'_, Q> {
-        Guard { state: self.state.lock().expect(NOT_POISONED), ready: &self.ready }
+        Guard { state: self.state.lock().unwrap_or_else(PoisonError::into_inner), ready: &self.ready }
     }
 
     /// Locks the queue in order to add work.
@@ -74,7 +73,7 @@ impl<Q: Queue, C> Combiner<Q, C> {
     /// Locks the component, which is taken out at shutdown. Only the owner runs it, so this lock is normally
     /// uncontended. The caller must not hold the queue lock.
     pub fn component(&self) -> MutexGuard<'_, Option<C>> {
-        self.component.lock().expect(NOT_POISONED)
+        self.component.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Blocks the dedicated thread until there is work and it has acquired the component. Returns `None` once the
@@ -85,7 +84,7 @@ impl<Q: Queue, C> Combiner<Q, C> {
             if guard.is_closed() && guard.is_idle() {
                 return None;
             }
-            guard.state = self.ready.wait(guard.state).expect(NOT_POISONED);
+            guard.state = self.ready.wait(guard.state).unwrap_or_else(PoisonError::into_inner);
         }
         Some(guard)
     }
@@ -156,7 +155,7 @@ impl<Q: Queue> Guard<'_, Q> {
 
     /// Unlocks the queue and blocks the dedicated thread until a wake-up or the timeout. May return spuriously.
     pub fn wait_timeout(self, timeout: Duration) -> Self {
-        let (state, _) = self.ready.wait_timeout(self.state, timeout).expect(NOT_POISONED);
+        let (state, _) = self.ready.wait_timeout(self.state, timeout).unwrap_or_else(PoisonError::into_inner);
         Guard { state, ready: self.ready }
     }
 

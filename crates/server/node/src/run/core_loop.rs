@@ -2,6 +2,7 @@
 //! which Core's outputs are dispatched.
 
 use super::deferred_commits::DeferredCommits;
+use super::fail::Fatal;
 use super::inbox::{Batch, Consumer, Inbox, Wakeup};
 use super::keeper_loop::KeeperInput;
 use super::log_executor::{LogExecutor, LogJob};
@@ -29,6 +30,7 @@ pub struct Downstream {
     pub store: Arc<StoreExecutor>,
     pub keeper: Sender<KeeperInput>,
     pub peers: Peers,
+    pub fatal: Fatal,
     pub waiters: Arc<AllWaiters>,
     /// Tracks a commit index that followers have not received yet. The store thread polls it.
     pub deferred_commits: Arc<DeferredCommits>,
@@ -119,6 +121,9 @@ impl Consumer for Driver {
     }
 
     fn round(&mut self) -> bool {
+        if self.downstream.fatal.is_halted() {
+            return false;
+        }
         let Driver { core, batch, outputs, .. } = self;
         batch.reports.drain(..).for_each(|input| core.step(input));
         batch.messages.drain(..).for_each(|message| core.step(Input::Message(message)));
@@ -156,7 +161,9 @@ struct Dispatcher<'a> {
 
 impl Executor for Dispatcher<'_> {
     fn send(&mut self, messages: Drain<'_, Message>) {
-        self.downstream.peers.send(messages);
+        if !self.downstream.fatal.is_halted() {
+            self.downstream.peers.send(messages);
+        }
     }
 
     fn append(&mut self, appends: Vec<Append>) {
@@ -188,7 +195,9 @@ impl Executor for Dispatcher<'_> {
     }
 
     fn read(&mut self, id: ReadId, result: Result<(), Rejection>) {
-        self.downstream.waiters.reads.answer(id, result);
+        if !self.downstream.fatal.is_halted() {
+            self.downstream.waiters.reads.answer(id, result);
+        }
     }
 
     fn rejected(&mut self, id: RequestId, reason: Rejection) {
@@ -209,6 +218,14 @@ impl Executor for Dispatcher<'_> {
 
 /// The core thread: ticks Core and continues work that other threads hand over. Runs until the inbox is closed.
 pub fn drive(inbox: &Inbox, tick: Duration) {
+    /// Drops Core, even after a panic.
+    struct ShutDown<'a>(&'a Inbox);
+    impl Drop for ShutDown<'_> {
+        fn drop(&mut self) {
+            self.0.shut_down();
+        }
+    }
+    let _shut_down = ShutDown(inbox);
     let mut next_tick = Instant::now() + tick;
     let mut next_subtick = None;
     loop {
@@ -229,7 +246,7 @@ pub fn drive(inbox: &Inbox, tick: Duration) {
         match wakeup {
             Wakeup::HandedOver => inbox.run(),
             Wakeup::Deadline => {}
-            Wakeup::Closed => return inbox.shut_down(),
+            Wakeup::Closed => return,
         }
     }
 }

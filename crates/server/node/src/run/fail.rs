@@ -1,15 +1,17 @@
-//! Disk error handling: writes are retried while the disk is full, and any other fault exits the process.
+//! Disk error handling: writes are retried while the disk is full, and any other fault halts the member.
+//!
+//! A halted member writes, syncs and acknowledges nothing more. Each component checks [`Fatal::is_halted`] before it
+//! acts, so this does not depend on unwinding (`docs/decisions/022-one-start-path.md`).
 
 use super::file_check;
+use crate::failure::Failure;
 use disk::{OsDisk, PathAndReason};
-use member::fault::REPAIR_ADVICE;
 use member::{Fault, limits};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use store::BlockedSweep;
-use tokio::signal::unix::SignalKind;
 use tokio::sync::Notify;
 
 /// The error for clients and probes while the disk is full. The server log has the details.
@@ -44,8 +46,12 @@ struct Waiting {
     logged: Instant,
 }
 
-/// The disk error handler, shared by all threads that access the disk.
-#[derive(Clone, Debug, Default)]
+/// Called once, by the thread that halts a member. That thread may hold any lock of the member. There is no failure if a
+/// shutdown finds the disk full.
+pub type OnHalt = Arc<dyn Fn(Option<Failure>) + Send + Sync>;
+
+/// The fault handler of a member, shared by all its threads.
+#[derive(Clone, Default)]
 pub struct Fatal {
     /// One bit for each log that is waiting for free space.
     full: Arc<AtomicU8>,
@@ -60,6 +66,10 @@ pub struct Fatal {
     /// The disk whose files are checked for changes by other programs.
     disk: Option<OsDisk>,
     stopping: Arc<AtomicBool>,
+    halted: Arc<AtomicBool>,
+    on_halt: Option<OnHalt>,
+    /// The first file of Store that could not be read.
+    damaged: Arc<OnceLock<String>>,
 }
 
 /// Counts a command as waiting for free space until it is dropped.
@@ -82,19 +92,6 @@ const FULL_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The interval between warnings about space that cannot be reclaimed.
 const RECLAIM_LOG_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The handler of the member that this process runs.
-static OF_PROCESS: OnceLock<Fatal> = OnceLock::new();
-
-/// Exits the process because a request could not read the store.
-pub fn exit_on_fault(fault: store::Fault) -> ! {
-    let fatal = OF_PROCESS.get_or_init(Fatal::default);
-    // A bad sector is damage too. A failed write is not, so `stop` keeps the index file after an I/O error.
-    if let (Some(disk), store::Fault::Disk { file, .. }) = (&fatal.disk, &fault) {
-        store::remove_index_of(disk, file);
-    }
-    fatal.stop(&fault.into())
-}
-
 impl Fatal {
     /// `stopping` is set when the member begins to shut down.
     pub fn new(data_dir: &Path, stopping: Arc<AtomicBool>) -> Fatal {
@@ -103,18 +100,24 @@ impl Fatal {
         Fatal { data_dir, stopping, ..Fatal::default() }
     }
 
-    /// Enables the check for files that another program has replaced or deleted, and handles [`exit_on_fault`].
-    pub fn with_disk(self, disk: OsDisk) -> Fatal {
-        let fatal = Fatal { disk: Some(disk), ..self };
-        OF_PROCESS.get_or_init(|| fatal.clone());
-        fatal
+    /// The handler of a member, with the check for files that another program has replaced or deleted.
+    pub fn of_member(disk: &OsDisk, stopping: Arc<AtomicBool>, on_halt: OnHalt) -> Fatal {
+        Fatal { disk: Some(disk.clone()), on_halt: Some(on_halt), ..Fatal::new(disk.root(), stopping) }
     }
 
-    /// Exits the process if files are replaced or deleted. Returns when the member stops.
+    /// Halts the member if files are replaced or deleted. Returns when the member stops.
     pub fn check_files(&self) {
-        if let Some(loss) = self.disk.as_ref().and_then(|disk| file_check::run(disk, &self.stopping)) {
-            self.exit(&loss);
+        if let Some(message) = self.disk.as_ref().and_then(|disk| file_check::run(disk, &self.stopping))
+            && self.halt()
+        {
+            self.report(Failure::FilesLost { message });
         }
+    }
+
+    /// Whether the member must not write or acknowledge anything more.
+    #[inline]
+    pub fn is_halted(&self) -> bool {
+        self.halted.load(Ordering::Relaxed)
     }
 
     /// Whether the disk is full. Writes are refused while it is.
@@ -146,7 +149,7 @@ impl Fatal {
     /// Retries `write` while the disk is full. A retry must overwrite anything that a failed attempt has written.
     ///
     /// # Errors
-    /// Any other failure.
+    /// Any other failure, or a full disk during shutdown.
     pub fn retry_while_full<T, E: Into<Fault>>(
         &self,
         kind: LogKind,
@@ -154,7 +157,11 @@ impl Fatal {
     ) -> Result<T, Fault> {
         loop {
             match write().map_err(Into::into) {
-                Err(fault) if fault.is_full() => self.wait(kind, fault.disk_error()),
+                Err(fault) if fault.is_full() => {
+                    if !self.wait(kind, fault.disk_error()) {
+                        return Err(fault);
+                    }
+                }
                 done => {
                     self.written(kind);
                     return done;
@@ -163,13 +170,16 @@ impl Fatal {
         }
     }
 
-    /// Marks the disk as full and sleeps for one retry interval.
+    /// Marks the disk as full and sleeps for one retry interval. Returns whether to retry.
     ///
-    /// During shutdown the process exits instead. No acknowledged write is lost by that.
-    pub fn wait(&self, kind: LogKind, cause: Option<PathAndReason<'_>>) {
+    /// During shutdown the member halts instead. No acknowledged write is lost by that.
+    pub fn wait(&self, kind: LogKind, cause: Option<PathAndReason<'_>>) -> bool {
         if self.stopping.load(Ordering::Relaxed) {
-            tracing::warn!("stopping with a full disk; nothing that was acknowledged is lost");
-            std::process::exit(crate::exit::exit_by_signal(SignalKind::terminate()));
+            if self.halt() {
+                tracing::warn!("stopping with a full disk; nothing that was acknowledged is lost");
+                self.on_halt.iter().for_each(|on_halt| on_halt(None));
+            }
+            return false;
         }
         self.full.fetch_or(kind as u8, Ordering::Relaxed);
         if let Some(waited) = record_wait(&mut self.waiting(kind), Instant::now()) {
@@ -184,6 +194,7 @@ impl Fatal {
             );
         }
         std::thread::sleep(RETRY_INTERVAL);
+        !self.is_halted()
     }
 
     /// Records a successful write, which shows that the log has space.
@@ -220,25 +231,61 @@ impl Fatal {
         );
     }
 
-    /// Logs the fault and exits the process. A restart recovers from the write-ahead log, or refuses damaged data.
-    pub fn stop(&self, fault: &Fault) -> ! {
-        if let (Some(disk), Fault::Store(store::Fault::Corrupt { file, .. })) = (&self.disk, fault) {
-            store::remove_index_of(disk, file);
+    /// Halts the member and reports the fault. A restart recovers from the write-ahead log, or refuses damaged data.
+    ///
+    /// The caller must not release the failed component before this.
+    #[cold]
+    pub fn stop(&self, fault: Fault) {
+        if !self.halt() {
+            return;
         }
+        if let Fault::Store(store::Fault::Corrupt { file, .. }) = &fault {
+            self.damaged.get_or_init(|| file.clone());
+        }
+        self.remove_index_if_damaged();
         // The fault may be the result of a loss that the periodic check has not seen yet.
-        match self.disk.as_ref().filter(|_| is_sign_of_loss(fault)).and_then(file_check::loss) {
-            Some(loss) => self.exit(&format!("{fault}; {loss}")),
-            None if fault.is_damage() => self.exit(&format!("{fault}; {REPAIR_ADVICE}")),
-            None => self.exit(&fault.to_string()),
+        self.report(match self.disk.as_ref().filter(|_| is_sign_of_loss(&fault)).and_then(file_check::loss) {
+            Some(loss) => Failure::FilesLost { message: format!("{fault}; {loss}") },
+            None => fault.into(),
+        });
+    }
+
+    /// Like [`Fatal::stop`], for a request that could not read the store.
+    #[cold]
+    pub fn read_failed(&self, fault: store::Fault) {
+        // A bad sector is damage too. A failed write is not, so `stop` keeps the index file after an I/O error.
+        if let store::Fault::Disk { file, .. } = &fault {
+            self.damaged.get_or_init(|| file.clone());
+        }
+        self.stop(fault.into());
+    }
+
+    /// Halts the member because the current thread is panicking.
+    pub fn panicked(&self) {
+        if self.halt() {
+            self.report(Failure::Panic { thread: std::thread::current().name().unwrap_or("<unnamed>").to_owned() });
         }
     }
 
-    fn exit(&self, fault: &str) -> ! {
-        let data_dir = self.data_dir.display();
-        tracing::error!("data-dir" = %data_dir, error = %fault, "fatal error; this member is exiting");
-        telemetry::logging::plain(&format!("etcd: data directory {data_dir}: {fault}"));
-        telemetry::logging::flush();
-        std::process::exit(2);
+    /// Makes the next start read all segments, if one of them is damaged.
+    pub fn remove_index_if_damaged(&self) {
+        if let Some((disk, file)) = self.disk.as_ref().zip(self.damaged.get()) {
+            store::remove_index_of(disk, file);
+        }
+    }
+
+    /// Halts the member without a report. Returns false if it was halted already.
+    pub fn halt(&self) -> bool {
+        let is_first = !self.halted.swap(true, Ordering::SeqCst);
+        self.stopping.store(true, Ordering::SeqCst);
+        is_first
+    }
+
+    fn report(&self, failure: Failure) {
+        tracing::error!("data-dir" = %self.data_dir.display(), error = %failure, "fatal error; this member is exiting");
+        if let Some(on_halt) = &self.on_halt {
+            on_halt(Some(failure));
+        }
     }
 
     fn waiting(&self, kind: LogKind) -> std::sync::MutexGuard<'_, Option<Waiting>> {

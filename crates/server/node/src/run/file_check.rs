@@ -1,4 +1,4 @@
-//! Makes a member exit if another program has replaced or deleted its files, because a restart would not find its writes.
+//! Makes a member fail if another program has replaced or deleted its files, because a restart would not find its writes.
 //!
 //! The member continues if a directory was only moved, or if no other data is in its place. All its data is intact, and
 //! the move can be undone. After an exit, a service manager would start an empty member at once.
@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between log lines about a moved directory.
 const MOVED_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Checks the files until the member stops. Returns the message to exit with, if there is one.
+/// Checks the files until the member stops. Returns the message of the failure, if there is one.
 pub fn run(disk: &OsDisk, stopping: &AtomicBool) -> Option<String> {
     let mut logged: Option<Instant> = None;
     loop {
@@ -38,7 +38,7 @@ pub fn run(disk: &OsDisk, stopping: &AtomicBool) -> Option<String> {
     }
 }
 
-/// The message to exit with, if files were replaced or deleted.
+/// The message of the failure, if files were replaced or deleted.
 pub fn loss(disk: &OsDisk) -> Option<String> {
     find(disk).filter(|change| !matches!(change, Change::DirectoryMoved { .. })).as_ref().map(describe)
 }

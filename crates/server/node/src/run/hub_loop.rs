@@ -110,7 +110,7 @@ impl HubWorker {
     }
 }
 
-/// Runs until all senders of the queue are dropped.
+/// Runs until all senders of the queue are dropped, or the member halts.
 pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiver, fatal: Fatal) {
     let mut worker = HubWorker::new(settings, published, queue);
     let started = Instant::now();
@@ -133,7 +133,7 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
         let mut taken = 0;
         while let Some(one) = input.take() {
             if let Err(fault) = worker.process(one) {
-                fatal.stop(&fault);
+                return fatal.stop(fault);
             }
             taken += 1;
             if taken < INPUTS_PER_ROUND {
@@ -141,13 +141,16 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
             }
         }
         if let Err(fault) = worker.hub.catch_up() {
-            fatal.stop(&fault);
+            return fatal.stop(fault);
         }
         let now = Instant::now();
         if now >= next_tick {
             next_tick = now + TICK_INTERVAL;
             worker.hub.tick(now.duration_since(started).as_millis() as u64);
             crate::metrics::hub(worker.hub.stats());
+        }
+        if fatal.is_halted() {
+            return;
         }
         worker.send_responses();
         if now >= next_advance {

@@ -22,7 +22,7 @@ use member::store_driver::{Publisher, publish};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::convert::Infallible;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use store::auth::Caller;
 use store::{Event, Events, Refusal};
 use tokio::sync::mpsc::UnboundedSender;
@@ -76,7 +76,7 @@ struct Counts {
 
 impl Backlog {
     fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().expect("the backlog lock is not poisoned")
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -251,6 +251,7 @@ impl Inbox {
     ///
     /// Responses are written to clients only after that, because polling their connections may re-enter the inbox.
     pub fn run(&self) {
+        let _panics = os::threads::PanicGuard;
         inline_poll::with_deferred_polls(|| self.run_rounds());
     }
 

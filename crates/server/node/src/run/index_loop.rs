@@ -23,6 +23,8 @@ pub fn drive(jobs: &Receiver<IndexWriter<OsDisk>>, disk: &OsDisk, view: &ArcSwap
     loop {
         let pause = if writer.is_some() { Duration::ZERO } else { scrub_due.saturating_duration_since(Instant::now()) };
         match (jobs.recv_timeout(pause), &mut writer) {
+            // The last step may have completed an index file after another thread has removed the old one.
+            _ if fatal.is_halted() => return fatal.remove_index_if_damaged(),
             (Err(RecvTimeoutError::Disconnected), _) => return,
             (Ok(newer), _) => writer = Some(newer),
             (Err(RecvTimeoutError::Timeout), Some(unfinished)) => match unfinished.step() {
@@ -35,7 +37,7 @@ pub fn drive(jobs: &Receiver<IndexWriter<OsDisk>>, disk: &OsDisk, view: &ArcSwap
             },
             (Err(RecvTimeoutError::Timeout), None) => match step_scrub(&mut scrub, disk, view) {
                 Ok(pause) => scrub_due = Instant::now() + pause,
-                Err(fault) => fatal.stop(&fault.into()),
+                Err(fault) => return fatal.stop(fault.into()),
             },
         }
     }

@@ -1,6 +1,7 @@
 //! The keeper thread: passes input from other threads to the lease driver and executes its effects.
 //! `member/src/keeper/driver.rs` decides the effects and their order.
 
+use super::fail::Fatal;
 use super::inbox::Inbox;
 use member::core::Proposal;
 use member::ids::{RequestId, Term};
@@ -49,6 +50,7 @@ type Waiter = (Rc<Renewals>, usize);
 /// The dependencies and settings of the keeper thread.
 pub struct Context {
     pub inbox: Arc<Inbox>,
+    pub fatal: Fatal,
     pub next_id: Arc<dyn Fn() -> RequestId + Send + Sync>,
     /// A proposal without an outcome is retried after this time.
     pub retry: Duration,
@@ -59,7 +61,7 @@ pub struct Context {
 /// The interval between scans for expired leases (etcd: 500 ms).
 const SCAN_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Runs until all senders of `inputs` are dropped.
+/// Runs until all senders of `inputs` are dropped, or the member halts.
 pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
     let started = Instant::now();
     let mut driver = LeaseDriver::new(context.checkpoint_interval.map(millis), millis(context.retry));
@@ -72,6 +74,7 @@ pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
         let now = Instant::now();
         let now_ms = clock.read(millis(now.duration_since(started)), driver.pace());
         match received {
+            _ if context.fatal.is_halted() => return,
             Ok(input) => process(&mut driver, input, now_ms),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,

@@ -166,21 +166,21 @@ impl<D: Disk> LogExecutor<D> {
         done
     }
 
-    /// The log thread. Runs until the executor is closed and drained.
+    /// The log thread. Runs until the executor is closed and drained, or a write fails.
     pub fn drive(&self) {
         let mut batch: Vec<Append> = Vec::new();
         while let Some((owner, release)) = self.wait(&mut batch) {
             let mark = match self.fatal.retry_while_full(LogKind::WriteAhead, || self.write(&batch)) {
                 Ok(mark) => mark,
-                Err(fault) => self.fatal.stop(&fault),
+                Err(fault) => return self.fatal.stop(fault),
             };
             batch.clear();
-            if let Some(release) = release {
+            if let Some(release) = release.filter(|_| !self.fatal.is_halted()) {
                 match self.with_log(|log| log.release(release)) {
                     // It continues with the next batch, unless a newer one replaces it.
                     Ok(true) => self.combiner.lock().jobs.push_front(LogJob::Release(release)),
                     Ok(false) => {}
-                    Err(fault) => self.fatal.stop(&fault),
+                    Err(fault) => return self.fatal.stop(fault),
                 }
             }
             drop(owner);
@@ -193,6 +193,7 @@ impl<D: Disk> LogExecutor<D> {
             }
         }
         if let Some(log) = self.combiner.component().take()
+            && !self.fatal.is_halted()
             && let Err(fault) = log.close()
         {
             tracing::warn!(error = %fault, "the write-ahead log was not closed cleanly; nothing is lost");
@@ -238,7 +239,7 @@ impl<D: Disk> LogExecutor<D> {
             }
             // Only the log thread may wait for free space.
             Err(fault) if fault.is_full() => self.combiner.lock().jobs.push_front(LogJob::Append(batch)),
-            Err(fault) => self.fatal.stop(&fault),
+            Err(fault) => self.fatal.stop(fault),
         }
     }
 
@@ -248,8 +249,12 @@ impl<D: Disk> LogExecutor<D> {
         (micros < u32::MAX).then(|| Duration::from_micros(micros.into()))
     }
 
-    /// Appends a batch with one write and one sync.
+    /// Appends a batch with one write and one sync. A halted member drops it, because a sync can succeed after an
+    /// earlier one has lost data.
     fn write(&self, batch: &[Append]) -> Result<Option<AppendMark>, Fault> {
+        if self.fatal.is_halted() {
+            return Ok(None);
+        }
         self.with_log(|log| {
             let mut timed = crate::metrics::disk::WalWrite::begin();
             let mark = log.append_with(batch, || timed.begin_sync())?;
@@ -272,6 +277,7 @@ impl<D: Disk> LogExecutor<D> {
 
     /// The caller must own Log.
     fn with_log<R>(&self, act: impl FnOnce(&mut Log<D>) -> R) -> R {
+        let _panics = os::threads::PanicGuard;
         act(self.combiner.component().as_mut().expect("Log is not closed while it has an owner"))
     }
 

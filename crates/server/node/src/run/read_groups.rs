@@ -6,7 +6,7 @@
 use foldhash::HashMap;
 use member::core::Rejection;
 use member::ids::ReadId;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::SetOnce;
 
 /// The result of a read round. `Ok` means that the View is recent enough.
@@ -62,7 +62,7 @@ impl ReadGroups {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("the lock of the read groups is not poisoned")
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -40,12 +40,13 @@ impl Queue for StoreQueue {
 pub struct StoreExecutor {
     combiner: Combiner<StoreQueue, Worker>,
     deferred_commits: Arc<DeferredCommits>,
+    fatal: Fatal,
 }
 
 impl StoreExecutor {
     /// An executor whose thread also polls `deferred_commits`.
-    pub fn new(worker: Worker, deferred_commits: Arc<DeferredCommits>) -> Self {
-        Self { combiner: Combiner::new(Some(worker)), deferred_commits }
+    pub fn new(worker: Worker, deferred_commits: Arc<DeferredCommits>, fatal: Fatal) -> Self {
+        Self { combiner: Combiner::new(Some(worker)), deferred_commits, fatal }
     }
 
     /// Queues a job for the store thread.
@@ -86,12 +87,27 @@ impl StoreExecutor {
         Ok(())
     }
 
-    /// The store thread. Runs until it receives [`StoreJob::End`].
+    /// The store thread. Runs until it receives [`StoreJob::End`], or the member halts.
     pub fn drive(&self, inbox: &Inbox) {
+        /// Drops Store, even after a panic. That ends the sync and index threads.
+        struct Close<'a>(&'a StoreExecutor);
+        impl Drop for Close<'_> {
+            fn drop(&mut self) {
+                let mut queue = self.0.combiner.lock();
+                queue.close();
+                let _jobs = std::mem::take(&mut queue.jobs);
+                drop(queue);
+                let _worker = self.0.combiner.component().take();
+            }
+        }
+        let _close = Close(self);
         let mut timeout = FLUSH_EVERY;
         let (mut flushed, mut swept) = (Instant::now(), Instant::now());
         loop {
             let job = self.wait(timeout);
+            if self.fatal.is_halted() {
+                return;
+            }
             let is_last = matches!(job, Some(StoreJob::End));
             if let Some(worker) = self.combiner.component().as_mut() {
                 let is_busy = job.is_some();
@@ -124,7 +140,8 @@ impl StoreExecutor {
     }
 
     /// Acquires Store and returns the next job. Returns `None` after `timeout`, or earlier if deferred commits need
-    /// polling. The caller must release Store in both cases.
+    /// polling. The caller must release Store in both cases. If the member is halted, this may return without Store,
+    /// whose owner may have panicked.
     fn wait(&self, timeout: Duration) -> Option<StoreJob> {
         let mut queue = self.combiner.lock();
         // This is read under the lock. A commit deferred earlier shortens the timeout, and for a later one
@@ -136,7 +153,7 @@ impl StoreExecutor {
                 return queue.jobs.pop_front();
             }
             let is_due = now >= deadline || (queue.in_long_sleep && self.deferred_commits.needs_polling());
-            if is_due && queue.try_acquire() {
+            if self.fatal.is_halted() || (is_due && queue.try_acquire()) {
                 queue.in_long_sleep = false;
                 return None;
             }
@@ -148,11 +165,13 @@ impl StoreExecutor {
 }
 
 /// The sync thread: syncs the revision log, so that applying entries does not wait for it. Exits when Store stops.
-pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreExecutor, fatal: &Fatal) {
-    while let Ok(job) = jobs.recv() {
+pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreExecutor) {
+    while let Ok(job) = jobs.recv()
+        && !executor.fatal.is_halted()
+    {
         let started = Instant::now();
         if let Err(source) = job.0.sync() {
-            fatal.stop(&store::Fault::disk(boot::dirs::STORE, source).into());
+            return executor.fatal.stop(store::Fault::disk(boot::dirs::STORE, source).into());
         }
         crate::metrics::disk::saved(started);
         if executor.put(StoreJob::Synced(job)).is_err() {
@@ -169,7 +188,11 @@ mod tests {
     #[test]
     fn commit_deferred_before_the_wait_shortens_the_timeout() {
         let deferred_commits = Arc::new(DeferredCommits::default());
-        let executor = StoreExecutor { combiner: Combiner::new(None), deferred_commits: deferred_commits.clone() };
+        let executor = StoreExecutor {
+            combiner: Combiner::new(None),
+            deferred_commits: deferred_commits.clone(),
+            fatal: Fatal::default(),
+        };
         deferred_commits.set_pending(true);
         let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || {

@@ -80,10 +80,7 @@ pub struct Worker {
 impl Worker {
     pub fn new(mut driver: StoreDriver<OsDisk>, context: Context) -> Worker {
         let full = context.fatal.clone();
-        driver.store_mut().wait_when_full(Box::new(move |fault| {
-            full.wait(LogKind::Revisions, fault.io_error());
-            true
-        }));
+        driver.store_mut().wait_when_full(Box::new(move |fault| full.wait(LogKind::Revisions, fault.io_error())));
         let reclaim = Reclaim::new(context.disk.clone(), driver.store());
         Worker { driver, context, reclaim, has_changed_auth: false, has_sweeps: false, sweep_took: Duration::ZERO }
     }
@@ -99,8 +96,11 @@ impl Worker {
         }
     }
 
-    /// Runs a job. A fault exits the process.
+    /// Runs a job. A fault halts the member, and the worker does nothing from then on.
     pub fn work(&mut self, job: StoreJob) {
+        if self.context.fatal.is_halted() {
+            return;
+        }
         let result = match job {
             StoreJob::Apply(Apply::Entries(entries)) => self.apply(&entries),
             StoreJob::Apply(Apply::Restore(meta)) => self.restore(&meta),
@@ -128,7 +128,7 @@ impl Worker {
             StoreJob::End => Ok(()),
         };
         if let Err(fault) = result.and_then(|()| self.execute()) {
-            self.context.fatal.stop(&fault);
+            self.context.fatal.stop(fault);
         } else if std::mem::take(&mut self.has_changed_auth) {
             // Each such change leaves a whole user or role to reclaim, and many of them keep Store from being idle.
             self.sweep();
@@ -136,7 +136,9 @@ impl Worker {
     }
 
     fn execute(&mut self) -> Result<(), Fault> {
-        while let Some(effect) = self.driver.next_effect()? {
+        while !self.context.fatal.is_halted()
+            && let Some(effect) = self.driver.next_effect()?
+        {
             self.context.execute(effect);
         }
         Ok(())
@@ -185,6 +187,9 @@ impl Worker {
 
     /// Writes the buffered frames, and starts an index file if one is due.
     pub fn flush(&mut self) {
+        if self.context.fatal.is_halted() {
+            return;
+        }
         let started = Instant::now();
         let flushed = self.driver.store_mut().flush();
         crate::metrics::disk::flushed(started, &self.driver.store().stats());
@@ -196,18 +201,21 @@ impl Worker {
                     drop(self.context.indexes.send(index));
                 }
             }
-            Err(fault) => self.context.fatal.stop(&fault.into()),
+            Err(fault) => self.context.fatal.stop(fault.into()),
         }
     }
 
     /// Runs one step of reclaiming disk space, and reports the work that has finished.
     pub fn sweep(&mut self) {
+        if self.context.fatal.is_halted() {
+            return;
+        }
         if self.driver.store().wants_sweep() {
             let started = Instant::now();
             match self.driver.sweep(&self.context.view.load_full()) {
                 Ok(Some(view)) => self.context.view.store(Arc::new(view)),
                 Ok(None) => {}
-                Err(fault) => self.context.fatal.stop(&fault),
+                Err(fault) => return self.context.fatal.stop(fault),
             }
             self.sweep_took = started.elapsed();
             crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
@@ -222,8 +230,10 @@ impl Worker {
 
     /// Makes all applied entries durable, and drops Store.
     pub fn shut_down(mut self) {
-        if let Err(fault) = self.driver.store_mut().sync() {
-            self.context.fatal.stop(&fault.into());
+        if !self.context.fatal.is_halted()
+            && let Err(fault) = self.driver.store_mut().sync()
+        {
+            self.context.fatal.stop(fault.into());
         }
     }
 

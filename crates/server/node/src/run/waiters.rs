@@ -10,7 +10,7 @@ use foldhash::HashMap;
 use member::core::Rejection;
 use member::ids::RequestId;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use store::Refusal;
 use store::reply::Reply;
@@ -87,7 +87,7 @@ impl Waiters {
     }
 
     fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, Waiter>> {
-        self.shards[id as usize % SHARDS].lock().expect("the shard lock is not poisoned")
+        self.shards[id as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::access::{Access, Credentials, Freshness};
 use crate::handle::{Error, Unavailable, View, WeakHandle};
-use crate::run::fail::exit_on_fault;
+use crate::run::fail::Fatal;
 use crate::run::inbox::Inbox;
 use crate::run::log_executor::LogExecutor;
 use arc_swap::ArcSwap;
@@ -25,6 +25,7 @@ pub struct LocalMember {
     pub log: Arc<LogExecutor>,
     pub view: Arc<ArcSwap<View>>,
     pub disk: OsDisk,
+    pub fatal: Fatal,
     /// Numbers the temporary files of incoming snapshots.
     pub parts: AtomicU64,
     /// Locked while snapshot files are renamed or removed.
@@ -93,8 +94,8 @@ impl Local for LocalMember {
     }
 
     fn snapshot(&self) -> io::Result<SnapshotBody> {
-        let view = self.view();
-        let plan = view.image().unwrap_or_else(|fault| exit_on_fault(fault));
+        let (view, fatal) = (self.view(), self.fatal.clone());
+        let plan = view.image().map_err(|fault| read_failed(&fatal, fault))?;
         let meta = raft::SnapshotMeta {
             index: view.applied(),
             term: view.term(),
@@ -102,12 +103,12 @@ impl Local for LocalMember {
         };
         Ok(SnapshotBody {
             meta,
-            data: plan.snapshot_data().unwrap_or_else(|fault| exit_on_fault(fault)).into(),
+            data: plan.snapshot_data().map_err(|fault| read_failed(&fatal, fault))?.into(),
             size_bytes: plan.size_bytes(),
             write: Box::new(move |sink| {
                 plan.write(sink).map_err(|error| match error {
                     WriteError::Sink(_) => io::Error::other(error),
-                    WriteError::Fault(fault) => exit_on_fault(fault),
+                    WriteError::Fault(fault) => read_failed(&fatal, fault),
                 })
             }),
         })
@@ -172,7 +173,7 @@ impl Local for LocalMember {
         let view = self.view();
         let hash = view.hash_kv(revision).map_err(|error| match error {
             ReadError::Refusal(_) => error.to_string(),
-            ReadError::Fault(fault) => exit_on_fault(fault),
+            ReadError::Fault(fault) => read_failed(&self.fatal, fault).to_string(),
         })?;
         Ok(HashKv {
             hash: hash.hash,
@@ -251,6 +252,12 @@ impl Drop for SnapshotFile {
     }
 }
 
+/// Halts the member. Returns the error for the peer.
+fn read_failed(fatal: &Fatal, fault: store::Fault) -> io::Error {
+    fatal.read_failed(fault);
+    io::Error::other(Error::from(Unavailable::Stopped))
+}
+
 fn lease_error(error: &Error) -> LeaseError {
     match error {
         Error::Unavailable(Unavailable::NotLeader) => LeaseError::NotPrimary,
@@ -273,7 +280,8 @@ mod tests {
         let log = member::log::Log::create(disk.clone(), boot::dirs::LOG, identity, 1 << 20).unwrap();
         let inbox: Arc<Inbox> = Arc::default();
         LocalMember {
-            log: Arc::new(LogExecutor::new(log, inbox.clone(), crate::run::fail::Fatal::default())),
+            log: Arc::new(LogExecutor::new(log, inbox.clone(), Fatal::default())),
+            fatal: Fatal::default(),
             inbox,
             view: Arc::new(ArcSwap::from_pointee(store.view())),
             disk: disk.clone(),

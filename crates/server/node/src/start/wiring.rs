@@ -3,7 +3,7 @@
 use super::local::LocalMember;
 use crate::handle::{Parts, RetryBuffer, View, WeakHandle};
 use crate::run::deferred_commits::DeferredCommits;
-use crate::run::fail::Fatal;
+use crate::run::fail::{Fatal, OnHalt};
 use crate::run::hub_queue::{self, HubQueue};
 use crate::run::inbox::Inbox;
 use crate::run::keeper_loop::{self, KeeperInput};
@@ -22,11 +22,12 @@ use member::ids::{IdGenerator, Index};
 use member::log::{Log, LogReader};
 use member::store_driver::{StoreDriver, SyncRule};
 use net::Dialer;
+use os::threads::{self, spawn};
 use peer::{Identity, Peers, Runtimes, Timeouts};
+use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use store::Store;
 use store::roster::Member;
@@ -51,6 +52,8 @@ pub struct Options {
     pub auth: auth::Settings,
     /// The seed of request ids. It must differ at each start.
     pub id_seed: u64,
+    /// Receives the failure of the member. Its owner must then stop it.
+    pub on_halt: OnHalt,
 }
 
 /// The state that the parts of a member share.
@@ -63,9 +66,11 @@ pub struct Wiring {
     pub roster_changes: watch::Receiver<u64>,
     pub removed: watch::Sender<std::collections::BTreeSet<u64>>,
     pub has_run: watch::Sender<Option<(String, Member)>>,
+    pub fatal: Fatal,
+    /// Each thread that writes files holds a receiver.
+    pub writers: watch::Sender<()>,
     options: Options,
     disk: OsDisk,
-    fatal: Fatal,
     tokens: Arc<Tokens>,
     view: Arc<ArcSwap<View>>,
     ids: Arc<Mutex<IdGenerator>>,
@@ -93,7 +98,8 @@ impl Wiring {
             waiters: Arc::default(),
             removed: watch::Sender::default(),
             has_run: watch::Sender::new(None),
-            fatal: Fatal::new(disk.root(), stopping.clone()).with_disk(disk.clone()),
+            fatal: Fatal::of_member(&disk, stopping.clone(), options.on_halt.clone()),
+            writers: watch::Sender::default(),
             view: Arc::new(ArcSwap::from_pointee(view)),
             ids: Arc::new(Mutex::new(IdGenerator::new(options.settings.member_id, options.id_seed))),
             latest_status: Arc::new(ArcSwap::from_pointee(core.status())),
@@ -109,27 +115,28 @@ impl Wiring {
     }
 
     /// Starts the thread that checks the member's files.
-    pub fn start_file_check(&self) {
+    pub fn start_file_check(&self) -> io::Result<()> {
         let fatal = self.fatal.clone();
-        spawn("file-check", move || fatal.check_files());
+        spawn("file-check", move || fatal.check_files())
     }
 
     /// Starts the keeper thread with the leases in `view`.
-    pub fn start_keeper(&self, view: View) -> Sender<KeeperInput> {
+    pub fn start_keeper(&self, view: View) -> io::Result<Sender<KeeperInput>> {
         let ids = self.ids.clone();
         let context = keeper_loop::Context {
             inbox: self.inbox.clone(),
+            fatal: self.fatal.clone(),
             next_id: Arc::new(move || ids.lock().expect("the id lock is not poisoned").next_id()),
             retry: self.options.settings.request_timeout,
             checkpoint_interval: self.options.lease_checkpoint_interval,
         };
         let (sender, inputs) = mpsc::channel();
-        spawn("keeper", move || keeper_loop::drive(view, inputs, context));
-        sender
+        spawn("keeper", move || keeper_loop::drive(view, inputs, context))?;
+        Ok(sender)
     }
 
     /// Starts the hub thread.
-    pub fn start_hub(&self) -> HubQueue {
+    pub fn start_hub(&self) -> io::Result<HubQueue> {
         let progress_interval_ms = self.options.watch_progress_interval.as_millis() as u64;
         let settings = hub::Settings::new(
             progress_interval_ms,
@@ -137,8 +144,8 @@ impl Wiring {
         );
         let (view, fatal) = (self.view.clone(), self.fatal.clone());
         let (queue, receiver) = hub_queue::new();
-        spawn("hub", move || hub_loop::drive(settings, view, receiver, fatal));
-        queue
+        spawn("hub", move || hub_loop::drive(settings, view, receiver, fatal))?;
+        Ok(queue)
     }
 
     /// Starts the store, sync and index threads. `committed` is the recovered commit index.
@@ -148,11 +155,11 @@ impl Wiring {
         committed: Index,
         hub: &HubQueue,
         keeper: &Sender<KeeperInput>,
-    ) -> (Arc<StoreExecutor>, JoinHandle<()>) {
+    ) -> io::Result<Arc<StoreExecutor>> {
         let (syncs, sync_jobs) = mpsc::channel();
         let (indexes, index_jobs) = mpsc::channel();
         let (disk, view, fatal) = (self.disk.clone(), self.view.clone(), self.fatal.clone());
-        let index_thread = spawn("index", move || index_loop::drive(&index_jobs, &disk, &view, &fatal));
+        self.spawn_writer("index", move || index_loop::drive(&index_jobs, &disk, &view, &fatal))?;
         let context = store_worker::Context {
             disk: self.disk.clone(),
             view: self.view.clone(),
@@ -170,22 +177,27 @@ impl Wiring {
         let rule = SyncRule::after(self.options.snapshot_count);
         let driver = StoreDriver::new(store, self.options.settings.member_id, committed, rule);
         let worker = store_worker::Worker::new(driver, context);
-        let executor = Arc::new(StoreExecutor::new(worker, self.deferred_commits.clone()));
-        let (for_syncs, fatal, inbox) = (executor.clone(), self.fatal.clone(), self.inbox.clone());
-        spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs, &fatal));
-        let for_store = executor.clone();
-        let store_thread = spawn("store", move || {
-            for_store.drive(&inbox);
-            // No file may change after the member has stopped. A panic there has been reported.
-            let _ = index_thread.join();
-        });
-        (executor, store_thread)
+        let executor = Arc::new(StoreExecutor::new(worker, self.deferred_commits.clone(), self.fatal.clone()));
+        let (for_store, for_syncs, inbox) = (executor.clone(), executor.clone(), self.inbox.clone());
+        self.spawn_writer("store", move || for_store.drive(&inbox))?;
+        spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs))?;
+        Ok(executor)
     }
 
     /// Starts the log thread.
-    pub fn start_log(&self, log: Log<OsDisk>) -> (Arc<LogExecutor>, JoinHandle<()>) {
+    pub fn start_log(&self, log: Log<OsDisk>) -> io::Result<Arc<LogExecutor>> {
         let executor = Arc::new(LogExecutor::new(log, self.inbox.clone(), self.fatal.clone()));
-        (executor.clone(), spawn("log", move || executor.drive()))
+        let for_log = executor.clone();
+        self.spawn_writer("log", move || for_log.drive())?;
+        Ok(executor)
+    }
+
+    fn spawn_writer(&self, name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        let writing = self.writers.subscribe();
+        spawn(name, move || {
+            body();
+            drop(writing);
+        })
     }
 
     /// Creates the peer transport, without any links yet.
@@ -195,6 +207,7 @@ impl Wiring {
             log: queues.log.clone(),
             view: self.view.clone(),
             disk: self.disk.clone(),
+            fatal: self.fatal.clone(),
             removed: self.removed.clone(),
             has_run: self.has_run.clone(),
             parts: AtomicU64::new(0),
@@ -238,16 +251,17 @@ impl Wiring {
             retry_buffer: RetryBuffer::default(),
             tokens: self.tokens.clone(),
             passwords: Passwords::new(&self.options.auth),
+            extensions: Default::default(),
         }
     }
 
     /// Opens the inbox and starts the core thread and the log's reader.
-    pub fn start_core(&self, core: Core, queues: &Queues, peers: Peers) -> JoinHandle<()> {
+    pub fn start_core(&self, core: Core, queues: &Queues, peers: Peers) -> io::Result<()> {
         let (log_reader, fetches) = mpsc::channel();
         let (reader, inbox) = (LogReader::new(self.disk.clone(), member::boot::dirs::LOG), self.inbox.clone());
-        spawn("log-reader", move || crate::run::log_reader::drive(reader, &fetches, &inbox));
         let downstream = core_loop::Downstream {
             log_reader,
+            fatal: self.fatal.clone(),
             log: queues.log.clone(),
             store: queues.store.clone(),
             keeper: queues.keeper.clone(),
@@ -257,6 +271,7 @@ impl Wiring {
             latest_status: self.latest_status.clone(),
             status: self.status.clone(),
         };
+        spawn("log-reader", move || crate::run::log_reader::drive(reader, &fetches, &inbox))?;
         self.inbox.open(Box::new(core_loop::Driver::new(core, downstream)));
         let (inbox, tick) = (self.inbox.clone(), self.options.settings.heartbeat_interval);
         spawn("core", move || core_loop::drive(&inbox, tick))
@@ -264,19 +279,12 @@ impl Wiring {
 }
 
 /// Starts a single-threaded runtime on a new thread. The thread exits when the returned sender is dropped.
-pub fn start_runtime(name: &str) -> (runtime::Handle, oneshot::Sender<()>) {
-    let runtime = runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.expect("a runtime can be created at startup");
+pub fn start_runtime(name: &str) -> io::Result<(runtime::Handle, oneshot::Sender<()>)> {
+    let runtime = runtime::Builder::new_current_thread().on_thread_start(threads::inherit()).enable_all().build()?;
     let handle = runtime.handle().clone();
     let (stop, stopped) = oneshot::channel();
-    spawn(name, move || {
-        let _ = runtime.block_on(stopped);
-    });
-    (handle, stop)
-}
-
-fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(body).expect("a thread can be created at startup")
+    spawn(name, move || drop(runtime.block_on(stopped)))?;
+    Ok((handle, stop))
 }
 
 /// Records the time of the latest election, which determines the error for a request that times out.

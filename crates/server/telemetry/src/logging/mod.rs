@@ -42,11 +42,22 @@ pub fn install(settings: Settings) {
     }
 }
 
-/// Writes a record, as JSON on stderr if [`install`] was not called yet.
+/// Writes a record. Without [`install`], it becomes an event for the subscriber of the host program.
 pub fn emit(record: &Record) {
-    let settings = SETTINGS.get().copied().unwrap_or_default();
+    let Some(settings) = SETTINGS.get() else { return forward(record) };
     if record.level >= level::current() {
         outputs::write(settings.outputs, line_of(record));
+    }
+}
+
+/// The names of an event's fields are static, so the fields of the record become one JSON object.
+fn forward(Record { level, message, fields, .. }: &Record) {
+    let fields = || fields.iter().cloned().collect::<serde_json::Value>();
+    match level {
+        Level::Debug => tracing::debug!(fields = %fields(), "{message}"),
+        Level::Info => tracing::info!(fields = %fields(), "{message}"),
+        Level::Warn => tracing::warn!(fields = %fields(), "{message}"),
+        _ => tracing::error!(fields = %fields(), "{message}"),
     }
 }
 

@@ -9,6 +9,7 @@ mod catch_up;
 mod corruption;
 mod damage;
 mod discovery;
+mod embedded;
 mod fair_shares;
 mod first_quorum;
 mod full_disk;

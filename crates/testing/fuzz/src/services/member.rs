@@ -59,7 +59,8 @@ fn serve(directory: &Directory, inputs: &Receiver<Vec<u8>>, outcomes: &Sender<Re
     let runtime = Builder::new_current_thread().enable_all().build().expect("cannot build a runtime");
     let mut client = runtime.block_on(Client::connect(member.address()));
     for input in inputs {
-        if outcomes.send(try_feed(&runtime, &mut client, &input)).is_err() {
+        let outcome = try_feed(&runtime, &mut client, &input);
+        if outcomes.send(member.failure().map_or(outcome, |failure| Err(failure.to_string()))).is_err() {
             return;
         }
     }

@@ -14,12 +14,13 @@ use syntax::hex;
 const PAUSES: usize = 256;
 
 pub(super) async fn answer(handle: &Handle) -> Response<Bytes> {
+    let arguments = if handle.settings().is_program { command_line() } else { Vec::new() };
     let handle = handle.clone();
     // This may block while Core waits for the disk.
     let status = net::blocking(move || handle.raft_status()).await;
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let vars = [
-        ("cmdline", json!(command_line())),
+        ("cmdline", json!(arguments)),
         ("file_descriptor_limit", json!(files)),
         ("memstats", memstats(&os::usage())),
         ("raft.status", status.map_or(Value::Null, |status| raft_status(&status))),

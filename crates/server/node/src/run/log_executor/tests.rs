@@ -111,6 +111,21 @@ fn jobs_queued_during_an_inline_write_are_not_lost() {
 }
 
 #[test]
+fn nothing_is_written_or_synced_after_a_failed_sync() {
+    let disk = healthy_disk();
+    let executor = executor(&disk);
+    disk.set_faults(SimFaults { sync_error: 1.0, ..SimFaults::default() });
+    executor.write_after(|| executor.put(append(1, 100)).unwrap());
+    assert!(executor.fatal.is_halted());
+    let written_bytes = disk.stats().written_bytes;
+    executor.write_after(|| executor.put(append(2, 100)).unwrap());
+    executor.put(append(3, 100)).unwrap();
+    executor.close();
+    executor.drive();
+    assert_eq!((disk.stats().sync_errors, disk.stats().written_bytes), (1, written_bytes));
+}
+
+#[test]
 fn log_thread_retries_when_the_disk_is_full() {
     let disk = healthy_disk();
     let executor = executor(&disk);

@@ -42,10 +42,9 @@ impl Reference {
             let hash = Hash { revision, compacted, value };
             Ok(Reference { hash, asked, empty: at(-1)?.hash, has_one_hash: has_one_hash(&view) })
         };
-        // A shutdown would wait for a thread of the runtime.
+        // The exit of the process would wait for a thread of the runtime.
         let (sender, result) = tokio::sync::oneshot::channel();
-        let thread = std::thread::Builder::new().name("inherited-keys".to_owned());
-        thread.spawn(move || drop(sender.send(read()))).map_err(|error| error.to_string())?;
+        os::threads::spawn("inherited-keys", move || drop(sender.send(read()))).map_err(|error| error.to_string())?;
         result.await.map_err(|error| error.to_string())?
     }
 

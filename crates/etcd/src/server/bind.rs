@@ -37,6 +37,17 @@ impl Bound {
     }
 }
 
+/// The URLs of listeners, with the ports that were assigned.
+pub(super) fn urls(listeners: &[Bound]) -> Vec<String> {
+    let mut urls = Vec::new();
+    for Bound { listener, address, is_plain, is_secure } in listeners {
+        let scheme = if matches!(listener, Listener::Unix(_)) { "unix" } else { "http" };
+        urls.extend(is_plain.then(|| format!("{scheme}://{address}")));
+        urls.extend(is_secure.then(|| format!("{scheme}s://{address}")));
+    }
+    urls
+}
+
 /// The socket files that this member has created. They are removed on drop.
 #[derive(Default)]
 pub(super) struct Files(Vec<File>);

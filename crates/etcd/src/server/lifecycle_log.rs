@@ -41,6 +41,18 @@ pub(super) fn starting(
     );
 }
 
+/// Warns about the flags that only the program `etcd` applies.
+pub(super) fn process_flags(config: &Config) {
+    let flags = [
+        ("--memory-mlock", config.memory_mlock),
+        ("--enable-pprof", config.enable_pprof),
+        ("--enable-distributed-tracing", config.tracing.is_some()),
+    ];
+    for (flag, _) in flags.into_iter().filter(|(_, is_set)| *is_set) {
+        tracing::warn!(flag, "an embedded member ignores this flag, because it affects the whole process");
+    }
+}
+
 /// Logs that all listeners are bound. Clients still wait until there is a leader.
 pub(super) fn serving(config: &Config, handle: &Handle) {
     let local_member_id = format!("{:x}", handle.settings().member_id);
@@ -60,7 +72,7 @@ pub(super) fn serving(config: &Config, handle: &Handle) {
 }
 
 /// Logs the start or the end of shutdown, with etcd's fields.
-pub(super) fn closing(config: &Config, message: &'static str) {
+pub(crate) fn closing(config: &Config, message: &'static str) {
     tracing::info!(
         name = config.name,
         data_dir = %config.data_dir.display(),

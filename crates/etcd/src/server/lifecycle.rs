@@ -1,0 +1,336 @@
+//! The main thread of a member: boot, run, publish, serve, stop. It also accepts connections and runs background tasks.
+
+use super::bind::{self, Bound};
+use super::host::{Event, Host, Started, State, Stop};
+use super::lifecycle_log;
+use crate::StartError;
+use crate::boot::{self, Booted, Discovered};
+use crate::options;
+use crate::secure::{TlsContext, expiry};
+use crate::seed::seed;
+use api::Protocols;
+use config::{Config, Discovery, InitialCluster};
+use disk::OsDisk;
+use net::{Edge, TlsAcceptor, descriptors};
+use node::{Failure, Handle, OnHalt, Running, tasks};
+use os::threads::{self, guarded};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+use store::roster::Member;
+use syntax::{Url, url};
+use tokio::sync::watch;
+
+/// How long in-flight requests may take to finish at shutdown.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the remaining clients then have to receive the "server stopped" error.
+const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// What is released only after all threads of the member have ended.
+#[derive(Default)]
+struct Held {
+    /// Dropped outside the runtime, it waits for the handshake threads.
+    secure: Option<TlsContext>,
+    lock: Option<boot::Locks>,
+}
+
+/// Runs a member until `request` is set or the member fails. Returns when all its resources are released.
+pub(super) fn run(config: &Config, host: &Host, state: &watch::Sender<State>, request: &watch::Receiver<Option<Stop>>) {
+    let mut held = Held::default();
+    let refuse = |error| state.send_modify(|state| _ = state.started.get_or_insert(Err(error)));
+    let ended = threads::run_group(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| StartError::system("start the async runtime", error));
+        match runtime.and_then(|runtime| runtime.block_on(run_member(config, host, state, request, &mut held))) {
+            Ok(()) => state.send_modify(|state| state.is_closed = true),
+            Err(error) => refuse(error),
+        }
+    });
+    // After the start, a panic has been reported as a failure.
+    if ended.is_err() {
+        refuse(StartError::system("start the member", io::Error::other("its thread panicked")));
+    }
+    drop(held);
+    state.send_modify(|state| state.is_released = true);
+}
+
+async fn run_member(
+    config: &Config,
+    host: &Host,
+    state: &watch::Sender<State>,
+    request: &watch::Receiver<Option<Stop>>,
+    held: &mut Held,
+) -> Result<(), StartError> {
+    if !host.is_program {
+        lifecycle_log::process_flags(config);
+    }
+    // Check the data directory first, because certificates may be generated in it.
+    boot::check_directory(config)?;
+    let had_directory = config.data_dir.exists();
+    let (secure, discovered) = tokio::select! {
+        discovered = discover(config) => discovered?,
+        _ = requested(request) => return Ok(()),
+    };
+    let secure = &*held.secure.insert(secure);
+    let plan = boot::plan(config, &secure.dialer, discovered.clone()).await;
+    if plan.is_err() && !had_directory && fs::read_dir(&config.data_dir).is_ok_and(|entries| entries.count() == 1) {
+        // Only generated certificates have been written. The reason for the refusal matters more than an error here.
+        let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
+    }
+    let plan = plan?;
+    // Bind before opening the data, so that a port conflict leaves no files behind.
+    let mut files = bind::Files::default();
+    lifecycle_log::peer_tls(config);
+    tracing::info!(listen_peer_urls = ?url::to_strings(&config.listen_peer_urls), "configuring peer listeners");
+    let peer_listeners = bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut files).await?;
+    tracing::info!(listen_client_urls = ?url::to_strings(&config.listen_client_urls), "configuring client listeners");
+    lifecycle_log::plain_clients(config);
+    let grpc_listeners = bind::shared(config, &config.listen_client_urls, "listen-client-urls", &mut files).await?;
+    let http_listeners =
+        bind::shared(config, &config.listen_client_http_urls, "listen-client-http-urls", &mut files).await?;
+    // Without the gateway, operators expect that an HTTP port gives no access to data.
+    let http_protocols = if config.enable_grpc_gateway { Protocols::All } else { Protocols::Http };
+    let (client_urls, peer_urls) = (bind::urls(&grpc_listeners), bind::urls(&peer_listeners));
+    let advertised = advertised_urls(config, if host.is_program { &[] } else { &client_urls });
+    let client_listeners = (grpc_listeners.into_iter().map(|bound| (bound, Protocols::All)))
+        .chain(http_listeners.into_iter().map(|bound| (bound, http_protocols)))
+        .collect();
+    let metrics_listeners =
+        bind::shared(config, &config.listen_metrics_urls, "listen-metrics-urls", &mut files).await?;
+
+    let Booted { lock, disk, opened, mut settings, is_initialized, is_first_start, join_members } =
+        boot::boot(config, plan, seed())?;
+    held.lock = Some(lock);
+    settings.is_program = host.is_program;
+    settings.enable_pprof &= host.is_program;
+    if let Some((file, offset)) = &opened.torn_tail {
+        tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
+    }
+    if opened.store.stats().is_index_discarded {
+        tracing::warn!("the index file was damaged or outdated; all segments were read instead, and no data is lost");
+    }
+    (host.on_event)(Event::Opened);
+    lifecycle_log::starting(config, &host.commit, &settings, is_initialized, discovered.as_ref());
+    api::configure_metrics(config.metrics_extensive, &config.feature_gates);
+    let options = options::run_options(config, settings, secure.dialer.clone(), on_halt(host, state));
+    let running = node::start(disk.clone(), opened, options, &tokio::runtime::Handle::current());
+    let running = running.map_err(|error| StartError::system("start the member's threads", error))?;
+    let edge = Edge::start().map_err(|error| StartError::system("start the edge's threads", error))?;
+    let edge = Arc::new(edge);
+    spawn(descriptors::divide());
+    let (stop, stopped) = watch::channel(false);
+    let handle = running.handle.clone();
+    if is_first_start {
+        handle.peers().begin_first_start_check();
+    }
+    tasks::create_initial_links(&handle, running.roster_changes.clone(), running.committed_at_start, join_members)
+        .await;
+    if is_initialized {
+        boot::log_ignored_flags(config, handle.settings().member_id, handle.view().roster());
+    }
+    for bound in peer_listeners {
+        tracing::info!(address = bound.address, "serving peer traffic");
+        let secured = secure.peers.clone().filter(|_| bound.is_secure);
+        running.links.spawn(guarded(handle.peers().clone().serve(bound.listener, secured)));
+    }
+    lifecycle_log::client_tls(config);
+    for url in url::to_strings(&config.listen_metrics_urls) {
+        tracing::info!(address = url, "serving metrics");
+    }
+    for bound in metrics_listeners {
+        let endpoint = bound.endpoint(secure.metrics.as_ref());
+        spawn(api::serve_http(endpoint, edge.clone(), handle.clone(), stopped.clone()));
+    }
+    lifecycle_log::serving(config, &handle);
+    spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
+    spawn(tasks::maintain_version(handle.clone()));
+    if !host.is_passive {
+        spawn_upkeep(config, &running);
+    }
+    spawn(api::serve_inspection(handle.clone()));
+    spawn(expiry::watch(secure.clone()));
+    spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
+    // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.
+    let skips_timeout = is_first_start || handle.view().conf_state().voters.len() == 1;
+    if skips_timeout && config.initial_election_tick_advance {
+        running.campaign();
+    }
+    let started = Started { member_id: handle.settings().member_id, client_urls, peer_urls };
+    state.send_modify(|state| state.started = Some(Ok(started)));
+
+    let (mut has_run, mut changes) = (running.has_run.clone(), state.subscribe());
+    let clients = (client_listeners, secure.clients.as_ref(), &advertised[..]);
+    let ready = || {
+        (host.on_event)(Event::Ready);
+        state.send_modify(|state| state.is_ready = true);
+    };
+    let fail = |failure| {
+        state.send_modify(|state| state.fail(failure));
+        Stop::Gracefully
+    };
+    let removed = tasks::removed(handle.clone(), running.roster_changes.clone(), running.removed.clone());
+    let how = tokio::select! {
+        error = serve_clients(config, &disk, &edge, &running, clients, &stopped, ready) => {
+            fail(Failure::FirstStart(Arc::new(error)))
+        }
+        () = removed, if !host.is_passive => fail(Failure::Removed),
+        error = data_loss_detected(config, &mut has_run) => fail(Failure::data_lost(error.to_string())),
+        _ = changes.wait_for(|state| state.failure.is_some()) => Stop::Now,
+        how = requested(request) => how,
+    };
+    lifecycle_log::closing(config, "closing etcd server");
+    drop((handle, stopped));
+    shut_down(how, running, edge, stop).await;
+    Ok(())
+}
+
+/// Every listener and connection holds a receiver of `stop` until it has closed.
+async fn shut_down(how: Stop, running: Running, edge: Arc<Edge>, stop: watch::Sender<bool>) {
+    let is_graceful = how == Stop::Gracefully && !running.handle.is_stopping();
+    if is_graceful {
+        transfer_leadership(&running.handle).await;
+    }
+    stop.send_replace(true);
+    if is_graceful {
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, stop.closed()).await;
+    }
+    // Requests that were still waiting now fail with "server stopped".
+    let logs_closed = running.stop();
+    let disconnect = async {
+        let _ = tokio::time::timeout(FINAL_RESPONSE_TIMEOUT, stop.closed()).await;
+        drop(edge);
+    };
+    if is_graceful {
+        logs_closed.await;
+        disconnect.await;
+    } else {
+        // The disk may hang.
+        disconnect.await;
+        logs_closed.await;
+    }
+}
+
+async fn requested(request: &watch::Receiver<Option<Stop>>) -> Stop {
+    request.clone().wait_for(Option::is_some).await.ok().and_then(|how| *how).unwrap_or(Stop::Now)
+}
+
+fn on_halt(host: &Host, state: &watch::Sender<State>) -> OnHalt {
+    let (on_event, state) = (host.on_event.clone(), state.clone());
+    Arc::new(move |failure| {
+        on_event(Event::Halted(failure.as_ref()));
+        if let Some(failure) = failure {
+            state.send_modify(|state| state.fail(failure));
+        }
+    })
+}
+
+fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+    tokio::spawn(guarded(task));
+}
+
+/// Spawns the tasks that may change keys, members and alarms.
+fn spawn_upkeep(config: &Config, running: &Running) {
+    let handle = &running.handle;
+    spawn(tasks::compare_member_lists(handle.clone()));
+    spawn(tasks::compare_inherited_keys(handle.clone()));
+    if config.auto_disarm_nospace {
+        spawn(tasks::auto_disarm_nospace(handle.clone(), running.committed_at_start));
+    }
+    if config.auto_promote_learners {
+        spawn(tasks::promote_learners(handle.clone()));
+    }
+    if let Some(retention) = options::retention(config) {
+        spawn(tasks::auto_compact(handle.clone(), retention));
+    }
+    if config.enable_v2 {
+        spawn(v2::upkeep(handle.clone(), !config.is_retention_given));
+    }
+}
+
+/// `--advertise-client-urls`. Port 0 is replaced by that of the first URL in `bound` with the same scheme.
+fn advertised_urls(config: &Config, bound: &[String]) -> Vec<Url> {
+    let assigned = |url: &Url| {
+        let host = url.authority().strip_suffix(":0")?;
+        let bound = bound.iter().flat_map(|bound| Url::parse(bound)).find(|bound| bound.scheme() == url.scheme())?;
+        Url::parse(&format!("{}://{host}:{}", url.scheme(), bound.port())).ok()
+    };
+    config.advertise_client_urls.iter().map(|url| assigned(url).unwrap_or_else(|| url.clone())).collect()
+}
+
+/// Opens the TLS files, and finds the initial members if the member needs discovery.
+async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>), StartError> {
+    let Some(discovery) = boot::pending_discovery(config)? else { return Ok((TlsContext::open(config, None)?, None)) };
+    let mut opened = None;
+    // A registration takes a place in the cluster, so the peer ports and certificates are checked before it.
+    if matches!(discovery, Discovery::Service(_)) {
+        bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
+        // Generated certificates would stay in the data directory if discovery fails.
+        if !config.security.clients.generates() && !config.security.peers.generates() {
+            opened = Some(TlsContext::open(config, None)?);
+        }
+    }
+    let Discovered { cluster, server_name } = boot::discover(config, discovery).await?;
+    Ok((opened.map_or_else(|| TlsContext::open(config, server_name), Ok)?, Some(cluster)))
+}
+
+/// Resolves with an error message if this member started without data and a peer reports that it has run before.
+async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Option<(String, Member)>>) -> StartError {
+    match has_run.wait_for(Option::is_some).await.as_deref() {
+        Ok(Some((url, me))) => boot::lost_data(config, me, url),
+        _ => std::future::pending().await,
+    }
+}
+
+/// Publishes this member, then serves clients. Returns only on failure, with the reason. Earlier connections wait in
+/// the accept queue, so clients use their other endpoints. A restarted member that finds no quorum accepts them.
+async fn serve_clients(
+    config: &Config,
+    disk: &OsDisk,
+    edge: &Arc<Edge>,
+    running: &Running,
+    (listeners, secured, advertised): (Vec<(Bound, Protocols)>, Option<&TlsAcceptor>, &[Url]),
+    stopped: &watch::Receiver<bool>,
+    ready: impl FnOnce(),
+) -> StartError {
+    let handle = &running.handle;
+    if let Err(reason) = boot::v2_keys::complete_first_start(config, handle, disk).await {
+        return reason;
+    }
+    spawn(boot::v2_keys::warn_of_keys(handle.clone()));
+    let mut published = pin!(async {
+        tasks::publish(handle, &config.name, advertised).await;
+        tasks::await_version(handle).await;
+    });
+    if running.has_unconfirmed_restriction {
+        tracing::info!("the log ends with an unconfirmed change of permissions; clients must wait for a quorum");
+    }
+    let lacks_quorum = tokio::select! {
+        () = &mut published => false,
+        () = tasks::await_missing_quorum(handle, running.committed_at_start),
+            if !running.has_unconfirmed_restriction => true,
+    };
+    handle.set_starting(lacks_quorum);
+    let (mut serving, mut announcements) = (tokio::task::JoinSet::new(), Vec::new());
+    for (bound, protocols) in listeners {
+        announcements.push(lifecycle_log::serving_clients(&bound, protocols));
+        let serve = api::serve(bound.endpoint(secured), protocols, edge.clone(), handle.clone(), stopped.clone());
+        serving.spawn(guarded(serve));
+    }
+    if lacks_quorum {
+        tracing::warn!("no quorum since the restart; answering only status, serializable reads and snapshots");
+        published.await;
+        handle.set_starting(false);
+    }
+    announcements.into_iter().for_each(|announce| announce());
+    ready();
+    handle.interrupt_while_stalled().await;
+    std::future::pending().await
+}
+
+/// Transfers leadership before shutdown, so that the cluster need not wait for an election timeout.
+async fn transfer_leadership(handle: &Handle) {
+    if let Err(error) = handle.resign().await {
+        tracing::warn!(%error, "failed to transfer leadership before shutdown");
+    }
+}
