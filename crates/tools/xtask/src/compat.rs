@@ -28,13 +28,12 @@ pub fn compat(options: Options, release: Option<&str>) -> Result<()> {
 
 /// Sends the same requests to Quorate and to one release of the real etcd, or else to both.
 pub fn differential(options: Options, release: Option<&str>) -> Result<()> {
-    if release.is_none_or(|only| only == "3.7") {
-        run_suite(&real_etcd::build_3_7()?, &[], options)?;
+    match release {
+        Some("3.7") => run_suite(&real_etcd::build_3_7()?, &[], options),
+        Some("3.5") => run_suite(&real_etcd::fetch_3_5()?, &["--seeds", SEEDS_3_5], options),
+        Some(other) => anyhow::bail!("the suite does not run against etcd {other}; choose 3.5 or 3.7"),
+        None => differential(options, Some("3.7")).and_then(|()| differential(options, Some("3.5"))),
     }
-    if release.is_none_or(|only| only == "3.5") {
-        run_suite(&real_etcd::fetch_3_5()?, &["--seeds", SEEDS_3_5], options)?;
-    }
-    Ok(())
 }
 
 /// Compares Quorate's gRPC proxy with a member of etcd 3.7, and with its proxy.
