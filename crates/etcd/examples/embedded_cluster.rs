@@ -2,7 +2,6 @@
 
 use client::{Client, Config};
 use etcd::LocalCluster;
-use proto::etcdserverpb::{PutRequest, RangeRequest};
 
 #[cfg_attr(test, tokio::test)]
 #[cfg_attr(not(test), tokio::main)]
@@ -12,10 +11,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     cluster.ready().await?;
 
     let client = Client::new(Config::to(cluster.client_urls()))?;
-    client.put(PutRequest { key: "greeting".into(), value: "hello".into(), ..PutRequest::default() }).await?;
+    client.kv().put("greeting", "hello").await?;
 
     cluster.stop(0).await?;
-    let found = client.range(RangeRequest { key: "greeting".into(), ..RangeRequest::default() }).await?;
-    assert_eq!(found.kvs[0].value, "hello");
+    let found = client.kv().get("greeting").await?.ok_or("the key is missing")?;
+    assert_eq!(found.value, "hello");
     Ok(())
 }

@@ -21,14 +21,14 @@ mod wal_path;
 mod writable;
 
 pub use discovery::{Discovered, discover};
-pub use errors::lost_data;
+pub use errors::{lost_data, unreadable};
 pub use identity::{Plan, pending_discovery, plan};
 pub use refusals::check_directory;
 
 use crate::StartError;
 use config::Config;
 use disk::{DirectoryLock, OsDisk};
-use errors::{refused, unreadable, unusable};
+use errors::{refused, unusable};
 use identity::resolve;
 use learners::refuse_many_learners;
 use member::boot::Opened;

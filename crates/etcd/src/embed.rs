@@ -1,18 +1,22 @@
 //! A single-member cluster inside this process, served on a loopback port.
 //!
 //! It is meant for programs that send many requests, such as fuzzers. It is a [`Server`] without peer ports, TLS,
-//! discovery, automatic compaction and the expiry of v2 nodes.
+//! discovery, automatic compaction and the expiry of v2 nodes. `--enable-pprof` works.
+//!
+//! A panic in a connection ends only that connection. Any other panic, or a disk fault, stops the member but not the
+//! process: see [`Embedded::failure`].
 
+use crate::Failure;
 use crate::StartError;
 use crate::flags;
 use crate::server::Server;
 use crate::server::host::Host;
 use config::Config;
-use node::Failure;
 use std::net::SocketAddr;
 use syntax::Url;
 
-/// A member that runs until it is dropped. All acknowledged writes are durable after that.
+/// A member that runs until it is dropped. All acknowledged writes are durable after that. The drop does not wait for
+/// clients, but it does for reads of the disk that have begun.
 pub struct Embedded(Server);
 
 impl Embedded {

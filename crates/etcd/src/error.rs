@@ -106,7 +106,7 @@ pub enum StartError {
 
 impl StartError {
     /// A [`StartError::System`].
-    pub fn system(action: &'static str, source: io::Error) -> StartError {
+    pub(crate) fn system(action: &'static str, source: io::Error) -> StartError {
         StartError::System { action, source: Arc::new(source) }
     }
 }

@@ -19,6 +19,7 @@ mod boot;
 pub mod embed;
 mod error;
 mod exit;
+mod failure;
 mod flags;
 mod limits;
 mod local_cluster;
@@ -34,10 +35,10 @@ mod signals;
 
 pub use config::Config;
 pub use error::{DataPart, StartError, TlsError};
+pub use failure::Failure;
 pub use flags::parse_flags;
 pub use local_cluster::LocalCluster;
 pub use member::Fault;
-pub use node::Failure;
 pub use server::Server;
 
 /// Compiles the code in the guide.

@@ -1,11 +1,11 @@
 //! A cluster inside this process, for tests.
 
+use crate::Failure;
 use crate::StartError;
 use crate::flags::{parse, parse_flags};
 use crate::server::Server;
 use config::{Config, Side};
 use futures_util::future::try_join_all;
-use node::Failure;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -19,6 +19,8 @@ use tokio::net::TcpSocket;
 #[must_use = "the cluster stops when this is dropped"]
 pub struct LocalCluster {
     members: Vec<(Config, Option<Server>)>,
+    /// For each member, its server while a shutdown is incomplete.
+    stopping: Vec<Option<Server>>,
     _ports: Vec<TcpSocket>,
 }
 
@@ -37,7 +39,8 @@ impl LocalCluster {
         };
         let (clients, peers) = (urls(&security.clients)?, urls(&security.peers)?);
         let initial: Vec<_> = peers.iter().enumerate().map(|(index, url)| format!("m{index}={url}")).collect();
-        let mut cluster = LocalCluster { members: Vec::new(), _ports: ports };
+        let mut cluster =
+            LocalCluster { members: Vec::new(), stopping: (0..size).map(|_| None).collect(), _ports: ports };
         for (index, (client, peer)) in clients.iter().zip(&peers).enumerate() {
             let data = directory.as_ref().join(format!("m{index}"));
             // Its member list would have the ports of an earlier cluster.
@@ -78,13 +81,17 @@ impl LocalCluster {
         self.members[index].1.as_ref()
     }
 
-    /// Shuts a member down, unless it was stopped. Its ports stay reserved.
+    /// Shuts a member down, unless it was stopped. Its ports stay reserved. If this future is dropped, the next `stop` or
+    /// `restart` waits for the shutdown.
     ///
     /// # Errors
     /// As [`Server::shutdown`].
     pub async fn stop(&mut self, index: usize) -> Result<(), Failure> {
-        let Some(server) = self.members[index].1.take() else { return Ok(()) };
-        server.shutdown().await
+        let stopping = &mut self.stopping[index];
+        let Some(server) = self.members[index].1.take().or_else(|| stopping.take()) else { return Ok(()) };
+        let outcome = stopping.insert(server).release().await;
+        *stopping = None;
+        outcome
     }
 
     /// Starts a member again. If it was not stopped, it is dropped first.
@@ -93,7 +100,7 @@ impl LocalCluster {
     /// As [`Server::start`].
     pub async fn restart(&mut self, index: usize) -> Result<(), StartError> {
         let (config, server) = &mut self.members[index];
-        *server = None;
+        (*server, self.stopping[index]) = (None, None);
         *server = Some(Server::start(config.clone()).await?);
         Ok(())
     }

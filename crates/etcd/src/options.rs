@@ -25,7 +25,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         enable_console: config.enable_console,
         has_auto_compaction: config.retention.is_some(),
         client_cert_auth: config.security.clients.needs_certificate,
-        is_program: false,
+        shows_process: false,
         enable_pprof: config.enable_pprof,
         warning_unary_request_duration: config.warning_unary_request_duration,
         warning_apply_duration: config.warning_apply_duration,

@@ -1,5 +1,6 @@
 //! The process around a [`Server`]: its limits, signals, service manager and exit code.
 
+use crate::Failure;
 use crate::exit::exit_by_signal;
 use crate::server::host::{Event, Host};
 use crate::server::{Server, lifecycle_log};
@@ -7,7 +8,6 @@ use crate::signals::Signals;
 use crate::{limits, notify};
 use config::Config;
 use net::descriptors;
-use node::Failure;
 use std::error::Error;
 use std::sync::Arc;
 use telemetry::logging;

@@ -7,10 +7,10 @@ pub(crate) mod host;
 mod lifecycle;
 pub(crate) mod lifecycle_log;
 
+use crate::Failure;
 use crate::StartError;
 use config::Config;
 use host::{Host, Started, State, Stop};
-use node::Failure;
 use std::thread::{self, JoinHandle};
 use tokio::sync::watch;
 
@@ -29,7 +29,8 @@ pub struct Server {
 
 impl Server {
     /// Binds the ports, opens or creates the data, and starts the member. This does not wait for a quorum. With a
-    /// discovery service, it waits until all members have registered. Dropping the future cancels the start.
+    /// discovery service, it waits until all members have registered. Dropping the future cancels the start. That blocks
+    /// until a load or an import in progress has ended.
     ///
     /// The flags that configure a process have no effect: `--log-*`, `--memory-mlock`, `--enable-pprof` and
     /// `--enable-distributed-tracing`. The member logs to the global subscriber of `tracing`.
@@ -85,15 +86,22 @@ impl Server {
     }
 
     /// Transfers leadership, lets requests finish, and releases all threads, ports and locks. This needs no quorum and no
-    /// free disk space, but waits for a disk that hangs. After a timeout, the shutdown continues in the background.
+    /// free disk space, but waits for a disk that hangs, and for a hash of the history that has begun, as one does after
+    /// an import. If this future is dropped, the shutdown continues in the background.
     ///
     /// # Errors
     /// If the member has failed, before or during the shutdown. Its resources are released in that case too.
     pub async fn shutdown(mut self) -> Result<(), Failure> {
         let thread = self.thread.take();
+        let outcome = self.release().await;
+        self.thread = thread;
+        outcome
+    }
+
+    /// Like [`Server::shutdown`], but the caller can wait again after dropping the future.
+    pub(crate) async fn release(&self) -> Result<(), Failure> {
         self.request(Stop::Gracefully);
         self.until(|state| state.is_released.then_some(())).await;
-        self.thread = thread;
         self.failure().map_or(Ok(()), Err)
     }
 

@@ -4,6 +4,7 @@
 
 use std::cell::OnceCell;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle};
 
@@ -11,6 +12,7 @@ use std::thread::{self, JoinHandle};
 struct Group {
     threads: Mutex<Vec<JoinHandle<()>>>,
     on_panic: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    ignores_connections: AtomicBool,
 }
 
 impl Group {
@@ -84,6 +86,24 @@ impl Drop for PanicGuard {
         {
             report();
         }
+    }
+}
+
+/// The [`PanicGuard`] of a task that serves one client connection.
+pub struct ConnectionGuard;
+
+impl Drop for ConnectionGuard {
+    fn drop(&mut self) {
+        if thread::panicking() && current().is_some_and(|group| !group.ignores_connections.load(Ordering::Relaxed)) {
+            drop(PanicGuard);
+        }
+    }
+}
+
+/// Disables [`ConnectionGuard`] in the current group.
+pub fn ignore_connection_panics() {
+    if let Some(group) = current() {
+        group.ignores_connections.store(true, Ordering::Relaxed);
     }
 }
 

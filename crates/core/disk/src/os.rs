@@ -13,6 +13,7 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use rustix::fs::{AtFlags, OFlags};
@@ -37,6 +38,7 @@ pub struct OsDisk {
     names: Arc<RwLock<()>>,
     /// False if syncs are skipped.
     syncs: bool,
+    frozen: Frozen,
 }
 
 /// An open file of an [`OsDisk`].
@@ -47,6 +49,23 @@ pub struct OsFile {
     /// Relative to the root.
     path: String,
     syncs: bool,
+    frozen: Frozen,
+    /// Locked during a sync. Linux reports lost pages to only one call, so later syncs repeat its error.
+    sync_error: Mutex<Option<(io::ErrorKind, String)>>,
+}
+
+/// Set by [`OsDisk::freeze`].
+#[derive(Debug, Clone, Default)]
+struct Frozen(Arc<AtomicBool>);
+
+impl Frozen {
+    fn check(&self) -> io::Result<()> {
+        if self.0.load(Ordering::Relaxed) {
+            Err(io::Error::other("not written after an earlier fault"))
+        } else {
+            Ok(())
+        }
+    }
 }
 
 impl OsDisk {
@@ -60,6 +79,7 @@ impl OsDisk {
             files: Arc::default(),
             names: Arc::default(),
             syncs: true,
+            frozen: Frozen::default(),
         };
         disk.create_dir("")?;
         disk.hold("")?;
@@ -69,6 +89,11 @@ impl OsDisk {
     /// Disables syncs. A power loss may then lose any data.
     pub fn without_sync(self) -> OsDisk {
         OsDisk { syncs: false, ..self }
+    }
+
+    /// Fails all later writes, syncs, creations and renames, also in clones and open files. Reads and removals still work.
+    pub fn freeze(&self) {
+        self.frozen.0.store(true, Ordering::SeqCst);
     }
 
     /// Maps the subdirectory `dir` to the path `place`, also in the clones of this disk. Holds it if it exists.
@@ -220,15 +245,26 @@ impl Disk for OsDisk {
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<OsFile> {
         let at = self.locate(path, false)?;
         let writes = mode != OpenMode::Read;
+        if writes {
+            self.frozen.check().map_err(self.with_path(path))?;
+        }
         let stable_names = if writes { None } else { self.names.try_write().ok() };
         let open = Arc::new(Sampled::new(open_file(&at, mode).map_err(self.with_path(path))?));
         if writes || stable_names.is_some() {
             self.files.opened(path, &open, writes);
         }
-        Ok(OsFile { open, root: self.root.clone(), path: path.to_owned(), syncs: self.syncs })
+        Ok(OsFile {
+            open,
+            root: self.root.clone(),
+            path: path.to_owned(),
+            syncs: self.syncs,
+            frozen: self.frozen.clone(),
+            sync_error: Mutex::default(),
+        })
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.frozen.check().map_err(self.with_path(from))?;
         let (source, target) = (self.locate(from, false)?, self.locate(to, false)?);
         if source.is_dir() && source.link().is_none() {
             return Err(self.with_path(from)(io::ErrorKind::IsADirectory.into()));
@@ -276,6 +312,7 @@ impl Disk for OsDisk {
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
+        self.frozen.check().map_err(self.with_path(dir))?;
         self.locate(dir, true)?.make_directories().map_err(|(path, error)| match path.strip_prefix(&*self.root) {
             Ok(below) => named(Some(&self.root), &below.to_string_lossy(), error),
             Err(_) => named(None, &path.to_string_lossy(), error),
@@ -291,6 +328,7 @@ impl Disk for OsDisk {
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
+        self.frozen.check().map_err(self.with_path(dir))?;
         let at = self.locate(dir, true)?;
         if self.syncs { at.sync_directory().map_err(self.with_path(dir)) } else { Ok(()) }
     }
@@ -349,17 +387,27 @@ impl DiskFile for OsFile {
     }
 
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()> {
+        self.frozen.check().map_err(|error| self.with_path(error))?;
         self.open.write_at(offset, data).map_err(|error| self.with_path(error))
     }
 
     fn sync(&self) -> io::Result<()> {
+        let mut failed = lock(&self.sync_error);
+        if let Some((kind, message)) = &*failed {
+            return Err(self.with_path(io::Error::new(*kind, message.clone())));
+        }
+        self.frozen.check().map_err(|error| self.with_path(error))?;
         if !self.syncs {
             return Ok(());
         }
-        self.open.file.sync_data().map_err(|error| self.with_path(not_synced(error)))
+        self.open.file.sync_data().map_err(not_synced).map_err(|error| {
+            *failed = Some((error.kind(), error.to_string()));
+            self.with_path(error)
+        })
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
+        self.frozen.check().map_err(|error| self.with_path(error))?;
         let present = self.len()?;
         if present >= len {
             return Ok(());
@@ -368,6 +416,7 @@ impl DiskFile for OsFile {
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
+        self.frozen.check().map_err(|error| self.with_path(error))?;
         self.open.truncate(len).map_err(|error| self.with_path(error))
     }
 
@@ -380,6 +429,21 @@ impl DiskFile for OsFile {
 mod tests {
     use super::*;
     use std::fs;
+
+    #[test]
+    fn a_frozen_disk_only_reads_and_removes() {
+        let scratch = tempfile::tempdir().unwrap();
+        let disk = OsDisk::new(scratch.path()).unwrap();
+        let file = disk.open("a", OpenMode::Create).unwrap();
+        disk.clone().freeze();
+        assert!(
+            [file.write_at(0, &[b"x"]), file.sync(), file.allocate(9), file.truncate(9)].iter().all(Result::is_err)
+        );
+        assert!([disk.rename("a", "b"), disk.create_dir("b"), disk.sync_dir("")].iter().all(Result::is_err));
+        assert!(disk.open("b", OpenMode::Create).is_err());
+        assert!(disk.open("a", OpenMode::Read).unwrap().is_empty().unwrap());
+        disk.remove("a").unwrap();
+    }
 
     #[test]
     fn bytes_that_were_just_written_need_no_prefetch() {

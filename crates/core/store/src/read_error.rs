@@ -9,7 +9,7 @@ pub enum ReadError {
     /// The request is refused, and the client gets this error.
     #[error(transparent)]
     Refusal(#[from] Refusal),
-    /// The disk failed or its data is corrupt. The process exits.
+    /// The disk failed or its data is corrupt. The member halts.
     #[error(transparent)]
     Fault(#[from] Fault),
 }

@@ -1,19 +1,27 @@
 //! What a member and the program around it exchange.
 
+use crate::Failure;
 use crate::StartError;
-use node::Failure;
 use std::sync::Arc;
 
 /// How the program `etcd` and `Embedded` differ from other hosts.
 pub(crate) struct Host {
     /// The commit of this build, for the log.
     pub commit: String,
-    /// Whether the process is the program `etcd`. Only then may clients see its command line and take CPU profiles.
+    /// Whether the process is the program `etcd`.
     pub is_program: bool,
-    /// For fuzzers: the member changes no keys by itself, and outlives its removal.
+    /// Whether the host is `Embedded`, which is made for fuzzers. The member changes no keys by itself, does not divide
+    /// the descriptors of the process, and outlives its removal and a panic in a connection.
     pub is_passive: bool,
     /// Called by a thread of the member, before that thread continues.
     pub on_event: Arc<dyn Fn(Event<'_>) + Send + Sync>,
+}
+
+impl Host {
+    /// Whether clients may see the command line of the process and take CPU profiles of it.
+    pub fn shows_process(&self) -> bool {
+        self.is_program || self.is_passive
+    }
 }
 
 impl Default for Host {

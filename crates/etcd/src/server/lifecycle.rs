@@ -3,16 +3,17 @@
 use super::bind::{self, Bound};
 use super::host::{Event, Host, Started, State, Stop};
 use super::lifecycle_log;
-use crate::StartError;
 use crate::boot::{self, Booted, Discovered};
 use crate::options;
 use crate::secure::{TlsContext, expiry};
 use crate::seed::seed;
+use crate::{Failure, StartError};
 use api::Protocols;
 use config::{Config, Discovery, InitialCluster};
 use disk::OsDisk;
+use futures_util::future::{FusedFuture, FutureExt};
 use net::{Edge, TlsAcceptor, descriptors};
-use node::{Failure, Handle, OnHalt, Running, tasks};
+use node::{Handle, OnHalt, Running, tasks};
 use os::threads::{self, guarded};
 use std::pin::pin;
 use std::sync::Arc;
@@ -29,15 +30,16 @@ const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What is released only after all threads of the member have ended.
 #[derive(Default)]
-struct Held {
+struct ReleasedLast {
     /// Dropped outside the runtime, it waits for the handshake threads.
     secure: Option<TlsContext>,
+    /// No other member may open the data while a thread can still write it.
     lock: Option<boot::Locks>,
 }
 
 /// Runs a member until `request` is set or the member fails. Returns when all its resources are released.
 pub(super) fn run(config: &Config, host: &Host, state: &watch::Sender<State>, request: &watch::Receiver<Option<Stop>>) {
-    let mut held = Held::default();
+    let mut held = ReleasedLast::default();
     let refuse = |error| state.send_modify(|state| _ = state.started.get_or_insert(Err(error)));
     let ended = threads::run_group(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -60,9 +62,11 @@ async fn run_member(
     host: &Host,
     state: &watch::Sender<State>,
     request: &watch::Receiver<Option<Stop>>,
-    held: &mut Held,
+    held: &mut ReleasedLast,
 ) -> Result<(), StartError> {
-    if !host.is_program {
+    if host.is_passive {
+        threads::ignore_connection_panics();
+    } else if !host.is_program {
         lifecycle_log::process_flags(config);
     }
     // Check the data directory first, because certificates may be generated in it.
@@ -73,12 +77,19 @@ async fn run_member(
         _ = requested(request) => return Ok(()),
     };
     let secure = &*held.secure.insert(secure);
-    let plan = boot::plan(config, &secure.dialer, discovered.clone()).await;
-    if plan.is_err() && !had_directory && fs::read_dir(&config.data_dir).is_ok_and(|entries| entries.count() == 1) {
+    let plan = tokio::select! {
+        biased;
+        _ = requested(request) => Ok(None),
+        plan = boot::plan(config, &secure.dialer, discovered.clone()) => plan.map(Some),
+    };
+    if !matches!(plan, Ok(Some(_)))
+        && !had_directory
+        && fs::read_dir(&config.data_dir).is_ok_and(|entries| entries.count() == 1)
+    {
         // Only generated certificates have been written. The reason for the refusal matters more than an error here.
         let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
     }
-    let plan = plan?;
+    let Some(plan) = plan? else { return Ok(()) };
     // Bind before opening the data, so that a port conflict leaves no files behind.
     let mut files = bind::Files::default();
     lifecycle_log::peer_tls(config);
@@ -99,11 +110,18 @@ async fn run_member(
     let metrics_listeners =
         bind::shared(config, &config.listen_metrics_urls, "listen-metrics-urls", &mut files).await?;
 
+    let is_cancelled = || request.borrow().is_some();
+    if is_cancelled() {
+        return Ok(());
+    }
     let Booted { lock, disk, opened, mut settings, is_initialized, is_first_start, join_members } =
         boot::boot(config, plan, seed())?;
     held.lock = Some(lock);
-    settings.is_program = host.is_program;
-    settings.enable_pprof &= host.is_program;
+    if is_cancelled() {
+        return Ok(());
+    }
+    settings.shows_process = host.shows_process();
+    settings.enable_pprof &= host.shows_process();
     if let Some((file, offset)) = &opened.torn_tail {
         tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
     }
@@ -113,12 +131,14 @@ async fn run_member(
     (host.on_event)(Event::Opened);
     lifecycle_log::starting(config, &host.commit, &settings, is_initialized, discovered.as_ref());
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);
-    let options = options::run_options(config, settings, secure.dialer.clone(), on_halt(host, state));
+    let options = options::run_options(config, settings, secure.dialer.clone(), on_halt(config, host, state));
     let running = node::start(disk.clone(), opened, options, &tokio::runtime::Handle::current());
     let running = running.map_err(|error| StartError::system("start the member's threads", error))?;
     let edge = Edge::start().map_err(|error| StartError::system("start the edge's threads", error))?;
     let edge = Arc::new(edge);
-    spawn(descriptors::divide());
+    if !host.is_passive {
+        spawn(descriptors::divide());
+    }
     let (stop, stopped) = watch::channel(false);
     let handle = running.handle.clone();
     if is_first_start {
@@ -159,34 +179,49 @@ async fn run_member(
     let started = Started { member_id: handle.settings().member_id, client_urls, peer_urls };
     state.send_modify(|state| state.started = Some(Ok(started)));
 
-    let (mut has_run, mut changes) = (running.has_run.clone(), state.subscribe());
+    let mut has_run = running.has_run.clone();
     let clients = (client_listeners, secure.clients.as_ref(), &advertised[..]);
+    // A halt ends the waits of other tasks before it is reported. Their results must not hide it.
     let ready = || {
-        (host.on_event)(Event::Ready);
-        state.send_modify(|state| state.is_ready = true);
+        if !handle.is_stopping() {
+            (host.on_event)(Event::Ready);
+            state.send_modify(|state| state.is_ready = true);
+        }
     };
-    let fail = |failure| {
+    let fail = async |failure: Failure| {
+        if handle.is_stopping() {
+            failed(state).await;
+        } else if matches!(failure, Failure::FirstStart(StartError::Directory { source: Some(_), .. })) {
+            running.halt();
+        }
         state.send_modify(|state| state.fail(failure));
         Stop::Gracefully
     };
     let removed = tasks::removed(handle.clone(), running.roster_changes.clone(), running.removed.clone());
     let how = tokio::select! {
         error = serve_clients(config, &disk, &edge, &running, clients, &stopped, ready) => {
-            fail(Failure::FirstStart(Arc::new(error)))
+            fail(Failure::FirstStart(error)).await
         }
-        () = removed, if !host.is_passive => fail(Failure::Removed),
-        error = data_loss_detected(config, &mut has_run) => fail(Failure::data_lost(error.to_string())),
-        _ = changes.wait_for(|state| state.failure.is_some()) => Stop::Now,
+        () = removed, if !host.is_passive => fail(Failure::Removed).await,
+        error = data_loss_detected(config, &mut has_run) => fail(Failure::FirstStart(error)).await,
+        () = failed(state) => Stop::Now,
         how = requested(request) => how,
     };
     lifecycle_log::closing(config, "closing etcd server");
     drop((handle, stopped));
-    shut_down(how, running, edge, stop).await;
+    shut_down(how, running, edge, stop, state).await;
     Ok(())
 }
 
 /// Every listener and connection holds a receiver of `stop` until it has closed.
-async fn shut_down(how: Stop, running: Running, edge: Arc<Edge>, stop: watch::Sender<bool>) {
+async fn shut_down(
+    how: Stop,
+    running: Running,
+    edge: Arc<Edge>,
+    stop: watch::Sender<bool>,
+    state: &watch::Sender<State>,
+) {
+    let had_failed = state.borrow().failure.is_some();
     let is_graceful = how == Stop::Gracefully && !running.handle.is_stopping();
     if is_graceful {
         transfer_leadership(&running.handle).await;
@@ -196,28 +231,33 @@ async fn shut_down(how: Stop, running: Running, edge: Arc<Edge>, stop: watch::Se
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, stop.closed()).await;
     }
     // Requests that were still waiting now fail with "server stopped".
-    let logs_closed = running.stop();
-    let disconnect = async {
-        let _ = tokio::time::timeout(FINAL_RESPONSE_TIMEOUT, stop.closed()).await;
-        drop(edge);
-    };
+    let mut logs_closed = pin!(running.stop().fuse());
+    // After a fault, the disk may hang.
     if is_graceful {
-        logs_closed.await;
-        disconnect.await;
-    } else {
-        // The disk may hang.
-        disconnect.await;
+        tokio::select! {
+            () = &mut logs_closed => {}
+            () = failed(state), if !had_failed => {}
+        }
+    }
+    let _ = tokio::time::timeout(FINAL_RESPONSE_TIMEOUT, stop.closed()).await;
+    drop(edge);
+    if !logs_closed.is_terminated() {
         logs_closed.await;
     }
+}
+
+async fn failed(state: &watch::Sender<State>) {
+    drop(state.subscribe().wait_for(|state| state.failure.is_some()).await);
 }
 
 async fn requested(request: &watch::Receiver<Option<Stop>>) -> Stop {
     request.clone().wait_for(Option::is_some).await.ok().and_then(|how| *how).unwrap_or(Stop::Now)
 }
 
-fn on_halt(host: &Host, state: &watch::Sender<State>) -> OnHalt {
-    let (on_event, state) = (host.on_event.clone(), state.clone());
-    Arc::new(move |failure| {
+fn on_halt(config: &Config, host: &Host, state: &watch::Sender<State>) -> OnHalt {
+    let (config, on_event, state) = (config.clone(), host.on_event.clone(), state.clone());
+    Arc::new(move |halt| {
+        let failure = halt.map(|halt| Failure::of(&config, halt));
         on_event(Event::Halted(failure.as_ref()));
         if let Some(failure) = failure {
             state.send_modify(|state| state.fail(failure));
@@ -274,7 +314,7 @@ async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>
     Ok((opened.map_or_else(|| TlsContext::open(config, server_name), Ok)?, Some(cluster)))
 }
 
-/// Resolves with an error message if this member started without data and a peer reports that it has run before.
+/// Resolves with an error if this member started without data and a peer reports that it has run before.
 async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Option<(String, Member)>>) -> StartError {
     match has_run.wait_for(Option::is_some).await.as_deref() {
         Ok(Some((url, me))) => boot::lost_data(config, me, url),

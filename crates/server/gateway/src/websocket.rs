@@ -75,7 +75,10 @@ pub(crate) fn accept<F: Future<Output = Response<Body>> + Send + 'static>(
     }
     let upgraded = upgrade::on(&mut request);
     let head = request.into_parts().0;
-    tokio::spawn(async move { take_turns(pin!(serve(head, upgraded, json_bytes_max, call))).await });
+    tokio::spawn(async move {
+        let _panics = os::threads::ConnectionGuard;
+        take_turns(pin!(serve(head, upgraded, json_bytes_max, call))).await;
+    });
     response
 }
 

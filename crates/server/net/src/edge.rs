@@ -59,7 +59,7 @@ impl Edge {
         let socket = socket.detach()?;
         let thread = &self.threads[self.next.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
         thread.runtime.spawn(async move {
-            let _panics = os::threads::PanicGuard;
+            let _panics = os::threads::ConnectionGuard;
             match socket.attach() {
                 Ok(socket) => take_turns(pin!(serve(socket))).await,
                 Err(error) => tracing::warn!(%error, "cannot poll a client's connection"),

@@ -9,8 +9,8 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod access;
-mod failure;
 pub mod first_start;
+mod halt;
 mod handle;
 pub mod metrics;
 mod run;
@@ -21,7 +21,7 @@ pub mod shares;
 mod start;
 pub mod tasks;
 
-pub use failure::Failure;
+pub use halt::Halt;
 pub use handle::{Error, Handle, Origin, Unavailable, View};
 pub use run::fail::{DISK_FULL_ADVICE, FULL, OnHalt};
 pub use run::hub_loop::WatchStream;

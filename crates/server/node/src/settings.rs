@@ -34,8 +34,8 @@ pub struct Settings {
     pub has_auto_compaction: bool,
     /// `--client-cert-auth`: the common name of a client's certificate is a user name.
     pub client_cert_auth: bool,
-    /// Whether the process is the program `etcd`. The command line of another host is not shown to clients.
-    pub is_program: bool,
+    /// Whether clients may see what belongs to the whole process: its command line, slow requests and warnings.
+    pub shows_process: bool,
     /// `--enable-pprof`
     pub enable_pprof: bool,
     /// `--warning-unary-request-duration`

@@ -12,7 +12,9 @@ mod wiring;
 pub use wiring::Options;
 
 use crate::handle::Handle;
+use crate::run::fail::Fatal;
 use crate::run::inbox::Inbox;
+use crate::run::log_executor::LogExecutor;
 use crate::run::waiters::AllWaiters;
 use disk::OsDisk;
 use member::boot::Opened;
@@ -47,7 +49,28 @@ pub struct Running {
     stopping: Arc<AtomicBool>,
     /// Dropping these stops the links and appends threads.
     _links_stop: [oneshot::Sender<()>; 2],
+    _file_check_stop: std::sync::mpsc::Sender<()>,
     writers: watch::Sender<()>,
+    fatal: Fatal,
+}
+
+/// Ends the threads of a start that has failed or panicked.
+struct StartGuard {
+    fatal: Fatal,
+    inbox: Arc<Inbox>,
+    log: Option<Arc<LogExecutor>>,
+    is_complete: bool,
+}
+
+impl Drop for StartGuard {
+    fn drop(&mut self) {
+        if !self.is_complete {
+            self.fatal.halt();
+            self.inbox.close();
+            self.inbox.shut_down();
+            self.log.iter().for_each(|log| log.close());
+        }
+    }
 }
 
 /// Starts the threads of an opened member, in the current group of [`os::threads`]. The last of them exit when the
@@ -61,17 +84,11 @@ pub fn start(
     options: Options,
     runtime: &tokio::runtime::Handle,
 ) -> io::Result<Running> {
-    crate::metrics::register_all(options.settings.warning_apply_duration);
+    crate::metrics::register_all();
     let wiring = Wiring::new(options, disk, &opened.core, opened.store.view());
-    let (fatal, for_panics, inbox) = (wiring.fatal.clone(), wiring.fatal.clone(), wiring.inbox.clone());
-    threads::on_panic(move || for_panics.panicked());
-    start_threads(wiring, opened, runtime).inspect_err(|_| {
-        fatal.halt();
-        inbox.shut_down();
-    })
-}
-
-fn start_threads(wiring: Wiring, opened: Opened<OsDisk>, runtime: &tokio::runtime::Handle) -> io::Result<Running> {
+    let fatal = wiring.fatal.clone();
+    let mut guard = StartGuard { fatal: fatal.clone(), inbox: wiring.inbox.clone(), log: None, is_complete: false };
+    threads::on_panic(move || fatal.panicked());
     let Opened { core, log, store, has_unconfirmed_restriction, .. } = opened;
     let committed_at_start = core.status().commit;
     // Peer traffic has its own threads, so a message wakes only one thread and busy clients do not delay heartbeats.
@@ -79,11 +96,12 @@ fn start_threads(wiring: Wiring, opened: Opened<OsDisk>, runtime: &tokio::runtim
     let (links, links_stop) = start_runtime("links")?;
     let (appends, appends_stop) = start_runtime("appends")?;
 
-    wiring.start_file_check()?;
+    let file_check_stop = wiring.start_file_check()?;
     let keeper = wiring.start_keeper(store.view())?;
     let hub = wiring.start_hub()?;
     let store = wiring.start_store(store, committed_at_start, &hub, &keeper)?;
     let queues = Queues { log: wiring.start_log(log)?, store, hub, keeper };
+    guard.log = Some(queues.log.clone());
     let handle = Handle::new(|handle| {
         let peers = wiring.peers(&queues, Runtimes { links: links.clone(), appends }, handle);
         wiring.handle_parts(&queues, peers, runtime)
@@ -92,6 +110,7 @@ fn start_threads(wiring: Wiring, opened: Opened<OsDisk>, runtime: &tokio::runtim
     wiring.start_core(core, &queues, handle.peers().clone())?;
     links.spawn(guarded(crate::tasks::chain::drive(handle.clone(), queues.store)));
     links.spawn(guarded(crate::tasks::write_window::maintain(handle.clone(), queues.log, wiring.waiters.clone())));
+    guard.is_complete = true;
     Ok(Running {
         handle,
         roster_changes: wiring.roster_changes,
@@ -104,7 +123,9 @@ fn start_threads(wiring: Wiring, opened: Opened<OsDisk>, runtime: &tokio::runtim
         waiters: wiring.waiters,
         stopping: wiring.stopping,
         _links_stop: [links_stop, appends_stop],
+        _file_check_stop: file_check_stop,
         writers: wiring.writers,
+        fatal: wiring.fatal,
     })
 }
 
@@ -115,9 +136,15 @@ impl Running {
         let _ = self.inbox.request(Input::Campaign);
     }
 
+    /// Halts the member after a fault that the caller reports.
+    pub fn halt(&self) {
+        self.fatal.halt();
+    }
+
     /// Fails the waiting requests and closes the peer ports at once. The future resolves when both logs are closed.
     pub fn stop(self) -> impl Future<Output = ()> {
         let writers = self.writers.clone();
+        drop(self);
         async move { writers.closed().await }
     }
 }

@@ -40,7 +40,7 @@ pub(crate) fn respond(
     let (sender, pieces) = mpsc::channel(1);
     let handle = handle.clone();
     tokio::spawn(async move {
-        let _panics = os::threads::PanicGuard;
+        let _panics = os::threads::ConnectionGuard;
         let mut piece = (first, false);
         while sender.send_timeout(piece, UNREAD_TIMEOUT).await.is_ok() && !listing.open.is_empty() {
             let fill = move || {

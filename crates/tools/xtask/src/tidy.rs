@@ -32,7 +32,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("traces", "net telemetry syntax tls"),
     ("auth", "fair telemetry os tls store"),
     ("grpc", "net http2 proto"),
-    ("gateway", "net proto"),
+    ("gateway", "net os proto"),
     ("config", "auth traces telemetry os syntax tls"),
     ("peer", "grpc net telemetry os syntax tls socket member store raft proto"),
     ("node", "peer auth fair traces net offline telemetry os v2keys syntax member store raft disk proto"),

@@ -27,7 +27,7 @@ pub(super) fn gateway(handle: &Handle, client: Client, http: HttpHandler) -> Gat
         let (near, far) = tokio::io::duplex(DUPLEX_BYTES);
         let (handle, client) = (handle.clone(), client.clone());
         tokio::spawn(async move {
-            let _panics = os::threads::PanicGuard;
+            let _panics = os::threads::ConnectionGuard;
             let router = Arc::new(Router::new(handle.clone(), client, http));
             let mut serving = pin!(grpc::serve_connection(far, Bytes::new(), router, limits, pending()));
             net::turn::take_turns(pin!(poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))))).await;

@@ -29,13 +29,13 @@ pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Resul
         return None;
     }
     let answer = check::range(request).map_err(refused).and_then(|()| read(handle, &view, request)).transpose()?;
-    metrics::read(metrics::Read::Range, started, answer.is_ok());
+    metrics::read(metrics::Read::Range, started, answer.is_ok(), handle.settings().warning_apply_duration);
     Some(answer)
 }
 
 /// Serves any range.
 pub(super) async fn range(mut permit: Permit<'_>, request: RangeRequest) -> Result<Answer, Status> {
-    let timed = metrics::ReadTimer::begin(metrics::Read::Range);
+    let timed = metrics::ReadTimer::begin(metrics::Read::Range, permit.handle().settings().warning_apply_duration);
     let answer = match small_range(&mut permit, &request).await.transpose() {
         Some(message) => message.map(Answer::Whole),
         None => Box::pin(long_range(permit, request)).await,
@@ -87,7 +87,7 @@ pub(super) async fn delete_range(permit: Permit<'_>, request: DeleteRangeRequest
 pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answer, Status> {
     let handle = permit.handle();
     if check::is_read_only(&request) {
-        let timed = metrics::ReadTimer::begin(metrics::Read::Txn);
+        let timed = metrics::ReadTimer::begin(metrics::Read::Txn, handle.settings().warning_apply_duration);
         let answer = read_only_txn(permit, request).await;
         timed.end(answer.is_ok());
         return answer;

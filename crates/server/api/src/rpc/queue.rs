@@ -111,7 +111,11 @@ pub(super) async fn acquire(actor: Actor, candidate: Candidate) -> Result<Acquir
     let turn = actor.handle.turn(&actor.flow, 3 * candidate.name.len() + value_bytes).await;
     let turn = turn.map_err(|error| without_code(&error))?;
     let (sender, receiver) = oneshot::channel();
-    tokio::spawn(os::threads::guarded(run_candidate(Actor { is_scheduled: false, ..actor }, candidate, turn, sender)));
+    let run = run_candidate(Actor { is_scheduled: false, ..actor }, candidate, turn, sender);
+    tokio::spawn(async move {
+        let _panics = os::threads::ConnectionGuard;
+        run.await;
+    });
     receiver.await.unwrap_or_else(|_| Err(without_code(&Unavailable::Stopped.into())))
 }
 

@@ -1,10 +1,11 @@
 //! Disk metrics: the write-ahead log, the revision log, and the sweep after a compaction.
 
+use super::totals::{Counted, add};
 use prometheus::{IntCounter, IntGauge};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
-use telemetry::metrics::{Histogram, REGISTRY, Registry, Unit, raise, saturating_i64};
+use telemetry::metrics::{Histogram, REGISTRY, Registry, Unit, saturating_i64};
 
 pub(super) static DISK: LazyLock<Disk> = LazyLock::new(|| Disk::new(&REGISTRY));
 
@@ -164,11 +165,11 @@ pub fn defragmented(since: Instant) {
 }
 
 /// Records one step of the sweep after a compaction.
-pub fn swept(since: Instant, has_more: bool, stats: &store::Stats) {
+pub fn swept(since: Instant, has_more: bool, stats: &store::Stats, counted: &mut Counted) {
     let disk = &*DISK;
     let took = since.elapsed();
     disk.compaction_step.observe(took);
-    raise(&disk.compaction_keys, stats.dropped);
+    add(counted, [(&disk.compaction_keys, stats.dropped)]);
     let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
     let total = disk.compacting.fetch_add(nanos, Ordering::Relaxed).saturating_add(nanos);
     if !has_more {

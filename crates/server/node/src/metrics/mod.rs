@@ -8,6 +8,7 @@ mod heartbeats;
 mod requests;
 mod state;
 mod table;
+mod totals;
 mod watches;
 
 use member::core::Rejection;
@@ -17,34 +18,43 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use store::LeaseChange;
 use table::TABLE;
-use telemetry::metrics::{raise, saturating_i64};
+use telemetry::metrics::saturating_i64;
+use totals::add;
 
 pub(crate) use heartbeats::{sending, ticked};
 pub(crate) use requests::Pending;
 pub use requests::{Read, ReadTimer, read};
 pub(crate) use state::refresh;
+pub(crate) use totals::Counted;
 pub(crate) use watches::hub;
 pub use watches::{watch_events_sent, watch_response_sent};
 
-/// Registers all metrics, so that unused ones are exported and the first call does not pay for it. An apply or a read
-/// that takes longer than `slow` counts as slow.
-pub(crate) fn register_all(slow: Duration) {
+/// Registers all metrics, so that unused ones are exported and the first call does not pay for it.
+pub(crate) fn register_all() {
     LazyLock::force(&TABLE);
     LazyLock::force(&REQUESTS);
     LazyLock::force(&disk::DISK);
     LazyLock::force(&heartbeats::HEARTBEATS);
     LazyLock::force(&watches::WATCHES);
-    requests::set_slow_threshold(slow);
 }
 
-/// Records a batch that the store has applied.
-pub(crate) fn applied(took: Duration, entries: &[store::Entry], applied: &store::Applied, stats: &store::Stats) {
-    REQUESTS.applied(took, entries, &applied.refused);
-    raise(&TABLE.puts, stats.puts);
+/// Records Store's current statistics.
+pub(crate) fn stored(stats: &store::Stats, counted: &mut Counted) {
     TABLE.put_bytes.set(saturating_i64(stats.put_bytes));
-    raise(&TABLE.deletes, stats.deletes);
-    raise(&TABLE.txns_applied, stats.txns);
-    raise(&TABLE.ranges_applied, stats.ranges);
+    add(
+        counted,
+        [
+            (&TABLE.puts, stats.puts),
+            (&TABLE.deletes, stats.deletes),
+            (&TABLE.txns_applied, stats.txns),
+            (&TABLE.ranges_applied, stats.ranges),
+        ],
+    );
+}
+
+/// Records a batch that the store has applied. `slow` is `--warning-apply-duration`.
+pub(crate) fn applied(took: Duration, entries: &[store::Entry], applied: &store::Applied, slow: Duration) {
+    REQUESTS.applied(took, entries, &applied.refused, slow);
     for change in &applied.leases {
         match change {
             LeaseChange::Granted { ttl_seconds, .. } => {
@@ -58,9 +68,8 @@ pub(crate) fn applied(took: Duration, entries: &[store::Entry], applied: &store:
 }
 
 /// Records Keeper's current statistics.
-pub(crate) fn keeper(stats: member::keeper::Stats) {
-    raise(&TABLE.leases_expired, stats.expired);
-    raise(&TABLE.leases_renewed, stats.renewed);
+pub(crate) fn keeper(stats: member::keeper::Stats, counted: &mut Counted) {
+    add(counted, [(&TABLE.leases_expired, stats.expired), (&TABLE.leases_renewed, stats.renewed)]);
 }
 
 /// Records internal proposals that timed out.

@@ -2,7 +2,7 @@
 
 use prometheus::{IntCounter, IntGauge};
 use prost::encoding::{decode_key, skip_field};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 use store::{Entry, EntryKind};
 use telemetry::metrics::{Histogram, REGISTRY, Registry, Unit};
@@ -51,19 +51,6 @@ const UNKNOWN: usize = KINDS.len() - 1;
 
 /// Fields of `InternalRaftRequest` that are not requests: the legacy id, the v2 API, the header.
 const NO_REQUEST: [u32; 3] = [1, 2, 100];
-
-/// The threshold for a slow apply or read (`--warning-apply-duration`).
-static SLOW: OnceLock<Duration> = OnceLock::new();
-const SLOW_DEFAULT: Duration = Duration::from_millis(100);
-
-/// Sets the threshold. Only the first call has an effect.
-pub(super) fn set_slow_threshold(slow: Duration) {
-    let _ = SLOW.set(slow);
-}
-
-fn is_slow(took: Duration) -> bool {
-    took > SLOW.get().copied().unwrap_or(SLOW_DEFAULT)
-}
 
 /// The index in [`KINDS`] of an encoded request.
 fn row_of(data: &[u8]) -> usize {
@@ -185,15 +172,15 @@ pub enum Read {
     Txn,
 }
 
-/// Records a completed read.
-pub fn read(kind: Read, since: Instant, success: bool) {
+/// Records a completed read. `slow` is `--warning-apply-duration`.
+pub fn read(kind: Read, since: Instant, success: bool, slow: Duration) {
     let kind = match kind {
         Read::Range => RANGE,
         Read::Txn => READONLY_TXN,
     };
     let took = since.elapsed();
     REQUESTS.seconds[kind][usize::from(success)].observe(took);
-    if is_slow(took) {
+    if took > slow {
         REQUESTS.slow.inc();
     }
 }
@@ -203,12 +190,13 @@ pub struct ReadTimer {
     kind: Read,
     started: Instant,
     success: bool,
+    slow: Duration,
 }
 
 impl ReadTimer {
     /// Starts the timer.
-    pub fn begin(kind: Read) -> ReadTimer {
-        ReadTimer { kind, started: Instant::now(), success: false }
+    pub fn begin(kind: Read, slow: Duration) -> ReadTimer {
+        ReadTimer { kind, started: Instant::now(), success: false, slow }
     }
 
     /// Records the completed read.
@@ -219,21 +207,21 @@ impl ReadTimer {
 
 impl Drop for ReadTimer {
     fn drop(&mut self) {
-        read(self.kind, self.started, self.success);
+        read(self.kind, self.started, self.success, self.slow);
     }
 }
 
 impl Requests {
     /// Records a batch of applied entries, each with its share of the time. `refused` lists, in ascending order, the
     /// indexes of the entries that had no effect.
-    pub(super) fn applied(&self, took: Duration, entries: &[Entry], refused: &[u64]) {
+    pub(super) fn applied(&self, took: Duration, entries: &[Entry], refused: &[u64], slow: Duration) {
         let each = took / u32::try_from(entries.len()).unwrap_or(u32::MAX).max(1);
         let add = |(kind, success): (usize, bool), times: u64| {
             self.applying[kind][usize::from(success)].observe_times(each, times);
             if kind == COMPACTION {
                 self.index_compaction.observe_times(each, times);
             }
-            if is_slow(each) {
+            if each > slow {
                 self.slow.inc_by(times);
             }
         };
@@ -290,7 +278,7 @@ mod tests {
         let entry = |index, data: &'static [u8]| Entry { index, term: 1, kind: EntryKind::Normal, data: data.into() };
         let (put, compaction) = (&[0x22, 0x00], &[0x3a, 0x00]);
         let entries = [entry(1, put), entry(2, put), entry(3, put), entry(4, compaction), entry(5, b"")];
-        requests.applied(Duration::from_secs(1), &entries, &[2]);
+        requests.applied(Duration::from_secs(1), &entries, &[2], Duration::from_millis(100));
         let shown: Vec<_> = registry.families().into_iter().filter(|family| family.name().contains("apply")).collect();
         let count = |label: &str, success: &str| {
             let rows = shown.iter().flat_map(|family| family.get_metric());

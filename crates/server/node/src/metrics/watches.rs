@@ -1,10 +1,11 @@
 //! Watch metrics: Hub's statistics and the time to send responses.
 
+use super::totals::{Counted, add};
 use member::hub::Response;
 use prometheus::{IntCounter, IntGauge};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use telemetry::metrics::{Histogram, REGISTRY, Registry, raise};
+use telemetry::metrics::{Histogram, REGISTRY, Registry};
 
 pub(super) static WATCHES: LazyLock<Watches> = LazyLock::new(|| Watches::new(&REGISTRY));
 
@@ -59,13 +60,13 @@ impl Watches {
 }
 
 /// Records Hub's current statistics.
-pub fn hub(stats: member::hub::Stats) {
+pub fn hub(stats: member::hub::Stats, counted: &mut Counted) {
     let watches = &*WATCHES;
     watches.streams.set(stats.streams as i64);
     watches.watchers.set(stats.watchers as i64);
     watches.slow_watchers.set(stats.behind as i64);
     watches.pending_events.set(stats.pending as i64);
-    raise(&watches.events, stats.events);
+    add(counted, [(&watches.events, stats.events)]);
 }
 
 /// Records the time to send a watch response.

@@ -1,15 +1,16 @@
 //! Disk error handling: writes are retried while the disk is full, and any other fault halts the member.
 //!
 //! A halted member writes, syncs and acknowledges nothing more. Each component checks [`Fatal::is_halted`] before it
-//! acts, so this does not depend on unwinding (`docs/decisions/022-one-start-path.md`).
+//! acts, and the disk is frozen for jobs in progress. This does not depend on unwinding
+//! (`docs/decisions/022-one-start-path.md`).
 
 use super::file_check;
-use crate::failure::Failure;
+use crate::halt::Halt;
 use disk::{OsDisk, PathAndReason};
 use member::{Fault, limits};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 use store::BlockedSweep;
 use tokio::sync::Notify;
@@ -48,7 +49,7 @@ struct Waiting {
 
 /// Called once, by the thread that halts a member. That thread may hold any lock of the member. There is no failure if a
 /// shutdown finds the disk full.
-pub type OnHalt = Arc<dyn Fn(Option<Failure>) + Send + Sync>;
+pub type OnHalt = Arc<dyn Fn(Option<Halt>) + Send + Sync>;
 
 /// The fault handler of a member, shared by all its threads.
 #[derive(Clone, Default)]
@@ -91,6 +92,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const FULL_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The interval between warnings about space that cannot be reclaimed.
 const RECLAIM_LOG_INTERVAL: Duration = Duration::from_secs(300);
+/// How long the report of a halt waits for the disk, and then for the log.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Fatal {
     /// `stopping` is set when the member begins to shut down.
@@ -105,12 +108,12 @@ impl Fatal {
         Fatal { disk: Some(disk.clone()), on_halt: Some(on_halt), ..Fatal::new(disk.root(), stopping) }
     }
 
-    /// Halts the member if files are replaced or deleted. Returns when the member stops.
-    pub fn check_files(&self) {
-        if let Some(message) = self.disk.as_ref().and_then(|disk| file_check::run(disk, &self.stopping))
+    /// Halts the member if files are replaced or deleted. Returns when the sender of `stop` is dropped.
+    pub fn check_files(&self, stop: &mpsc::Receiver<()>) {
+        if let Some(message) = self.disk.as_ref().and_then(|disk| file_check::run(disk, &self.stopping, stop))
             && self.halt()
         {
-            self.report(Failure::FilesLost { message });
+            self.report(Halt::FilesLost(message));
         }
     }
 
@@ -242,11 +245,15 @@ impl Fatal {
         if let Fault::Store(store::Fault::Corrupt { file, .. }) = &fault {
             self.damaged.get_or_init(|| file.clone());
         }
-        self.remove_index_if_damaged();
-        // The fault may be the result of a loss that the periodic check has not seen yet.
-        self.report(match self.disk.as_ref().filter(|_| is_sign_of_loss(&fault)).and_then(file_check::loss) {
-            Some(loss) => Failure::FilesLost { message: format!("{fault}; {loss}") },
-            None => fault.into(),
+        let (fatal, may_be_loss) = (self.clone(), is_sign_of_loss(&fault));
+        let loss = isolated(move || {
+            fatal.remove_index_if_damaged();
+            // The fault may be the result of a loss that the periodic check has not seen yet.
+            fatal.disk.as_ref().filter(|_| may_be_loss).and_then(file_check::loss)
+        });
+        self.report(match loss.flatten() {
+            Some(loss) => Halt::FilesLost(format!("{fault}; {loss}")),
+            None => Halt::Fault { fault },
         });
     }
 
@@ -263,7 +270,7 @@ impl Fatal {
     /// Halts the member because the current thread is panicking.
     pub fn panicked(&self) {
         if self.halt() {
-            self.report(Failure::Panic { thread: std::thread::current().name().unwrap_or("<unnamed>").to_owned() });
+            self.report(Halt::Panic(std::thread::current().name().unwrap_or("<unnamed>").to_owned()));
         }
     }
 
@@ -278,18 +285,32 @@ impl Fatal {
     pub fn halt(&self) -> bool {
         let is_first = !self.halted.swap(true, Ordering::SeqCst);
         self.stopping.store(true, Ordering::SeqCst);
+        self.disk.iter().for_each(OsDisk::freeze);
         is_first
     }
 
-    fn report(&self, failure: Failure) {
-        tracing::error!("data-dir" = %self.data_dir.display(), error = %failure, "fatal error; this member is exiting");
+    fn report(&self, halt: Halt) {
+        let (data_dir, error) = (self.data_dir.clone(), halt.to_string());
+        // Operators match this text, so it is the same in a library.
+        isolated(
+            move || tracing::error!("data-dir" = %data_dir.display(), %error, "fatal error; this member is exiting"),
+        );
         if let Some(on_halt) = &self.on_halt {
-            on_halt(Some(failure));
+            on_halt(Some(halt));
         }
     }
 
     fn waiting(&self, kind: LogKind) -> std::sync::MutexGuard<'_, Option<Waiting>> {
         self.waiting[kind as usize - 1].lock().expect("the timestamp lock is not poisoned")
+    }
+}
+
+/// Runs a step that must not prevent the report of a halt. Returns `None` if it hangs or panics.
+fn isolated<T: Send + 'static>(step: impl FnOnce() -> T + Clone + Send + 'static) -> Option<T> {
+    let ((sender, result), for_thread) = (mpsc::channel(), step.clone());
+    match os::threads::spawn("halt", move || drop(sender.send(for_thread()))) {
+        Ok(()) => result.recv_timeout(REPORT_TIMEOUT).ok(),
+        Err(_) => std::panic::catch_unwind(std::panic::AssertUnwindSafe(step)).ok(),
     }
 }
 

@@ -9,6 +9,7 @@ use member::fault::LOSS_ADVICE;
 use offline::{advice, links};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 /// The interval between checks.
@@ -17,10 +18,9 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const MOVED_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Checks the files until the member stops. Returns the message of the failure, if there is one.
-pub fn run(disk: &OsDisk, stopping: &AtomicBool) -> Option<String> {
+pub fn run(disk: &OsDisk, stopping: &AtomicBool, stop: &Receiver<()>) -> Option<String> {
     let mut logged: Option<Instant> = None;
-    loop {
-        std::thread::sleep(INTERVAL);
+    while stop.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let change = find(disk);
         if stopping.load(Ordering::Relaxed) {
             return None;
@@ -36,6 +36,7 @@ pub fn run(disk: &OsDisk, stopping: &AtomicBool) -> Option<String> {
             None => {}
         }
     }
+    None
 }
 
 /// The message of the failure, if files were replaced or deleted.

@@ -114,6 +114,7 @@ impl HubWorker {
 pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiver, fatal: Fatal) {
     let mut worker = HubWorker::new(settings, published, queue);
     let started = Instant::now();
+    let mut counted = crate::metrics::Counted::default();
     let mut next_tick = started + TICK_INTERVAL;
     let mut next_advance = started + ADVANCE_INTERVAL;
     loop {
@@ -147,7 +148,7 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
         if now >= next_tick {
             next_tick = now + TICK_INTERVAL;
             worker.hub.tick(now.duration_since(started).as_millis() as u64);
-            crate::metrics::hub(worker.hub.stats());
+            crate::metrics::hub(worker.hub.stats(), &mut counted);
         }
         if fatal.is_halted() {
             return;

@@ -68,6 +68,7 @@ pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
     driver.reset(leases_of(&view), 0);
     drop(view);
     let mut clock = Clock::new(0);
+    let mut counted = crate::metrics::Counted::default();
     let mut next_scan = started + SCAN_INTERVAL;
     loop {
         let received = inputs.recv_timeout(next_scan.saturating_duration_since(Instant::now()));
@@ -82,7 +83,7 @@ pub fn drive(view: View, inputs: Receiver<KeeperInput>, context: Context) {
         if now >= next_scan || driver.needs_poll() {
             next_scan = now + SCAN_INTERVAL;
             crate::metrics::proposals_failed(driver.poll(now_ms));
-            crate::metrics::keeper(driver.stats());
+            crate::metrics::keeper(driver.stats(), &mut counted);
         }
         execute(&mut driver, &context, now_ms);
     }

@@ -101,6 +101,8 @@ impl StoreExecutor {
             }
         }
         let _close = Close(self);
+        // The member must halt before Store is dropped.
+        let _panics = os::threads::PanicGuard;
         let mut timeout = FLUSH_EVERY;
         let (mut flushed, mut swept) = (Instant::now(), Instant::now());
         loop {

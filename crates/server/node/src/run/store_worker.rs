@@ -8,6 +8,7 @@ use super::inbox::Inbox;
 use super::keeper_loop::KeeperInput;
 use super::reclaim::Reclaim;
 use super::waiters::AllWaiters;
+use crate::metrics::Counted;
 use arc_swap::ArcSwap;
 use auth::Tokens;
 use disk::{OsDisk, OsFile};
@@ -75,6 +76,8 @@ pub struct Worker {
     has_sweeps: bool,
     /// How long that step took.
     sweep_took: Duration,
+    counted_applies: Counted,
+    counted_sweeps: Counted,
 }
 
 impl Worker {
@@ -82,7 +85,16 @@ impl Worker {
         let full = context.fatal.clone();
         driver.store_mut().wait_when_full(Box::new(move |fault| full.wait(LogKind::Revisions, fault.io_error())));
         let reclaim = Reclaim::new(context.disk.clone(), driver.store());
-        Worker { driver, context, reclaim, has_changed_auth: false, has_sweeps: false, sweep_took: Duration::ZERO }
+        Worker {
+            driver,
+            context,
+            reclaim,
+            has_changed_auth: false,
+            has_sweeps: false,
+            sweep_took: Duration::ZERO,
+            counted_applies: Counted::default(),
+            counted_sweeps: Counted::default(),
+        }
     }
 
     /// Runs the job if it is cheap and cannot block. Otherwise returns it.
@@ -158,7 +170,8 @@ impl Worker {
             let took = started.elapsed();
             traces::proposal::applied(entries.iter().map(|entry| &entry.data[..]), started);
             self.has_changed_auth |= applied.auth.contains(&AuthChange::Changed);
-            crate::metrics::applied(took, entries, applied, &store.stats());
+            crate::metrics::applied(took, entries, applied, slow_threshold);
+            crate::metrics::stored(&store.stats(), &mut self.counted_applies);
             // Log replay at startup uses large batches, which are expected to be slow.
             if took > slow_threshold && !catches_up {
                 let is_protected = self.context.view.load().auth().is_enabled() || store.view().auth().is_enabled();
@@ -218,7 +231,12 @@ impl Worker {
                 Err(fault) => return self.context.fatal.stop(fault),
             }
             self.sweep_took = started.elapsed();
-            crate::metrics::disk::swept(started, self.driver.store().wants_sweep(), &self.driver.store().stats());
+            crate::metrics::disk::swept(
+                started,
+                self.driver.store().wants_sweep(),
+                &self.driver.store().stats(),
+                &mut self.counted_sweeps,
+            );
         }
         self.reclaim.finish_compactions(self.driver.store());
         self.reclaim.finish_defragmentation(self.driver.store());

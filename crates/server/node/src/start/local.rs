@@ -327,6 +327,20 @@ mod tests {
     }
 
     #[test]
+    fn a_halt_ends_incoming_snapshots() {
+        let (_directory, disk) = &scratch_disk("halted");
+        let local = local(disk);
+        let SnapshotBody { data, write, .. } = local.snapshot().unwrap();
+        let mut sink = local.receive_snapshot(9, data.clone()).unwrap();
+        write(&mut |bytes| sink.write(bytes)).unwrap();
+        Fatal::of_member(disk, Arc::default(), Arc::new(|_| {})).halt();
+        sink.write(b"more").unwrap_err();
+        sink.finish().unwrap_err();
+        assert!(local.receive_snapshot(10, data).is_err());
+        assert_eq!(files(&local), [""; 0]);
+    }
+
+    #[test]
     fn failed_snapshot_rename_leaves_no_files() {
         let (_directory, disk) = &scratch_disk("unnamed");
         let local = local(disk);

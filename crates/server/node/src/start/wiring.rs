@@ -114,10 +114,11 @@ impl Wiring {
         }
     }
 
-    /// Starts the thread that checks the member's files.
-    pub fn start_file_check(&self) -> io::Result<()> {
-        let fatal = self.fatal.clone();
-        spawn("file-check", move || fatal.check_files())
+    /// Starts the thread that checks the member's files. It exits when the returned sender is dropped.
+    pub fn start_file_check(&self) -> io::Result<Sender<()>> {
+        let (fatal, (stop, stopped)) = (self.fatal.clone(), mpsc::channel());
+        spawn("file-check", move || fatal.check_files(&stopped))?;
+        Ok(stop)
     }
 
     /// Starts the keeper thread with the leases in `view`.
@@ -224,7 +225,7 @@ impl Wiring {
     /// Assembles the state of the handle, and spawns the task that records elections for it.
     pub fn handle_parts(&self, queues: &Queues, peers: Peers, runtime: &runtime::Handle) -> Parts {
         let leader_elected = Arc::new(Mutex::new(None));
-        runtime.spawn(record_elections(self.status.subscribe(), leader_elected.clone()));
+        runtime.spawn(threads::guarded(record_elections(self.status.subscribe(), leader_elected.clone())));
         Parts {
             settings: self.options.settings.clone(),
             inbox: self.inbox.clone(),

@@ -201,6 +201,9 @@ async fn removal_reported(handle: &Handle, mut reports: watch::Receiver<BTreeSet
             read = handle.linearizable() => read,
             Ok(()) = reports.changed() => continue,
         };
+        if handle.is_stopping() {
+            return None;
+        }
         if read.is_err() || handle.view().roster().is_removed(handle.settings().member_id) {
             return Some(reporters);
         }

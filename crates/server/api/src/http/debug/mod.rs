@@ -43,12 +43,13 @@ const GO_PROFILES: [&str; 7] = ["allocs", "block", "goroutine", "heap", "mutex",
 /// Serves a debug page. Returns `None` if the path is unknown or the page is disabled.
 pub(super) async fn answer(handle: &Handle, head: &Parts) -> Option<Response<Bytes>> {
     let path = head.uri.path();
-    let has_profiles = handle.settings().enable_pprof || level::is_debug();
+    let is_debug = handle.settings().shows_process && level::is_debug();
+    let has_profiles = handle.settings().enable_pprof || is_debug;
     match path {
         "/debug/vars" if head.method != Method::GET => Some(method_not_allowed("GET")),
         "/debug/vars" => Some(vars::answer(handle).await),
-        "/debug/requests" if level::is_debug() => Some(text(slow::recent::page())),
-        "/debug/events" if level::is_debug() => Some(text(recent::page())),
+        "/debug/requests" if is_debug => Some(text(slow::recent::page())),
+        "/debug/events" if is_debug => Some(text(recent::page())),
         _ if has_profiles => profile_page(head.uri.clone()).await,
         _ => None,
     }

@@ -14,7 +14,7 @@ use syntax::hex;
 const PAUSES: usize = 256;
 
 pub(super) async fn answer(handle: &Handle) -> Response<Bytes> {
-    let arguments = if handle.settings().is_program { command_line() } else { Vec::new() };
+    let arguments = if handle.settings().shows_process { command_line() } else { Vec::new() };
     let handle = handle.clone();
     // This may block while Core waits for the disk.
     let status = net::blocking(move || handle.raft_status()).await;

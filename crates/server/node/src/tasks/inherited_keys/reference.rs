@@ -42,7 +42,7 @@ impl Reference {
             let hash = Hash { revision, compacted, value };
             Ok(Reference { hash, asked, empty: at(-1)?.hash, has_one_hash: has_one_hash(&view) })
         };
-        // The exit of the process would wait for a thread of the runtime.
+        // The program would wait for a thread of the runtime before it exits. Only a library waits for this one.
         let (sender, result) = tokio::sync::oneshot::channel();
         os::threads::spawn("inherited-keys", move || drop(sender.send(read()))).map_err(|error| error.to_string())?;
         result.await.map_err(|error| error.to_string())?

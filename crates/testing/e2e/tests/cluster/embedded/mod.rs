@@ -129,16 +129,21 @@ fn a_leader_with_a_failed_sync_is_replaced_and_can_start_again() {
         let mut watch = client_of_failing.watch_stream(create).await.unwrap();
         assert!(watch.next().await.unwrap().unwrap().created);
 
-        disk.fail_syncs(&directory.join(format!("m{index}")), Errno::IO);
-        let hasty = client_of_failing.with_timeout(Some(Duration::from_millis(300)));
-        assert!(hasty.put(put("k")).await.is_err());
+        disk.fail_syncs(&directory.join(format!("m{index}/member/log")), Errno::IO);
+        let with_timeout = client_of_failing.with_timeout(Some(Duration::from_millis(300)));
+        assert!(with_timeout.put(put("k")).await.is_err());
         write(other, "after").await;
         assert!(matches!(failing.failed().await, Failure::Disk(_)));
-        assert!(hasty.range(RangeRequest { key: "k".into(), serializable: true, ..Default::default() }).await.is_err());
+        assert!(
+            with_timeout
+                .range(RangeRequest { key: "k".into(), serializable: true, ..Default::default() })
+                .await
+                .is_err()
+        );
         assert!(watch.next().await.is_err(), "no event is sent");
         until_closed(failing).await;
         assert!(matches!(cluster.stop(index).await, Err(Failure::Disk(_))));
-        assert_eq!(disk.affected_calls(), 1, "nothing is synced after the failure");
+        assert_eq!(disk.affected_calls(), 1, "the sync is not retried");
 
         disk.release();
         cluster.restart(index).await.unwrap();
@@ -167,6 +172,54 @@ fn a_follower_does_not_acknowledge_an_append_whose_sync_has_failed() {
 }
 
 #[test]
+fn a_failed_sync_of_the_revision_log_is_final_and_is_reported_while_the_subscriber_hangs() {
+    static RESUME: std::sync::Barrier = std::sync::Barrier::new(2);
+    struct Hanging;
+    impl<S: tracing::Subscriber> Layer<S> for Hanging {
+        fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
+            if event.metadata().file().unwrap().ends_with("run/fail.rs") {
+                RESUME.wait();
+                std::panic::resume_unwind(Box::new(()));
+            }
+        }
+    }
+    host::run(async |directory, disk| {
+        tracing::subscriber::set_global_default(tracing_subscriber::registry().with(Hanging)).unwrap();
+        let server = single(directory, &["--snapshot-count=1"]).await;
+        disk.fail_syncs(&directory.join("member/store"), Errno::IO);
+        let client = client(&server).with_timeout(Some(Duration::from_millis(300)));
+        let fail = async || client.put(put("k")).await.err().and_then(|_| server.failure());
+        assert!(matches!(until("the member fails", fail).await, Failure::Disk(_)));
+        until_closed(&server).await;
+        RESUME.wait();
+        assert!(matches!(server.shutdown().await, Err(Failure::Disk(_))));
+        assert_eq!(disk.affected_calls(), 1, "the sync is not retried");
+    });
+}
+
+#[test]
+fn a_shutdown_waits_for_the_disk_and_continues_after_it_is_cancelled() {
+    host::run(async |directory, disk| {
+        let mut cluster = LocalCluster::start(directory, 1, &[]).await.unwrap();
+        cluster.ready().await.unwrap();
+        let server = cluster.member(0).unwrap();
+        write(server, "first").await;
+        let (writer, peer_port) = (client(server), port(server.peer_urls()));
+        disk.hang(directory);
+        let writing = tokio::spawn(async move { writer.put(put("k")).await });
+        until("a write hangs", async || (disk.affected_calls() > 0).then_some(())).await;
+        writing.abort();
+        tokio::select! {
+            stopped = cluster.stop(0) => panic!("{stopped:?}"),
+            _ = until("the port is closed", async || TcpStream::connect(("127.0.0.1", peer_port)).err()) => {}
+        }
+        disk.release();
+        cluster.restart(0).await.unwrap();
+        testkit::appears(&client(cluster.member(0).unwrap()), "first").await;
+    });
+}
+
+#[test]
 fn lost_files_close_the_ports_while_the_disk_hangs() {
     host::run(async |directory, disk| {
         let server = single(directory, &[]).await;
@@ -186,8 +239,7 @@ fn lost_files_close_the_ports_while_the_disk_hangs() {
 fn a_read_of_damaged_data_stops_only_its_own_member() {
     host::run(async |directory, _| {
         let healthy = single(&directory.join("healthy"), &[]).await;
-        let requests =
-            [v2::request("GET /k", &[]), http1::request("POST", "/v3/maintenance/hashkv", &[], "{}")];
+        let requests = [v2::request("GET /k", &[]), http1::request("POST", "/v3/maintenance/hashkv", &[], "{}")];
         for (number, request) in requests.into_iter().enumerate() {
             let data = directory.join(number.to_string());
             let server = single(&data, &[v2::ENABLE]).await;
@@ -202,7 +254,7 @@ fn a_read_of_damaged_data_stops_only_its_own_member() {
             let answer = http1::try_ask(port(server.client_urls()), request).await;
             assert!(answer.ok().is_none_or(|answer| answer.status.is_server_error()));
             let failure = server.shutdown().await.unwrap_err();
-            assert!(matches!(failure, Failure::Damage(_)), "{failure}");
+            assert!(matches!(failure, Failure::Damage { part: etcd::DataPart::RevisionLog, .. }), "{failure}");
         }
         write(&healthy, "k").await;
     });
@@ -246,7 +298,10 @@ fn a_panic_becomes_a_failure() {
             let server = match Server::start(config(directory, &[])).await {
                 Ok(server) => server,
                 // The first election may run on the thread that starts the member.
-                Err(StartError::System { .. }) if file == "run/raft_log.rs" => continue,
+                Err(StartError::System { .. }) if file == "run/raft_log.rs" => {
+                    assert_eq!(*FILE.lock().unwrap(), None, "the panic has ended the start");
+                    continue;
+                }
                 Err(error) => panic!("{error}"),
             };
             let client = client(&server);
@@ -254,7 +309,18 @@ fn a_panic_becomes_a_failure() {
             assert!(matches!(server.failed().await, Failure::Panic { .. }), "{file}");
             assert!(server.shutdown().await.is_err());
         }
-        write(&single(directory, &[]).await, "k").await;
+
+        // With `Embedded`, a panic in a connection ends only that connection.
+        let config = config(directory, &["--enable-pprof"]);
+        let member = std::thread::spawn(move || etcd::embed::Embedded::start(&config)).join().unwrap().unwrap();
+        let connect = || Client::new(client::Config::to([member.address().to_string()])).unwrap();
+        assert_eq!(http1::get(member.address().port(), "/debug/pprof/cmdline").await.status, 200);
+        *FILE.lock().unwrap() = Some("rpc/snapshot.rs");
+        let doomed = connect();
+        let _snapshot = doomed.snapshot().await;
+        until("the connection panics", async || FILE.lock().unwrap().is_none().then_some(())).await;
+        connect().put(put("k")).await.unwrap();
+        assert!(member.failure().is_none());
     });
 }
 
@@ -278,6 +344,17 @@ fn failed_and_cancelled_starts_release_everything() {
             error = refusal(&discovery) => panic!("{error}"),
             _ = until("discovery begins", async || taken.accept().ok()) => {}
         }
+
+        // Nor does the other member of a new cluster.
+        let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let members = format!("--initial-cluster=a={url},b=http://{}", silent.local_addr().unwrap());
+        let flags = ["--name=a", &format!("--initial-advertise-peer-urls={url}"), &members];
+        let data = directory.join("cancelled");
+        tokio::select! {
+            started = Server::start(config(&data, &flags)) => panic!("{started:?}"),
+            _connection = silent.accept() => {}
+        }
+        assert!(!data.exists());
 
         let server = single(directory, &[]).await;
         assert!(matches!(refusal(&[]).await, StartError::Locked { .. }));
