@@ -72,5 +72,5 @@ pub async fn listen(matches: &ArgMatches, endpoints: &[Endpoint]) -> Result<TcpL
 
 /// The host and port of an endpoint.
 pub fn address(endpoint: &Endpoint) -> &str {
-    endpoint.url.split_once("://").map_or(&endpoint.url[..], |(_, rest)| rest).trim_end_matches('/')
+    syntax::endpoint::split(&endpoint.url).address
 }

@@ -189,12 +189,12 @@ fn endpoints(matches: &ArgMatches) -> Result<Vec<Endpoint>> {
     let pair = path("cert").zip(path("key")).map(|(certificate, key)| Pair { certificate, key });
     let has_files = pair.is_some() || path("cacert").is_some();
     let urls = many(matches, "endpoints");
-    let is_secured = urls.iter().any(|url| url.starts_with("https://"));
+    let is_secured = urls.iter().any(|url| syntax::endpoint::split(url).scheme == Some("https"));
     ensure!(is_secured || !has_files, "certificates are given, but no endpoint begins with https://");
     let client = if is_secured { Some(load::endpoint::client(path("cacert"), pair)?) } else { None };
     let endpoint = |url: &String| {
-        let (scheme, address) = url.split_once("://").unwrap_or(("http", url));
-        let tls = match scheme {
+        let syntax::endpoint::Parts { scheme, address, .. } = syntax::endpoint::split(url);
+        let tls = match scheme.unwrap_or("http") {
             "http" => None,
             "https" => client.clone(),
             _ => bail!("{url}: only http:// and https:// endpoints are supported"),

@@ -48,7 +48,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto tls"),
     ("e2e", ""),
-    ("bench", "http2 client proto tls socket testkit"),
+    ("bench", "http2 client proto tls socket syntax testkit"),
     ("compat", "client proto testkit"),
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
