@@ -16,6 +16,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
+const PAGE_KEYS: i64 = 100;
 const LIST_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Keys with the revisions of their last changes.
@@ -117,14 +118,24 @@ impl Cache {
 }
 
 /// Reads a prefix in pages, at one revision, which it also returns. 0 is the current revision.
-pub async fn list(client: &Client, prefix: &str, revision: i64) -> Result<(Revisions, i64)> {
+///
+/// Unlike `Client::list`, it keeps pages small and reports every error.
+pub async fn list(client: &Client, prefix: &str, mut revision: i64) -> Result<(Revisions, i64)> {
     let mut keys = Revisions::new();
-    let (key, range_end) = (prefix.to_owned().into(), prefix_end(prefix.as_bytes()));
-    let mut listing = client.list(RangeRequest { key, range_end, revision, ..Default::default() }).await?;
-    while let Some(kv) = listing.next().await? {
-        keys.insert(Bytes::copy_from_slice(&kv.key), kv.mod_revision);
+    let mut key = Bytes::from(prefix.to_owned());
+    loop {
+        let range_end = prefix_end(prefix.as_bytes());
+        let page =
+            client.range(RangeRequest { key, range_end, revision, limit: PAGE_KEYS, ..Default::default() }).await?;
+        if revision == 0 {
+            revision = page.header.unwrap_or_default().revision;
+        }
+        keys.extend(page.kvs.iter().map(|kv| (Bytes::copy_from_slice(&kv.key), kv.mod_revision)));
+        match page.kvs.last() {
+            Some(last) if page.more => key = [&last.key[..], b"\0"].concat().into(),
+            _ => return Ok((keys, revision)),
+        }
     }
-    Ok((keys, listing.revision()))
 }
 
 /// Describes a key whose revisions differ, if there is one.
