@@ -28,7 +28,6 @@ use crate::backoff::pause;
 use crate::config::{Config, Tls};
 use crate::dial::{self, Dialer};
 use crate::error::{Error, Result, Status, Trouble, connection_error, is_stream_refused, not_ready};
-use crate::error_kind::UNREACHABLE;
 use crate::pool::Pool;
 
 /// The ALPN name of HTTP/2.
@@ -242,7 +241,7 @@ async fn dial(target: Arc<Target>, dial_done: Arc<Notify>) {
 
 /// The error of a call that could not connect or lost its connection.
 pub(crate) fn unreachable(endpoint: &str, reason: &str) -> Error {
-    Error::Status(Status::new(Code::Unavailable, format!("{UNREACHABLE}{endpoint}: {reason}")))
+    Error::Status(Status::new(Code::Unavailable, format!("connection error: {endpoint}: {reason}")))
 }
 
 impl Target {

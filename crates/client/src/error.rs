@@ -89,9 +89,13 @@ impl Error {
     /// Whether the put, delete or transaction that failed may have been applied, or may still be. Otherwise it has had
     /// no effect. In doubt the outcome counts as unknown, as after every timeout.
     pub fn is_outcome_unknown(&self) -> bool {
-        use ErrorKind::{Corrupt, MessageTooLarge, NoSpace, Other, Timeout, Unavailable};
-        // etcd can apply the write that exceeds the quota, and still return the error.
-        matches!(self.kind(), Timeout | Unavailable | MessageTooLarge | NoSpace | Corrupt | Other)
+        match self.kind() {
+            ErrorKind::Config | ErrorKind::NotReady | ErrorKind::LeadershipLost => false,
+            // etcd can apply the write that exceeds the quota, and still return the error.
+            ErrorKind::Timeout | ErrorKind::Unavailable | ErrorKind::NoSpace | ErrorKind::Corrupt => true,
+            // A code alone proves nothing: an intermediary or a stream reset can produce it after the write.
+            _ => !matches!(self, Error::Status(status) if status.is_known()),
+        }
     }
 
     /// The code of the failure; None when no call was made.
@@ -243,8 +247,8 @@ mod tests {
     #[test]
     fn only_refusals_count_as_not_applied() {
         for (code, message, kind, is_unknown) in [
-            (Code::Unavailable, "connection error: host:1: refused", ErrorKind::Unreachable, false),
-            (Code::Unavailable, STARTING, ErrorKind::Unreachable, false),
+            (Code::Unavailable, "connection error: host:1: refused", ErrorKind::Unavailable, true),
+            (Code::Unavailable, STARTING, ErrorKind::NotReady, false),
             (Code::Unavailable, "etcdserver: no leader", ErrorKind::NoLeader, false),
             (Code::Unavailable, "connection error", ErrorKind::Unavailable, true),
             (Code::Unavailable, "connection error: desc = \"EOF\"", ErrorKind::Unavailable, true),

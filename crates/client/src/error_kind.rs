@@ -3,6 +3,8 @@
 use proto::status::{NO_CONNECTION, STALLED, STARTING};
 use tonic::Code;
 
+use crate::transport::HTTP_ERROR;
+
 /// The cause of an [`Error`](crate::Error), for matching.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -17,9 +19,9 @@ pub enum ErrorKind {
     RequestTooLarge,
     /// The request or its response exceeds a limit of gRPC. The error does not tell which.
     MessageTooLarge,
-    /// No member could be reached, or none was ready. The request was not processed.
-    Unreachable,
-    /// The connection or the member failed during the call.
+    /// The member is starting or stalled. The request was not processed.
+    NotReady,
+    /// The connection, an intermediary or the member failed, before or during the call.
     Unavailable,
     /// The client or the member has stopped waiting.
     Timeout,
@@ -97,18 +99,17 @@ impl ErrorKind {
     /// Whether the same call may succeed soon. Before repeating a write, check
     /// [`Error::is_outcome_unknown`](crate::Error::is_outcome_unknown).
     pub fn is_temporary(self) -> bool {
-        matches!(self, Self::Unreachable | Self::Unavailable | Self::Timeout | Self::TooManyRequests | Self::NoLeader)
+        matches!(self, Self::NotReady | Self::Unavailable | Self::Timeout | Self::TooManyRequests | Self::NoLeader)
     }
 
     pub(crate) fn of(code: Code, message: &str) -> ErrorKind {
-        // The cancel reason of a watch has the gRPC code before the message. This also strips the start of Go's
-        // `connection error: desc = …`, which a proxy may send after it has forwarded the request.
+        // The cancel reason of a watch has the gRPC code before the message.
         let message = message.split_once(" desc = ").map_or(message, |(_, message)| message);
         known(message).unwrap_or(match (code, message) {
             (_, SESSION_LOST) => Self::SessionLost,
             (_, LEADERSHIP_LOST) => Self::LeadershipLost,
-            (Code::Unavailable, STARTING | STALLED | NO_CONNECTION) => Self::Unreachable,
-            (Code::Unavailable, _) if message.starts_with(UNREACHABLE) => Self::Unreachable,
+            (Code::Unavailable, STARTING | STALLED | NO_CONNECTION) => Self::NotReady,
+            _ if message.strip_prefix(HTTP_ERROR).is_some_and(|status| status.starts_with(": 5")) => Self::Unavailable,
             (Code::DeadlineExceeded, _) | (_, "context deadline exceeded") => Self::Timeout,
             _ if message.starts_with("etcdserver: request timed out") => Self::Timeout,
             (Code::Unavailable | Code::Cancelled, _) | (_, "raft proposal dropped") => Self::Unavailable,
@@ -133,8 +134,6 @@ pub const FUTURE_REVISION: &str = "etcdserver: mvcc: required revision is a futu
 /// Sent to clients that require a leader while there is none.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
 
-/// The start of this client's message for an endpoint that it cannot connect to.
-pub(crate) const UNREACHABLE: &str = "connection error: ";
 pub(crate) const SESSION_LOST: &str = "the session has ended, or its key was deleted; create a new session";
 pub(crate) const LEADERSHIP_LOST: &str = "this candidate no longer leads the election; campaign again";
 

@@ -3,6 +3,7 @@
 
 mod goaway;
 mod intermediaries;
+mod outcomes;
 mod relayed;
 mod retries;
 mod sessions;
