@@ -9,9 +9,9 @@ use proto::mvccpb::event::EventType;
 
 use crate::Client;
 use crate::error::{Code, Error, Result, Status};
-use crate::error_kind::{ErrorKind, LEADERSHIP_LOST};
+use crate::error_kind::LEADERSHIP_LOST;
 use crate::events::Events;
-use crate::queue::{Waiter, by_age, prefix_of};
+use crate::queue::{Waiter, by_age, pause_after, prefix_of};
 use crate::session::Session;
 use crate::txn::{Compare, Op};
 
@@ -50,7 +50,8 @@ impl Leadership {
         self.0.lost().await;
     }
 
-    /// Replaces the leader's value. Fails with [`ErrorKind::LeadershipLost`] if the key no longer exists.
+    /// Replaces the leader's value. Fails with [`LeadershipLost`](crate::ErrorKind::LeadershipLost) if the key no longer
+    /// exists.
     pub async fn proclaim(&self, value: impl AsRef<[u8]>) -> Result<()> {
         let session = self.0.session();
         let put = Op::put_with_lease(self.key(), value, session.lease());
@@ -60,7 +61,7 @@ impl Leadership {
         }
     }
 
-    /// Lets the next candidate lead. Fails with [`ErrorKind::SessionLost`] if the session is lost first.
+    /// Lets the next candidate lead. The result is as for [`Waiter::leave`].
     pub async fn resign(self) -> Result<()> {
         self.0.leave().await
     }
@@ -120,16 +121,16 @@ impl Observer {
     /// Returns the current leader first, then waits for each new leader or value. Cancel safe.
     ///
     /// As in Go, a time without a leader is not reported, and a leader that has already resigned may be skipped. After
-    /// an error or a compaction, it continues with the current leader.
+    /// an error, a compaction or a refused watch, it continues with the current leader.
     pub async fn next(&mut self) -> Result<KeyValue> {
         loop {
             if let Some(leader) = self.unread.pop_front() {
                 return Ok(leader);
             }
             if let Err(error) = self.advance().await {
-                self.state = State::Unknown;
-                if error.kind() != ErrorKind::Compacted {
-                    return Err(error);
+                match std::mem::replace(&mut self.state, State::Unknown) {
+                    State::Vacant(events) | State::Led(events, _) if events.is_cancelled() => pause_after(&error).await,
+                    _ => return Err(error),
                 }
             }
         }

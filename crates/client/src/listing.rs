@@ -81,7 +81,7 @@ impl Listing {
 
     /// Watches the range for all changes after the listed revision.
     pub fn watch(&self) -> Events {
-        Events::new(&self.client, (self.first.clone(), self.request.range_end.clone()), self.revision() + 1)
+        Events::after(&self.client, (self.first.clone(), self.request.range_end.clone()), self.revision())
     }
 
     async fn read_page(&mut self) -> Result<()> {

@@ -56,6 +56,8 @@ impl MutexGuard {
     }
 
     /// Releases the mutex. Fails with [`SessionLost`](crate::ErrorKind::SessionLost) if the session is lost first.
+    ///
+    /// Success does not prove that the mutex was still held: its key may already have been deleted.
     pub async fn unlock(self) -> Result<()> {
         self.0.leave().await
     }

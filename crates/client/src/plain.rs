@@ -65,6 +65,8 @@ impl Kv {
     }
 
     /// Watches a key from a revision on. With 0, the watch starts during the first call of [`Events::next`].
+    ///
+    /// Before 3.5.16, etcd omits a delete at `start_revision` if exactly that revision was compacted.
     pub fn watch(&self, key: impl AsRef<[u8]>, start_revision: i64) -> Events {
         Events::new(&self.client, range_of(key.as_ref(), false), start_revision)
     }

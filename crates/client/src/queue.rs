@@ -7,6 +7,7 @@
 //! A key without a waiter would block the queue for as long as its session lives. A background task therefore creates
 //! each key, and deletes it when the waiter is dropped.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,13 +18,12 @@ use proto::mvccpb::event::EventType;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::Client;
 use crate::backoff::back_off;
 use crate::call::ATTEMPTS_MAX;
 use crate::error::{Error, Result};
 use crate::error_kind::ErrorKind;
 use crate::plain::Kv;
-use crate::session::Session;
+use crate::session::{Expiry, Session};
 use crate::txn::{Compare, Op, range_request};
 
 /// A put that got no response may be applied after the delete of its key. The delete is then repeated this often, after
@@ -33,75 +33,101 @@ const LATE_DELETES: u32 = 12;
 impl Session {
     /// Joins the end of the queue of a lock or an election. [`Session::lock`] also waits for the turn.
     pub async fn enqueue(&self, name: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<Waiter> {
-        let prefix = prefix_of(name.as_ref());
-        let key = Bytes::from([&prefix, self.unique_name().as_bytes()].concat());
-        let (report, created) = oneshot::channel();
-        let (deleted, left) = oneshot::channel();
-        let put = Op::put_with_lease(&key, value, self.lease());
-        let (expiry, task) = (self.expiry().clone(), manage_key(self.client().kv(), key.clone(), put, report, left));
-        tokio::spawn(async move {
-            // A key that cannot be deleted expires with the lease.
-            if expiry.before(task).await.is_err() {
-                expiry.end();
+        match self.expiry().before(self.join(name.as_ref(), value.as_ref(), true)).await {
+            Err(error) if error.kind() == ErrorKind::LeaseNotFound => {
+                self.expiry().end();
+                Err(Error::session_lost())
             }
-        });
-        let created = created.await.unwrap_or_else(|_| Err(Error::session_lost()));
-        if created.as_ref().is_err_and(|error| error.kind() == ErrorKind::LeaseNotFound) {
-            self.expiry().end();
-            return Err(Error::session_lost());
+            result => result,
         }
-        Ok(Waiter { session: self.clone(), prefix, key, created: created?, deleted })
+    }
+
+    /// Like [`Session::enqueue`], but this call and [`Waiter::turn`] return the first error of a request unchanged, as
+    /// in Go. The loss of the session does not interrupt this call.
+    pub async fn enqueue_once(&self, name: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<Waiter> {
+        self.join(name.as_ref(), value.as_ref(), false).await
+    }
+
+    async fn join(&self, name: &[u8], value: &[u8], retries: bool) -> Result<Waiter> {
+        let prefix = prefix_of(name);
+        // Each further round skips an existing key.
+        loop {
+            let key = Bytes::from([&prefix, self.unique_name().as_bytes()].concat());
+            let (report, created) = oneshot::channel();
+            let (deleted, left) = oneshot::channel();
+            let entry = Entry { kv: self.client().kv(), key: key.clone(), expiry: self.expiry().clone(), retries };
+            tokio::spawn(entry.manage(Op::put_with_lease(&key, value, self.lease()), report, left));
+            if let Some(created) = created.await.map_err(|_| Error::session_lost())?? {
+                return Ok(Waiter { session: self.clone(), prefix, key, created, deleted, retries });
+            }
+        }
     }
 }
 
-/// Creates a key and reports its revision. Deletes it when `left` is closed without a message.
-async fn manage_key(
+/// The state of the background task of one key.
+struct Entry {
     kv: Kv,
     key: Bytes,
-    put: Op,
-    report: oneshot::Sender<Result<i64>>,
-    left: oneshot::Receiver<()>,
-) -> Result<()> {
-    let txn = kv.txn().when(Compare::missing(&key)).then(put).otherwise(Op::get(&key));
-    let mut attempts = 0;
-    let outcome = repeat(|| {
-        attempts += 1;
-        txn.clone().commit()
-    })
-    .await;
-    let may_exist = attempts > 1 || outcome.as_ref().err().is_none_or(Error::is_outcome_unknown);
-    drop(report.send(outcome.map(|outcome| outcome.get(&key).map_or(outcome.revision(), |own| own.create_revision))));
-    if left.await.is_err() && may_exist {
-        delete_eventually(&kv, &key).await?;
-    }
-    if attempts > 1 {
-        for doublings in 0..LATE_DELETES {
-            sleep(Duration::from_secs(1 << doublings)).await;
-            delete_eventually(&kv, &key).await?;
-        }
-    }
-    Ok(())
+    expiry: Expiry,
+    retries: bool,
 }
 
-/// The loss of the session bounds the attempts.
-async fn delete_eventually(kv: &Kv, key: &[u8]) -> Result<bool> {
+impl Entry {
+    /// Creates the key and reports its revision, or `None` if it belongs to another user of the lease. Deletes it when
+    /// `left` is closed without a message.
+    async fn manage(self, put: Op, report: oneshot::Sender<Result<Option<i64>>>, left: oneshot::Receiver<()>) {
+        let txn = self.kv.txn().when(Compare::missing(&self.key)).then(put).otherwise(Op::get(&self.key));
+        let was_unknown = AtomicBool::new(false);
+        let attempt = || async {
+            let outcome = txn.clone().commit().await;
+            was_unknown.fetch_or(outcome.as_ref().is_err_and(Error::is_outcome_unknown), Ordering::Relaxed);
+            outcome
+        };
+        let outcome = if self.retries { repeat(&self.expiry, attempt).await } else { attempt().await };
+        let was_unknown = was_unknown.load(Ordering::Relaxed);
+        let created = outcome.map(|outcome| match outcome.get(&self.key) {
+            Some(found) => was_unknown.then_some(found.create_revision),
+            None => Some(outcome.revision()),
+        });
+        let exists = matches!(created, Ok(Some(_)));
+        drop(report.send(created));
+        let clean_up = async {
+            if left.await.is_err() && (exists || was_unknown) {
+                self.delete(exists).await?;
+            }
+            if was_unknown {
+                for doublings in 0..LATE_DELETES {
+                    sleep(Duration::from_secs(1 << doublings)).await;
+                    self.delete(false).await?;
+                }
+            }
+            Ok(())
+        };
+        // A key that cannot be deleted expires with the lease.
+        if self.expiry.before(clean_up).await.is_err() {
+            self.expiry.end();
+        }
+    }
+
+    /// A refusal is an error only if the key is known to exist, or a read finds it.
+    async fn delete(&self, exists: bool) -> Result<()> {
+        let Err(error) = repeat(&self.expiry, || self.kv.delete(&self.key)).await else { return Ok(()) };
+        let remains = exists || matches!(self.kv.get(&self.key).await, Ok(Some(_)));
+        if remains { Err(error) } else { Ok(()) }
+    }
+}
+
+/// Repeats an idempotent call after temporary errors, until the session is lost.
+async fn repeat<T, F: Future<Output = Result<T>>>(expiry: &Expiry, mut call: impl FnMut() -> F) -> Result<T> {
+    let mut failures = 0;
     loop {
-        match repeat(|| kv.delete(key)).await {
-            Err(error) if error.kind().is_temporary() => {}
+        // The box keeps the futures of the callers small.
+        match expiry.before(Box::pin(call())).await {
+            Err(error) if error.kind().is_temporary() => failures += 1,
             result => return result,
         }
+        back_off(failures).await;
     }
-}
-
-/// Repeats an idempotent call after temporary errors.
-async fn repeat<T, F: Future<Output = Result<T>>>(mut call: impl FnMut() -> F) -> Result<T> {
-    for failures in 1..ATTEMPTS_MAX {
-        match call().await {
-            Err(error) if error.kind().is_temporary() => back_off(failures).await,
-            result => return result,
-        }
-    }
-    call().await
 }
 
 /// An entry in the queue of a lock or an election. Dropping it deletes its key in the background.
@@ -114,6 +140,8 @@ pub struct Waiter {
     created: i64,
     /// Tells the background task that the key is already deleted.
     deleted: oneshot::Sender<()>,
+    /// Whether a wait continues after temporary errors.
+    retries: bool,
 }
 
 /// The result of reaching the front of the queue.
@@ -151,7 +179,7 @@ impl Waiter {
     pub async fn turn(&self) -> Result<Turn> {
         let turn = async {
             let mut waited = false;
-            while wait_for_deletion(self.session.client(), self.predecessor().await?).await? {
+            while self.wait_for_deletion(self.predecessor().await?).await? {
                 waited = true;
             }
             Ok(Turn { waited, own: self.own().await? })
@@ -160,9 +188,11 @@ impl Waiter {
     }
 
     /// Deletes the key. Fails with [`ErrorKind::SessionLost`] if the session is lost first.
+    ///
+    /// Success does not prove that the key still existed.
     pub async fn leave(self) -> Result<()> {
         let kv = self.session.client().kv();
-        self.session.expiry().before(repeat(|| kv.delete(self.key.clone()))).await?;
+        repeat(self.session.expiry(), || kv.delete(self.key.clone())).await?;
         let _ = self.deleted.send(());
         Ok(())
     }
@@ -177,7 +207,7 @@ impl Waiter {
     /// Waits until the session is lost, or the key is deleted or cannot be read.
     pub(crate) async fn lost(&self) {
         let deleted = async {
-            while wait_for_deletion(self.session.client(), self.own().await?).await? {}
+            while self.wait_for_deletion(self.own().await?).await? {}
             Ok(())
         };
         drop(self.session.expiry().before(deleted).await);
@@ -195,22 +225,32 @@ impl Waiter {
     }
 
     async fn read(&self, request: RangeRequest) -> Result<RangeResponse> {
-        // The box keeps the futures of the callers small.
-        Box::pin(self.session.expiry().before(repeat(|| self.session.client().range(request.clone())))).await
+        let read = || self.session.client().range(request.clone());
+        if self.retries { repeat(self.session.expiry(), read).await } else { Box::pin(read()).await }
+    }
+
+    /// Waits until the key that was found may have been deleted. Returns whether there was one.
+    async fn wait_for_deletion(&self, found: RangeResponse) -> Result<bool> {
+        let Some(kv) = found.kvs.first() else { return Ok(false) };
+        // Not the next revision: a compaction at the start revision can hide a delete in older versions of etcd.
+        let mut events = self.session.client().kv().watch(&kv.key, found.header.unwrap_or_default().revision);
+        loop {
+            match events.next().await {
+                Ok(events) if events.iter().all(|event| event.r#type() == EventType::Put) => continue,
+                Ok(_) => {}
+                // The next read reports a lasting refusal.
+                Err(error) if self.retries || events.is_cancelled() => pause_after(&error).await,
+                Err(error) => return Err(error),
+            }
+            return Ok(true);
+        }
     }
 }
 
-/// Waits until the key that was found may have been deleted. Returns whether there was one.
-async fn wait_for_deletion(client: &Client, found: RangeResponse) -> Result<bool> {
-    let Some(kv) = found.kvs.first() else { return Ok(false) };
-    // Not the next revision: a compaction at the start revision of a watch can hide a delete in older versions of etcd.
-    let mut events = client.kv().watch(&kv.key, found.header.unwrap_or_default().revision);
-    loop {
-        match events.next().await {
-            Ok(events) if events.iter().all(|event| event.r#type() == EventType::Put) => {}
-            Err(error) if error.kind() != ErrorKind::Compacted => return Err(error),
-            _ => return Ok(true),
-        }
+/// Limits the rate of reads while watches fail.
+pub(crate) async fn pause_after(error: &Error) {
+    if error.kind() != ErrorKind::Compacted {
+        back_off(ATTEMPTS_MAX).await;
     }
 }
 

@@ -1,7 +1,8 @@
 //! A lease that a background task renews.
 //!
 //! A session must never count as alive after the cluster may have expired its lease. Its deadline therefore counts from
-//! the time at which a renewal was sent, and a lost session stays lost.
+//! the time at which a renewal was sent, and a lost session stays lost. The exception is a suspend of the machine,
+//! which the monotonic clock does not count.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -100,7 +101,7 @@ impl Session {
     /// Waits until the session is closed, a renewal is refused, or none has succeeded for one TTL. Cancel safe.
     ///
     /// The last case needs no response from the cluster. A revocation by another client is noticed at the next renewal,
-    /// within a third of the TTL.
+    /// within a third of the TTL. Time during which the machine is suspended does not count.
     pub async fn lost(&self) {
         self.0.expiry.passed().await;
     }
@@ -113,6 +114,11 @@ impl Session {
             _ => self.0.is_revoked.send_replace(true),
         };
         Ok(())
+    }
+
+    /// Ends the session for all clones without a request. Its keys remain until the lease expires or is revoked.
+    pub fn stop_renewing(&self) {
+        self.0.expiry.end();
     }
 
     pub(crate) fn expiry(&self) -> &Expiry {

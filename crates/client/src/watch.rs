@@ -66,6 +66,7 @@ impl Client {
         Watcher {
             client: self.clone(),
             create,
+            overlap_from: None,
             stream: None,
             partial: None,
             progress_wanted: false,
@@ -122,6 +123,8 @@ pub struct Watcher {
     client: Client,
     /// The original request, with `start_revision` advanced to the next revision to deliver.
     create: WatchCreateRequest,
+    /// See [`Watcher::overlapping_from`].
+    overlap_from: Option<i64>,
     stream: Option<WatchStream>,
     /// The fragments of an incomplete response.
     partial: Option<WatchResponse>,
@@ -143,6 +146,12 @@ impl Watcher {
     pub fn ending_without_leader(mut self) -> Self {
         self.ends_without_leader = true;
         self
+    }
+
+    /// Opens each stream one revision early, but not before `revision`, and drops the repeated events. Before 3.5.16,
+    /// etcd silently omits a delete if the start revision is exactly the compacted one.
+    pub(crate) fn overlapping_from(self, revision: i64) -> Self {
+        Self { overlap_from: Some(revision), ..self }
     }
 
     /// The next response: events, a progress notification (no events), or `canceled`, which is followed by `None`.
@@ -182,7 +191,13 @@ impl Watcher {
     async fn receive(&mut self) -> Result<Option<WatchResponse>> {
         let stream = match &mut self.stream {
             Some(stream) => stream,
-            none => none.insert(self.client.watch_stream(self.create.clone()).await?),
+            none => {
+                let mut create = self.create.clone();
+                if self.overlap_from.is_some_and(|first| first < create.start_revision) {
+                    create.start_revision -= 1;
+                }
+                none.insert(self.client.watch_stream(create).await?)
+            }
         };
         if std::mem::take(&mut self.progress_wanted) {
             stream.request_progress().await;
@@ -208,7 +223,7 @@ impl Watcher {
 
     /// Advances the resume revision past the response. Returns the response to deliver, if any.
     fn take(&mut self, response: WatchResponse) -> Option<WatchResponse> {
-        let response = match self.partial.take() {
+        let mut response = match self.partial.take() {
             Some(mut merged) => {
                 merged.events.extend(response.events);
                 merged.fragment = response.fragment;
@@ -233,6 +248,12 @@ impl Watcher {
                 *resume_revision = revision + 1;
             }
             return None;
+        }
+        if self.overlap_from.is_some() && !response.events.is_empty() {
+            response.events.retain(|event| event.kv.as_ref().is_none_or(|kv| kv.mod_revision >= *resume_revision));
+            if response.events.is_empty() {
+                return None;
+            }
         }
         match response.events.last() {
             Some(event) => {

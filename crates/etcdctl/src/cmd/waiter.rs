@@ -14,7 +14,7 @@ const LEAVE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
 
 /// Grants a lease of `ttl` seconds and joins the end of the queue.
 pub async fn enqueue(client: &Client, name: &[u8], ttl: i64, value: &[u8]) -> client::Result<Waiter> {
-    client.session(Duration::from_secs(ttl.unsigned_abs())).await?.enqueue(name, value).await
+    client.session(Duration::from_secs(ttl.unsigned_abs())).await?.enqueue_once(name, value).await
 }
 
 /// Runs `work`. If the session is lost, fails with the message `expired`.
@@ -31,6 +31,7 @@ pub async fn leave(waiter: Waiter, signals: &mut Signals) -> Result<()> {
     if waiter.session().is_lost() {
         return Ok(());
     }
+    waiter.session().stop_renewing();
     let ttl = waiter.session().ttl();
     // A signal that arrives just as the program exits counts as the first one.
     if !signals.received {

@@ -72,6 +72,23 @@ pub async fn a_listing_has_one_revision_and_its_watch_follows(programs: Programs
     Ok(())
 }
 
+pub async fn a_compaction_hides_no_delete(programs: Programs) -> Result<()> {
+    let (mut cluster, client) = start(programs, 1).await;
+    let kv = client.kv();
+    let written = kv.put("a", "").await?;
+    let (listing, mut resumed) = (kv.list("a").await?, kv.watch("a", written));
+    resumed.next().await?;
+    cluster.kill_all();
+    cluster.start_all();
+    cluster.leader().await;
+    kv.delete("a").await?;
+    client.compact(super::CompactionRequest { revision: written + 1, physical: true }).await?;
+    for mut events in [listing.watch(), resumed] {
+        assert_eq!(failure(events.next()).await, Some(ErrorKind::Compacted));
+    }
+    Ok(())
+}
+
 pub async fn tls_with_users(programs: Programs) -> Result<()> {
     let mut cluster = Cluster::plan_of("library-tls", vec![programs("etcd")], &["--bcrypt-cost", "4"]);
     let authority = certificates::authority(&cluster.directory);

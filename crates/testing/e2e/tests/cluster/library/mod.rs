@@ -17,6 +17,7 @@ macro_rules! tests {
         tests!($programs:
             keys::plain_calls_and_transactions
             keys::a_listing_has_one_revision_and_its_watch_follows
+            keys::a_compaction_hides_no_delete
             keys::tls_with_users
             queues::a_mutex_has_one_holder
             queues::dropping_leaves_no_key

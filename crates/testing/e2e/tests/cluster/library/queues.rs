@@ -85,10 +85,12 @@ pub async fn a_lost_session_ends_its_waits(programs: Programs) -> Result<()> {
     assert_eq!(failure(closed.close()).await, None);
     assert_eq!(first.await.unwrap().unwrap_err().kind(), ErrorKind::SessionLost);
 
-    // No renewal is due, so only the missing key shows the loss.
-    client.lease_revoke(revoked.lease()).await?;
+    // The lease is alive, so only the missing key shows the loss.
+    assert!(client.kv().delete(format!("m/{:x}", revoked.lease())).await?);
     guard.unlock().await?;
     assert_eq!(second.await.unwrap().unwrap_err().kind(), ErrorKind::SessionLost);
+    assert!(!revoked.is_lost());
+    client.lease_revoke(revoked.lease()).await?;
     assert_eq!(failure(revoked.lock("m")).await, Some(ErrorKind::SessionLost));
     assert!(revoked.is_lost());
     revoked.close().await?;
@@ -194,6 +196,9 @@ pub async fn etcdctl_and_the_lock_service_share_the_queue(programs: Programs) ->
     guard.unlock().await?;
     let _: LockResponse = served.await.unwrap().unwrap();
     assert!(ours.try_lock("m").await?.is_none());
+    // The key of the service is neither adopted nor deleted by the session of its lease.
+    assert!(theirs.try_lock("m").await?.is_none());
+    assert_eq!(client.kv().get_prefix("m/").await?.len(), 1);
     theirs.close().await?;
     assert!(ours.try_lock("m").await?.is_some());
     Ok(())
