@@ -80,6 +80,8 @@ impl Listing {
     }
 
     /// Watches the range for all changes after the listed revision.
+    ///
+    /// The member also sends the events of the listed revision. They are dropped, but must fit `response_bytes_max`.
     pub fn watch(&self) -> Events {
         Events::after(&self.client, (self.first.clone(), self.request.range_end.clone()), self.revision())
     }

@@ -50,13 +50,15 @@ pub async fn a_listing_has_one_revision_and_its_watch_follows(programs: Programs
     // Not even the first page fits into a response.
     let kv = Client::new(Config { response_bytes_max: 2000, ..Config::to(client.endpoints()) })?.kv();
     let keys: Vec<String> = (0..100).map(|number| format!("k/{number:02}")).collect();
-    let filled = keys.iter().fold(client.kv().txn(), |txn, key| txn.then(Op::put(key, [0; 100]))).commit().await?;
+    keys.iter().fold(client.kv().txn(), |txn, key| txn.then(Op::put(key, [0; 100]))).commit().await?;
+    // The watch also receives the listed revision, which must fit.
+    let filled = kv.put("k/00", [1; 100]).await?;
     let (mut listing, mut late) = (kv.list("k/").await?, kv.list("k/").await?);
     kv.txn().then(Op::put("k/00", "")).then(Op::delete("k/99")).then(Op::put("l", "")).commit().await?;
     for key in &keys {
         assert_eq!(listing.next().await?.unwrap().key, key);
     }
-    assert_eq!((listing.next().await?, listing.count(), listing.revision()), (None, 100, filled.revision()));
+    assert_eq!((listing.next().await?, listing.count(), listing.revision()), (None, 100, filled));
     let events = listing.watch().next().await?;
     assert_eq!(events.iter().map(|event| event.r#type()).collect::<Vec<_>>(), [EventType::Put, EventType::Delete]);
 
