@@ -3,13 +3,15 @@
 //! `cargo run --example configuration -- 127.0.0.1:2379`
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use client::{Client, Config, ErrorKind, EventType, Kv};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let endpoints = std::env::args().nth(1).ok_or("usage: configuration ENDPOINT[,ENDPOINT...]")?;
-    let kv = Client::new(Config::to(endpoints.split(',')))?.kv();
+    let config = Config { timeout: Some(Duration::from_secs(5)), ..Config::to(endpoints.split(',')) };
+    let kv = Client::new(config)?.kv();
     loop {
         match follow(&kv).await {
             // Changes may have been missed, so the copy is read again.

@@ -7,7 +7,7 @@ use etcd::LocalCluster;
 #[cfg_attr(not(test), tokio::main)]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let directory = tempfile::tempdir()?;
-    let mut cluster = LocalCluster::start(&directory, 3, &[]).await?;
+    let mut cluster = LocalCluster::start(directory.path(), 3, &[]).await?;
     cluster.ready().await?;
 
     let client = Client::new(Config::to(cluster.client_urls()))?;

@@ -29,8 +29,11 @@ impl LocalCluster {
     /// `flags`. URLs use TLS if the flags give or generate certificates for them.
     ///
     /// # Errors
-    /// If the flags are invalid, a subdirectory exists, or a member cannot start.
-    pub async fn start(directory: impl AsRef<Path>, size: usize, flags: &[&str]) -> Result<LocalCluster, StartError> {
+    /// If the size is 0, the flags are invalid, a subdirectory exists, or a member cannot start.
+    pub async fn start(directory: &Path, size: usize, flags: &[&str]) -> Result<LocalCluster, StartError> {
+        if size == 0 {
+            return Err(StartError::Config("a cluster needs at least one member".to_owned()));
+        }
         let security = parse(flags)?.0.security;
         let mut ports = Vec::new();
         let mut urls = |side| {
@@ -42,7 +45,7 @@ impl LocalCluster {
         let mut cluster =
             LocalCluster { members: Vec::new(), stopping: (0..size).map(|_| None).collect(), _ports: ports };
         for (index, (client, peer)) in clients.iter().zip(&peers).enumerate() {
-            let data = directory.as_ref().join(format!("m{index}"));
+            let data = directory.join(format!("m{index}"));
             // Its member list would have the ports of an earlier cluster.
             if data.exists() {
                 return Err(StartError::Config(format!("{} exists; give an empty directory", data.display())));

@@ -200,6 +200,7 @@ fn a_failed_sync_of_the_revision_log_is_final_and_is_reported_while_the_subscrib
 #[test]
 fn a_shutdown_waits_for_the_disk_and_continues_after_it_is_cancelled() {
     host::run(async |directory, disk| {
+        assert!(matches!(LocalCluster::start(directory, 0, &[]).await, Err(StartError::Config(_))));
         let mut cluster = LocalCluster::start(directory, 1, &[]).await.unwrap();
         cluster.ready().await.unwrap();
         let server = cluster.member(0).unwrap();
