@@ -14,6 +14,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use prost::Message;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
@@ -26,6 +27,7 @@ use crate::API_VERSION;
 use crate::attempt::{Failed, is_past, send_unary};
 use crate::backoff::{back_off, back_off_after_loss};
 use crate::config::{Config, Credentials, Tls};
+use crate::encoded::Encoded;
 use crate::endpoints::{ConnectionRef, Endpoints};
 use crate::error::{Error, Result, Status, Trouble, connection_error};
 use crate::token::Token;
@@ -189,28 +191,32 @@ impl Client {
     /// Makes a unary call.
     pub(crate) async fn unary<M, R>(&self, path: &'static str, retry: Retry, message: M) -> Result<R>
     where
-        M: Message + Clone + 'static,
-        R: Message + Default + 'static,
+        M: Message,
+        R: Message + Default,
     {
         self.check_size(&message)?;
-        let deadline = self.deadline();
-        let mut pending = None;
-        let result = with_deadline(deadline, self.tries(path, retry, message, deadline, &mut pending)).await;
-        self.explain_timeout(result, pending)
+        let Encoded(response) = self.unary_encoded(path, retry, Encoded(message.encode_to_vec().into())).await?;
+        R::decode(response).map_err(|error| Error::Status(Status::new(Code::Internal, error.to_string())))
     }
 
-    async fn tries<'a, M, R>(
+    /// It is not generic, so it is compiled once for all RPCs.
+    fn unary_encoded(&self, path: &'static str, retry: Retry, message: Encoded) -> BoxFuture<'_, Result<Encoded>> {
+        Box::pin(async move {
+            let deadline = self.deadline();
+            let mut pending = None;
+            let result = with_deadline(deadline, self.tries(path, retry, message, deadline, &mut pending)).await;
+            self.explain_timeout(result, pending)
+        })
+    }
+
+    async fn tries<'a>(
         &'a self,
         path: &'static str,
         retry: Retry,
-        message: M,
+        message: Encoded,
         deadline: Option<Instant>,
         pending: &mut Pending<'a>,
-    ) -> Result<R>
-    where
-        M: Message + Clone + 'static,
-        R: Message + Default + 'static,
-    {
+    ) -> Result<Encoded> {
         let endpoints = &self.shared.endpoints;
         let mut tries = 0;
         let mut refreshes = self.refreshes();

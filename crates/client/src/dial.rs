@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready as or_pending};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use socket::Socket;
@@ -158,24 +159,29 @@ impl Dialer {
         }
     }
 
-    async fn handshake(&self, transport: &Endpoint) -> std::result::Result<(Channel, usize), String> {
-        let deadline = Instant::now() + self.timeout;
-        let io = self.connect(deadline).await?;
-        let hint = if io.is_tls() { TLS_HINT } else { PLAINTEXT_HINT };
-        let (report, verdict) = oneshot::channel();
-        let io = Liveness::new(io, self.ping_interval, self.ping_timeout);
-        let io = TokioIo::new(PrefaceCheck::new(io, Some(report), hint));
-        let channel = transport.connect_with_connector(Once(Some(io))).await;
-        let channel = channel.map_err(|error| innermost(&error))?;
-        match timeout_at(deadline, verdict).await {
-            Err(_) => Err(HANDSHAKE_TIMED_OUT.to_owned()),
-            Ok(Err(_)) => Err(format!("the connection was lost during the handshake{hint}")),
-            Ok(Ok(Err(reason))) => Err(reason),
-            Ok(Ok(Ok(streams_max))) => {
-                self.connections_made.fetch_add(1, Ordering::Relaxed);
-                Ok((channel, streams_max))
+    fn handshake<'a>(
+        &'a self,
+        transport: &'a Endpoint,
+    ) -> BoxFuture<'a, std::result::Result<(Channel, usize), String>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.timeout;
+            let io = self.connect(deadline).await?;
+            let hint = if io.is_tls() { TLS_HINT } else { PLAINTEXT_HINT };
+            let (report, verdict) = oneshot::channel();
+            let io = Liveness::new(io, self.ping_interval, self.ping_timeout);
+            let io = TokioIo::new(PrefaceCheck::new(io, Some(report), hint));
+            let channel = transport.connect_with_connector(Once(Some(io))).await;
+            let channel = channel.map_err(|error| innermost(&error))?;
+            match timeout_at(deadline, verdict).await {
+                Err(_) => Err(HANDSHAKE_TIMED_OUT.to_owned()),
+                Ok(Err(_)) => Err(format!("the connection was lost during the handshake{hint}")),
+                Ok(Ok(Err(reason))) => Err(reason),
+                Ok(Ok(Ok(streams_max))) => {
+                    self.connections_made.fetch_add(1, Ordering::Relaxed);
+                    Ok((channel, streams_max))
+                }
             }
-        }
+        })
     }
 }
 

@@ -43,6 +43,7 @@ mod config;
 mod connector;
 mod dial;
 mod election;
+mod encoded;
 mod endpoints;
 mod error;
 mod error_kind;

@@ -10,9 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes};
-use prost::encoding::{DecodeContext, WireType, skip_field};
-use prost::{DecodeError, Message};
+use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tonic::client::Grpc;
@@ -25,6 +23,7 @@ use crate::Client;
 use crate::attempt::{Failed, is_past, open};
 use crate::backoff::back_off_after_loss;
 use crate::call::{ATTEMPTS_MAX, refused_by_learner, with_deadline};
+use crate::encoded::Encoded;
 use crate::endpoints::ConnectionHandle;
 pub use crate::endpoints::slot::Destination;
 use crate::endpoints::slot::{SILENCE_MIN, Slot};
@@ -394,39 +393,5 @@ impl Drop for Wait<'_> {
         if self.since.is_some_and(|since| since.elapsed() >= SILENCE_MIN) {
             self.slot.destination().abandoned();
         }
-    }
-}
-
-/// Any message, as its bytes.
-#[derive(Clone, Debug, Default)]
-struct Encoded(Bytes);
-
-impl Message for Encoded {
-    fn encode_raw(&self, out: &mut impl BufMut) {
-        out.put_slice(&self.0);
-    }
-
-    fn merge(&mut self, mut input: impl Buf) -> std::result::Result<(), DecodeError> {
-        self.0 = input.copy_to_bytes(input.remaining());
-        Ok(())
-    }
-
-    /// Only a nested message is read field by field, and this type is never nested.
-    fn merge_field(
-        &mut self,
-        tag: u32,
-        wire_type: WireType,
-        input: &mut impl Buf,
-        context: DecodeContext,
-    ) -> std::result::Result<(), DecodeError> {
-        skip_field(wire_type, tag, input, context)
-    }
-
-    fn encoded_len(&self) -> usize {
-        self.0.len()
-    }
-
-    fn clear(&mut self) {
-        self.0.clear();
     }
 }

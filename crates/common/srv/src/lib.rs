@@ -13,6 +13,8 @@
 mod lookup;
 pub mod resolv_conf;
 
+use futures_util::future::BoxFuture;
+
 pub use lookup::{NoAnswer, ask};
 
 /// The URL that one SRV record stands for.
@@ -52,19 +54,27 @@ pub async fn peer_endpoints(domain: &str, service_name: &str) -> Result<Vec<Endp
     endpoints("etcd-server", domain, service_name, "").await
 }
 
-async fn endpoints(service: &str, domain: &str, service_name: &str, host_end: &str) -> Result<Vec<Endpoint>, Error> {
-    let settings = resolv_conf::read();
-    let suffix = if service_name.is_empty() { String::new() } else { format!("-{service_name}") };
-    let [secure, plain] = ["-ssl", ""].map(|tls| format!("_{service}{tls}{suffix}._tcp.{domain}"));
-    let (secure, plain) = match tokio::join!(lookup::records(&settings, &secure), lookup::records(&settings, &plain)) {
-        (Err(secure), Err(plain)) => return Err(Error { secure, plain }),
-        (secure, plain) => (secure.unwrap_or_default(), plain.unwrap_or_default()),
-    };
-    let records = secure.iter().map(|record| ("https", record)).chain(plain.iter().map(|record| ("http", record)));
-    let endpoints = records.map(|(scheme, record)| Endpoint {
-        url: format!("{scheme}://{}{host_end}:{}", record.host, record.port),
-        priority: record.priority,
-        weight: record.weight,
-    });
-    Ok(endpoints.collect())
+fn endpoints<'a>(
+    service: &'a str,
+    domain: &'a str,
+    service_name: &'a str,
+    host_end: &'a str,
+) -> BoxFuture<'a, Result<Vec<Endpoint>, Error>> {
+    Box::pin(async move {
+        let settings = resolv_conf::read();
+        let suffix = if service_name.is_empty() { String::new() } else { format!("-{service_name}") };
+        let [secure, plain] = ["-ssl", ""].map(|tls| format!("_{service}{tls}{suffix}._tcp.{domain}"));
+        let (secure, plain) =
+            match tokio::join!(lookup::records(&settings, &secure), lookup::records(&settings, &plain)) {
+                (Err(secure), Err(plain)) => return Err(Error { secure, plain }),
+                (secure, plain) => (secure.unwrap_or_default(), plain.unwrap_or_default()),
+            };
+        let records = secure.iter().map(|record| ("https", record)).chain(plain.iter().map(|record| ("http", record)));
+        let endpoints = records.map(|(scheme, record)| Endpoint {
+            url: format!("{scheme}://{}{host_end}:{}", record.host, record.port),
+            priority: record.priority,
+            weight: record.weight,
+        });
+        Ok(endpoints.collect())
+    })
 }

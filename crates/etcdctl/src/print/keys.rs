@@ -9,7 +9,8 @@ use base64::prelude::BASE64_STANDARD;
 use inspect::words::count;
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
-use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
+use similar::DiffTag;
+use similar::algorithms::{Capture, Compact, Replace, myers};
 
 use super::rows::Table;
 use super::style::Format;
@@ -105,8 +106,11 @@ impl Change {
         // Two binary values can have the same description.
         let is_text = self.before.iter().chain(&self.after).all(|kv| self::text(&kv.value).is_some());
         let places: Vec<_> = if is_text {
-            let edits =
-                capture_diff_slices_deadline(Algorithm::Myers, &before, &after, Some(Instant::now() + DIFF_TIMEOUT));
+            // `capture_diff_slices` would compile all other algorithms too.
+            let mut edits = Compact::new(Replace::new(Capture::new()), &before, &after);
+            let deadline = Some(Instant::now() + DIFF_TIMEOUT);
+            let Ok(()) = myers::diff_deadline(&mut edits, &before, 0..before.len(), &after, 0..after.len(), deadline);
+            let edits = edits.into_inner().into_inner().into_ops();
             let differing = edits.iter().filter(|edit| edit.tag() != DiffTag::Equal);
             differing.map(|edit| (edit.old_range(), edit.new_range())).collect()
         } else {

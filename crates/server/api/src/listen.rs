@@ -6,6 +6,7 @@ use crate::client::Client;
 use crate::http::{Listener, serve_non_grpc};
 use crate::limits::client_limits;
 use crate::rpc::Router;
+use futures_util::future::BoxFuture;
 use grpc::Limits;
 use net::connections::{CLIENTS, METRICS};
 use net::inline_poll::InlineConnection;
@@ -27,45 +28,59 @@ pub enum Protocols {
 }
 
 /// Serves clients until `stopped` is true or its sender is dropped.
-pub async fn serve(
+pub fn serve(
     endpoint: Endpoint,
     protocols: Protocols,
     edge: Arc<Edge>,
     handle: Handle,
     stopped: watch::Receiver<bool>,
-) {
-    let limits = client_limits(handle.settings());
-    accept(endpoint, &CLIENTS, &edge, limits.handshake_timeout, stopped, move |accepted, mut slot, stopped| {
-        let handle = handle.clone();
-        async move {
-            slot.id().confirm();
-            if accepted.is_http2 && protocols == Protocols::All {
-                let Accepted { stream, first, .. } = accepted;
-                let router = Arc::new(Router::new(handle.clone(), Client::of(&stream, &handle), serve_non_grpc));
-                let client = stream.peer();
-                let serving = slow::serving(client, async move {
-                    let limits = Limits { serves_http: stream.is_tls(), ..limits };
-                    let mut serving =
-                        pin!(grpc::serve_connection(stream, first, router, limits, shutdown_signal(stopped)));
-                    // Requests that are read in one poll reach Core as one batch.
-                    poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))).await;
-                    Ok(())
-                });
-                // Disconnects and protocol errors are not logged.
-                let connection = InlineConnection::new(tokio::runtime::Handle::current());
-                let _ended = slot.unless_evicted(pin!(connection.run(serving))).await;
-            } else {
-                pages::serve(accepted, slot, Listener::Client, handle, stopped).await;
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let limits = client_limits(handle.settings());
+        accept(endpoint, &CLIENTS, &edge, limits.handshake_timeout, stopped, move |accepted, mut slot, stopped| {
+            let handle = handle.clone();
+            async move {
+                slot.id().confirm();
+                if accepted.is_http2 && protocols == Protocols::All {
+                    let Accepted { stream, first, .. } = accepted;
+                    let router = Arc::new(Router::new(handle.clone(), Client::of(&stream, &handle), serve_non_grpc));
+                    let client = stream.peer();
+                    let serving = slow::serving(client, async move {
+                        let limits = Limits { serves_http: stream.is_tls(), ..limits };
+                        let mut serving =
+                            pin!(grpc::serve_connection(stream, first, router, limits, shutdown_signal(stopped)));
+                        // Requests that are read in one poll reach Core as one batch.
+                        poll_fn(|context| handle.gather(|| serving.as_mut().poll(context))).await;
+                        Ok(())
+                    });
+                    // Disconnects and protocol errors are not logged.
+                    let connection = InlineConnection::new(tokio::runtime::Handle::current());
+                    let _ended = slot.unless_evicted(pin!(connection.run(serving))).await;
+                } else {
+                    pages::serve(accepted, slot, Listener::Client, handle, stopped).await;
+                }
             }
-        }
+        })
+        .await;
     })
-    .await;
 }
 
 /// Like [`serve`], but for `/metrics`, `/health` and the probes (`--listen-metrics-urls`).
-pub async fn serve_http(endpoint: Endpoint, edge: Arc<Edge>, handle: Handle, stopped: watch::Receiver<bool>) {
-    accept(endpoint, &METRICS, &edge, Limits::default().handshake_timeout, stopped, move |accepted, slot, stopped| {
-        pages::serve(accepted, slot, Listener::Metrics, handle.clone(), stopped)
+pub fn serve_http(
+    endpoint: Endpoint,
+    edge: Arc<Edge>,
+    handle: Handle,
+    stopped: watch::Receiver<bool>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        accept(
+            endpoint,
+            &METRICS,
+            &edge,
+            Limits::default().handshake_timeout,
+            stopped,
+            move |accepted, slot, stopped| pages::serve(accepted, slot, Listener::Metrics, handle.clone(), stopped),
+        )
+        .await;
     })
-    .await;
 }

@@ -1,6 +1,7 @@
 //! Outgoing connections to members, over TCP or a unix socket, with TLS if the URL's scheme requires it.
 
 use crate::staggered::first_success;
+use futures_util::future::BoxFuture;
 use socket::Socket;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -81,34 +82,36 @@ impl Dialer {
     ///
     /// # Errors
     /// When the connection or the handshake fails. The error does not include the URL.
-    pub async fn dial(&self, url: &str) -> io::Result<Stream> {
-        let parts = syntax::endpoint::split(url);
-        let (authority, is_unix) = (parts.address.trim_end_matches('/'), parts.is_unix());
-        let socket = if is_unix {
-            Socket::Unix(UnixStream::connect(Path::new(authority)).await?)
-        } else {
-            Socket::Tcp(connect(self.from, resolve(authority).await?).await?)
-        };
-        socket.set_nodelay()?;
-        // The connection works without it.
-        let _ = crate::keepalive::enable_keepalive(&socket);
-        if parts.is_tls() != Some(true) {
-            return Ok(Stream::Plain(socket));
-        }
-        // For a unix socket, the certificate names the socket file without its directory.
-        let host = match authority.rsplit_once(if is_unix { '/' } else { ':' }) {
-            Some((_, file)) if is_unix => file,
-            Some((host, _)) => host,
-            None => authority,
-        };
-        let tls =
-            self.tls.clone().ok_or_else(|| io::Error::new(io::ErrorKind::Unsupported, "TLS is not configured"))?;
-        if tls.state.get().is_none() {
-            let tls = tls.clone();
-            tokio::task::spawn_blocking(move || _ = tls.get()).await?;
-        }
-        let (handshakes, client) = tls.get().as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
-        handshakes.connect(client.clone(), socket, host, HANDSHAKE_TIMEOUT).await.map_err(io::Error::other)
+    pub fn dial<'a>(&'a self, url: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
+        Box::pin(async move {
+            let parts = syntax::endpoint::split(url);
+            let (authority, is_unix) = (parts.address.trim_end_matches('/'), parts.is_unix());
+            let socket = if is_unix {
+                Socket::Unix(UnixStream::connect(Path::new(authority)).await?)
+            } else {
+                Socket::Tcp(connect(self.from, resolve(authority).await?).await?)
+            };
+            socket.set_nodelay()?;
+            // The connection works without it.
+            let _ = crate::keepalive::enable_keepalive(&socket);
+            if parts.is_tls() != Some(true) {
+                return Ok(Stream::Plain(socket));
+            }
+            // For a unix socket, the certificate names the socket file without its directory.
+            let host = match authority.rsplit_once(if is_unix { '/' } else { ':' }) {
+                Some((_, file)) if is_unix => file,
+                Some((host, _)) => host,
+                None => authority,
+            };
+            let tls =
+                self.tls.clone().ok_or_else(|| io::Error::new(io::ErrorKind::Unsupported, "TLS is not configured"))?;
+            if tls.state.get().is_none() {
+                let tls = tls.clone();
+                tokio::task::spawn_blocking(move || _ = tls.get()).await?;
+            }
+            let (handshakes, client) = tls.get().as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
+            handshakes.connect(client.clone(), socket, host, HANDSHAKE_TIMEOUT).await.map_err(io::Error::other)
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, Full, Limited, combinators::BoxBody};
 use hyper::body::Incoming;
@@ -84,18 +85,20 @@ pub struct Connection {
 
 impl Connection {
     /// Connects to a peer URL.
-    pub async fn open(
-        dialer: &Dialer,
-        url: &str,
+    pub fn open<'a>(
+        dialer: &'a Dialer,
+        url: &'a str,
         dial_timeout: Duration,
         write_timeout: Duration,
-    ) -> Result<Connection, RequestError> {
-        let stream = match tokio::time::timeout(dial_timeout, dialer.dial(url)).await {
-            Ok(Ok(stream)) => WriteTimeout::over(stream, write_timeout),
-            Ok(Err(error)) => return Err(RequestError::unreachable(url, error)),
-            Err(_) => return Err(RequestError::unreachable(url, "dial timed out")),
-        };
-        Connection::over(url, stream).await
+    ) -> BoxFuture<'a, Result<Connection, RequestError>> {
+        Box::pin(async move {
+            let stream = match tokio::time::timeout(dial_timeout, dialer.dial(url)).await {
+                Ok(Ok(stream)) => WriteTimeout::over(stream, write_timeout),
+                Ok(Err(error)) => return Err(RequestError::unreachable(url, error)),
+                Err(_) => return Err(RequestError::unreachable(url, "dial timed out")),
+            };
+            Connection::over(url, stream).await
+        })
     }
 
     /// Starts HTTP/1 on an established stream. The caller is responsible for timeouts.
@@ -190,14 +193,21 @@ pub enum GetError {
 ///
 /// # Errors
 /// If no complete response arrives within `timeout`.
-pub async fn get(dialer: &Dialer, url: &str, path: &str, timeout: Duration) -> Result<Response<Bytes>, GetError> {
-    let exchange = async {
-        let stream = dialer.dial(url).await.map_err(|error| RequestError::unreachable(url, error))?;
-        let mut connection = Connection::over(url, stream).await?;
-        read_limited(url, connection.request(request(Method::GET, url, path, no_body())).await?, 1 << 20).await
-    };
-    match tokio::time::timeout(timeout, exchange).await {
-        Ok(response) => response.map_err(GetError::Request),
-        Err(_) => Err(GetError::TimedOut(timeout)),
-    }
+pub fn get<'a>(
+    dialer: &'a Dialer,
+    url: &'a str,
+    path: &'a str,
+    timeout: Duration,
+) -> BoxFuture<'a, Result<Response<Bytes>, GetError>> {
+    Box::pin(async move {
+        let exchange = async {
+            let stream = dialer.dial(url).await.map_err(|error| RequestError::unreachable(url, error))?;
+            let mut connection = Connection::over(url, stream).await?;
+            read_limited(url, connection.request(request(Method::GET, url, path, no_body())).await?, 1 << 20).await
+        };
+        match tokio::time::timeout(timeout, exchange).await {
+            Ok(response) => response.map_err(GetError::Request),
+            Err(_) => Err(GetError::TimedOut(timeout)),
+        }
+    })
 }

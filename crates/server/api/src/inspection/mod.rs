@@ -7,6 +7,7 @@ mod observation;
 pub(crate) mod samples;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use net::blocking;
 use node::Handle;
@@ -20,26 +21,28 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(800);
 const QUEUE_MAX: usize = 64;
 
 /// Answers the other members, one at a time, and keeps earlier readings of the counters. Runs until shutdown.
-pub async fn serve_inspection(handle: Handle) {
-    let (queue, mut requests) = tokio::sync::mpsc::channel(QUEUE_MAX);
-    handle.peers().set_inspection_queue(queue);
-    let first = tokio::time::Instant::now() + observation::READING_INTERVAL;
-    let mut readings = tokio::time::interval_at(first, observation::READING_INTERVAL);
-    readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        let handle = handle.clone();
-        tokio::select! {
-            _ = readings.tick() => blocking(move || observation::keep_reading(&handle)).await,
-            Some((PeerRequest { activity, user }, sender)) = requests.recv() => {
-                let answer = match activity {
-                    Some(request) => blocking(move || activity::of_member(&handle, request, &user).encode_to_vec()).await,
-                    None => observation::observe(handle).await.encode_to_vec(),
-                };
-                // The other member may have given up.
-                let _ = sender.send(answer);
+pub fn serve_inspection(handle: Handle) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (queue, mut requests) = tokio::sync::mpsc::channel(QUEUE_MAX);
+        handle.peers().set_inspection_queue(queue);
+        let first = tokio::time::Instant::now() + observation::READING_INTERVAL;
+        let mut readings = tokio::time::interval_at(first, observation::READING_INTERVAL);
+        readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            let handle = handle.clone();
+            tokio::select! {
+                _ = readings.tick() => blocking(move || observation::keep_reading(&handle)).await,
+                Some((PeerRequest { activity, user }, sender)) = requests.recv() => {
+                    let answer = match activity {
+                        Some(request) => blocking(move || activity::of_member(&handle, request, &user).encode_to_vec()).await,
+                        None => observation::observe(handle).await.encode_to_vec(),
+                    };
+                    // The other member may have given up.
+                    let _ = sender.send(answer);
+                }
             }
         }
-    }
+    })
 }
 
 /// All members, with the observation of this one, and unless `is_local` with those of the others.
