@@ -37,6 +37,7 @@ pub mod keeper;
 pub mod limits;
 pub mod log;
 pub mod migration;
+pub mod rejoin;
 pub mod store_driver;
 
 pub use fault::Fault;

@@ -26,7 +26,7 @@ use crate::alarm::Alarms;
 use crate::ids::{Index, LeaseId};
 use crate::revision::Revision;
 use crate::revlog::item::{key_only, stored};
-use crate::revlog::roster_item::put_roster;
+use crate::revlog::roster_item::put_replicated;
 use crate::roster::Roster;
 
 /// The version of the hash functions. Chains of another version are neither compared nor read.
@@ -118,7 +118,7 @@ impl Chain {
 
     pub(crate) fn set_roster(&mut self, now: &Roster) {
         let mut encoded = BytesMut::new();
-        put_roster(&mut encoded, now);
+        put_replicated(&mut encoded, now);
         self.roster = XxHash3_64::oneshot(&encoded);
     }
 

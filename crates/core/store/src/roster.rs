@@ -71,6 +71,8 @@ pub struct Command {
     pub member: Member,
     /// Whether this promotes a learner rather than adding a member.
     pub promote: bool,
+    /// For a removal, the learner that is to take the member's place.
+    pub successor: Option<Member>,
 }
 
 impl Command {
@@ -106,27 +108,39 @@ impl Command {
         };
         if kind == ChangeKind::Remove {
             let member = Member { id, ..Member::default() };
-            return Ok(Command { request, kind, id, member, promote: false });
+            // etcd ignores this context, so it is never malformed.
+            let successor = member_from_json(context).ok();
+            return Ok(Command { request, kind, id, member, promote: false, successor });
         }
         let (member, promote) = json::change_from_json(context)?;
         if member.id != id {
             let what = format!("is for {id:x} but carries member {:x}", member.id);
             return Err(Malformed::new("configuration change", what));
         }
-        Ok(Command { request, kind, id, member, promote })
+        Ok(Command { request, kind, id, member, promote, successor: None })
     }
 }
 
 /// The cluster's members and other cluster-wide state.
 ///
 /// Small and rarely changed: share it behind an `Arc`.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub struct Roster {
     members: BTreeMap<MemberId, Member>,
     removed: BTreeSet<MemberId>,
     cluster_version: Option<String>,
     downgrade: Option<Downgrade>,
     conf_state: ConfState,
+    pub(crate) successors: Vec<Member>,
+}
+
+/// Compares the replicated state, which excludes [`Roster::successors`].
+impl PartialEq for Roster {
+    fn eq(&self, other: &Roster) -> bool {
+        let Roster { members, removed, cluster_version, downgrade, conf_state, successors: _ } = self;
+        (members, removed, cluster_version, downgrade, conf_state)
+            == (&other.members, &other.removed, &other.cluster_version, &other.downgrade, &other.conf_state)
+    }
 }
 
 impl Roster {
@@ -144,6 +158,7 @@ impl Roster {
             cluster_version,
             downgrade,
             conf_state,
+            successors: Vec::new(),
         }
     }
 
@@ -170,6 +185,14 @@ impl Roster {
     /// Whether a member was removed.
     pub fn is_removed(&self, id: MemberId) -> bool {
         self.removed.contains(&id)
+    }
+
+    /// The learners that removals have named, until a member has their URLs.
+    ///
+    /// They survive a restart, but are not replicated state: etcd does not know them, and snapshots omit them. The
+    /// result of an entry must never depend on them.
+    pub fn successors(&self) -> &[Member] {
+        &self.successors
     }
 
     /// The agreed cluster version, which is the lowest version among the members, as `X.Y.0`.
@@ -295,6 +318,8 @@ impl Roster {
                 known.peer_urls.clone_from(&member.peer_urls);
             }
         }
+        self.successors.retain(|successor| !successor.peer_urls.iter().any(|url| member.peer_urls.contains(url)));
+        self.successors.extend(command.successor.clone());
         self.reconfigure(*kind, *id);
         Ok(Change { kind: *kind, id: *id })
     }

@@ -4,3 +4,4 @@ mod boot;
 mod core;
 mod keepers;
 mod log;
+mod rejoin;

@@ -1,4 +1,4 @@
-//! The encoding of the roster in the revision log. The hash chain hashes the same bytes.
+//! The encoding of the roster in the revision log.
 
 use bytes::BytesMut;
 
@@ -6,8 +6,16 @@ use super::item::{put_bytes, put_varint, take_bytes, take_varint};
 use crate::roster::{self, Roster};
 
 /// The body of [`ItemKind::Roster`](super::item::ItemKind::Roster): length-prefixed lists, with structures in etcd's
-/// JSON.
+/// JSON. The successors come last, where older versions ignore them.
 pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
+    put_replicated(out, roster);
+    for successor in roster.successors() {
+        put_bytes(out, &roster::member_to_json(successor));
+    }
+}
+
+/// The part that is the same on all members. The hash chain hashes these bytes.
+pub(crate) fn put_replicated(out: &mut BytesMut, roster: &Roster) {
     put_varint(out, roster.members().len() as u64);
     for member in roster.members() {
         put_bytes(out, &roster::member_to_json(member));
@@ -42,5 +50,10 @@ pub(crate) fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
     };
     let conf_state = take_bytes(&mut body).ok_or_else(truncated)?;
     let conf_state = roster::conf_state_from_json(conf_state).map_err(message)?;
-    Ok(Roster::restore(members, removed, version, downgrade, conf_state))
+    let mut roster = Roster::restore(members, removed, version, downgrade, conf_state);
+    while !body.is_empty() {
+        let json = take_bytes(&mut body).ok_or_else(truncated)?;
+        roster.successors.push(roster::member_from_json(json).map_err(message)?);
+    }
+    Ok(roster)
 }

@@ -19,6 +19,18 @@ pub struct Member {
     pub client_urls: Vec<String>,
 }
 
+impl Member {
+    /// Whether the member has run. It publishes its client URLs when it first serves.
+    pub fn has_run(&self) -> bool {
+        !self.client_urls.is_empty()
+    }
+
+    /// Whether the member has exactly these peer URLs, in any order.
+    pub fn is_at(&self, urls: &[String]) -> bool {
+        self.peer_urls.iter().all(|url| urls.contains(url)) && urls.iter().all(|url| self.peer_urls.contains(url))
+    }
+}
+
 impl From<&Member> for etcdserverpb::Member {
     fn from(member: &Member) -> Self {
         etcdserverpb::Member {

@@ -1,0 +1,87 @@
+//! What a starting member concludes from its files and the rosters of its peers.
+//!
+//! Any roster may be stale. Two facts never change once they hold, so one peer is enough to prove them: that an id has
+//! run, and that it was removed.
+
+use super::successor::is_successor;
+use crate::ids::MemberId;
+use store::roster::{Member, Roster};
+
+/// What the data directory contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Data {
+    /// No files, or none with a readable id.
+    Empty,
+    /// The first start under this id is incomplete, or about to begin.
+    FirstStart(MemberId),
+    /// Undamaged files. They may be an old copy.
+    Intact(MemberId),
+    /// Files that are beyond repair, or lack acknowledged entries.
+    Lost(MemberId),
+}
+
+impl Data {
+    /// The member that the files belong to.
+    pub fn id(self) -> Option<MemberId> {
+        match self {
+            Data::Empty => None,
+            Data::FirstStart(id) | Data::Intact(id) | Data::Lost(id) => Some(id),
+        }
+    }
+}
+
+/// The roster of one peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// The members.
+    pub members: Vec<Member>,
+    /// The removed ids.
+    pub removed: Vec<MemberId>,
+}
+
+impl From<&Roster> for Report {
+    fn from(roster: &Roster) -> Report {
+        Report { members: roster.members().cloned().collect(), removed: roster.removed().collect() }
+    }
+}
+
+/// Asks the leader for an id under which a member without data may join.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    /// The requester's peer URLs.
+    pub peer_urls: Vec<String>,
+    /// The member that the requester has found at these URLs. No other one is removed, however late the request arrives.
+    pub old: Option<MemberId>,
+    /// The id in the requester's files, which it must not use again.
+    pub stored: Option<MemberId>,
+}
+
+/// What a starting member does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Start under the id of its files. Nothing shows that data was lost.
+    Start,
+    /// Set any files aside, and join under this id. An operator has added it, and it has never run.
+    Join(MemberId),
+    /// Ask the leader.
+    Ask(Request),
+}
+
+/// The next step of the member at `peer_urls`. All `reports` must come from its cluster.
+pub fn next(data: Data, peer_urls: &[String], reports: &[Report]) -> Step {
+    let members = || reports.iter().flat_map(|report| &report.members);
+    let has_run = |id| members().any(|member| member.id == id && member.has_run());
+    let is_removed = |id| reports.iter().any(|report| report.removed.contains(&id));
+    match data {
+        Data::Intact(id) if !is_removed(id) => return Step::Start,
+        Data::FirstStart(id) if !is_removed(id) && !has_run(id) => return Step::Start,
+        _ => {}
+    }
+    // etcd does not report removed ids, so a lagging peer may add a predecessor.
+    let listed = members().filter(|member| member.is_at(peer_urls) && !is_removed(member.id));
+    match listed.map(|member| member.id).min_by_key(|&id| has_run(id)) {
+        // The cluster may have no leader until an added voter starts. A successor can wait for the leader's roster.
+        Some(id) if !has_run(id) && !is_successor(id) && data.id().is_none_or(is_removed) => Step::Join(id),
+        old => Step::Ask(Request { peer_urls: peer_urls.to_vec(), old, stored: data.id() }),
+    }
+}

@@ -1,0 +1,28 @@
+//! The member that takes the place of a lost one.
+//!
+//! The successor of a voter must be promoted, and a learner that an operator has added must not. The roster has only
+//! etcd's fields, so the id carries that mark: its lower half is a checksum of its upper half.
+
+use crate::ids::MemberId;
+use store::roster::{Member, Roster, identity};
+
+/// Whether the member with this id replaces a voter. One in 2³² other ids also has the mark.
+pub fn is_successor(id: MemberId) -> bool {
+    id == marked(id)
+}
+
+fn marked(id: MemberId) -> MemberId {
+    let upper = id >> 32 << 32;
+    upper | u64::from(crc32c::crc32c(&upper.to_le_bytes()))
+}
+
+/// The learner that replaces `old`. Every leader derives the same one.
+pub(super) fn of(roster: &Roster, old: &Member) -> Member {
+    let will_vote = !old.is_learner || is_successor(old.id);
+    let id = (0..)
+        .map(|attempt| identity::member_id(&old.peer_urls, &format!("successor of {:x} ", old.id), Some(attempt)))
+        .map(|id| if will_vote { marked(id) } else { id })
+        .find(|&id| roster.get(id).is_none() && !roster.is_removed(id))
+        .expect("a roster has fewer ids than there are attempts");
+    Member { id, peer_urls: old.peer_urls.clone(), is_learner: true, ..Member::default() }
+}

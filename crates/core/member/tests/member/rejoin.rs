@@ -1,0 +1,137 @@
+//! The decisions of a rejoin, on rosters alone.
+
+use member::rejoin::{self, Change, Data, Decision, Leader, Refusal, Report, Request, Step};
+use proto::raftpb::ConfState;
+use store::roster::{ChangeKind, Command, Member, Roster};
+
+fn urls(place: u64) -> Vec<String> {
+    vec![format!("http://m{place}:2380")]
+}
+
+/// Voters with the ids from 1, which have all run.
+fn voters(count: u64) -> Roster {
+    let members = (1..=count).map(|id| Member { id, peer_urls: urls(id), client_urls: urls(id), ..Member::default() });
+    Roster::restore(members, [], None, None, ConfState { voters: (1..=count).collect(), ..ConfState::default() })
+}
+
+fn leader(connected: &[u64]) -> Leader {
+    Leader { is_enabled: true, connected: connected.to_vec(), is_corrupt: false, learners_max: 1, is_too_soon: false }
+}
+
+fn request(roster: &Roster, place: u64, data: Data) -> Request {
+    match rejoin::next(data, &urls(place), &[roster.into()]) {
+        Step::Ask(request) => request,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn apply(roster: &mut Roster, change: &Change) {
+    roster.apply(&Command::decode(&change.encode(1)).unwrap(), 1).unwrap();
+}
+
+/// Applies a change without a successor. `AddVoter` promotes.
+fn operate(roster: &mut Roster, kind: ChangeKind, id: u64, place: u64) {
+    let member = Member { id, peer_urls: urls(place), is_learner: true, ..Member::default() };
+    let command = Command { request: 1, kind, id, member, promote: kind == ChangeKind::AddVoter, successor: None };
+    roster.apply(&command, 1).unwrap();
+}
+
+fn publish(roster: &mut Roster, id: u64) {
+    assert!(roster.set_attributes(id, "name".to_owned(), urls(0)));
+}
+
+/// The requester starts again before each step.
+fn replace(roster: &mut Roster, leader: &Leader, place: u64, data: Data) -> Result<u64, Refusal> {
+    for _ in 0..3 {
+        if let Step::Join(id) = rejoin::next(data, &urls(place), &[Report::from(&*roster)]) {
+            return Ok(id);
+        }
+        match rejoin::decide(roster, leader, &request(roster, place, data))? {
+            Decision::Join(id) => return Ok(id),
+            Decision::Propose(change) => apply(roster, &change),
+        }
+    }
+    panic!("a replacement has two changes")
+}
+
+#[test]
+fn a_lost_voter_is_replaced_and_a_late_request_spares_the_successor() {
+    for data in [Data::Empty, Data::FirstStart(3), Data::Lost(3)] {
+        let (mut roster, leader) = (voters(3), leader(&[1, 2]));
+        let late = request(&roster, 3, data);
+        let new = replace(&mut roster, &leader, 3, data).unwrap();
+        assert!(roster.is_removed(3));
+        assert_eq!(rejoin::decide(&roster, &leader, &late), Ok(Decision::Join(new)));
+        assert_eq!(rejoin::promotions(&roster).count(), 0);
+        publish(&mut roster, new);
+        assert_eq!(rejoin::decide(&roster, &leader, &late), Err(Refusal::Outdated));
+        assert!(rejoin::promotions(&roster).eq([new]));
+    }
+}
+
+#[test]
+fn each_guard_refuses_before_the_removal() {
+    let ready = || leader(&[1, 2]);
+    for (count, leader, data, refusal) in [
+        (3, Leader { is_enabled: false, ..ready() }, Data::Empty, Refusal::Disabled),
+        (3, Leader { is_corrupt: true, ..ready() }, Data::Empty, Refusal::Corrupt),
+        (3, Leader { is_too_soon: true, ..ready() }, Data::Empty, Refusal::TooSoon),
+        (3, Leader { learners_max: 0, ..ready() }, Data::Empty, Refusal::TooManyLearners),
+        (3, leader(&[1, 2, 3]), Data::Empty, Refusal::Connected(3)),
+        (3, leader(&[1]), Data::Empty, Refusal::NoQuorum),
+        (2, leader(&[1]), Data::Empty, Refusal::NoQuorum),
+        (4, ready(), Data::Empty, Refusal::NoQuorum),
+        (3, ready(), Data::Lost(2), Refusal::ForeignData(2)),
+        (3, ready(), Data::Lost(9), Refusal::ForeignData(9)),
+    ] {
+        let mut roster = voters(count);
+        assert_eq!(replace(&mut roster, &leader, count, data), Err(refusal));
+        assert_eq!(roster, voters(count));
+    }
+}
+
+#[test]
+fn a_member_that_an_operator_removed_returns_only_when_it_is_added() {
+    let (mut roster, leader) = (voters(3), leader(&[1, 2]));
+    let new = replace(&mut roster, &leader, 3, Data::Empty).unwrap();
+    operate(&mut roster, ChangeKind::Remove, new, 3);
+    assert_eq!(replace(&mut roster, &leader, 3, Data::Intact(3)), Err(Refusal::NotMember));
+    operate(&mut roster, ChangeKind::AddLearner, 7, 3);
+    assert_eq!(rejoin::next(Data::FirstStart(3), &urls(3), &[(&voters(3)).into(), (&roster).into()]), Step::Join(7));
+
+    publish(&mut roster, 7);
+    let new = replace(&mut roster, &leader, 3, Data::Empty).unwrap();
+    publish(&mut roster, new);
+    assert_eq!(rejoin::promotions(&roster).count(), 0, "an operator's learner stays a learner");
+}
+
+#[test]
+fn two_of_five_return_in_turn_although_one_is_lost_twice() {
+    let (mut roster, leader) = (voters(5), leader(&[1, 2, 3]));
+    let first = replace(&mut roster, &leader, 4, Data::Empty).unwrap();
+    assert_eq!(replace(&mut roster, &leader, 5, Data::Empty), Err(Refusal::Busy(first)));
+    let second = replace(&mut roster, &leader, 4, Data::Lost(first)).unwrap();
+    publish(&mut roster, second);
+    assert!(rejoin::promotions(&roster).eq([second]));
+    operate(&mut roster, ChangeKind::AddVoter, second, 4);
+    assert!(replace(&mut roster, &leader, 5, Data::Empty).is_ok());
+}
+
+#[test]
+fn an_addition_is_due_until_a_member_has_the_urls() {
+    let mut roster = voters(3);
+    let decision = rejoin::decide(&roster, &leader(&[1, 2]), &request(&roster, 3, Data::Empty));
+    let Ok(Decision::Propose(removal)) = decision else { panic!("{decision:?}") };
+    apply(&mut roster, &removal);
+    assert!(rejoin::addition(&roster, 1).is_some());
+    operate(&mut roster, ChangeKind::AddLearner, 7, 3);
+    operate(&mut roster, ChangeKind::Remove, 7, 3);
+    assert_eq!(rejoin::addition(&roster, 1), None);
+}
+
+#[test]
+fn a_lagging_peer_does_not_stop_a_successor() {
+    for data in [Data::Intact(7), Data::FirstStart(7)] {
+        assert_eq!(rejoin::next(data, &urls(3), &[(&voters(3)).into()]), Step::Start);
+    }
+}
