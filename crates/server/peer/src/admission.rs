@@ -85,7 +85,7 @@ impl Refusal {
 pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
     let mut response = match open_stream(transport, path, request.headers()) {
         Ok(body) => {
-            let mut response = Response::new(Either::Right(body));
+            let mut response = Response::new(Either::Right(Either::Left(body)));
             let remotes = transport.remotes.load();
             let others = remotes.members.keys().filter_map(|&id| Some((id, remotes.version_of(id)?)));
             let own = Version::parse(version::SERVER).map(|version| (transport.identity.member_id, version));
@@ -153,7 +153,7 @@ pub(super) fn check_member(transport: &Transport, request: &Request<Incoming>) -
     check_cluster(transport, request).or_else(|| is_removed.then(|| refused(transport, request, Refusal::Removed)))
 }
 
-fn sender(headers: &HeaderMap) -> Option<u64> {
+pub(super) fn sender(headers: &HeaderMap) -> Option<u64> {
     u64::from_str_radix(header(headers, "x-server-from")?, 16).ok()
 }
 

@@ -1,7 +1,9 @@
 //! HTTP headers of requests and responses between members.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use syntax::Version;
+use syntax::{Version, hex};
+
+use super::settings::Identity;
 
 /// Sent by members that append a bound proposal only in its term ([`raft::Raft::binding_term`]). Other members would
 /// append it in any term, so they are not sent such proposals.
@@ -16,6 +18,17 @@ const VERSIONS_HEADER: &str = "x-quorate-versions";
 
 /// In the response that opens a stream: a number that differs at each start of the sender.
 pub(super) const PROCESS_HEADER: &str = "x-quorate-process";
+
+/// Sets the headers that identify the sender of a request.
+pub(super) fn set_identity(headers: &mut HeaderMap, identity: &Identity) {
+    set(headers, "x-server-from", &hex(identity.member_id));
+    set(headers, "x-server-version", syntax::version::SERVER);
+    set(headers, "x-min-cluster-version", syntax::version::MIN_CLUSTER);
+    set(headers, "x-etcd-cluster-id", &hex(identity.cluster_id));
+    set(headers, "x-peerurls", &identity.peer_urls.join(","));
+    set(headers, BOUND_TERM_HEADER, "1");
+    set(headers, AUTH_HEADER, "1");
+}
 
 /// Sets [`VERSIONS_HEADER`].
 pub(super) fn set_versions(headers: &mut HeaderMap, versions: impl Iterator<Item = (u64, Version)>) {

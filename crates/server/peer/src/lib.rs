@@ -17,7 +17,7 @@
 //! - encoding: `wire`, [`frame`]
 //! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
-//! - other requests: `snapshot`, `lease`, `promotion`, `chain`, `hashes`, `membership`, `inspection`
+//! - other requests: `snapshot`, `image`, `lease`, `promotion`, `chain`, `hashes`, `membership`, `inspection`
 //! - the peer listener: `server`, `admission`
 //! - explanations for the operator: `refusals`, `tls_errors`
 
@@ -31,6 +31,7 @@ mod first_start_check;
 pub mod frame;
 mod hashes;
 mod headers;
+mod image;
 mod inspection;
 mod lease;
 mod links;
@@ -65,6 +66,7 @@ use raft::{Message, MessageKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use hashes::PeerHash;
+pub use image::{ImageBody, ImageError, ImageRequest};
 pub use inspection::InspectError;
 pub use lease::ForwardError;
 pub use local::{

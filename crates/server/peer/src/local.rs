@@ -43,6 +43,10 @@ pub trait Local: Send + Sync + 'static {
     fn has_run(&self, url: &str, me: store::roster::Member);
     /// Creates a snapshot of the current state for sending. May block.
     fn snapshot(&self) -> io::Result<SnapshotBody>;
+    /// The applied index, or `None` if a CORRUPT alarm concerns this member. No repair may copy its data then.
+    fn trusted_index(&self) -> Option<u64> {
+        None
+    }
     /// Opens the sink for an incoming snapshot. `message_data` is [`SnapshotBody::data`] from its message. May block.
     fn receive_snapshot(&self, index: u64, message_data: Bytes) -> io::Result<Box<dyn SnapshotSink>>;
     /// Releases one received copy of a snapshot that will not be installed. May block.

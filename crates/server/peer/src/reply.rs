@@ -9,8 +9,9 @@ use store::roster;
 
 use super::headers::set;
 use super::outbox::StreamBody;
+use super::snapshot::PiecesBody;
 
-pub(super) type Reply = Response<Either<Full<Bytes>, StreamBody>>;
+pub(super) type Reply = Response<Either<Full<Bytes>, Either<StreamBody, PiecesBody>>>;
 
 pub(super) fn empty(status: StatusCode) -> Reply {
     let mut response = Response::new(Either::Left(Full::default()));

@@ -32,7 +32,7 @@ use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
-use super::{admission, chain, hashes, inspection, pipeline, promotion, refusals, wire};
+use super::{admission, chain, hashes, image, inspection, pipeline, promotion, refusals, wire};
 use net::connections::{PEERS, PEERS_MAX, SlotId};
 use net::http1::{self, HalfClose};
 use net::inline_poll::InlineConnection;
@@ -133,6 +133,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
     let (method, route) = match path.as_str() {
         pipeline::PATH | pipeline::BOUND_PATH => (Method::POST, Path::Pipeline),
         "/raft/snapshot" => (Method::POST, Path::Snapshot),
+        image::PATH | image::CHECK_PATH => (Method::GET, Path::Image),
         "/raft/probing" => (Method::GET, Path::Probing),
         "/members" => (Method::GET, Path::Members),
         hashes::PATH => (Method::GET, Path::HashKv),
@@ -154,6 +155,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         match route {
             Path::Pipeline => pipeline_message(transport, request).await,
             Path::Snapshot => snapshot(transport, request).await,
+            Path::Image => image::handle(transport, request).await,
             Path::Stream => admission::stream(transport, &path, &request),
             Path::Probing => probing(),
             Path::Members => members(transport.local.members()),
@@ -174,6 +176,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
 enum Path {
     Pipeline,
     Snapshot,
+    Image,
     Stream,
     Probing,
     Members,

@@ -85,17 +85,13 @@ async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message)
 
     let (id, url) = (hex(remote.id), remote.url().ok_or(PostError::NoUrl)?);
     tracing::info!("remote-peer-id" = %id, "snapshot-index" = index, bytes = size_bytes, "sending database snapshot");
-    let (pieces, receiver) = mpsc::channel(PIECES_MAX);
-    let (body_sent, mut done) = oneshot::channel();
-    let body = PiecesBody { head: Some(frame::framed(&message)), receiver, body_sent: Some(body_sent) };
+    let (body, mut done) = stream(frame::framed(&message), snapshot.write);
     // Each piece is counted at once, so that the metric shows the progress of the transfer.
     let sent_bytes = remote.counters.sent_bytes.clone();
     let body = body.map_frame(move |frame| {
         count(&sent_bytes, frame.data_ref().map_or(0, Bytes::len));
         frame
     });
-    let write = snapshot.write;
-    let writer = tokio::task::spawn_blocking(move || produce(write, &pieces));
 
     let posted = async {
         let mut connection =
@@ -121,13 +117,20 @@ async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message)
         pipeline::check(status, &text)
     };
     posted.await?;
-    writer.await.map_err(|error| SendError::Create(io::Error::other(error)))?;
     Ok((index, size_bytes))
 }
 
 /// How long the receiver of a body of `size_bytes` may take to respond.
 pub(super) fn response_timeout(base: Duration, size_bytes: u64) -> Duration {
     base + Duration::from_secs(size_bytes / VERIFIED_BYTES_PER_SECOND_MIN)
+}
+
+/// Starts to produce a body that begins with `head`. The receiver resolves when the body has ended.
+pub(super) fn stream(head: Bytes, write: SnapshotWriter) -> (PiecesBody, oneshot::Receiver<()>) {
+    let (pieces, receiver) = mpsc::channel(PIECES_MAX);
+    let (body_sent, done) = oneshot::channel();
+    tokio::task::spawn_blocking(move || produce(write, &pieces));
+    (PiecesBody { head: Some(head), receiver, body_sent: Some(body_sent) }, done)
 }
 
 /// Produces the body on a thread that may block. An error is sent through the queue and aborts the request.
@@ -146,8 +149,8 @@ fn produce(write: SnapshotWriter, pieces: &mpsc::Sender<io::Result<Option<Bytes>
     let _ = pieces.blocking_send(end);
 }
 
-/// The request body: the message, then the pieces. It fails unless the queue ends with an explicit `Ok(None)`.
-struct PiecesBody {
+/// The body: the message, then the pieces. It fails unless the queue ends with an explicit `Ok(None)`.
+pub(super) struct PiecesBody {
     head: Option<Bytes>,
     receiver: mpsc::Receiver<io::Result<Option<Bytes>>>,
     body_sent: Option<oneshot::Sender<()>>,

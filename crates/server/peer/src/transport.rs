@@ -7,7 +7,7 @@ use arc_swap::ArcSwap;
 use http::HeaderMap;
 use raft::{Message, MessageKind};
 
-use super::headers::{AUTH_HEADER, BOUND_TERM_HEADER, header, set};
+use super::headers::{header, set, set_identity};
 use super::local::Local;
 use super::remote::Remote;
 use super::sender_filter::SenderFilter;
@@ -87,13 +87,7 @@ impl Transport {
 
     /// Adds the headers that identify this member to a request.
     pub fn add_identity(&self, headers: &mut HeaderMap, to: Option<u64>) {
-        set(headers, "x-server-from", &hex(self.identity.member_id));
-        set(headers, "x-server-version", syntax::version::SERVER);
-        set(headers, "x-min-cluster-version", syntax::version::MIN_CLUSTER);
-        set(headers, "x-etcd-cluster-id", &hex(self.identity.cluster_id));
-        set(headers, "x-peerurls", &self.identity.peer_urls.join(","));
-        set(headers, BOUND_TERM_HEADER, "1");
-        set(headers, AUTH_HEADER, "1");
+        set_identity(headers, &self.identity);
         if let Some(to) = to {
             set(headers, "x-raft-to", &hex(to));
         }

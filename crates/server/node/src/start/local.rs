@@ -114,6 +114,10 @@ impl Local for LocalMember {
         })
     }
 
+    fn trusted_index(&self) -> Option<u64> {
+        self.handle.upgrade().ok().filter(|handle| !handle.is_corrupt()).map(|handle| handle.view().applied())
+    }
+
     fn receive_snapshot(&self, index: u64, metadata: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
         // Two peers may send a snapshot with the same index, so each transfer gets its own file.
         let number = self.parts.fetch_add(1, Ordering::Relaxed);
