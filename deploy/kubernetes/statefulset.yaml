@@ -122,7 +122,8 @@ spec:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 2
             timeoutSeconds: 10
-            failureThreshold: 300
+            # A repair of damaged data precedes the first response, and a restart would begin it again.
+            failureThreshold: 900
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 10

@@ -93,6 +93,17 @@ groups:
           description: The member refuses writes, and resumes when there is free space. Free some. Do not restart it.
           manual: docs/guides/repair.md#a-full-disk
 
+      # A repair precedes the first scrape of a process, so the increase of a counter would miss it.
+      - alert: EtcdMemberRepaired
+        expr: time() - (quorate_last_repair_timestamp_seconds{job=~".*etcd.*"} > 0) < 86400
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} has repaired its data ({{ $labels.kind }}).
+          description: >-
+            Its disk may be failing. Check the kernel log, and replace the disk if repairs recur. `etcdctl doctor` shows
+            where the damaged files are. This alert ends 24 hours after the repair.
+          manual: docs/guides/repair.md
+
       # A member reserves up to a third of a small limit for peers, metrics and files, so clients wait well below 100 %.
       - alert: EtcdFileDescriptorsNearlyUsed
         expr: process_open_fds{job=~".*etcd.*"} / process_max_fds{job=~".*etcd.*"} > 0.6

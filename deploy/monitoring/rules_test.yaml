@@ -87,3 +87,21 @@ tests:
           - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="b"}', value: 1 }
           - { labels: '{alertname="EtcdMemberDown", job="etcd", instance="c"}', value: 1 }
           - { labels: '{alertname="EtcdQuorumLost", job="etcd"}', value: 1 }
+
+  - name: A repair before the first scrape fires for a day, and a member without repairs fires nothing
+    interval: 1m
+    input_series:
+      - { series: 'quorate_last_repair_timestamp_seconds{job="etcd", instance="a", kind="wal"}', values: _x5 240x1450 }
+      - { series: 'quorate_last_repair_timestamp_seconds{job="etcd", instance="b", kind="wal"}', values: 0x1455 }
+    promql_expr_test:
+      - expr: count by (alertname, instance, kind) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="EtcdMemberRepaired", instance="a", kind="wal"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 24h3m
+        exp_samples:
+          - { labels: '{alertname="EtcdMemberRepaired"}', value: 1 }
+      - expr: ALERTS
+        eval_time: 24h5m
+        exp_samples: []

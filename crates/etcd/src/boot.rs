@@ -12,6 +12,7 @@ mod import;
 mod learners;
 mod old_etcd;
 mod refusals;
+mod repair_log;
 #[cfg(test)]
 mod tests;
 mod tuning;
@@ -69,6 +70,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
     let disk = data_dir::open(config)?;
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
     let settings = crate::options::settings(config, plan.identity.member_id, plan.identity.cluster_id);
+    let settings = Settings { repairs: node::repairs::read(&disk), ..settings };
     import::import(config, &disk, store_settings(config, plan.identity))?;
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
     let is_first_start = marked.and_then(|()| first_start::is_in_progress(&disk));

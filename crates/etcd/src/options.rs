@@ -14,6 +14,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         member_id,
         cluster_id,
         name: config.name.clone(),
+        repairs: Vec::new(),
         max_request_bytes: config.max_request_bytes,
         max_txn_ops: config.max_txn_ops,
         max_concurrent_streams: config.max_concurrent_streams,

@@ -6,6 +6,7 @@ mod availability;
 mod cluster;
 mod divergence;
 mod machines;
+mod repairs;
 mod space;
 
 pub use availability::client_tls_advice;
@@ -30,6 +31,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         space::alarms,
         space::quota,
         space::compaction,
+        repairs::recent,
         machines::disks,
         machines::round_trips,
         machines::clocks,

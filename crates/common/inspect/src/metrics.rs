@@ -1,7 +1,7 @@
 //! Builds the observation of a member from its status and its metrics, in Prometheus' text format.
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
-use proto::quoratepb::{Certificate, Counters, Histogram, Observation};
+use proto::quoratepb::{Certificate, Counters, Histogram, Observation, Repair};
 
 use crate::histogram::add_bucket;
 
@@ -90,6 +90,12 @@ fn read_state(observation: &mut Observation, sample: &Sample<'_>) {
         }
         "etcd_network_known_peers" if value > 0.0 => _ = observation.links.entry(sample.id("Remote")).or_default(),
         "etcd_network_active_peers" if value > 0.0 => _ = observation.links.insert(sample.id("Remote"), true),
+        "quorate_recorded_repairs" => {
+            observation.recorded_repairs = observation.recorded_repairs.saturating_add(value as u64)
+        }
+        "quorate_last_repair_timestamp_seconds" if value > 0.0 => {
+            observation.repairs.push(Repair { kind: sample.label("kind"), time: value, files: sample.label("files") });
+        }
         "quorate_tls_certificate_not_after_seconds" => observation.certificates.push(Certificate {
             source: sample.label("file"),
             subject: sample.label("subject"),

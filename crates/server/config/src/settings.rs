@@ -109,6 +109,8 @@ pub struct Config {
     pub retention: Option<Retention>,
     /// Whether `--auto-compaction-retention` is set, even if to 0.
     pub is_retention_given: bool,
+    /// At the start, repair a damaged log from the other log or from a peer.
+    pub auto_repair: bool,
     /// Disarm this member's NOSPACE alarm when space is available again.
     pub auto_disarm_nospace: bool,
     /// As leader, promote learners that have caught up.

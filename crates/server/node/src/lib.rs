@@ -13,6 +13,7 @@ pub mod first_start;
 mod halt;
 mod handle;
 pub mod metrics;
+pub mod repairs;
 mod run;
 #[cfg(test)]
 mod scratch;

@@ -1,5 +1,6 @@
 //! The settings of a running member.
 
+use crate::repairs::Repair;
 use member::ids::MemberId;
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ pub struct Settings {
     pub cluster_id: u64,
     /// `--name`
     pub name: String,
+    /// The repairs of its data up to this start, oldest first.
+    pub repairs: Vec<Repair>,
     /// `--max-request-bytes`
     pub max_request_bytes: usize,
     /// `--max-txn-ops`

@@ -374,6 +374,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "auto-promote-learners", Bool, "false", "Promote learners that have caught up, without 'etcdctl member promote'."),
     works(Features, "discard-v2-keys", Bool, "false", "Import or join although etcd has keys of API version 2. Only keys copied with 'etcdctl copy-v2' are kept."),
     works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when space is available again. Set to false to disarm it with 'etcdctl alarm disarm'."),
+    works(Features, "auto-repair", Bool, "true", "At the start, repair a damaged log from the other log or from a peer. Set to false to refuse the start instead."),
     always(COMPARED, Features, "experimental-initial-corrupt-check", Bool, "false", "Former name of the feature gate InitialCorruptCheck."),
     works(Features, "experimental-compact-hash-check-enabled", Bool, "false", "Former name of the feature gate CompactHashCheck."),
     works(Features, "experimental-enable-lease-checkpoint", Bool, "false", "Former name of the feature gate LeaseCheckpoint."),

@@ -75,6 +75,7 @@ impl Config {
                 .map_err(|_| "--max-learners must not be negative".to_owned())?,
             retention: compaction::retention(values)?,
             is_retention_given: values.is_given("auto-compaction-retention"),
+            auto_repair: values.boolean("auto-repair"),
             auto_disarm_nospace: values.boolean("auto-disarm-nospace"),
             auto_promote_learners: values.boolean("auto-promote-learners"),
             discard_v2_keys: values.boolean("discard-v2-keys"),

@@ -1,6 +1,7 @@
 //! The metrics that mirror the member's current state.
 
 use super::table::TABLE;
+use crate::repairs::Kind;
 use crate::settings::Settings;
 use disk::OsDisk;
 use member::core::{Stall, Status, TransferReason};
@@ -43,6 +44,13 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings)
     table.auth_revision.set(saturating_i64(view.auth().revision()));
     raise(&table.ranges, table.ranges_applied.get() + table.ranges_read.get());
     raise(&table.txns, table.txns_applied.get() + table.txns_read.get());
+    table.last_repair.reset();
+    for kind in Kind::ALL {
+        let mut repairs = settings.repairs.iter().filter(|repair| repair.kind == kind);
+        table.repairs.with_label_values(&[kind.label()]).set(saturating_i64(repairs.clone().count() as u64));
+        let (files, time) = repairs.next_back().map_or(("", 0), |last| (&last.files, last.time));
+        table.last_repair.with_label_values(&[kind.label(), files]).set(saturating_i64(time));
+    }
     table.alarms.reset();
     for alarm in view.alarms().iter() {
         table.alarms.with_label_values(&[hex(alarm.member), alarm.kind.to_string()]).set(1);

@@ -18,6 +18,8 @@ pub(super) struct Table {
     pub(super) leader_changes: IntCounter,
     pub(super) transfers: IntCounterVec,
     pub(super) stalled: IntGaugeVec,
+    pub(super) repairs: IntGaugeVec,
+    pub(super) last_repair: IntGaugeVec,
     pub(super) promoted: IntCounter,
     pub(super) not_promoted: IntCounterVec,
     pub(super) snapshot_applying: IntGauge,
@@ -77,6 +79,16 @@ impl Table {
                 "quorate_member_stalled",
                 "1 while this member makes no progress for this cause, although a majority does.",
                 &["cause"],
+            ),
+            repairs: registry.gauges(
+                "quorate_recorded_repairs",
+                "The number of repairs of this kind that the data directory records. A restart does not reset it.",
+                &["kind"],
+            ),
+            last_repair: registry.gauges(
+                "quorate_last_repair_timestamp_seconds",
+                "The time of the last repair of this kind, or 0. 'files' is the folder with the damaged files.",
+                &["kind", "files"],
             ),
             cluster_version: registry.gauges(
                 "etcd_cluster_version",

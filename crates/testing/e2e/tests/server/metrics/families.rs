@@ -125,9 +125,11 @@ async fn etcds_families_exist_or_are_listed_as_absent() {
         [
             "quorate_build_info",
             "quorate_delayed_requests_total",
+            "quorate_last_repair_timestamp_seconds",
             "quorate_leader_transfers_total",
             "quorate_log_lines_dropped_total",
-            "quorate_member_stalled"
+            "quorate_member_stalled",
+            "quorate_recorded_repairs"
         ],
         "the families that etcd lacks"
     );

@@ -1,0 +1,25 @@
+//! Reports a repair in the log, and in the record from which the metrics and `doctor` know of it.
+
+use config::Config;
+use disk::OsDisk;
+use node::repairs::{self, Repair};
+use std::time::SystemTime;
+
+pub use node::repairs::Kind;
+
+/// Reports one repair. `files` is the folder with the damaged files, relative to the data directory.
+pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
+    let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
+    let files = files.map(|files| data_dir.join(files).display().to_string());
+    tracing::warn!(
+        kind = kind.label(),
+        cause,
+        "damaged-files" = files,
+        "repaired the data of this member; its disk may be failing"
+    );
+    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let repair = Repair { time, kind, files: files.unwrap_or_default(), cause: cause.to_owned() };
+    if let Err(error) = OsDisk::new(data_dir).and_then(|disk| repairs::append(&disk, repair)) {
+        tracing::warn!(%error, "cannot write {}; the metrics and `etcdctl doctor` will omit this repair", repairs::PATH);
+    }
+}

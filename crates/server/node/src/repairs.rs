@@ -1,0 +1,91 @@
+//! The record of the latest repairs of a member's data. Repairs precede the start, so metrics are derived from it.
+//!
+//! The file has one line for each repair, oldest first: time, kind, folder and cause, separated by tabs. No decision
+//! may depend on it, because an operator may delete it.
+
+use disk::{Disk, DiskFile, OpenMode, OsDisk};
+use std::io;
+
+/// The file, relative to the data directory.
+pub const PATH: &str = "member/repairs";
+const REPAIRS_MAX: usize = 100;
+const FIELD_BYTES_MAX: usize = 1000;
+const FILE_BYTES_MAX: usize = REPAIRS_MAX * 3 * FIELD_BYTES_MAX;
+
+/// What was repaired, and how.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// The revision log, from the write-ahead log.
+    StoreFromLog,
+    /// The revision log, from a snapshot of a peer.
+    StoreFromPeer,
+    /// The write-ahead log, from its intact part and the revision log.
+    Wal,
+    /// All data. The member has joined under a new id.
+    Rejoin,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Kind; 4] = [Kind::StoreFromLog, Kind::StoreFromPeer, Kind::Wal, Kind::Rejoin];
+
+    /// Its name in the file, the log and the metrics.
+    pub fn label(self) -> &'static str {
+        match self {
+            Kind::StoreFromLog => "store-from-log",
+            Kind::StoreFromPeer => "store-from-peer",
+            Kind::Wal => "wal",
+            Kind::Rejoin => "rejoin",
+        }
+    }
+}
+
+/// One repair.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Repair {
+    /// In seconds since 1970.
+    pub time: u64,
+    /// What was repaired.
+    pub kind: Kind,
+    /// The folder to which damaged files were moved. Empty if there were none.
+    pub files: String,
+    /// The damage that was found.
+    pub cause: String,
+}
+
+impl Repair {
+    fn line(&self) -> String {
+        let field = |text: &str| text[..text.floor_char_boundary(FIELD_BYTES_MAX)].replace(char::is_control, " ");
+        format!("{}\t{}\t{}\t{}\n", self.time, self.kind.label(), field(&self.files), field(&self.cause))
+    }
+
+    fn parse(line: &str) -> Option<Repair> {
+        let [time, kind, files, cause] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
+        let kind = Kind::ALL.into_iter().find(|known| known.label() == kind)?;
+        Some(Repair { time: time.parse().ok()?, kind, files: files.to_owned(), cause: cause.to_owned() })
+    }
+}
+
+/// The recorded repairs, oldest first. What cannot be read is skipped.
+pub fn read(disk: &OsDisk) -> Vec<Repair> {
+    let mut bytes = Vec::new();
+    let _ = disk.open(PATH, OpenMode::Read).and_then(|file| file.read_to_vec(0, FILE_BYTES_MAX, &mut bytes));
+    String::from_utf8_lossy(&bytes).lines().filter_map(Repair::parse).collect()
+}
+
+/// Adds a repair durably, and drops the oldest one if the record is full.
+///
+/// # Errors
+/// If a disk operation fails. The earlier repairs remain.
+pub fn append(disk: &OsDisk, repair: Repair) -> io::Result<()> {
+    let mut repairs = read(disk);
+    repairs.push(repair);
+    let text: String = repairs[repairs.len().saturating_sub(REPAIRS_MAX)..].iter().map(Repair::line).collect();
+    let (dir, new) = (disk::parent(PATH), format!("{PATH}.tmp"));
+    disk.create_dir(dir)?;
+    disk.remove_if_exists(&new)?;
+    let file = disk.open(&new, OpenMode::Create)?;
+    file.write_at(0, &[text.as_bytes()])?;
+    file.sync()?;
+    disk.rename(&new, PATH)?;
+    disk.sync_dir(dir)
+}
