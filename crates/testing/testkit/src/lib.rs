@@ -7,6 +7,7 @@ pub mod certificates;
 pub mod clock;
 mod cluster;
 pub mod command;
+pub mod damage;
 pub mod dns;
 pub mod grpc;
 pub mod http1;
