@@ -39,6 +39,13 @@ pub enum Failure {
         /// The file, and the remedy.
         message: String,
     },
+    /// The member lacks entries that it has acknowledged, as after a rollback of its disk. It must be replaced.
+    #[error("{message}")]
+    #[non_exhaustive]
+    RolledBack {
+        /// The cause and the remedy.
+        message: String,
+    },
     /// The first start has failed after the member reached its cluster, for example with [`StartError::DataLost`].
     #[error(transparent)]
     FirstStart(StartError),
@@ -63,6 +70,7 @@ impl Failure {
                 _ => Failure::Damage { part: DataPart::EitherLog, path: config.data_dir.clone(), message },
             },
             Halt::Fault { fault } if fault.disk_error().is_some() => Failure::Disk(Arc::new(fault)),
+            Halt::Fault { fault: Fault::RolledBack { .. } } => Failure::RolledBack { message },
             Halt::Fault { fault } => Failure::CannotApply(Arc::new(fault)),
             Halt::FilesLost(message) => Failure::FilesLost { message },
             Halt::Panic(thread) => Failure::Panic { thread },

@@ -44,7 +44,9 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
     let has_leader = (running >= quorum || !has_list)
         && members.iter().any(|it| matches!(it.state(), State::Leader | State::Follower));
     let is_stalled = |member: &MemberSurvey| member.observation.as_ref().is_some_and(|it| !it.stall.is_empty());
-    let is_cut_off = |member: &&MemberSurvey| member.state() == State::NoLeader || is_stalled(member);
+    let is_cut_off = |member: &&MemberSurvey| {
+        member.state() == State::NoLeader || is_stalled(member) || findings::is_stuck(member, previous)
+    };
     let cut_off = if has_leader { voters().filter(is_cut_off).count() } else { 0 };
     let leader = members.iter().find(|member| has_leader && member.state() == State::Leader);
     let mut diagnosis = Diagnosis {
@@ -133,7 +135,7 @@ mod tests {
     /// A member's leader, its term and the members that it is connected to. `None` if it does not answer.
     type Answer = Option<(u64, u64, &'static [u64])>;
 
-    fn judged(answers: [Answer; 3]) -> (String, Vec<String>) {
+    fn survey(answers: [Answer; 3]) -> Vec<MemberSurvey> {
         let member = |(id, answer): (u64, Answer)| MemberSurvey {
             id,
             name: format!("m{id}"),
@@ -151,7 +153,11 @@ mod tests {
             }),
             ..MemberSurvey::default()
         };
-        let diagnosis = diagnose(&mut (1..).zip(answers).map(member).collect::<Vec<_>>(), &[]);
+        (1..).zip(answers).map(member).collect()
+    }
+
+    fn judged(answers: [Answer; 3]) -> (String, Vec<String>) {
+        let diagnosis = diagnose(&mut survey(answers), &[]);
         (diagnosis.summary, diagnosis.findings.into_iter().map(|finding| finding.code).collect())
     }
 
@@ -167,6 +173,23 @@ mod tests {
         let (summary, codes) = judged([None, Some((1, 2, &[3])), Some((1, 2, &[2]))]);
         assert_eq!(summary, "no leader; m1 is unreachable");
         assert_eq!(codes, ["no-leader", "unreachable"]);
+    }
+
+    #[test]
+    fn a_follower_that_is_behind_counts_only_while_it_makes_progress() {
+        let at = |time: f64, positions: [u64; 3]| {
+            let mut members = survey([Some((1, 2, &[2, 3])), Some((1, 2, &[1, 3])), Some((1, 2, &[1, 2]))]);
+            for (it, position) in members.iter_mut().flat_map(|member| &mut member.observation).zip(positions) {
+                (it.applied, it.committed) = (position, position);
+                it.counters.get_or_insert_default().time = time;
+            }
+            members
+        };
+        let spare = |before, now| diagnose(&mut at(2.0, now), &at(1.0, before)).spare;
+        assert_eq!(spare([9, 9, 5], [9, 9, 5]), 0);
+        assert_eq!(spare([9, 9, 5], [20, 20, 5]), 0);
+        assert_eq!(spare([9, 9, 5], [20, 20, 6]), 1);
+        assert_eq!(spare([9, 9, 9], [10, 10, 9]), 1);
     }
 
     #[test]

@@ -10,7 +10,7 @@ mod repairs;
 mod space;
 
 pub use availability::client_tls_advice;
-pub(crate) use availability::transfers;
+pub(crate) use availability::{is_stuck, transfers};
 pub(crate) use cluster::{Cluster, is_new};
 pub use cluster::{rejection, tls_error};
 use proto::quoratepb::Finding;

@@ -8,6 +8,7 @@ pub mod dirs;
 pub(crate) mod force_new;
 pub(crate) mod received;
 pub(crate) mod restore;
+pub mod rollback;
 
 use crate::core::{self, Core};
 use crate::ids::Index;
@@ -75,7 +76,7 @@ pub fn roster<D: Disk>(disk: D, settings: store::Settings) -> Result<store::rost
 /// [`Start::ForceNewCluster`].
 ///
 /// # Errors
-/// If a disk operation fails, a log is corrupt, or the two logs are inconsistent.
+/// If a disk operation fails, a log is corrupt, the two logs are inconsistent, or the member was rolled back.
 pub fn open<D: Disk>(
     disk: D,
     identity: Identity,
@@ -101,6 +102,7 @@ pub fn open_sized<D: Disk>(
     if !Log::exists(&disk, dirs::LOG)? {
         // Create the store first, because a log without a store is rejected below.
         create_store(&disk, &store)?;
+        rollback::clear(&disk)?;
         Log::create(disk.clone(), dirs::LOG, identity, log_segment_bytes)?;
     } else if !Store::exists(&disk, dirs::STORE)? {
         let what = format!(
@@ -112,6 +114,9 @@ pub fn open_sized<D: Disk>(
     }
     let (mut log, mut recovered) = Log::open(disk.clone(), dirs::LOG, log_segment_bytes)?;
     let is_forced = matches!(start, Start::ForceNewCluster);
+    if !is_forced {
+        rollback::check(&disk, &recovered)?;
+    }
     if is_blank(&recovered)
         && let Start::New(changes) = start
     {
@@ -123,6 +128,7 @@ pub fn open_sized<D: Disk>(
     if is_forced {
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
     }
+    rollback::clear(&disk)?;
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
     let core = Core::new(core, restored(&store, &recovered));

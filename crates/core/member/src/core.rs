@@ -17,6 +17,7 @@ mod leases;
 mod proposals;
 mod reads;
 mod rejection;
+mod rollback;
 mod sent;
 mod status;
 
@@ -36,6 +37,7 @@ pub use dispatch::Executor;
 pub use entry::check_supported;
 pub use proposals::Proposal;
 pub use rejection::Rejection;
+pub use rollback::Rollback;
 pub use status::{Stall, Status, Transfer, TransferReason};
 
 /// The ticks, including the current one, in which a new leader is expected to announce that it binds proposals to their
@@ -236,6 +238,7 @@ pub struct Core {
     health: health::Health,
     exits: exits::Exits,
     leases: leases::Leases,
+    rollback: rollback::Detector,
 }
 
 impl Core {
@@ -276,6 +279,7 @@ impl Core {
             health: health::Health::new(&config),
             exits: exits::Exits::default(),
             leases: leases::Leases::default(),
+            rollback: rollback::Detector::default(),
             ticks: 0,
             raft,
             config,
@@ -348,10 +352,13 @@ impl Core {
 
     /// Passes a message to raft.
     fn step_raft(&mut self, message: Message) {
-        let (from, kind) = (message.from, message.kind);
+        let (from, kind, term) = (message.from, message.kind, message.term);
         let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.meta.index);
         let stepped = self.raft.step(message);
         self.unwanted_snapshots.extend(snapshot.filter(|&index| index != self.raft.restoring()));
+        if kind == MessageKind::Heartbeat {
+            self.rollback.heartbeat(&self.raft, (from, term), stepped, self.config.raft.election_ticks);
+        }
         let Err(why) = stepped else { return };
         // These rejections are normal when the membership or the leader changes.
         let is_expected = matches!(why, Refused::Proposal(_) | Refused::UnknownPeer);
@@ -434,9 +441,16 @@ impl Core {
             held_bytes: self.proposals.waiting_bytes(),
             is_lagging: self.health.is_lagging(),
             stall: self.health.stall,
+            silent_peers: self.health.silent_peers(&self.raft),
             transfer: self.health.transfer,
             lease_extension: self.leases.extension,
         }
+    }
+
+    /// The evidence that this member lacks entries which it has acknowledged. The driver asks before each
+    /// [`Core::take`]. If there is any, it writes the marker (`boot::rollback::mark`) and halts the member.
+    pub fn rollback(&self) -> Option<Rollback> {
+        self.rollback.found
     }
 
     /// Whether confirmed reads, renewals or superseded proposals wait only for Store to apply entries.
@@ -473,6 +487,7 @@ impl Core {
     fn tick(&mut self) {
         self.ticks += 1;
         self.raft.tick();
+        self.rollback.tick(&self.raft);
         self.update_leader();
         self.health.tick(&mut self.raft, &self.conf_state.voters, self.applied, self.dispatched);
         self.exits.tick(self.ticks, &self.config);

@@ -12,6 +12,16 @@ pub const LOSS_ADVICE: &str = "If the other members have a majority, replace thi
     lost its data\"). Otherwise continue with another member's data (\"The majority is lost\"), or, as for a single \
     member, restore a backup";
 
+/// What has happened to a member with [`Fault::RolledBack`].
+pub const ROLLBACK_CAUSE: &str =
+    "lacks entries that it has acknowledged: its data was rolled back to an older copy, or its disk has lost writes";
+
+/// What to do after [`Fault::RolledBack`].
+pub const ROLLBACK_ADVICE: &str = "If a majority runs, a restart with --auto-rejoin on all members replaces it; or see \
+    docs/guides/repair.md, \"A member has lost its data\". If this is the last copy, start it with --force-new-cluster. \
+    To roll back the whole cluster, stop all members, roll back the others, delete member/rolled-back in each data \
+    directory, and start them";
+
 /// A fatal error. The member reports it and stops; a restart recovers from the log.
 #[derive(Debug, Error)]
 pub enum Fault {
@@ -52,6 +62,12 @@ pub enum Fault {
         path: String,
         /// A description of the problem.
         what: String,
+    },
+    /// The member lacks entries that it has acknowledged.
+    #[error("member {id:x} {ROLLBACK_CAUSE}. {ROLLBACK_ADVICE}")]
+    RolledBack {
+        /// The member id.
+        id: u64,
     },
     /// A new cluster is forced with a member that is not in its own member list.
     #[error(

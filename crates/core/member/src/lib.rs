@@ -31,6 +31,7 @@ pub mod chain_driver;
 pub mod core;
 pub mod corruption;
 pub mod fault;
+mod files;
 pub mod hub;
 pub mod ids;
 pub mod keeper;

@@ -14,7 +14,6 @@
 
 mod archive;
 pub mod export;
-mod files;
 pub mod guard;
 pub mod import;
 mod layout;

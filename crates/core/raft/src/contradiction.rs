@@ -60,7 +60,9 @@ impl Raft {
     fn commits_beyond_log(&mut self, message: &Message) -> Result<(), Contradiction> {
         let (commit, last) = (message.commit, self.tail.last_index());
         if commit <= last {
-            return Ok(());
+            // An older copy of the log may have other entries at these indexes, which the leader has overwritten since.
+            let is_forgotten = commit > self.commit && message.term > self.acknowledged_in;
+            return if is_forgotten { Err(Contradiction::CommitNotAcknowledged { commit }) } else { Ok(()) };
         }
         if self.voters.is_voter(message.from) {
             self.suspected_loss = self.suspected_loss.max(commit);

@@ -92,6 +92,11 @@ pub enum Contradiction {
         /// The end of the log.
         last: Index,
     },
+    /// A heartbeat commits an entry, although this member has acknowledged none in that term.
+    CommitNotAcknowledged {
+        /// The commit index in the heartbeat.
+        commit: Index,
+    },
     /// An entry or snapshot conflicts with a committed entry.
     CommittedReplaced {
         /// The conflicting index.
@@ -124,6 +129,9 @@ impl std::fmt::Display for Contradiction {
                 "it says that {commit} is committed here, but the log ends at {last}: was it lost or damaged? \
                  If it was, this member must be removed and added again"
             ),
+            Contradiction::CommitNotAcknowledged { commit } => {
+                write!(f, "it says that {commit} is committed here, but no entry was acknowledged in its term")
+            }
             Contradiction::CommittedReplaced { index, commit } => {
                 write!(f, "it has a different entry at {index}, but everything up to {commit} is committed here")
             }

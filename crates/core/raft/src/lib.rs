@@ -178,6 +178,8 @@ pub struct Raft {
     configured_at: Index,
     /// The highest commit index that a leader has sent beyond the local log; see `contradiction`.
     suspected_loss: Index,
+    /// The last term in which this member may have acknowledged entries. A term is durable before any of them.
+    acknowledged_in: Term,
     /// The last term whose leader has announced that it appends only proposals that are bound to that term, or to none.
     binding_announced_in: Term,
     election_elapsed: u32,
@@ -211,6 +213,7 @@ impl Raft {
             config,
             rng: fastrand::Rng::with_seed(config.seed),
             term: hard_state.term.max(tail.last_term()),
+            acknowledged_in: hard_state.term.max(tail.last_term()),
             vote: if lost_term { NO_MEMBER } else { hard_state.vote },
             state: State::Follower { leader: NO_MEMBER },
             voters: Voters::from_state(&snapshot.conf_state),
@@ -458,6 +461,9 @@ impl Raft {
             message.term = self.term;
         }
         assert!(message.to != self.config.id && message.to != NO_MEMBER, "messages go to other members");
+        if message.kind == AppResp && !message.reject {
+            self.acknowledged_in = self.term;
+        }
         match message.kind {
             AppResp | Vote | VoteResp | PreVoteResp => self.writes.held.messages.push(message),
             _ => self.messages.push(message),

@@ -210,6 +210,11 @@ impl Raft {
         let Some(peer) = leader.progress.get_mut(&from) else {
             return;
         };
+        if message.reject && message.index <= peer.matched {
+            // The rejection is stale, or the peer has lost entries. It then cannot help a quorum, and would reject
+            // every further probe at once.
+            return;
+        }
         peer.responded();
         if message.reject {
             // `log_term` is the follower's term at the hint. Local entries with a higher term cannot match.

@@ -53,6 +53,7 @@ pub fn unreadable(config: &Config, fault: Fault) -> StartError {
         | Fault::Segment(SegmentError::Corrupt { file: path, .. })
         | Fault::Store(store::Fault::Corrupt { file: path, .. }) => damaged(config, &path, message),
         Fault::Store(store::Fault::Image(_)) => damaged(config, dirs::SNAPSHOTS, message),
+        Fault::RolledBack { .. } => damaged(config, dirs::ROLLED_BACK, message),
         Fault::NotMember { id, is_removed: true } => StartError::Removed { member_id: id, message },
         Fault::NotMember { .. } | Fault::Mismatch(_) | Fault::Store(store::Fault::Unknown { .. }) => {
             refused(config, message)

@@ -226,6 +226,14 @@ pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
     vec![finding("even-size", Warning, "the number of voters is even".to_owned(), evidence, (&advice, &command))]
 }
 
+/// Whether a member has applied nothing since the previous survey, although it was behind then.
+pub(crate) fn is_stuck(member: &MemberSurvey, previous: &[MemberSurvey]) -> bool {
+    let applied = |member: &MemberSurvey| member.observation.as_ref().map(|it| it.applied);
+    readings(member, previous).is_some_and(|[now, before]| now.time - before.time >= LAG_SECONDS_MIN)
+        && previous.iter().any(|before| before.id == member.id && applied(before) == applied(member))
+        && previous.iter().any(|other| applied(other) > applied(member))
+}
+
 pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
     let committed =
         cluster.previous.iter().filter_map(|it| Some(it.observation.as_ref()?.committed)).max().unwrap_or(0);
@@ -239,7 +247,12 @@ pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
             grouped(member.lag),
             duration(seconds)
         );
-        let advice = "Its serializable reads and watches are out of date. See whether it catches up";
+        let advice = if is_stuck(member, cluster.previous) {
+            "It makes no progress, so it does not count as available. If its disk was rolled back, replace it. Its \
+             serializable reads and watches are out of date. See whether it catches up"
+        } else {
+            "Its serializable reads and watches are out of date. See whether it catches up"
+        };
         finding("lag", Warning, format!("{} lags behind", member.name), evidence, (advice, "etcdctl top"))
     };
     behind.map(of).collect()

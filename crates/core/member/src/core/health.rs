@@ -143,6 +143,12 @@ impl Health {
         self.log.delay().max(self.store.delay()).max(self.left_behind) >= self.scale.noticeable
     }
 
+    /// The members that have answered no heartbeat of this leader for an election timeout.
+    pub fn silent_peers(&self, raft: &Raft) -> Vec<MemberId> {
+        let is_silent = |peer: &Peer| peer.silence >= self.scale.election && raft.role() == Role::Leader;
+        self.peers.iter().filter(|(_, peer)| is_silent(peer)).map(|(id, _)| *id).collect()
+    }
+
     /// Reads the signal of a heartbeat or its response. Returns false if the message is not meant for raft.
     pub fn receive(&mut self, message: &Message, raft: &Raft, voters: &[MemberId]) -> bool {
         let (from, tick, now) = (message.from, message.index, self.now);

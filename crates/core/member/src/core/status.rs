@@ -38,6 +38,8 @@ pub struct Status {
     pub is_lagging: bool,
     /// This member has made no progress for two election timeouts, while a majority does.
     pub stall: Option<Stall>,
+    /// On a leader: the members that have answered no heartbeat for an election timeout. They may be connected.
+    pub silent_peers: Vec<MemberId>,
     /// The last transfer of leadership that this member has started.
     pub transfer: Option<Transfer>,
     /// The time that leases get in addition to their TTL at the start of this leader's term.

@@ -2,9 +2,9 @@
 //!
 //! Each conversion has a directory of its own: `member/NAME`, then `member/NAME.2` and so on.
 
-use super::files::{at, exists, list};
 use crate::Fault;
 use crate::boot::dirs;
+use crate::files::{at, exists, list};
 use disk::Disk;
 use std::io::{self, ErrorKind};
 

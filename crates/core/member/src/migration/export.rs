@@ -10,13 +10,13 @@
 //! etcd gets one snapshot at the commit index, and the entries after it.
 
 use super::archive::Archive;
-use super::files::{self, at, exists};
 use super::layout::{DATABASE, EXPORTED_DATABASE, WAL};
 use super::progress::{Meter, Metered, Progress};
 use super::wal::{self, Record};
 use super::{guard, snap, source};
 use crate::Fault;
 use crate::boot::{self, dirs, force_new};
+use crate::files::{self, at, exists};
 use crate::ids::Index;
 use crate::log::{Identity, Log, Recovered};
 use disk::{Disk, DiskFile, Overlay};

@@ -3,9 +3,9 @@
 //! etcd 3.4 to 3.7 exit when they cannot open that file. Without the guard, etcd would take Quorate's data directory
 //! for an empty one, and serve an empty store under the same cluster id.
 
-use super::files::{self, at};
 use super::layout::DATABASE;
 use crate::Fault;
+use crate::files::{self, at};
 use disk::Disk;
 
 /// The file that explains the guard.

@@ -10,7 +10,6 @@
 //! This module must never change the contents of etcd's files.
 
 use super::archive::Archive;
-use super::files::{self, at, exists};
 use super::layout::{DATABASE, IMPORT_BEGUN, IMPORT_DONE, MOVED_DATABASE, OLD_WAL, WAL, has_database};
 use super::progress::{Metered, Progress};
 use super::source::log::Outline;
@@ -18,6 +17,7 @@ use super::source::{self, Source};
 use super::{guard, wal};
 use crate::Fault;
 use crate::boot::{dirs, raft_conf_state, restore};
+use crate::files::{self, at, exists};
 use crate::log::{Identity, Log};
 use bolt::ReadAt;
 use disk::{Disk, Overlay};

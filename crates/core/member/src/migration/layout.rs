@@ -1,9 +1,9 @@
 //! The names of etcd's files, and what the files in a data directory mean.
 
-use super::files::{exists, list};
 use super::wal;
 use crate::Fault;
 use crate::boot::dirs;
+use crate::files::{exists, list};
 use crate::log::Log;
 use disk::Disk;
 use store::Store;

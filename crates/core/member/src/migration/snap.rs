@@ -1,8 +1,8 @@
 //! etcd's `.snap` files. Each holds a raft snapshot whose data is the v2 store.
 
-use super::files;
 use crate::Fault;
 use crate::boot::dirs;
+use crate::files;
 use disk::Disk;
 use prost::Message;
 use proto::{raftpb, snappb, walpb};

@@ -3,13 +3,13 @@
 
 pub(super) mod log;
 
-use super::files::{at, exists};
 use super::layout::{DATABASE, MOVED_DATABASE, has_database};
 use super::progress::{Metered, Progress};
 use super::snap;
 use crate::boot::received::Image;
 use crate::boot::{force_new, snapshot_path};
 use crate::core::entry::{check_supported, store_entry};
+use crate::files::{at, exists};
 use crate::ids::{Index, MemberId, Term};
 use crate::log::Identity;
 use crate::{Fault, limits};

@@ -8,8 +8,8 @@
 //! Each record has the running CRC-32C of the data of all records since the last checksum record. A torn write in the
 //! last file ends the log, as in etcd's own repair. Any other verification failure is a [`Fault`].
 
-use super::files;
 use crate::Fault;
+use crate::files;
 use crate::log::Identity;
 use bytes::Bytes;
 use disk::Disk;

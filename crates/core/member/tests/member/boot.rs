@@ -127,6 +127,27 @@ fn a_single_member_cluster_writes_and_recovers_after_a_restart() {
 }
 
 #[test]
+fn the_marker_of_a_rollback_refuses_only_a_log_that_lacks_the_entries() {
+    let mark =
+        |disk: &SimDisk, term, index| boot::rollback::mark(disk, member::core::Rollback { term, index }).unwrap();
+    let mut disk = disk();
+    mark(&disk, 9, 9);
+    // A new log has lost nothing. This one ends at index 2 in term 2.
+    lead(&mut open(&disk)).unwrap();
+    for (term, index) in [(2, 3), (3, 2)] {
+        mark(&disk, term, index);
+        disk = disk.restart();
+        assert!(refusal(&disk).starts_with("member 7 lacks entries that it has acknowledged"));
+    }
+    mark(&disk, 2, 25);
+    disk.open(dirs::ROLLED_BACK, OpenMode::ReadWrite).unwrap().truncate(3).unwrap();
+    assert!(refusal(&disk).contains(dirs::ROLLED_BACK), "an incomplete marker counts");
+    mark(&disk, 2, 2);
+    open(&disk);
+    assert!(!boot::rollback::is_marked(&disk).unwrap());
+}
+
+#[test]
 fn a_member_that_joins_starts_with_nothing_and_waits() {
     let disk = disk();
     let mut opened = try_open(&disk, Start::Join).unwrap();

@@ -3,6 +3,7 @@
 mod harness;
 mod health;
 mod lost_leaders;
+mod rollback;
 
 use bytes::Bytes;
 use harness::*;

@@ -105,7 +105,7 @@ impl Handle {
         let reason = if !view.roster().can_remove_voter(id) {
             Error::from(Refusal::MemberNotEnoughStarted)
         } else {
-            let is_down = id != self.0.settings.member_id && self.0.peers.active_since(id).is_none();
+            let is_down = id != self.0.settings.member_id && self.responsive_since(id).is_none();
             let (healthy, voters) = self.healthy_voters();
             if is_down || healthy > 1 + voters.saturating_sub(1) / 2 {
                 return Ok(());
@@ -125,8 +125,13 @@ impl Handle {
     }
 
     fn is_healthy(&self, id: MemberId) -> bool {
-        let since = self.0.peers.active_since(id);
+        let since = self.responsive_since(id);
         id == self.0.settings.member_id || since.is_some_and(|since| since.elapsed() > HEALTHY_AFTER)
+    }
+
+    /// Since when a peer is connected, unless it ignores the heartbeats of this leader.
+    fn responsive_since(&self, id: MemberId) -> Option<Instant> {
+        self.0.peers.active_since(id).filter(|_| !self.status().silent_peers.contains(&id))
     }
 
     /// Promotes a learner and returns the new member list. A follower forwards the request, because only the leader

@@ -132,6 +132,10 @@ impl Consumer for Driver {
         }
         batch.requests.drain(..).for_each(|input| core.step(input));
         (batch.message_bytes, batch.request_bytes) = (0, 0);
+        if let Some(rollback) = core.rollback() {
+            self.downstream.fatal.rolled_back(self.published.id, rollback);
+            return false;
+        }
         core.take(outputs);
         self.downstream.deferred_commits.set_pending(core.has_unsent_commits());
         self.publish_status();

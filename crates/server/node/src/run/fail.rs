@@ -7,6 +7,8 @@
 use super::file_check;
 use crate::halt::Halt;
 use disk::{OsDisk, PathAndReason};
+use member::core::Rollback;
+use member::ids::MemberId;
 use member::{Fault, limits};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
@@ -265,6 +267,18 @@ impl Fatal {
             self.damaged.get_or_init(|| file.clone());
         }
         self.stop(fault.into());
+    }
+
+    /// Writes the marker that refuses the next start, and halts the member.
+    #[cold]
+    pub fn rolled_back(&self, id: MemberId, rollback: Rollback) {
+        let disk = self.disk.clone();
+        isolated(move || {
+            if let Some(Err(error)) = disk.map(|disk| member::boot::rollback::mark(&disk, rollback)) {
+                tracing::error!(%error, "cannot record the rollback; do not restart this member with its data");
+            }
+        });
+        self.stop(Fault::RolledBack { id });
     }
 
     /// Halts the member because the current thread is panicking.

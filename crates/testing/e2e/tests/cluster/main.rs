@@ -33,6 +33,7 @@ mod replaced_files;
 mod requests;
 mod require_leader;
 mod restarts;
+mod rollback;
 mod sizes;
 mod space;
 mod stale_peers;

@@ -2,8 +2,9 @@
 
 use super::fixture::*;
 use crate::boot::dirs;
+use crate::files;
 use crate::migration::layout::{IMPORT_DONE, has_database};
-use crate::migration::{DATABASE, Found, Source, WAL, files, find, guard, import, wal};
+use crate::migration::{DATABASE, Found, Source, WAL, find, guard, import, wal};
 use disk::{Disk, SimDisk, SimFaults};
 use store::Store;
 

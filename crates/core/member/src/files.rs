@@ -1,7 +1,6 @@
 //! Durable file operations with errors that name the path.
 
 use crate::Fault;
-use crate::boot::dirs::is_stray;
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OpenMode};
 use std::io::{self, ErrorKind};
@@ -54,4 +53,14 @@ pub fn remove<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
         true => disk.remove(path).and_then(|()| disk.sync_dir(disk::parent(path))).map_err(at(path)),
         false => Ok(()),
     }
+}
+
+/// Whether file systems, file servers or file managers create an entry with this name by themselves. It is never data.
+pub fn is_stray(name: &str) -> bool {
+    const OF_FILE_SYSTEMS: [&str; 5] = ["lost+found", ".zfs", ".snap", ".snapshot", ".snapshots"];
+    const OF_PROGRAMS: [&str; 7] =
+        [".DS_Store", ".directory", "@eaDir", "thumbs.db", "ehthumbs.db", "ehthumbs_vista.db", "desktop.ini"];
+    const PREFIXES: [&str; 7] = ["._", ".nfs", ".fuse_hidden", ".smbdelete", ".Apple", ".Trash", ".@__"];
+    OF_FILE_SYSTEMS.iter().chain(&OF_PROGRAMS).any(|stray| name.eq_ignore_ascii_case(stray))
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
