@@ -16,7 +16,8 @@ pub use error_path::{PathAndReason, path_and_reason};
 pub use os::{Change, DirectoryLock, OsDisk, OsFile, is_same_directory};
 pub use overlay::{Overlay, OverlayFile};
 pub use segment::{
-    Ending, Frame, LogKind, SegmentError, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, Tail,
+    Ending, Frame, Gap, LogKind, Lost, Scanned, SegmentError, SegmentHeader, SegmentPosition, SegmentReader,
+    SegmentScanner, SegmentWriter, Tail,
 };
 pub use sim::{SimDisk, SimFaults, SimFile, SimStats};
 

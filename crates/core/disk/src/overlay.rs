@@ -3,8 +3,6 @@
 //! Opening a log repairs its tail, removes obsolete files and rewrites data that may not be durable. Read-only tools
 //! open it through an [`Overlay`]: they see the repaired log, and the files stay unchanged. The files may be evidence
 //! of a fault, or be on a read-only file system.
-//!
-//! Directories cannot be created or removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,14 +14,16 @@ use crate::{Disk, DiskFile, OpenMode, OsDisk, parent};
 pub struct Overlay<D: Disk = OsDisk> {
     disk: D,
     files: Arc<Mutex<Files<D::File>>>,
+    /// The directories that exist only in memory.
+    dirs: Arc<Mutex<BTreeSet<String>>>,
 }
 
-/// By path. `None`: the file was removed.
+/// By path. `None`: the file or directory was removed.
 type Files<F> = BTreeMap<String, Option<OverlayFile<F>>>;
 
 impl<D: Disk> Clone for Overlay<D> {
     fn clone(&self) -> Self {
-        Overlay { disk: self.disk.clone(), files: self.files.clone() }
+        Overlay { disk: self.disk.clone(), files: self.files.clone(), dirs: self.dirs.clone() }
     }
 }
 
@@ -56,16 +56,16 @@ struct Changes {
 impl<D: Disk> Overlay<D> {
     /// The files of this disk as they are now.
     pub fn new(disk: D) -> Overlay<D> {
-        Overlay { disk, files: Arc::default() }
+        Overlay { disk, files: Arc::default(), dirs: Arc::default() }
     }
 
     fn files(&self) -> MutexGuard<'_, Files<D::File>> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-fn refused(path: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::ReadOnlyFilesystem, format!("{path}: opened for reading only"))
+    fn dirs(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.dirs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl<D: Disk> Disk for Overlay<D> {
@@ -105,7 +105,13 @@ impl<D: Disk> Disk for Overlay<D> {
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        let mut names: BTreeSet<String> = self.disk.list(dir)?.into_iter().collect();
+        if matches!(self.files().get(dir), Some(None)) {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        let dirs = self.dirs().clone();
+        let mut names = BTreeSet::from_iter(if dirs.contains(dir) { Vec::new() } else { self.disk.list(dir)? });
+        let below = dirs.iter().filter(|path| parent(path) == dir);
+        names.extend(below.map(|path| path[dir.len()..].trim_start_matches('/').to_owned()));
         for (path, file) in self.files().iter().filter(|(path, _)| parent(path) == dir) {
             let name = path[dir.len()..].trim_start_matches('/');
             match file {
@@ -117,11 +123,16 @@ impl<D: Disk> Disk for Overlay<D> {
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
-        if self.disk.exists(dir)? { Ok(()) } else { Err(refused(dir)) }
+        if !dir.is_empty() && !self.exists(dir)? {
+            self.create_dir(parent(dir))?;
+            self.files().remove(dir);
+            self.dirs().insert(dir.to_owned());
+        }
+        Ok(())
     }
 
     fn remove_dir(&self, dir: &str) -> io::Result<()> {
-        Err(refused(dir))
+        if self.list(dir)?.is_empty() { self.remove(dir) } else { Err(io::ErrorKind::DirectoryNotEmpty.into()) }
     }
 
     fn sync_dir(&self, _: &str) -> io::Result<()> {
@@ -131,7 +142,7 @@ impl<D: Disk> Disk for Overlay<D> {
     fn exists(&self, path: &str) -> io::Result<bool> {
         match self.files().get(path) {
             Some(file) => Ok(file.is_some()),
-            None => self.disk.exists(path),
+            None => Ok(self.dirs().contains(path) || self.disk.exists(path)?),
         }
     }
 }

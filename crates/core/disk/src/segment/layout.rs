@@ -62,12 +62,17 @@ impl SegmentHeader {
         bytes
     }
 
+    /// Whether the bytes of a header match its checksum, whatever its version.
+    pub(super) fn is_intact(bytes: &[u8]) -> bool {
+        u32_at(bytes, 28) == crc32c::crc32c(&bytes[..28])
+    }
+
     /// Decodes the header, or returns why it is invalid.
     pub(super) fn decode(bytes: &[u8; HEADER_BYTES as usize]) -> Result<SegmentHeader, String> {
         if bytes[0..8] != MAGIC {
             return Err("this is not a segment (wrong magic)".into());
         }
-        if u32_at(bytes, 28) != crc32c::crc32c(&bytes[..28]) {
+        if !SegmentHeader::is_intact(bytes) {
             return Err("the segment header does not match its checksum".into());
         }
         let version = u16::from_le_bytes([bytes[8], bytes[9]]);
@@ -156,6 +161,14 @@ fn frame_checksum(salt: u32, offset: u32, fields: &[u8]) -> u32 {
     bytes[4..8].copy_from_slice(&offset.to_le_bytes());
     bytes[8..28].copy_from_slice(fields);
     crc32c::crc32c(&bytes)
+}
+
+/// The only salt with which `header` matches its checksum at `offset`. It runs [`frame_checksum`] backwards.
+pub(super) fn salt_of_frame(offset: u32, header: &[u8]) -> u32 {
+    const POLYNOMIAL: u32 = 0x82f6_3b78;
+    let undo_bit = |crc: u32, _| if crc >> 31 == 1 { (crc ^ POLYNOMIAL) << 1 | 1 } else { crc << 1 };
+    let words = (0..5).rev().map(|word| u32_at(header, 4 * word)).chain([offset, u32::MAX]);
+    words.fold(!u32_at(header, 20), |crc, word| (0..32).fold(crc, undo_bit) ^ word)
 }
 
 /// Counts the sectors in which `bytes`, placed at `offset`, has only zeros.

@@ -7,8 +7,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::SegmentError;
 use super::layout::{
-    FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, MARK_KIND, SECTOR_BYTES, SEGMENT_BYTES_MAX, SegmentHeader,
-    body_zero_sectors, zero_sectors,
+    FRAME_HEADER_BYTES, FRAME_MARK, FrameHeader, HEADER_BYTES, MARK_KIND, SECTOR_BYTES, SEGMENT_BYTES_MAX,
+    SegmentHeader, body_zero_sectors, zero_sectors,
 };
 use crate::{Disk, DiskFile, OpenMode};
 
@@ -67,8 +67,8 @@ pub struct SegmentReader<F: DiskFile> {
     file: Arc<F>,
     path: String,
     position: SegmentPosition,
-    salt: u32,
-    file_len: u64,
+    pub(super) salt: u32,
+    pub(super) file_len: u64,
     tail: Tail,
     /// Set once the last frame has been returned.
     ending: Option<Ending>,
@@ -90,21 +90,9 @@ impl<F: DiskFile> SegmentReader<F> {
 
     /// Like [`SegmentReader::open`], for a file that is open.
     pub fn of(file: Arc<F>, path: &str, position: SegmentPosition) -> Result<SegmentReader<F>, SegmentError> {
-        let io = |source| SegmentError::Io { file: path.into(), source };
-        let file_len = file.len().map_err(io)?;
+        let mut reader = SegmentReader::before_header(file, path, position)?;
         let mut bytes = [0; HEADER_BYTES as usize];
-        let count = file.read_at(0, &mut bytes).map_err(io)?;
-        let unwritten = SegmentHeader { kind: super::LogKind(0), sequence: 0, chain_seed: 0 };
-        let mut reader = SegmentReader {
-            file,
-            path: path.into(),
-            position,
-            salt: 0,
-            file_len,
-            tail: Tail { header: unwritten, offset: 0, chain: 0, synced: 0 },
-            ending: None,
-            ahead: BytesMut::new(),
-        };
+        let count = reader.read_at(0, &mut bytes)?;
         // The header is a single write within one sector, and is synced before anything else is written. So it is
         // complete, or the file is empty, or it is all zeros (the length reached the disk, but the data did not).
         if count < bytes.len() || bytes == [0; HEADER_BYTES as usize] {
@@ -114,13 +102,27 @@ impl<F: DiskFile> SegmentReader<F> {
             }
             return Err(reader.corrupt(0, "the segment has no header"));
         }
-        if file_len > SEGMENT_BYTES_MAX {
-            return Err(reader.corrupt(SEGMENT_BYTES_MAX, "the segment is longer than 4 GiB"));
-        }
-        let header = SegmentHeader::decode(&bytes).map_err(|what| reader.corrupt(0, what))?;
-        reader.salt = header.salt();
-        reader.tail = Tail { header, offset: HEADER_BYTES, chain: header.chain_seed, synced: HEADER_BYTES };
+        reader.begin(&bytes)?;
         Ok(reader)
+    }
+
+    /// A reader at offset 0.
+    pub(super) fn before_header(file: Arc<F>, path: &str, position: SegmentPosition) -> Result<Self, SegmentError> {
+        let file_len = file.len().map_err(|source| SegmentError::Io { file: path.into(), source })?;
+        let unwritten = SegmentHeader { kind: super::LogKind(0), sequence: 0, chain_seed: 0 };
+        let tail = Tail { header: unwritten, offset: 0, chain: 0, synced: 0 };
+        Ok(Self { file, path: path.into(), position, salt: 0, file_len, tail, ending: None, ahead: BytesMut::new() })
+    }
+
+    /// Verifies the header, and moves to the first frame.
+    pub(super) fn begin(&mut self, bytes: &[u8; HEADER_BYTES as usize]) -> Result<(), SegmentError> {
+        if self.file_len > SEGMENT_BYTES_MAX {
+            return Err(self.corrupt(SEGMENT_BYTES_MAX, "the segment is longer than 4 GiB"));
+        }
+        let header = SegmentHeader::decode(bytes).map_err(|what| self.corrupt(0, what))?;
+        self.salt = header.salt();
+        self.tail = Tail { header, offset: HEADER_BYTES, chain: header.chain_seed, synced: HEADER_BYTES };
+        Ok(())
     }
 
     /// The segment's header.
@@ -252,28 +254,35 @@ impl<F: DiskFile> SegmentReader<F> {
 
     /// Scans past a bad frame, byte by byte, for a frame written when more than `at` bytes were durable.
     fn find_frame_synced_past(&self, at: u64) -> Result<Option<(u64, u32)>, SegmentError> {
+        self.find(at + 1, |place, bytes| {
+            let synced = FrameHeader::decode(self.salt, place as u32, bytes).map(|(header, _)| header.synced);
+            Ok(synced.filter(|synced| u64::from(*synced) > at).map(|synced| (place, synced)))
+        })
+    }
+
+    /// Calls `check` with the offset and bytes of each possible frame header from `start` on, until it returns a value.
+    pub(super) fn find<T>(
+        &self,
+        mut start: u64,
+        check: impl Fn(u64, &[u8]) -> Result<Option<T>, SegmentError>,
+    ) -> Result<Option<T>, SegmentError> {
         let mut chunk = vec![0; CHUNK_BYTES];
-        let mut start = at + 1;
         loop {
             let count = self.read_at(start, &mut chunk)?;
             if count < FRAME_HEADER_BYTES as usize {
                 return Ok(None);
             }
             let last = count - FRAME_HEADER_BYTES as usize;
-            for index in 0..=last {
-                let place = start + index as u64;
-                let bytes = &chunk[index..index + FRAME_HEADER_BYTES as usize];
-                if let Some((header, _)) = FrameHeader::decode(self.salt, place as u32, bytes)
-                    && u64::from(header.synced) > at
-                {
-                    return Ok(Some((place, header.synced)));
+            for index in (0..=last).filter(|index| chunk[*index] == FRAME_MARK) {
+                if let Some(found) = check(start + index as u64, &chunk[index..index + FRAME_HEADER_BYTES as usize])? {
+                    return Ok(Some(found));
                 }
             }
             start += last as u64 + 1;
         }
     }
 
-    fn only_zeros_from(&self, at: u64) -> Result<bool, SegmentError> {
+    pub(super) fn only_zeros_from(&self, at: u64) -> Result<bool, SegmentError> {
         let (mut chunk, zeros) = (vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]);
         let mut start = at;
         loop {
@@ -306,7 +315,7 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(())
     }
 
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<usize, SegmentError> {
+    pub(super) fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<usize, SegmentError> {
         self.file
             .read_at(offset, buffer)
             .map_err(|source: io::Error| SegmentError::Io { file: self.path.clone(), source })
