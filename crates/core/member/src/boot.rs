@@ -4,16 +4,18 @@
 //! Store applies it, and durable in Store before the log releases it. On a healthy disk `log base ≤ store applied ≤ log
 //! end` therefore holds. The exception is a snapshot that is being installed; its file is then still on disk.
 
+pub(crate) mod archive;
 pub mod dirs;
 pub(crate) mod force_new;
 pub(crate) mod received;
+pub mod repair;
 pub(crate) mod restore;
 pub mod rollback;
 
 use crate::core::{self, Core};
 use crate::ids::Index;
 use crate::log::{Identity, Log, Recovered};
-use crate::{Fault, limits};
+use crate::{Fault, files, limits};
 use bytes::Bytes;
 use disk::Disk;
 use raft::{
@@ -23,6 +25,7 @@ use received::{open_snapshot, read_sidecar, sweep_snapshots};
 use store::Store;
 
 pub use received::{ReceivedSnapshots, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
+pub use repair::repair;
 pub use restore::restore;
 
 /// How a member starts.
@@ -58,7 +61,7 @@ pub struct Opened<D: Disk> {
 /// # Errors
 /// If the log cannot be read.
 pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
-    Log::identity_in(disk, dirs::LOG)
+    if files::exists(disk, dirs::SETTING_ASIDE)? { Ok(None) } else { Log::identity_in(disk, dirs::LOG) }
 }
 
 /// Returns the members as of the last entry that is known to be committed. This recovers both logs, so pass an
@@ -99,6 +102,14 @@ pub fn open_sized<D: Disk>(
     store: store::Settings,
     log_segment_bytes: u64,
 ) -> Result<Opened<D>, Fault> {
+    if files::exists(&disk, dirs::SETTING_ASIDE)? {
+        repair::set_aside(&disk)?;
+    }
+    if files::exists(&disk, dirs::REPAIRING)? {
+        let what =
+            format!("a repair was interrupted ({}), and a start with --auto-repair completes it", dirs::REPAIRING);
+        return Err(Fault::incomplete(dirs::REPAIRING, what));
+    }
     if !Log::exists(&disk, dirs::LOG)? {
         // Create the store first, because a log without a store is rejected below.
         create_store(&disk, &store)?;
@@ -129,6 +140,7 @@ pub fn open_sized<D: Disk>(
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
     }
     rollback::clear(&disk)?;
+    files::remove(&disk, dirs::STOPPED)?;
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
     let core = Core::new(core, restored(&store, &recovered));
@@ -219,12 +231,20 @@ pub(crate) fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered
 
 pub(crate) fn check<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> {
     let (base, _) = recovered.base;
-    let (applied, _) = store.applied();
+    let (applied, term) = store.applied();
     let last = base + recovered.entries.len() as u64;
     if applied < base || applied > last {
         let what = format!(
             "the revision log has applied index {applied}, but the write-ahead log holds {base} to {last}: \
              they come from different members or different times"
+        );
+        return Err(Fault::incomplete(disk::parent(dirs::LOG), what));
+    }
+    if let Some(entry) = recovered.entries[..(applied - base) as usize].last().filter(|entry| entry.term != term) {
+        let what = format!(
+            "entry {applied} has term {term} in the revision log, but {} in the write-ahead log: \
+             they come from different members or different times",
+            entry.term
         );
         return Err(Fault::incomplete(disk::parent(dirs::LOG), what));
     }

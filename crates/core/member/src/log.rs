@@ -11,6 +11,7 @@ mod frame;
 mod reader;
 mod recover;
 mod retained;
+mod scan;
 mod segment;
 mod terms;
 
@@ -23,15 +24,18 @@ use retained::Retained;
 use segment::{Segment, path_of, retained_path_of};
 use terms::Terms;
 
-pub use frame::Identity;
+pub use frame::{Identity, Record};
 pub use reader::LogReader;
 pub use recover::Recovered;
 pub use retained::Release;
+pub use scan::{Hidden, Scanned, scan};
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
 const GROWTH_FACTOR_MAX: u64 = 16;
 /// The absolute limit on that growth. Beyond either limit, appends fail.
 const GROWTH_BYTES_MAX: u64 = 1 << 30;
+/// The most frames of a new segment that are buffered for one write.
+const WRITE_FRAMES_MAX: usize = 1_000;
 
 /// The write-ahead log.
 pub struct Log<D: Disk> {
@@ -116,6 +120,21 @@ impl<D: Disk> Log<D> {
         let (dir, retained, stats) = (dir.to_owned(), Retained::default(), Stats::default());
         let log = Log { disk, dir, identity, segment_bytes, segments, retained, writer, hard_state, terms, stats };
         Ok((log, recovered))
+    }
+
+    /// Atomically writes a segment with a whole new log. Returns the paths of the old segments, which the caller must
+    /// remove. One sequence number is skipped, so that the log does not open before that.
+    pub(crate) fn supersede(disk: &D, dir: &str, log: &Recovered) -> Result<Vec<String>, Fault> {
+        let at = |source| Fault::Log { path: dir.to_owned(), source };
+        disk.create_dir(dir).map_err(at)?;
+        retained::remove_leftovers(disk, dir)?;
+        let old = recover::sequences(disk, dir)?;
+        let sequence = old.last().map_or(0, |newest| newest.wrapping_add(2));
+        let mut frames = preamble(log.identity, log.hard_state, log.base);
+        frames.extend(log.entries.iter().map(Frame::Entry));
+        let header = SegmentHeader { kind: LogKind::WAL, sequence, chain_seed: 0 };
+        new_segment(disk, dir, header, &frames)?.mark_durable().map_err(at)?;
+        Ok(old.into_iter().map(|sequence| path_of(dir, sequence)).collect())
     }
 
     /// Writes a batch and makes it durable. Returns the mark of its last
@@ -320,7 +339,7 @@ fn new_segment<D: Disk>(
     let temporary = format!("{path}.new");
     disk.remove_if_exists(&temporary).map_err(fault)?;
     let mut writer = SegmentWriter::create(disk, &temporary, header).map_err(fault)?;
-    frame::write(&mut writer, frames).map_err(fault)?;
+    frames.chunks(WRITE_FRAMES_MAX).try_for_each(|frames| frame::write(&mut writer, frames)).map_err(fault)?;
     writer.sync().map_err(fault)?;
     disk.rename(&temporary, &path).map_err(fault)?;
     disk.sync_dir(dir).map_err(fault)?;

@@ -12,7 +12,6 @@
 //!
 //! The caller must lock the directory, and check that etcd is not running on it.
 
-mod archive;
 pub mod export;
 pub mod guard;
 pub mod import;

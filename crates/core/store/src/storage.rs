@@ -16,6 +16,7 @@ mod part;
 mod replay;
 mod rewrite;
 mod scrub;
+mod survey;
 mod sweep;
 mod writer;
 
@@ -26,6 +27,7 @@ pub(crate) use layout::{Layout, exists};
 pub(crate) use open::{Opened, open};
 pub(crate) use rewrite::Sweep;
 pub use scrub::{Scrub, remove_index_of};
+pub use survey::{Prefix, Survey};
 pub use sweep::BlockedSweep;
 pub(crate) use sweep::{SweepStart, blocked, seal_if_dirty};
 pub(crate) use writer::Writer;

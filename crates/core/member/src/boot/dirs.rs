@@ -14,6 +14,12 @@ pub const EXPECTED: [&str; 2] = [SNAPSHOTS, "member/wal"];
 pub const FIRST_START: &str = "member/first-start";
 /// The marker of a member that lacks entries which it has acknowledged.
 pub const ROLLED_BACK: &str = "member/rolled-back";
+/// The marker of an incomplete repair.
+pub const REPAIRING: &str = "member/repairing";
+/// The marker of a member whose files are being moved aside.
+pub const SETTING_ASIDE: &str = "member/setting-aside";
+/// The record of an orderly stop of a cluster's only member.
+pub const STOPPED: &str = "member/stopped";
 /// The name of the file in a linked directory that records which data directory uses it.
 pub const OWNER: &str = "owner";
 /// The marker of a join that was refused because etcd has keys of API version 2. It contains their number.

@@ -27,8 +27,24 @@ pub(crate) fn make_sole_member<D: Disk>(
     store: &mut Store<D>,
     recovered: &mut Recovered,
 ) -> Result<(), Fault> {
+    let append = remove_others(recovered, store.applied().0, store.view().roster(), store.settings().learners_max)?;
+    if append.entries.is_empty() {
+        log.append(&[append])?;
+    } else {
+        log.append_atomically(&append)?;
+    }
+    apply(store, &recovered.entries)
+}
+
+/// Changes `recovered` for a store with this applied index and roster. Returns the same change as an append.
+pub(super) fn remove_others(
+    recovered: &mut Recovered,
+    applied: Index,
+    roster: &Roster,
+    learners_max: usize,
+) -> Result<Append, Fault> {
     let Recovered { identity, hard_state, base: (base, base_term), entries, .. } = recovered;
-    let (me, (applied, _)) = (identity.member_id, store.applied());
+    let me = identity.member_id;
     let commit = hard_state.commit.max(applied);
     // The log is written from this offset in `entries`.
     let mut first_changed = entries.len();
@@ -45,24 +61,19 @@ pub(crate) fn make_sole_member<D: Disk>(
     let term = last_term + u64::from(first_changed < entries.len());
     entries[first_changed..].iter_mut().for_each(|entry| entry.term = term);
     let vote = if term == hard_state.term { hard_state.vote } else { 0 };
-    for data in changes(&store_roster_after(store, entries), me)? {
+    let roster = roster_after(roster.clone(), entries.iter().filter(|entry| entry.index > applied), learners_max);
+    for data in changes(&roster, me)? {
         let index = *base + entries.len() as u64 + 1;
         entries.push(Entry { kind: EntryKind::ConfChange, term, index, data: data.into() });
     }
     *hard_state = HardState { term, vote, commit: *base + entries.len() as u64 };
-    let append = Append {
+    Ok(Append {
         mark: AppendMark::default(),
         entries: entries[first_changed..].to_vec(),
         hard_state: Some(*hard_state),
         snapshot: None,
         must_sync: true,
-    };
-    if append.entries.is_empty() {
-        log.append(&[append])?;
-    } else {
-        log.append_atomically(&append)?;
-    }
-    apply(store, entries)
+    })
 }
 
 /// Whether an uncommitted entry is replaced by an empty one: it removes this member, or is a configuration change that
@@ -89,7 +100,11 @@ pub(super) fn store_roster_after<D: Disk>(store: &Store<D>, entries: &[Entry]) -
 }
 
 /// The members after these entries.
-fn roster_after<'a>(mut roster: Roster, entries: impl Iterator<Item = &'a Entry>, learners_max: usize) -> Roster {
+pub(super) fn roster_after<'a>(
+    mut roster: Roster,
+    entries: impl Iterator<Item = &'a Entry>,
+    learners_max: usize,
+) -> Roster {
     for command in entries.filter_map(command) {
         // Store refuses the same changes.
         let _ = roster.apply(&command, learners_max);

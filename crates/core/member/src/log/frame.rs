@@ -13,6 +13,11 @@ use bytes::{Buf, Bytes};
 use disk::{DiskFile, SegmentWriter};
 use raft::{Entry, EntryKind, HardState};
 
+pub(super) const IDENTITY: u8 = 1;
+const POSITION: u8 = 2;
+pub(super) const ENTRY: u8 = 3;
+pub(super) const HARD_STATE: u8 = 4;
+
 /// The member and cluster that a log belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
@@ -31,10 +36,20 @@ pub(super) enum Frame<'a> {
 }
 
 /// A decoded frame.
-pub(super) enum Read {
+#[derive(Clone, Debug)]
+pub enum Record {
+    /// The owner of the log.
     Identity(Identity),
-    Position { index: Index, term: Term },
+    /// The next entry follows this position. Later entries are removed.
+    Position {
+        /// Its index.
+        index: Index,
+        /// Its term.
+        term: Term,
+    },
+    /// The next entry.
     Entry(Entry),
+    /// The term, the vote and the commit index.
     HardState(HardState),
 }
 
@@ -46,10 +61,10 @@ pub(super) fn write<F: DiskFile>(writer: &mut SegmentWriter<F>, frames: &[Frame<
         .iter()
         .zip(&heads)
         .map(|(frame, head)| match frame {
-            Frame::Identity(_) => (1, [&head[..16], &[][..]]),
-            Frame::Position { .. } => (2, [&head[..16], &[][..]]),
-            Frame::Entry(entry) => (3, [&head[..17], &entry.data[..]]),
-            Frame::HardState(_) => (4, [&head[..24], &[][..]]),
+            Frame::Identity(_) => (IDENTITY, [&head[..16], &[][..]]),
+            Frame::Position { .. } => (POSITION, [&head[..16], &[][..]]),
+            Frame::Entry(entry) => (ENTRY, [&head[..17], &entry.data[..]]),
+            Frame::HardState(_) => (HARD_STATE, [&head[..24], &[][..]]),
         })
         .collect();
     let bodies: Vec<(u8, &[&[u8]])> = parts.iter().map(|(kind, body)| (*kind, &body[..])).collect();
@@ -85,23 +100,23 @@ fn head(frame: &Frame<'_>) -> [u8; 25] {
 
 /// Decodes the body of a frame. The checksum was valid, so a body that does not parse was written by another program or
 /// version.
-pub(super) fn read(path: &str, kind: u8, mut body: Bytes) -> Result<Read, Fault> {
+pub(super) fn read(path: &str, kind: u8, mut body: Bytes) -> Result<Record, Fault> {
     let length = body.len();
     let wrong =
         || Fault::corrupt(path, format!("frame of kind {kind} with {length} bytes is not one this version writes"));
     let fixed = match kind {
-        1 | 2 => 16,
-        3 => 17,
-        4 => 24,
+        IDENTITY | POSITION => 16,
+        ENTRY => 17,
+        HARD_STATE => 24,
         _ => return Err(wrong()),
     };
-    if length < fixed || (kind != 3 && length != fixed) {
+    if length < fixed || (kind != ENTRY && length != fixed) {
         return Err(wrong());
     }
     Ok(match kind {
-        1 => Read::Identity(Identity { member_id: body.get_u64_le(), cluster_id: body.get_u64_le() }),
-        2 => Read::Position { index: body.get_u64_le(), term: body.get_u64_le() },
-        3 => {
+        IDENTITY => Record::Identity(Identity { member_id: body.get_u64_le(), cluster_id: body.get_u64_le() }),
+        POSITION => Record::Position { index: body.get_u64_le(), term: body.get_u64_le() },
+        ENTRY => {
             let (index, term) = (body.get_u64_le(), body.get_u64_le());
             let kind = match body.get_u8() {
                 0 => EntryKind::Normal,
@@ -109,8 +124,10 @@ pub(super) fn read(path: &str, kind: u8, mut body: Bytes) -> Result<Read, Fault>
                 2 => EntryKind::ConfChangeV2,
                 _ => return Err(wrong()),
             };
-            Read::Entry(Entry { kind, term, index, data: body })
+            Record::Entry(Entry { kind, term, index, data: body })
         }
-        _ => Read::HardState(HardState { term: body.get_u64_le(), vote: body.get_u64_le(), commit: body.get_u64_le() }),
+        _ => {
+            Record::HardState(HardState { term: body.get_u64_le(), vote: body.get_u64_le(), commit: body.get_u64_le() })
+        }
     })
 }

@@ -4,7 +4,7 @@
 //! It ignores truncations: an entry is identified by its index and term, and the entries of the final log were written
 //! in ascending order. It never reads a frame beyond the requested entries, because that may be half written.
 
-use super::frame::{self, Read};
+use super::frame::{self, Record};
 use super::recover::sequences;
 use super::segment::{path_of, retained_path_of};
 use crate::Fault;
@@ -49,7 +49,7 @@ impl<D: Disk> LogReader<D> {
                 reader = successor;
                 continue;
             };
-            if let Read::Entry(entry) = frame::read(&self.dir, frame.kind, frame.body)?
+            if let Record::Entry(entry) = frame::read(&self.dir, frame.kind, frame.body)?
                 && (entry.index, entry.term) == (next, fetch.term)
             {
                 bytes += entry.data.len() + size_of::<Entry>();
@@ -76,7 +76,7 @@ impl<D: Disk> LogReader<D> {
             // The second frame records where the log ended when this segment began.
             reader.next()?;
             if let Some(frame) = reader.next()?
-                && matches!(frame::read(&self.dir, frame.kind, frame.body)?, Read::Position { index: end, .. } if end < index)
+                && matches!(frame::read(&self.dir, frame.kind, frame.body)?, Record::Position { index: end, .. } if end < index)
             {
                 return Ok(Some(reader));
             }

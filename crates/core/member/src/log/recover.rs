@@ -1,6 +1,6 @@
 //! Recovers the write-ahead log at startup.
 
-use super::frame::{self, Identity, Read};
+use super::frame::{self, Identity, Record};
 use super::segment::{Segment, path_of};
 use super::terms::Terms;
 use crate::Fault;
@@ -46,7 +46,7 @@ pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>,
     let path = path_of(dir, newest);
     let mut reader = SegmentReader::open(disk, &path, SegmentPosition::Last)?;
     if let Some(frame) = reader.next()?
-        && let Read::Identity(identity) = frame::read(&path, frame.kind, frame.body)?
+        && let Record::Identity(identity) = frame::read(&path, frame.kind, frame.body)?
     {
         return Ok(Some(identity));
     }
@@ -151,9 +151,9 @@ impl Replay {
     }
 
     /// Replays one frame. Returns the index of its entry, if it has one.
-    fn frame(&mut self, path: &str, offset: u64, frame: Read) -> Result<Index, Fault> {
+    fn frame(&mut self, path: &str, offset: u64, frame: Record) -> Result<Index, Fault> {
         match frame {
-            Read::Identity(identity) => match self.identity {
+            Record::Identity(identity) => match self.identity {
                 Some(known) if known != identity => Err(Fault::corrupt(
                     path,
                     format!(
@@ -166,15 +166,15 @@ impl Replay {
                     Ok(0)
                 }
             },
-            Read::HardState(state) => {
+            Record::HardState(state) => {
                 self.hard_state = state;
                 Ok(0)
             }
-            Read::Position { index, term } => {
+            Record::Position { index, term } => {
                 self.position(index, term);
                 Ok(index)
             }
-            Read::Entry(entry) => {
+            Record::Entry(entry) => {
                 let index = entry.index;
                 let terms = self.terms.as_mut().ok_or_else(|| {
                     Fault::corrupt(path, format!("{path} at offset {offset} has entry {index} before any position"))

@@ -9,12 +9,12 @@
 //!
 //! etcd gets one snapshot at the commit index, and the entries after it.
 
-use super::archive::Archive;
 use super::layout::{DATABASE, EXPORTED_DATABASE, WAL};
 use super::progress::{Meter, Metered, Progress};
 use super::wal::{self, Record};
 use super::{guard, snap, source};
 use crate::Fault;
+use crate::boot::archive::Archive;
 use crate::boot::{self, dirs, force_new};
 use crate::files::{self, at, exists};
 use crate::ids::Index;
@@ -115,6 +115,7 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     // A link to `--wal-dir` would make a later import look for the log there. This fails for a directory.
     let _ = files::remove(disk, dirs::LOG);
     boot::received::sweep_snapshots(disk, Index::MAX)?;
+    [dirs::STOPPED, dirs::REPAIRING].iter().try_for_each(|marker| files::remove(disk, marker))?;
     guard::remove(disk)?;
     // If etcd is started before this, it creates an empty database and exits. The rename replaces that.
     files::rename(disk, EXPORTED_DATABASE, DATABASE)?;

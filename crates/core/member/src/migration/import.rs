@@ -9,13 +9,13 @@
 //!
 //! This module must never change the contents of etcd's files.
 
-use super::archive::Archive;
 use super::layout::{DATABASE, IMPORT_BEGUN, IMPORT_DONE, MOVED_DATABASE, OLD_WAL, WAL, has_database};
 use super::progress::{Metered, Progress};
 use super::source::log::Outline;
 use super::source::{self, Source};
 use super::{guard, wal};
 use crate::Fault;
+use crate::boot::archive::Archive;
 use crate::boot::{dirs, raft_conf_state, restore};
 use crate::files::{self, at, exists};
 use crate::log::{Identity, Log};

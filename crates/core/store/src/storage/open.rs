@@ -33,7 +33,7 @@ pub(crate) struct Opened<D: Disk> {
 /// Opens the log, with the help of its index file if `reads_index` is set.
 pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Opened<D>, Fault> {
     let (mut names, mut obsolete) = list(&layout)?;
-    let base = find_end(&layout, &mut names)?;
+    let (base, unfinished) = find_end(&layout, &mut names)?;
     obsolete.extend(names.extract_if(.., |name| name.last < base));
     let Some(first) = names.first() else {
         let reason = format!("the last checkpoint names segment {base} as the first, which is missing");
@@ -52,6 +52,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
         }
     };
     let Replayed { mut log, state, tail, dead, indexed, replayed_bytes } = replayed;
+    unfinished.iter().rev().try_for_each(|name| remove(&layout, &name.file()))?;
     let path = log.active.path.clone();
     let segment = SegmentWriter::resume(&layout.disk, &path, &tail).map_err(|error| Fault::disk(&path, error))?;
     log.active.file = segment.file();
@@ -95,17 +96,20 @@ fn list<D: Disk>(layout: &Layout<D>) -> Result<(Vec<Name>, Vec<Name>), Fault> {
     Ok((names, replaced))
 }
 
-/// Finds the last segment that begins with a checkpoint, and removes those after it. Returns the first valid segment.
-fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<u64, Fault> {
-    while let Some(name) = names.last().copied() {
+/// Finds the last segment that begins with a checkpoint, and takes those after it from `names`. Returns the first valid
+/// segment, and those names.
+fn find_end<D: Disk>(layout: &Layout<D>, names: &mut Vec<Name>) -> Result<(u64, Vec<Name>), Fault> {
+    for (at, name) in names.iter().enumerate().rev() {
         let path = name.path(&layout.dir);
         let first = SegmentReader::open(&layout.disk, &path, SegmentPosition::Last)?.next()?;
         if let Some(frame) = first.filter(|frame| frame.kind == FRAME_CHECKPOINT) {
             prelude_in(&path, &frame)?;
-            return base_in(&path, &frame);
+            return Ok((base_in(&path, &frame)?, names.split_off(at + 1)));
         }
-        remove(layout, &name.file())?;
-        names.pop();
+        // Only a sealed segment is rewritten.
+        if name.generation > 0 {
+            return Err(Fault::corrupt(&path, 0, "there is no segment with a checkpoint after this one"));
+        }
     }
     Err(Fault::corrupt(&layout.dir, 0, "there is no segment with a checkpoint"))
 }

@@ -83,6 +83,10 @@ pub(super) fn replay<D: Disk>(layout: &Layout<D>, names: &[Name], loaded: Loaded
     if revision > 0 && (indexed.is_empty() || revision > replay.state.revision) {
         return Err(Fault::corrupt(&layout.dir, 0, "the index file belongs to another log"));
     }
+    // A compaction is durable before its records are dropped. Earlier entries cannot be applied again without them.
+    if log.all().any(|segment| segment.summary.cleaned > replay.state.compacted) {
+        return Err(Fault::corrupt(&log.active.path, tail.offset, "the log ends before a completed compaction"));
+    }
     let (state, dead) = replay.finish(&log, &indexed);
     Ok(Replayed { log, state, tail, dead, indexed, replayed_bytes })
 }

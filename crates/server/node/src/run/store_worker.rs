@@ -12,7 +12,7 @@ use crate::metrics::Counted;
 use arc_swap::ArcSwap;
 use auth::Tokens;
 use disk::{OsDisk, OsFile};
-use member::core::{Apply, Input};
+use member::core::{Apply, Input, Status};
 use member::corruption::Adoption;
 use member::store_driver::{Effect, StoreDriver, Sync};
 use member::{Fault, boot, limits};
@@ -45,6 +45,7 @@ pub enum StoreJob {
 pub struct Context {
     pub disk: OsDisk,
     pub view: Arc<ArcSwap<View<OsDisk>>>,
+    pub status: Arc<ArcSwap<Status>>,
     pub waiters: Arc<AllWaiters>,
     pub hub: HubQueue,
     pub keeper: Sender<KeeperInput>,
@@ -251,7 +252,11 @@ impl Worker {
         if !self.context.fatal.is_halted()
             && let Err(fault) = self.driver.store_mut().sync()
         {
-            self.context.fatal.stop(fault.into());
+            return self.context.fatal.stop(fault.into());
+        }
+        if let Some(term) = self.context.status.load().leader_term().filter(|_| !self.context.fatal.is_halted()) {
+            // Without the record, this stop counts as a crash.
+            let _ = boot::repair::record_stop(&self.context.disk, self.driver.store(), term);
         }
     }
 

@@ -162,6 +162,7 @@ impl Wiring {
         let (disk, view, fatal) = (self.disk.clone(), self.view.clone(), self.fatal.clone());
         self.spawn_writer("index", move || index_loop::drive(&index_jobs, &disk, &view, &fatal))?;
         let context = store_worker::Context {
+            status: self.latest_status.clone(),
             disk: self.disk.clone(),
             view: self.view.clone(),
             waiters: self.waiters.clone(),

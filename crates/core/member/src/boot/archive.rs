@@ -1,11 +1,12 @@
-//! Keeps the files that an import or an export has replaced.
+//! Keeps the files that an import, an export or a repair has replaced.
 //!
-//! Each conversion has a directory of its own: `member/NAME`, then `member/NAME.2` and so on.
+//! Each of them has a directory of its own: `member/NAME`, then `member/NAME.2` and so on.
 
 use crate::Fault;
 use crate::boot::dirs;
 use crate::files::{at, exists, list};
 use disk::Disk;
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 
 /// A directory for replaced files.
@@ -28,6 +29,11 @@ impl Archive {
         Ok(Archive::new(base, highest(disk, base)?))
     }
 
+    /// The existing directories, oldest first.
+    pub fn all<D: Disk>(disk: &D, base: &str) -> Result<Vec<Archive>, Fault> {
+        Ok(numbers(disk, base)?.into_iter().map(|number| Archive::new(base, number)).collect())
+    }
+
     fn new(base: &str, number: u32) -> Archive {
         Archive { name: if number == 1 { base.to_owned() } else { format!("{base}.{number}") } }
     }
@@ -40,12 +46,17 @@ impl Archive {
     /// Moves the files of `dir` here. Files on another file system go to a subdirectory of `dir` with the same name as
     /// the archive. Can resume after a crash.
     pub fn take<D: Disk>(&self, disk: &D, dir: &str) -> Result<(), Fault> {
+        self.take_if(disk, dir, |name| name != dirs::OWNER)
+    }
+
+    /// Like [`Archive::take`], for the files with a matching name.
+    pub fn take_if<D: Disk>(&self, disk: &D, dir: &str, matches: impl Fn(&str) -> bool) -> Result<(), Fault> {
         if !exists(disk, dir)? {
             return Ok(());
         }
         let [here, beside] = self.places_of(dir);
-        match move_files(disk, dir, &here) {
-            Err(error) if error.kind() == ErrorKind::CrossesDevices => move_files(disk, dir, &beside),
+        match move_files(disk, dir, &here, &matches) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => move_files(disk, dir, &beside, &matches),
             moved => moved,
         }
         .map_err(at(dir))
@@ -62,6 +73,19 @@ impl Archive {
         }
     }
 
+    /// Deletes the files that were taken from `dirs`.
+    pub fn remove<D: Disk>(&self, disk: &D, dirs: &[&str]) -> Result<(), Fault> {
+        for place in dirs.iter().flat_map(|dir| self.places_of(dir)) {
+            let Some(names) = list(disk, &place)? else { continue };
+            for name in names {
+                // What cannot be deleted only takes space.
+                let _ = disk.remove(&format!("{place}/{name}"));
+            }
+            disk.remove_dir(&place).or_else(|_| disk.sync_dir(&place)).map_err(at(&place))?;
+        }
+        Ok(())
+    }
+
     /// The place for the files of `dir`, and the one for those on another file system.
     pub fn places_of(&self, dir: &str) -> [String; 2] {
         [format!("{}/{}", self.path(), dir.rsplit('/').next().unwrap_or(dir)), format!("{dir}/{}", self.name)]
@@ -70,14 +94,20 @@ impl Archive {
 
 /// The highest number of an existing archive, or 1.
 fn highest<D: Disk>(disk: &D, base: &str) -> Result<u32, Fault> {
-    let names = list(disk, "member")?.into_iter().flatten();
-    let numbers = names.filter_map(|name| name.strip_prefix(base)?.strip_prefix('.')?.parse::<u16>().ok());
-    Ok(numbers.max().map_or(1, u32::from).max(1))
+    Ok(numbers(disk, base)?.pop_last().unwrap_or(1).max(1))
 }
 
-fn move_files<D: Disk>(disk: &D, from: &str, to: &str) -> io::Result<()> {
+fn numbers<D: Disk>(disk: &D, base: &str) -> Result<BTreeSet<u32>, Fault> {
+    let number = |name: String| match name.strip_prefix(base)? {
+        "" => Some(1),
+        suffix => suffix.strip_prefix('.')?.parse::<u16>().ok().map(u32::from),
+    };
+    Ok(list(disk, "member")?.into_iter().flatten().filter_map(number).collect())
+}
+
+fn move_files<D: Disk>(disk: &D, from: &str, to: &str, matches: impl Fn(&str) -> bool) -> io::Result<()> {
     disk.create_dir(to)?;
-    for name in disk.list(from)?.into_iter().filter(|name| name != dirs::OWNER) {
+    for name in disk.list(from)?.into_iter().filter(|name| matches(name)) {
         match disk.rename(&format!("{from}/{name}"), &format!("{to}/{name}")) {
             // NFS refuses to move its own files.
             Err(error) if error.kind() == ErrorKind::IsADirectory || dirs::is_stray(&name) => {}

@@ -1,0 +1,156 @@
+//! Repairs a member whose start has found damage. `plan` decides, and this module changes the files.
+//!
+//! 1. The marker `member/repairing` is created. Until it is removed, a start refuses the directory.
+//! 2. If needed, one new segment replaces the write-ahead log.
+//! 3. The revision log is cut to its valid prefix, or replaced by an image or the empty store.
+//! 4. The committed entries are applied, so the member never runs with an older configuration or older permissions.
+//!
+//! No step removes data that a later one needs. An interrupted repair is therefore simply planned again.
+
+mod aside;
+mod outcome;
+mod plan;
+pub(crate) mod stop;
+mod suffix;
+
+use super::archive::Archive;
+use super::received::sweep_snapshots;
+use super::{check, dirs, force_new, install_pending};
+use crate::Fault;
+use crate::files::{self, at};
+use crate::ids::{Index, Term};
+use crate::log::Log;
+use disk::{Disk, DiskFile, OpenMode};
+use plan::{Evidence, Plan};
+use store::{Prefix, Store, Survey};
+
+pub use aside::{free_space, set_aside};
+pub use outcome::{Kind, Options, Outcome, Report};
+pub use stop::record_stop;
+
+/// The limit on the cache of the store while entries are applied again. Nothing else reads it.
+const RESIDENT_BYTES_MAX: usize = 4 << 20;
+
+/// Whether this fault of a start calls for [`repair`].
+pub fn is_needed_after(fault: &Fault) -> bool {
+    fault.is_damage()
+        || matches!(fault, Fault::Incomplete { .. } | Fault::RolledBack { .. } | Fault::Store(store::Fault::Image(_)))
+}
+
+/// Reads both logs, and repairs them if the member's own files suffice.
+///
+/// # Errors
+/// If a disk operation fails. The call can be repeated.
+pub fn repair<D: Disk>(disk: &D, options: &Options) -> Result<Outcome, Fault> {
+    let outcome = retry_if_full(disk, || attempt(disk, options, None))?;
+    if matches!(outcome, Outcome::NeedsImage { .. }) {
+        // Those of interrupted attempts would fill the disk.
+        sweep_snapshots(disk, Index::MAX)?;
+    }
+    Ok(outcome)
+}
+
+/// Completes a repair that [needs an image](Outcome::NeedsImage). The image must come from a member of the same cluster,
+/// and be stored as the [received snapshot](super::commit_snapshot) of `index`.
+///
+/// # Errors
+/// [`store::Fault::Image`] if the image cannot be used. It is then removed. Otherwise as [`repair`].
+pub fn install_image<D: Disk>(disk: &D, options: &Options, index: Index, term: Term) -> Result<Report, Fault> {
+    match retry_if_full(disk, || attempt(disk, options, Some((index, term)))) {
+        Ok(Outcome::Repaired(report)) => Ok(report),
+        Ok(Outcome::BeyondRepair { cause, .. }) => Err(Fault::incomplete(dirs::LOG, cause)),
+        Ok(_) => Err(Fault::Mismatch("the member's files have changed during their repair".to_owned())),
+        Err(fault @ Fault::Store(store::Fault::Image(_))) => sweep_snapshots(disk, index).and(Err(fault)),
+        Err(fault) => Err(fault),
+    }
+}
+
+/// Gives up the files of earlier repairs if the disk is full, and then the damaged store.
+fn retry_if_full<D: Disk>(disk: &D, attempt: impl Fn() -> Result<Outcome, Fault>) -> Result<Outcome, Fault> {
+    let mut result = attempt();
+    if result.as_ref().is_err_and(Fault::is_full) && free_space(disk)? {
+        result = attempt();
+    }
+    if result.as_ref().is_err_and(Fault::is_full) {
+        aside::drop_store(disk)?;
+        result = attempt();
+    }
+    result
+}
+
+fn attempt<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Result<Outcome, Fault> {
+    if files::exists(disk, dirs::SETTING_ASIDE)? {
+        set_aside(disk)?;
+    }
+    let mut evidence = match Evidence::read(disk) {
+        Err(fault) if fault.is_damage() => return Ok(Outcome::NotDamage),
+        read => read?,
+    };
+    if evidence.is_whole() && !files::exists(disk, dirs::REPAIRING)? {
+        return Ok(Outcome::NotDamage);
+    }
+    if let Some(position) = image {
+        evidence.add_image(disk, position)?;
+    }
+    match evidence.decide(options)? {
+        Ok(plan) => execute(disk, plan, &options.store).map(Outcome::Repaired),
+        Err(outcome) => Ok(outcome),
+    }
+}
+
+fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
+    let Plan { kind, cause, log, prefix, commit } = plan;
+    let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes())?;
+    if let Some(log) = log {
+        if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
+            // The new log lacks the entries of the prefix.
+            let synced = disk.open(&path, OpenMode::ReadWrite).and_then(|file| file.sync());
+            synced.and_then(|()| disk.sync_dir(dirs::STORE)).map_err(at(&path))?;
+        }
+        let replaced = Log::supersede(disk, dirs::LOG, &log)?;
+        archive.take_if(disk, dirs::LOG, |name| replaced.contains(&format!("{}/{name}", dirs::LOG)))?;
+    }
+    let (_, mut recovered) = Log::open(disk.clone(), dirs::LOG, 0)?;
+    if kind != Kind::Wal {
+        cut_store(disk, &archive, prefix.as_ref())?;
+    }
+    let resident_bytes = settings.resident_bytes.min(RESIDENT_BYTES_MAX);
+    let open = if prefix.is_some() { Store::open } else { Store::create };
+    let mut store = open(disk.clone(), dirs::STORE, store::Settings { resident_bytes, ..settings.clone() })?;
+    install_pending(disk, &mut store, &recovered)?;
+    check(&store, &recovered)?;
+    recovered.entries.retain(|entry| entry.index <= commit.max(recovered.hard_state.commit));
+    force_new::apply(&mut store, &recovered.entries)?;
+    let applied = store.sync()?;
+
+    // After an interruption, only the marker describes the original damage.
+    let (kind, cause) = parse_marker(&files::read(disk, dirs::REPAIRING)?).unwrap_or((kind, cause));
+    let has_files = files::list(disk, &archive.path())?.is_some_and(|names| !names.is_empty());
+    files::remove(disk, dirs::REPAIRING)?;
+    Ok(Report { kind, cause, applied, files: has_files.then(|| archive.path()) })
+}
+
+/// Moves everything after `prefix` to the archive.
+fn cut_store<D: Disk>(disk: &D, archive: &Archive, prefix: Option<&Prefix>) -> Result<(), Fault> {
+    // The archive may have a damaged segment with the name of one that an interrupted attempt has written.
+    for place in archive.places_of(dirs::STORE) {
+        for name in files::list(disk, &place)?.iter().flatten().filter(|name| Survey::is_after(prefix, name)) {
+            files::remove(disk, &format!("{}/{name}", dirs::STORE))?;
+        }
+    }
+    archive.take_if(disk, dirs::STORE, |name| Survey::is_after(prefix, name))?;
+    let Some(prefix) = prefix else { return Ok(()) };
+    let path = prefix.path(dirs::STORE);
+    let file = disk.open(&path, OpenMode::ReadWrite).map_err(at(&path))?;
+    if file.len().map_err(at(&path))? > prefix.len {
+        aside::copy(disk, archive, &path)?;
+        file.truncate(prefix.len).and_then(|()| file.sync()).map_err(at(&path))?;
+    }
+    Ok(())
+}
+
+fn parse_marker(marker: &[u8]) -> Option<(Kind, String)> {
+    let (name, cause) = str::from_utf8(marker).ok()?.strip_suffix('\n')?.split_once(' ')?;
+    let mut kinds = [Kind::StoreFromLog, Kind::StoreFromPeer, Kind::Wal].into_iter();
+    Some((kinds.find(|kind| format!("{kind:?}") == name)?, cause.to_owned()))
+}

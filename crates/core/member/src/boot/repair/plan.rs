@@ -1,0 +1,232 @@
+//! Decides how a damaged member is repaired. Changes nothing.
+//!
+//! A member keeps its id only if it provably keeps its vote and every entry that it has acknowledged. The only member of
+//! a cluster needs no vote.
+
+use super::outcome::{Kind, Options, Outcome};
+use super::stop::{self, Stop, is_sole_member};
+use super::suffix::Suffix;
+use crate::Fault;
+use crate::boot::received::{check_image, read_sidecar, snapshot_path};
+use crate::boot::{dirs, force_new, rollback};
+use crate::fault::ROLLBACK_CAUSE;
+use crate::files;
+use crate::ids::{Index, Term};
+use crate::log::{Identity, Recovered};
+use disk::Disk;
+use raft::HardState;
+use store::{Prefix, Roster, Survey};
+
+/// The steps of a repair.
+pub struct Plan {
+    pub kind: Kind,
+    pub cause: String,
+    /// The contents of a new write-ahead log, if one is needed.
+    pub log: Option<Recovered>,
+    /// The part of the revision log that remains. Without one, the store starts empty or from a received snapshot.
+    pub prefix: Option<Prefix>,
+    /// The highest index that is known to be committed.
+    pub commit: Index,
+}
+
+/// A plan, or why there is none.
+pub type Decision = Result<Plan, Outcome>;
+
+/// What the files of a member prove.
+pub struct Evidence {
+    log: Suffix,
+    store: Survey,
+    stop: Option<Stop>,
+    /// The highest index that is known to be committed.
+    commit: Index,
+    /// A loss that only `--force-new-cluster` accepts, whatever the logs contain.
+    loss: Option<String>,
+    /// Whether a valid received snapshot ends at the base of the log.
+    has_image: bool,
+    /// Whether the log has changed to begin at such a snapshot.
+    is_rebased: bool,
+}
+
+impl Evidence {
+    /// Reads both logs. A fault that [`Fault::is_damage`] means that a file does not belong to this member.
+    pub fn read<D: Disk>(disk: &D) -> Result<Evidence, Fault> {
+        let (mut log, store, stop) = (Suffix::read(disk)?, Survey::of(disk, dirs::STORE)?, stop::read(disk)?);
+        if stop.is_some_and(|stop| *log.identity.get_or_insert(stop.identity) != stop.identity) {
+            return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
+        }
+        // A version that does not remove the record may have run since.
+        let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(0));
+        let stop = stop.filter(|stop| store.applied <= stop.applied && term <= stop.applied.1);
+        let applied = stop.map_or(store.applied, |stop| stop.applied);
+        let commit = log.hard_state.commit.max(applied.0);
+        log.has_end &= commit <= log.last() && !log.contradicts(applied);
+        if !log.has_end {
+            log.damage.get_or_insert_with(|| format!("the end of {} is missing", dirs::LOG));
+        }
+        let loss = match (files::exists(disk, dirs::LOG)?, rollback::is_marked(disk)?) {
+            (false, _) => Some(format!("{} does not exist", dirs::LOG)),
+            (_, true) => Some(ROLLBACK_CAUSE.to_owned()),
+            _ => None,
+        };
+        let has_image = log.base_term.is_some() && image_problem(disk, log.base)?.is_none();
+        Ok(Evidence { log, store, stop, commit, loss, has_image, is_rebased: false })
+    }
+
+    /// Whether nothing needs a repair.
+    pub fn is_whole(&self) -> bool {
+        self.log.damage.is_none() && self.store.damage.is_none() && self.loss.is_none() && self.prefix().is_some()
+    }
+
+    /// Uses the received snapshot at this position if the store needs one.
+    pub fn add_image<D: Disk>(&mut self, disk: &D, (index, term): (Index, Term)) -> Result<(), Fault> {
+        if self.start().is_some() || !self.accepts_image() {
+            return Ok(());
+        }
+        let problem = if index < self.log.base {
+            Some(format!("it ends at index {index}, but the write-ahead log needs {}", self.log.base))
+        } else if index <= self.commit && self.log.contradicts((index, term)) {
+            Some(format!("its entry {index} has term {term}, unlike the committed one of this member"))
+        } else {
+            image_problem(disk, index)?
+        };
+        if let Some(problem) = problem {
+            return Err(store::Fault::Image(problem).into());
+        }
+        self.store.damage = self.store_damage();
+        self.log.begin_at((index, term));
+        (self.commit, self.has_image, self.is_rebased) = (self.commit.max(index), true, true);
+        Ok(())
+    }
+
+    /// Fails if a forced new cluster has an entry that this version cannot apply.
+    pub fn decide(mut self, options: &Options) -> Result<Decision, Fault> {
+        self.drop_superseded_entries();
+        let learners_max = options.store.learners_max;
+        let (committed, newest) = (self.roster_at(self.commit, learners_max), self.roster_at(Index::MAX, learners_max));
+        let identity = self.log.identity.or(options.identity.filter(|own| committed.get(own.member_id).is_some()));
+        let me = identity.map_or(0, |identity| identity.member_id);
+        let is_sole = is_sole_member(&committed, me) && is_sole_member(&newest, me);
+        let mut peers: Vec<_> = committed.members().filter(|member| member.id != me).cloned().collect();
+        peers.extend(newest.members().filter(|new| new.id != me && committed.get(new.id).is_none()).cloned());
+        let cause = [self.log.damage.clone(), self.store_damage()].into_iter().flatten().collect::<Vec<_>>().join("; ");
+        let beyond_repair = |loss: &str, can_force| {
+            let cause = if cause.is_empty() { loss.to_owned() } else { format!("{cause}; {loss}") };
+            Ok(Err(Outcome::BeyondRepair { identity: self.log.identity, peers: peers.clone(), cause, can_force }))
+        };
+
+        let Some(identity) = identity else { return beyond_repair("the member's id is lost", false) };
+        let Some(start) = self.start().filter(|_| self.has_committed_entries()) else {
+            // A roster from before the base of the log can lack members.
+            let (index_min, is_alone) = (self.log.base, is_sole && self.store.applied.0 >= self.log.base);
+            if self.accepts_image() && !is_alone && self.stop.is_none() {
+                return Ok(Err(Outcome::NeedsImage { identity, index_min, peers, cause }));
+            }
+            return beyond_repair("some entries are intact in neither log", false);
+        };
+        let is_safe = self.is_proven()
+            || is_sole && !self.uses_image() && self.loss.is_none() && (self.log.has_end || self.stop.is_some());
+        let can_force = committed.get(me).is_some() && !self.uses_image();
+        if !(is_safe || can_force && options.is_forced) {
+            let loss = match (self.log.has_end, self.log.has_vote) {
+                (false, _) => format!("entries after index {} may be lost", self.log.last()),
+                (_, false) => "the last vote may be lost".to_owned(),
+                _ => "the cluster's id is lost".to_owned(),
+            };
+            return beyond_repair(self.loss.as_ref().unwrap_or(&loss), can_force);
+        }
+
+        let kind = match self.store_damage() {
+            None => Kind::Wal,
+            Some(_) if self.uses_image() => Kind::StoreFromPeer,
+            Some(_) => Kind::StoreFromLog,
+        };
+        let (prefix, commit) = (self.prefix().cloned(), self.commit);
+        let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
+        if let Some(log) = log.as_mut().filter(|_| !is_safe) {
+            // The new log must never be opened as a member of the old cluster, not even after a crash.
+            let roster = prefix.as_ref().map(|prefix| prefix.roster.clone()).unwrap_or_default();
+            force_new::remove_others(log, start.0, &roster, learners_max)?;
+        }
+        Ok(Ok(Plan { kind, cause, log, prefix, commit }))
+    }
+
+    /// Whether the log has its identity, the last vote, and all entries after its base.
+    fn is_proven(&self) -> bool {
+        self.log.identity.is_some() && self.log.has_vote && self.log.has_end && self.loss.is_none()
+    }
+
+    /// Whether an image can replace the entries up to the base. No member may ever apply one that is not committed.
+    fn accepts_image(&self) -> bool {
+        self.is_proven() && (self.log.damage.is_none() || self.log.base <= self.commit)
+    }
+
+    /// Restarts a damaged log at the store's position, if it has no acknowledged entry after that.
+    fn drop_superseded_entries(&mut self) {
+        let Some(Prefix { applied, .. }) = self.store.prefix else { return };
+        if self.log.damage.is_some() && self.stop.is_some_and(|stop| stop.applied == applied) {
+            self.log.begin_at(applied);
+            self.commit = self.commit.min(self.log.last());
+        } else if !self.log.has_end && applied.0 >= self.log.base {
+            self.log.begin_at(applied);
+        }
+    }
+
+    /// Whether the log reaches the commit index, with entries that no later leader can have replaced in a gap.
+    fn has_committed_entries(&self) -> bool {
+        let Evidence { log, store, commit, .. } = self;
+        let is_final = log.has_end || *commit == store.applied.0 || log.term_at(*commit) >= Some(log.hard_state.term);
+        *commit <= log.last() && !log.contradicts(store.applied) && is_final
+    }
+
+    /// The prefix of the revision log, if the write-ahead log continues it.
+    fn prefix(&self) -> Option<&Prefix> {
+        self.store.prefix.as_ref().filter(|prefix| self.log.continues(prefix.applied))
+    }
+
+    fn uses_image(&self) -> bool {
+        self.has_image && self.prefix().is_none()
+    }
+
+    /// The position from which the store can be rebuilt: that of its prefix, of an image, or of the empty store.
+    fn start(&self) -> Option<(Index, Term)> {
+        let base = (self.has_image || self.log.base == 0).then_some((self.log.base, self.log.base_term.unwrap_or(0)));
+        self.prefix().map(|prefix| prefix.applied).or(base)
+    }
+
+    fn store_damage(&self) -> Option<String> {
+        let behind = || format!("{} ends at index {}", dirs::STORE, self.store.applied.0);
+        self.store.damage.clone().or_else(|| self.prefix().is_none().then(behind))
+    }
+
+    /// The members after the entries up to `index`. It is exact if the store can be rebuilt without an image.
+    fn roster_at(&self, index: Index, learners_max: usize) -> Roster {
+        let (roster, applied) = match self.prefix() {
+            Some(prefix) => (Roster::clone(&prefix.roster), prefix.applied.0),
+            None if self.log.base == 0 && self.log.last() >= self.commit => (Roster::default(), 0),
+            None => (Roster::clone(&self.store.roster), 0),
+        };
+        let entries = self.log.entries.iter().filter(|entry| applied < entry.index && entry.index <= index);
+        force_new::roster_after(roster, entries, learners_max)
+    }
+
+    fn new_log(mut self, identity: Identity, base: (Index, Term)) -> Recovered {
+        self.log.begin_at(base);
+        let old = self.log.hard_state;
+        let term = old.term.max(self.log.entries.last().map_or(base.1, |entry| entry.term));
+        let hard_state = HardState { term, vote: if term == old.term { old.vote } else { 0 }, commit: self.commit };
+        Recovered { identity, hard_state, base, entries: self.log.entries, torn_tail: None }
+    }
+}
+
+/// Why the received snapshot at `index` cannot be installed.
+fn image_problem<D: Disk>(disk: &D, index: Index) -> Result<Option<String>, Fault> {
+    let path = snapshot_path(index);
+    if !files::exists(disk, &path)? {
+        return Ok(Some(format!("{path} is missing")));
+    }
+    match read_sidecar(disk, index).and_then(|sidecar| check_image(disk, &path, &sidecar)) {
+        Ok(()) => Ok(None),
+        Err(Fault::Store(store::Fault::Image(what)) | Fault::Incomplete { what, .. }) => Ok(Some(what)),
+        Err(fault) => Err(fault),
+    }
+}

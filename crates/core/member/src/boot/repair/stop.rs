@@ -1,0 +1,54 @@
+//! The record of an orderly stop of a cluster's only member. It proves that the store has every acknowledged write.
+//!
+//! The file has the member id, the cluster id, the applied index and its term in 8 little-endian bytes each, and their
+//! CRC-32C. A start removes it before the member can acknowledge anything.
+
+use crate::Fault;
+use crate::boot::dirs::STOPPED;
+use crate::files;
+use crate::ids::{Index, MemberId, Term};
+use crate::log::Identity;
+use bytes::Buf;
+use disk::Disk;
+use store::{Roster, Store};
+
+/// The contents of the record.
+#[derive(Clone, Copy)]
+pub struct Stop {
+    pub identity: Identity,
+    pub applied: (Index, Term),
+}
+
+/// Records an orderly stop, after the last [`Store::sync`]. `led_term` is the term in which this member last led, or 0.
+///
+/// Writes nothing if there are other members, or if no entry of that term is applied. The write-ahead log may then have
+/// acknowledged entries that the store lacks.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn record_stop<D: Disk>(disk: &D, store: &Store<D>, led_term: Term) -> Result<(), Fault> {
+    let (store::Settings { member_id, cluster_id, .. }, (index, term)) = (store.settings(), store.applied());
+    if term != led_term || !is_sole_member(store.view().roster(), *member_id) {
+        return Ok(());
+    }
+    let fields = [*member_id, *cluster_id, index, term].map(u64::to_le_bytes).concat();
+    files::write(disk, STOPPED, &[&fields[..], &crc32c::crc32c(&fields).to_le_bytes()].concat())
+}
+
+/// The record, if it exists and is intact.
+pub fn read<D: Disk>(disk: &D) -> Result<Option<Stop>, Fault> {
+    if !files::exists(disk, STOPPED)? {
+        return Ok(None);
+    }
+    let mut bytes = files::read(disk, STOPPED)?;
+    let is_intact = bytes.split_at_checked(32).is_some_and(|(fields, sum)| sum == crc32c::crc32c(fields).to_le_bytes());
+    Ok(is_intact.then(|| Stop {
+        identity: Identity { member_id: bytes.get_u64_le(), cluster_id: bytes.get_u64_le() },
+        applied: (bytes.get_u64_le(), bytes.get_u64_le()),
+    }))
+}
+
+/// Learners count too, because they can have entries that the store lacks.
+pub fn is_sole_member(roster: &Roster, id: MemberId) -> bool {
+    roster.members().map(|member| member.id).eq([id])
+}

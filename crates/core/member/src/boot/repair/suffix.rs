@@ -1,0 +1,115 @@
+//! The intact suffix of a write-ahead log, and whether it is the log's final state.
+//!
+//! A gap can hide votes, entries and truncations. A hard state after it replaces all hidden ones. An entry or a position
+//! after it shows where the log ended at that time.
+
+use crate::Fault;
+use crate::boot::dirs;
+use crate::ids::{Index, Term};
+use crate::log::{self, Hidden, Identity, Record, Scanned};
+use disk::Disk;
+use raft::{Entry, HardState};
+
+/// The last run of consecutive intact entries.
+#[derive(Default)]
+pub struct Suffix {
+    pub identity: Option<Identity>,
+    /// The last intact hard state.
+    pub hard_state: HardState,
+    /// Whether no gap can hide a later one.
+    pub has_vote: bool,
+    /// The index before `entries`.
+    pub base: Index,
+    /// Its term, unless that is in a gap.
+    pub base_term: Option<Term>,
+    pub entries: Vec<Entry>,
+    /// Whether no gap can hide later entries or a truncation.
+    pub has_end: bool,
+    /// The first damage.
+    pub damage: Option<String>,
+    /// Whether intact records contradict each other, which no failing disk causes.
+    is_invalid: bool,
+}
+
+impl Suffix {
+    /// Fails as [`log::scan`] does.
+    pub fn read<D: Disk>(disk: &D) -> Result<Suffix, Fault> {
+        let mut suffix = Suffix::default();
+        log::scan(disk, dirs::LOG, |scanned| match scanned {
+            Scanned::Record(record) => suffix.record(record),
+            Scanned::Gap { path, offset, hides } => {
+                suffix.damage.get_or_insert_with(|| format!("{path} is corrupt or missing at offset {offset}"));
+                suffix.gap(hides);
+            }
+        })?;
+        match suffix.is_invalid {
+            true => Err(Fault::corrupt(dirs::LOG, format!("the entries in {} are out of order", dirs::LOG))),
+            false => Ok(suffix),
+        }
+    }
+
+    pub fn last(&self) -> Index {
+        self.base + self.entries.len() as u64
+    }
+
+    pub fn term_at(&self, index: Index) -> Option<Term> {
+        match index.checked_sub(self.base)? {
+            0 => self.base_term,
+            ahead => self.entries.get(ahead as usize - 1).map(|entry| entry.term),
+        }
+    }
+
+    /// Whether it has another term at this index.
+    pub fn contradicts(&self, (index, term): (Index, Term)) -> bool {
+        self.term_at(index).is_some_and(|own| own != term)
+    }
+
+    /// Whether it has all its entries after a position that this member has applied.
+    pub fn continues(&self, position: (Index, Term)) -> bool {
+        (self.base..=self.last()).contains(&position.0) && !self.contradicts(position)
+    }
+
+    /// Makes a committed position the base. As in raft, later entries remain only if they follow it.
+    pub fn begin_at(&mut self, (index, term): (Index, Term)) {
+        let dropped = if self.continues((index, term)) { (index - self.base) as usize } else { self.entries.len() };
+        self.entries.drain(..dropped);
+        (self.base, self.base_term) = (index, Some(term));
+    }
+
+    fn record(&mut self, record: Record) {
+        match record {
+            Record::Identity(identity) => self.identity = Some(identity),
+            Record::HardState(state) => (self.hard_state, self.has_vote) = (state, true),
+            Record::Position { index, term } => {
+                match self.term_at(index) == Some(term) {
+                    true => self.entries.truncate((index - self.base) as usize),
+                    false => self.restart(index, Some(term)),
+                }
+                self.has_end = true;
+            }
+            Record::Entry(entry) => {
+                let (is_next, term) = (entry.index.checked_sub(1) == Some(self.last()), self.term_at(self.last()));
+                self.is_invalid |= entry.index == 0 || self.has_end && (!is_next || Some(entry.term) < term);
+                // Consecutive entries of one term come from one leader's log, whatever was written between them.
+                if !(is_next && (self.has_end || term == Some(entry.term))) {
+                    self.restart(entry.index.saturating_sub(1), None);
+                }
+                self.entries.push(entry);
+                self.has_end = true;
+            }
+        }
+    }
+
+    fn gap(&mut self, hides: Hidden) {
+        match hides {
+            Hidden::Entry if self.has_end => self.restart(self.last().saturating_add(1), None),
+            Hidden::Entry | Hidden::Nothing => {}
+            Hidden::HardState => self.has_vote = false,
+            Hidden::Unknown => (self.has_vote, self.has_end) = (false, false),
+        }
+    }
+
+    fn restart(&mut self, base: Index, base_term: Option<Term>) {
+        (self.base, self.base_term, self.entries) = (base, base_term, Vec::new());
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads the intact records of a damaged write-ahead log, and reports the gaps between them. Changes nothing.
+
+use super::frame::{self, Record};
+use super::recover::sequences;
+use super::segment::path_of;
+use crate::Fault;
+use disk::{Disk, LogKind, Lost, SegmentPosition, SegmentScanner};
+
+/// The records that are durable before a segment gets its name.
+const PREAMBLE_RECORDS: usize = 3;
+
+/// The next part of a log.
+#[derive(Clone, Debug)]
+pub enum Scanned {
+    /// A verified record.
+    Record(Record),
+    /// Damaged or missing bytes.
+    Gap {
+        /// The segment.
+        path: String,
+        /// Where the damage begins.
+        offset: u64,
+        /// What was written there.
+        hides: Hidden,
+    },
+}
+
+/// The records of a gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hidden {
+    /// None, or an identity.
+    Nothing,
+    /// Exactly one entry.
+    Entry,
+    /// Exactly one hard state.
+    HardState,
+    /// Any records, including votes and truncations.
+    Unknown,
+}
+
+/// Visits the records and gaps of the log in `dir`, in the order of writing. A torn tail is not a gap.
+///
+/// # Errors
+/// If a disk operation fails. [`Fault::is_damage`] means that a file belongs to another log, program or version.
+pub fn scan<D: Disk>(disk: &D, dir: &str, mut visit: impl FnMut(Scanned)) -> Result<(), Fault> {
+    let sequences = sequences(disk, dir)?;
+    let gap = |sequence, offset, hides| Scanned::Gap { path: path_of(dir, sequence), offset, hides };
+    // The number, the end and the last chain value of the previous segment.
+    let mut previous: Option<(u64, u64, u32)> = None;
+    let mut identity = None;
+    for &sequence in &sequences {
+        let (path, is_last) = (path_of(dir, sequence), sequences.last() == Some(&sequence));
+        let foreign = || Fault::corrupt(&path, format!("{path} does not belong to this log"));
+        let position = if is_last { SegmentPosition::Last } else { SegmentPosition::Sealed };
+        let mut scanner = SegmentScanner::open(disk, &path, position)?;
+        let header = scanner.header();
+        if header.is_some_and(|header| (header.kind, header.sequence) != (LogKind::WAL, sequence)) {
+            return Err(foreign());
+        }
+        match previous {
+            Some((before, ..)) if sequence - before != 1 => {
+                if before == sequence || is_last && scanner.salt().is_none() {
+                    return Err(foreign());
+                }
+                visit(gap(before + 1, 0, Hidden::Unknown));
+            }
+            Some((before, end, chain)) if header.is_some_and(|header| header.chain_seed != chain) => {
+                visit(gap(before, end, Hidden::Unknown));
+            }
+            _ => {}
+        }
+        let (mut end, mut parts) = (0, 0);
+        while let Some(scanned) = scanner.next()? {
+            parts += 1;
+            visit(match scanned {
+                disk::Scanned::Frame(frame) => {
+                    end = frame.offset + frame.body.len() as u64;
+                    let record = frame::read(&path, frame.kind, frame.body)?;
+                    if matches!(record, Record::Identity(found) if *identity.get_or_insert(found) != found) {
+                        return Err(foreign());
+                    }
+                    Scanned::Record(record)
+                }
+                disk::Scanned::Gap(found) => gap(sequence, found.start, hidden(found.lost)),
+            });
+        }
+        if parts < PREAMBLE_RECORDS {
+            visit(gap(sequence, end, Hidden::Unknown));
+        }
+        previous = Some((sequence, end, scanner.chain()));
+    }
+    Ok(())
+}
+
+fn hidden(lost: Lost) -> Hidden {
+    match lost {
+        Lost::Nothing | Lost::Body(frame::IDENTITY) => Hidden::Nothing,
+        Lost::Body(frame::ENTRY) => Hidden::Entry,
+        Lost::Body(frame::HARD_STATE) => Hidden::HardState,
+        Lost::Body(_) | Lost::Unknown => Hidden::Unknown,
+    }
+}
