@@ -100,6 +100,8 @@ spec:
             - --initial-advertise-peer-urls=http://$(POD_NAME).$(DOMAIN):2380
             - --initial-cluster=etcd-0=http://etcd-0.$(DOMAIN):2380,etcd-1=http://etcd-1.$(DOMAIN):2380,etcd-2=http://etcd-2.$(DOMAIN):2380
             - --auto-compaction-retention=1h
+            # A member that has lost its volume is replaced, while the other two run.
+            - --auto-rejoin
           # Further ETCD_ options. Changing them, unlike changing this template, restarts no running member.
           envFrom:
             - configMapRef: { name: etcd, optional: true }
@@ -146,11 +148,6 @@ spec:
               drop: [ALL]
           volumeMounts:
             - { name: data, mountPath: /var/lib/etcd }
-  # A member that has lost its volume refuses to start. To replace etcd-0, run this with its ID from the list:
-  #
-  #   kubectl create configmap etcd --from-literal=ETCD_INITIAL_CLUSTER_STATE=existing
-  #   kubectl exec etcd-1 -- etcdctl member list
-  #   kubectl exec etcd-1 -- etcdctl member replace ID http://etcd-0.etcd-peers.NAMESPACE.svc:2380
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,6 +1,6 @@
 //! Turns the flags and the data directory into a member that is ready to run.
 //!
-//! [`plan`] determines the member's identity and checks it without writing anything. [`boot()`] then opens or creates
+//! [`plan()`] determines the member's identity, and writes only if that has changed. [`boot()`] then opens or creates
 //! the data.
 
 mod data_dir;
@@ -11,7 +11,9 @@ mod ignored;
 mod import;
 mod learners;
 mod old_etcd;
+mod plan;
 mod refusals;
+mod rejoin;
 mod repair_log;
 #[cfg(test)]
 mod tests;
@@ -23,17 +25,19 @@ mod writable;
 
 pub use discovery::{Discovered, discover};
 pub use errors::{lost_data, unreadable};
-pub use identity::{Plan, pending_discovery, plan};
+pub use identity::{pending_discovery, plan};
+pub use plan::Plan;
 pub use refusals::check_directory;
+pub use rejoin::check_replaced;
 
 use crate::StartError;
 use config::Config;
 use disk::{DirectoryLock, OsDisk};
 use errors::{refused, unusable};
-use identity::resolve;
 use learners::refuse_many_learners;
 use member::boot::Opened;
 use node::{Settings, first_start};
+use refusals::resolve;
 use store::roster::Member;
 use tuning::{core_config, store_settings};
 

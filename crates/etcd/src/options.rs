@@ -35,6 +35,9 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         election_timeout: config.election_timeout,
         heartbeat_interval: config.heartbeat_interval,
         strict_reconfig_check: config.strict_reconfig_check,
+        max_learners: config.max_learners,
+        auto_rejoin: config.auto_rejoin,
+        auto_rejoin_interval: config.auto_rejoin_interval,
         raft_timeouts: config.raft_timeouts,
         request_timeout: member::limits::request_timeout(config.election_timeout),
     }

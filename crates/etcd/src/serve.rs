@@ -1,17 +1,19 @@
 //! The process around a [`Server`]: its limits, signals, service manager and exit code.
 
-use crate::Failure;
 use crate::exit::exit_by_signal;
 use crate::server::host::{Event, Host};
 use crate::server::{Server, lifecycle_log};
 use crate::signals::Signals;
-use crate::{limits, notify};
+use crate::{Failure, StartError, limits, notify};
 use config::Config;
 use net::descriptors;
 use std::error::Error;
 use std::sync::Arc;
 use telemetry::logging;
 use tokio::signal::unix::SignalKind;
+
+/// How often the process starts its member again to rejoin. After that, it exits.
+const RESTARTS_MAX: u32 = 2;
 
 /// Runs a member until it receives a signal or is removed from its cluster. Returns the exit code. After a signal, this
 /// returns only if the process has pid 1.
@@ -94,15 +96,33 @@ async fn run_member(config: &Config, commit: &str) -> Result<Option<SignalKind>,
         }
         Event::Halted(None) => std::process::exit(exit_by_signal(SignalKind::terminate())),
     });
-    let host = Host { commit: commit.to_owned(), is_program: true, is_passive: false, on_event };
-    let server = Server::start_in(config.clone(), host).await?;
-    let ended = tokio::select! {
-        signal = signals.next() => Ok(Some(signal)),
-        failure = server.failed() => match failure {
-            Failure::Removed => Ok(None),
-            failure => Err(failure.into()),
-        },
+    let start = || {
+        let host = Host { commit: commit.to_owned(), is_program: true, is_passive: false, on_event: on_event.clone() };
+        Server::start_in(config.clone(), host)
+    };
+    let (mut server, mut restarts) = (start().await?, 0);
+    let ended = loop {
+        tokio::select! {
+            signal = signals.next() => break Ok(Some(signal)),
+            failure = server.failed() => match failure {
+                Failure::Removed => break Ok(None),
+                Failure::FirstStart(error) if restarts < RESTARTS_MAX && can_rejoin(config, &error) => {}
+                failure => break Err(failure.into()),
+            },
+        };
+        tracing::warn!("this member must not use its id any more; starting it again to join under a new one");
+        restarts += 1;
+        drop(server.shutdown().await);
+        server = tokio::select! {
+            signal = signals.next() => return Ok(Some(signal)),
+            started = start() => started?,
+        };
     };
     server.close().await;
     ended
+}
+
+/// Whether another start can get a new id. The last one has learned only from its running peers that it needs one.
+fn can_rejoin(config: &Config, error: &StartError) -> bool {
+    matches!(error, StartError::Removed { .. }) || (config.auto_rejoin && matches!(error, StartError::DataLost { .. }))
 }

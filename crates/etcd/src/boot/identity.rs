@@ -1,17 +1,19 @@
 //! Determines the member id, the cluster id, and whether the member bootstraps, joins or restarts.
 //!
-//! This module writes nothing.
+//! Nothing is written, unless the member gets a new id (`rejoin`).
 
 use super::errors::{advice_to_add, unreadable, with_cluster_hint};
 use super::learners::refuse_many_learners;
 use super::old_etcd::refuse_old_etcd;
-use super::refusals::{PEER_TIMEOUT, check_directory, refuse_bootstrapped, refuse_exchanged, refuse_lost};
+use super::plan::Plan;
+use super::refusals::{check_directory, refuse_exchanged, refuse_lost, resolve};
+use super::rejoin::{self, Survey};
 use super::tuning::store_settings;
 use super::{data_dir, import, wal_path};
 use crate::StartError;
 use config::{ClusterError, ClusterState, Config, Discovery, InitialCluster};
 use disk::Overlay;
-use futures_util::future::{join_all, try_join, try_join_all};
+use futures_util::future::{FutureExt, try_join};
 use member::boot::Start;
 use member::log::Identity;
 use net::Dialer;
@@ -19,19 +21,8 @@ use node::first_start;
 use prost::Message;
 use proto::raftpb;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use store::roster::{self, Member};
 use syntax::Url;
-
-/// The member's identity and start mode, determined before anything is written.
-pub struct Plan {
-    pub(super) identity: Identity,
-    pub(super) start: Start,
-    /// Whether the data directory already contained this member.
-    pub(super) is_initialized: bool,
-    /// The members of the cluster being joined.
-    pub(super) join_members: Vec<Member>,
-}
 
 /// The discovery that must precede [`plan`], if any. A member with data needs neither DNS nor the discovery service.
 ///
@@ -54,7 +45,7 @@ pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, StartErr
     Ok(None)
 }
 
-/// Determines the member's identity from its data directory, its flags and its peers. Writes nothing.
+/// Determines the member's identity from its data directory, its flags and its peers.
 /// `discovered` takes the place of `--initial-cluster`.
 ///
 /// Call this before binding the ports. A peer that starts at the same time and queries this member then gets
@@ -72,6 +63,11 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             Ok(Plan { identity, start: Start::ForceNewCluster, is_initialized: true, join_members: Vec::new() })
         }
         Some(identity) => {
+            if first_start::is_marked(&config.data_dir)
+                && let Some(plan) = rejoin::instead_of_restart(config, dialer, identity).await?
+            {
+                return Ok(plan);
+            }
             refuse_exchanged(config, dialer, identity).await?;
             let start = restart_mode(config, identity, discovered);
             Ok(Plan { identity, start, is_initialized: true, join_members: Vec::new() })
@@ -139,9 +135,12 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
         .ok_or_else(|| StartError::Config(ClusterError::NameMissing(config.name.clone()).to_string()))?;
     let identity = Identity { member_id: me.id, cluster_id };
     let others = members.values().filter(|member| member.id != me.id);
-    let versions = refuse_old_etcd(dialer, others.clone().flat_map(|member| &member.peer_urls).collect());
-    try_join(versions, try_join_all(others.map(|member| refuse_bootstrapped(config, dialer, member, identity))))
-        .await?;
+    let others: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
+    let versions = refuse_old_etcd(dialer, others.iter().collect());
+    let ((), survey) = try_join(versions, Survey::take(dialer, &others).map(Ok)).await?;
+    if let Some(plan) = rejoin::instead_of_bootstrap(config, dialer, (me, cluster_id), &others, survey).await? {
+        return Ok(plan);
+    }
     let changes = members.values().map(bootstrap_change).collect();
     Ok(Plan { identity, start: Start::New(changes), is_initialized: false, join_members: Vec::new() })
 }
@@ -171,22 +170,20 @@ async fn plan_join(config: &Config, dialer: &Dialer, discovered: Option<InitialC
         .flat_map(|(_, urls)| urls)
         .map(Url::to_string)
         .collect();
-    let responses = join_all(others.iter().map(|url| peer::fetch_cluster(dialer, url, PEER_TIMEOUT))).await;
-    let (mut remotes, mut reasons) = (Vec::new(), Vec::new());
-    for (url, response) in others.iter().zip(responses) {
-        match response {
-            Ok(remote) => remotes.push((url, remote)),
-            Err(reason) => reasons.push(format!("{url}: {reason}")),
-        }
-    }
-    refuse_old_etcd(dialer, remotes.iter().map(|(url, _)| *url).collect()).await?;
+    let survey = Survey::take(dialer, &others).await;
+    refuse_old_etcd(dialer, survey.lists.iter().map(|(url, _)| url).collect()).await?;
+    rejoin::instead_of_join(config, dialer, best_join_plan(config, &cluster, &survey), &others, survey).await
+}
+
+fn best_join_plan(config: &Config, cluster: &InitialCluster, survey: &Survey) -> Result<Plan, StartError> {
+    let Survey { lists: remotes, failures: reasons } = survey;
     // A lagging peer may not know that this member has run, so every list is checked for that.
     let check_lost = |plan: &Plan| {
         let mut peers = remotes.iter().filter(|(_, remote)| remote.id == plan.identity.cluster_id);
         peers.try_for_each(|(url, remote)| refuse_lost(config, plan.identity, remote, url))
     };
     // It may also lack this member, or list the one that it replaces at the same URLs. One usable list is enough.
-    let plans = remotes.iter().map(|(_, remote)| join_plan(config, &cluster, remote));
+    let plans = remotes.iter().map(|(_, remote)| join_plan(config, cluster, remote));
     let best = plans.min_by_key(|plan| (plan.is_err(), plan.as_ref().is_ok_and(|plan| check_lost(plan).is_err())));
     if let Some(plan) = best.transpose()? {
         check_lost(&plan)?;
@@ -235,9 +232,4 @@ fn join_plan(config: &Config, cluster: &InitialCluster, remote: &peer::Cluster) 
     refuse_many_learners(config, remote.members.iter())?;
     let identity = Identity { member_id: me.id, cluster_id: remote.id };
     Ok(Plan { identity, start: Start::Join, is_initialized: false, join_members: remote.members.clone() })
-}
-
-/// Resolves `host:port` to its first address.
-pub fn resolve(authority: &str) -> Option<SocketAddr> {
-    os::resolve(authority).ok()?.first().copied()
 }

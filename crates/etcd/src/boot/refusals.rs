@@ -11,6 +11,7 @@ use disk::Overlay;
 use futures_util::future::select_ok;
 use member::log::Identity;
 use net::Dialer;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 use store::roster::Member;
@@ -73,22 +74,6 @@ pub fn refuse_lost(config: &Config, identity: Identity, remote: &peer::Cluster, 
     remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data(config, me, url)))
 }
 
-/// Applies [`refuse_lost`] to each URL of `other` that responds for the same cluster.
-pub async fn refuse_bootstrapped(
-    config: &Config,
-    dialer: &Dialer,
-    other: &Member,
-    identity: Identity,
-) -> Result<(), StartError> {
-    for url in &other.peer_urls {
-        let Ok(remote) = peer::fetch_cluster(dialer, url, PEER_TIMEOUT).await else { continue };
-        if remote.id == identity.cluster_id {
-            refuse_lost(config, identity, &remote, url)?;
-        }
-    }
-    Ok(())
-}
-
 /// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.
 ///
 /// The member's own data and a peer of its cluster must agree, because either can be out of date.
@@ -134,4 +119,9 @@ async fn first_peer(config: &Config, dialer: &Dialer, identity: Identity) -> Opt
         return None;
     }
     select_ok(requests).await.ok().map(|(first, _)| first)
+}
+
+/// Resolves `host:port` to its first address.
+pub fn resolve(authority: &str) -> Option<SocketAddr> {
+    os::resolve(authority).ok()?.first().copied()
 }

@@ -34,8 +34,10 @@ pub(super) fn text(members: &[Member], leader: &str, commands: &Commands, etcdct
         1 => String::new(),
         _ => format!(
             "Kill a member with kill -9 and its pid: the others keep running. If it was the leader, a remaining majority\n\
-             elects a new one at once. kill -USR1 {} restarts the killed member.\n",
-            std::process::id()
+             elects a new one at once. kill -USR1 {} restarts the killed member.\n\
+             Delete its directory first, such as {}: it rejoins and gets the data from the others.\n",
+            std::process::id(),
+            shell_word(&members[count - 1].data.to_string_lossy())
         ),
     };
     format!(

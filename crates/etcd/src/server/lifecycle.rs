@@ -71,6 +71,10 @@ async fn run_member(
     }
     // Check the data directory first, because certificates may be generated in it.
     boot::check_directory(config)?;
+    if config.auto_rejoin {
+        // A copy of the configuration on another machine must fail before it can replace the original.
+        bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
+    }
     let had_directory = config.data_dir.exists();
     let (secure, discovered) = tokio::select! {
         discovered = discover(config) => discovered?,
@@ -202,7 +206,10 @@ async fn run_member(
         error = serve_clients(config, &disk, &edge, &running, clients, &stopped, ready) => {
             fail(Failure::FirstStart(error)).await
         }
-        () = removed, if !host.is_passive => fail(Failure::Removed).await,
+        () = removed, if !host.is_passive => {
+            let replaced = boot::check_replaced(config, &secure.dialer, &disk, &handle).await;
+            fail(replaced.map_or_else(Failure::FirstStart, |()| Failure::Removed)).await
+        }
         error = data_loss_detected(config, &mut has_run) => fail(Failure::FirstStart(error)).await,
         () = failed(state) => Stop::Now,
         how = requested(request) => how,
@@ -274,6 +281,7 @@ fn spawn_upkeep(config: &Config, running: &Running) {
     let handle = &running.handle;
     spawn(tasks::compare_member_lists(handle.clone()));
     spawn(tasks::compare_inherited_keys(handle.clone()));
+    spawn(tasks::complete_replacements(handle.clone()));
     if config.auto_disarm_nospace {
         spawn(tasks::auto_disarm_nospace(handle.clone(), running.committed_at_start));
     }

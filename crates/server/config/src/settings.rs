@@ -115,6 +115,10 @@ pub struct Config {
     pub auto_disarm_nospace: bool,
     /// As leader, promote learners that have caught up.
     pub auto_promote_learners: bool,
+    /// Ask to be replaced after a loss of data and, as leader, replace members that ask.
+    pub auto_rejoin: bool,
+    /// The minimum time between two such replacements.
+    pub auto_rejoin_interval: Duration,
     /// Import or join although etcd has keys of API version 2.
     pub discard_v2_keys: bool,
     /// Reject membership changes that risk a loss of quorum.

@@ -10,6 +10,7 @@ mod maintenance;
 mod members;
 mod outage;
 mod proposals;
+mod rejoin;
 mod retry_buffer;
 mod v2_expiry;
 mod version;
@@ -84,6 +85,8 @@ pub struct Parts {
     pub leader_elected: Arc<Mutex<Option<Instant>>>,
     /// Held by the request that raises the NOSPACE alarm.
     pub raising_alarm: tokio::sync::Mutex<()>,
+    /// When the last replacement of a lost member began. Held while a request to rejoin is answered.
+    pub last_replacement: tokio::sync::Mutex<Option<Instant>>,
     /// See [`Handle::disarm_threshold`]. Zero stands for `None`.
     pub disarm_threshold: AtomicU64,
     /// See [`Handle::comparisons`].

@@ -55,6 +55,12 @@ pub struct Settings {
     pub heartbeat_interval: Duration,
     /// `--strict-reconfig-check`: refuses membership changes that put the quorum at risk.
     pub strict_reconfig_check: bool,
+    /// `--max-learners`
+    pub max_learners: usize,
+    /// `--auto-rejoin`
+    pub auto_rejoin: bool,
+    /// `--auto-rejoin-interval`
+    pub auto_rejoin_interval: Duration,
     /// `--raft-read-timeout` and `--raft-write-timeout`
     pub raft_timeouts: (Duration, Duration),
     /// How long a proposal or a read round may take (etcd: 5 s + 2 elections).

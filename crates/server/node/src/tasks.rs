@@ -7,6 +7,7 @@ mod compactor;
 mod inherited_keys;
 mod leaderless;
 mod member_lists;
+mod replacements;
 mod upkeep;
 pub(crate) mod write_window;
 
@@ -18,4 +19,5 @@ pub use compactor::{Retention, auto_compact};
 pub use inherited_keys::compare_inherited_keys;
 pub use leaderless::report_missing_leader;
 pub use member_lists::compare_member_lists;
+pub use replacements::complete_replacements;
 pub use upkeep::{auto_disarm_nospace, promote_learners};

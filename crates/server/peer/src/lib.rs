@@ -17,7 +17,7 @@
 //! - encoding: `wire`, [`frame`]
 //! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
-//! - other requests: `snapshot`, `image`, `lease`, `promotion`, `chain`, `hashes`, `membership`, `inspection`
+//! - other requests: `snapshot`, `image`, `lease`, `promotion`, `rejoin`, `chain`, `hashes`, `membership`, `inspection`
 //! - the peer listener: `server`, `admission`
 //! - explanations for the operator: `refusals`, `tls_errors`
 
@@ -44,6 +44,7 @@ mod probe;
 mod promotion;
 mod reader;
 mod refusals;
+mod rejoin;
 mod remote;
 mod reply;
 mod sender_filter;
@@ -70,9 +71,11 @@ pub use image::{ImageBody, ImageError, ImageRequest};
 pub use inspection::InspectError;
 pub use lease::ForwardError;
 pub use local::{
-    BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink, SnapshotWriter,
+    BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
+    SnapshotWriter,
 };
 pub use membership::{Cluster, FetchError, Versions, fetch_cluster, fetch_versions};
+pub use rejoin::{fetch_removed, request_rejoin};
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use net::inline_poll::{self, InlineConnection};

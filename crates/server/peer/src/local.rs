@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::{fmt, io};
 
 use bytes::Bytes;
+use member::rejoin::{Refusal, Request};
 use proto::etcdserverpb::Member;
 use raft::{Message, SnapshotMeta};
 
@@ -55,6 +56,14 @@ pub trait Local: Send + Sync + 'static {
     fn members(&self) -> Vec<Member>;
     /// Whether a member was removed from the cluster.
     fn is_removed(&self, id: u64) -> bool;
+    /// All removed ids.
+    fn removed_ids(&self) -> Vec<u64> {
+        Vec::new()
+    }
+    /// As the leader, replaces a member that has lost its data. Returns its new id.
+    fn rejoin(&self, _request: Request) -> BoxFuture<Result<u64, RejoinError>> {
+        Box::pin(async { Err(RejoinError::Unsupported) })
+    }
     /// The version the cluster agreed on.
     fn cluster_version(&self) -> Option<String>;
     /// Whether a downgrade is in progress, read linearizably. The error text is sent to the peer.
@@ -141,6 +150,45 @@ impl fmt::Display for PromoteError {
             PromoteError::NotReady => "etcdserver: can only promote a learner member which is in sync with leader",
             PromoteError::Other(message) => message,
         })
+    }
+}
+
+/// Why a member that has lost its data gets no new id from a peer. Of the errors of several peers, the least explains
+/// the most. The names are part of the protocol.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error, serde::Serialize, serde::Deserialize)]
+pub enum RejoinError {
+    /// The leader has refused.
+    #[error("{reason}")]
+    Refused {
+        /// The text of a [`Refusal`].
+        reason: String,
+        /// See [`Refusal::is_final`].
+        is_final: bool,
+    },
+    /// The peer knows no leader.
+    #[error("{}", Refusal::NoQuorum)]
+    NoLeader,
+    /// The request or a proposal has failed.
+    #[error("{0}")]
+    Failed(String),
+    /// The peer does not know the request.
+    #[error("the leader runs etcd or a version without --auto-rejoin: upgrade it, or use `etcdctl move-leader`")]
+    Unsupported,
+    /// This other member leads.
+    #[error("the leader, member {0:x}, has not answered")]
+    NotLeader(u64),
+}
+
+impl RejoinError {
+    /// Whether the requester gives up if this error persists.
+    pub fn is_final(&self) -> bool {
+        matches!(self, RejoinError::Refused { is_final: true, .. } | RejoinError::Unsupported)
+    }
+}
+
+impl From<Refusal> for RejoinError {
+    fn from(refusal: Refusal) -> RejoinError {
+        RejoinError::Refused { reason: refusal.to_string(), is_final: refusal.is_final() }
     }
 }
 

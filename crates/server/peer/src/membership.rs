@@ -17,7 +17,7 @@ pub struct Cluster {
 impl Cluster {
     /// The member with this id, if it has run before. A member publishes its client URLs when it first serves.
     pub fn has_run(&self, id: u64) -> Option<&Member> {
-        self.members.iter().find(|member| member.id == id && !member.client_urls.is_empty())
+        self.members.iter().find(|member| member.id == id && member.has_run())
     }
 }
 

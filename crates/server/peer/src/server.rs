@@ -32,7 +32,7 @@ use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
-use super::{admission, chain, hashes, image, inspection, pipeline, promotion, refusals, wire};
+use super::{admission, chain, hashes, image, inspection, pipeline, promotion, refusals, rejoin, wire};
 use net::connections::{PEERS, PEERS_MAX, SlotId};
 use net::http1::{self, HalfClose};
 use net::inline_poll::InlineConnection;
@@ -40,7 +40,7 @@ use net::{TlsAcceptor, TlsMode, WriteTimeout, open_stream};
 use syntax::{hex, version};
 use telemetry::logging::throttle::Throttle;
 
-/// The size limit of the body of a lease or hash request.
+/// The size limit of the body of a lease, hash or rejoin request.
 const LEASE_BYTES_MAX: usize = 64 * 1024;
 /// The timeout for a request's headers, which also limits the idle time between requests.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -136,6 +136,8 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         image::PATH | image::CHECK_PATH => (Method::GET, Path::Image),
         "/raft/probing" => (Method::GET, Path::Probing),
         "/members" => (Method::GET, Path::Members),
+        rejoin::PATH => (Method::POST, Path::Rejoin),
+        rejoin::REMOVED_PATH => (Method::GET, Path::Removed),
         hashes::PATH => (Method::GET, Path::HashKv),
         "/leases" => (Method::POST, Path::Leases),
         "/leases/internal" => (Method::POST, Path::LeasesInternal),
@@ -160,6 +162,11 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
             Path::Probing => probing(),
             Path::Members => members(transport.local.members()),
             Path::Promotion => promotion::handle(transport, &path, request.headers()).await,
+            Path::Rejoin => match read_body(transport, request.into_body(), LEASE_BYTES_MAX).await {
+                Ok(body) => rejoin::handle(transport, &body).await,
+                Err(_) => text(StatusCode::BAD_REQUEST, "error reading body"),
+            },
+            Path::Removed => rejoin::removed(transport),
             Path::HashKv => hash_kv(transport, request).await,
             Path::Leases => leases(transport, request).await,
             Path::LeasesInternal => leases_internal(transport, request).await,
@@ -181,6 +188,8 @@ enum Path {
     Probing,
     Members,
     Promotion,
+    Rejoin,
+    Removed,
     HashKv,
     Leases,
     LeasesInternal,

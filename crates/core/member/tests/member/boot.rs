@@ -72,6 +72,26 @@ fn put(index: u64, key: &str) -> Bytes {
     pb::InternalRaftRequest { header, put, ..Default::default() }.encode_to_vec().into()
 }
 
+#[test]
+fn a_successor_survives_a_restart_and_is_not_hashed() {
+    use member::rejoin::Change;
+    let learner = |id| store::roster::Member { id, is_learner: true, ..Default::default() };
+    let reopened = |successor| {
+        let disk = disk();
+        let mut store = Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
+        for (change, index) in [Change::Add(learner(1)), Change::Remove { old: 1, successor }].iter().zip(1..) {
+            let entry = store::Entry { index, term: 1, kind: store::EntryKind::ConfChange, data: change.encode(0) };
+            store.apply(&[entry], &|_| false).unwrap();
+        }
+        store.sync().unwrap();
+        drop(store);
+        Store::open(disk, dirs::STORE, settings()).unwrap().view()
+    };
+    let (first, second) = (reopened(learner(2)), reopened(learner(3)));
+    assert_eq!(first.roster().successors(), [learner(2)]);
+    assert_eq!(first.chain().encode(), second.chain().encode());
+}
+
 /// Drives a member by hand until it has nothing to do.
 fn run(opened: &mut Opened<SimDisk>) -> Result<(), Fault> {
     loop {

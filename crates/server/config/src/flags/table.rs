@@ -372,6 +372,8 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "max-learners", Int, "1", "Sets the maximum number of learners that can be available in the cluster membership.")
         .alias(&["experimental-max-learners"]),
     works(Features, "auto-promote-learners", Bool, "false", "Promote learners that have caught up, without 'etcdctl member promote'."),
+    works(Features, "auto-rejoin", Bool, "false", "Replace a member that has lost its data, without 'etcdctl member replace'. That member and the leader both need this flag."),
+    works(Features, "auto-rejoin-interval", Duration, "10s", "Minimum time between two replacements by --auto-rejoin."),
     works(Features, "discard-v2-keys", Bool, "false", "Import or join although etcd has keys of API version 2. Only keys copied with 'etcdctl copy-v2' are kept."),
     works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when space is available again. Set to false to disarm it with 'etcdctl alarm disarm'."),
     works(Features, "auto-repair", Bool, "true", "At the start, repair a damaged log from the other log or from a peer. Set to false to refuse the start instead."),

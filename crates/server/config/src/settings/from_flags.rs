@@ -78,6 +78,11 @@ impl Config {
             auto_repair: values.boolean("auto-repair"),
             auto_disarm_nospace: values.boolean("auto-disarm-nospace"),
             auto_promote_learners: values.boolean("auto-promote-learners"),
+            auto_rejoin: values.boolean("auto-rejoin"),
+            auto_rejoin_interval: match values.get("auto-rejoin-interval") {
+                Value::Duration(..0) => Err("--auto-rejoin-interval must not be negative".to_owned()),
+                _ => Ok(values.duration("auto-rejoin-interval")),
+            }?,
             discard_v2_keys: values.boolean("discard-v2-keys"),
             strict_reconfig_check: values.boolean("strict-reconfig-check"),
             max_concurrent_streams: u32::try_from(values.uint("max-concurrent-streams")).unwrap_or(u32::MAX),

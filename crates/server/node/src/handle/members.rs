@@ -69,10 +69,14 @@ impl Handle {
         }
     }
 
-    /// Proposes a configuration change and waits until this member has applied it.
     async fn change(&self, kind: Kind, id: MemberId, context: Vec<u8>) -> Result<Reply, Error> {
+        self.propose_change(|request| encoded_change(request, kind, id, context)).await
+    }
+
+    /// Proposes a configuration change and waits until this member has applied it.
+    pub(super) async fn propose_change(&self, encode: impl FnOnce(RequestId) -> Bytes) -> Result<Reply, Error> {
         let request = self.next_id();
-        let change = encoded_change(request, kind, id, context);
+        let change = encode(request);
         let input = || Input::ProposeChange(request, raft::EntryKind::ConfChange, change.clone());
         self.submit_and_wait(request, input(), Turn::unscheduled(), || Some(input())).await
     }
@@ -193,9 +197,11 @@ impl Handle {
     /// # Errors
     /// If this member is not the leader, and in the same cases as [`Handle::promote`].
     pub(crate) async fn promote_if_ready(&self, id: MemberId) -> Result<bool, Error> {
-        if !self.is_healthy(id) {
-            return Ok(false);
-        }
+        Ok(self.is_healthy(id) && self.promote_if_caught_up(id).await?)
+    }
+
+    /// Like [`Handle::promote_if_ready`], however briefly the learner has been connected.
+    pub(crate) async fn promote_if_caught_up(&self, id: MemberId) -> Result<bool, Error> {
         match self.try_promotion(id).await {
             Ok(_) => {
                 metrics::promoted(None);

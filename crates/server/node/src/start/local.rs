@@ -10,7 +10,9 @@ use bytes::Bytes;
 use disk::{Disk, DiskFile, OsDisk};
 use member::boot::{self, ReceivedSnapshots};
 use member::core::Input;
-use peer::{BoxFuture, HashKv, LeaseError, Local, PromoteError, RemainingLease, SnapshotBody, SnapshotSink};
+use peer::{
+    BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
+};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -140,6 +142,15 @@ impl Local for LocalMember {
 
     fn is_removed(&self, id: u64) -> bool {
         self.view().roster().is_removed(id)
+    }
+
+    fn removed_ids(&self) -> Vec<u64> {
+        self.view().roster().removed().collect()
+    }
+
+    fn rejoin(&self, request: member::rejoin::Request) -> BoxFuture<Result<u64, RejoinError>> {
+        let handle = self.handle.upgrade().map_err(|error| RejoinError::Failed(error.to_string()));
+        Box::pin(async move { handle?.rejoin(request).await })
     }
 
     fn cluster_version(&self) -> Option<String> {

@@ -246,6 +246,7 @@ impl Wiring {
             is_starting: AtomicBool::default(),
             starting_changed: tokio::sync::Notify::new(),
             leader_elected,
+            last_replacement: tokio::sync::Mutex::default(),
             raising_alarm: tokio::sync::Mutex::default(),
             comparisons: Default::default(),
             disarm_threshold: AtomicU64::default(),

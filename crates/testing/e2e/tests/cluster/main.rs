@@ -29,6 +29,7 @@ mod playground;
 mod proxies;
 mod reclaim;
 mod refusals;
+mod rejoin;
 mod replaced_files;
 mod requests;
 mod require_leader;

@@ -197,7 +197,7 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
     }
 }
 
-/// A member that lost its data refuses to start, and the playground cannot replace it. The others have all data.
+/// The others have all data. The member that cannot start rejoins once its directory is empty.
 #[tokio::test]
 async fn the_playground_starts_again_with_a_majority() {
     let (directory, ports) = (Scratch::new("playground-majority"), Ports::reserve());
@@ -207,12 +207,20 @@ async fn the_playground_starts_again_with_a_majority() {
     first.client().put(put()).await.expect("a put");
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     std::fs::remove_dir_all(directory.join("data/m2")).expect("it exists");
+    std::fs::create_dir_all(directory.join("data/m2/restore.partial")).expect("a directory");
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
-    playground.wait_for("err", "has already been bootstrapped").await;
+    playground.wait_for("err", "a restore that was interrupted").await;
     playground.wait_for("err", "continuing with the other members, which have the data").await;
     playground.wait_for("out", "m2 has exited").await;
     testkit::appears(&first.client(), "name").await;
+
+    playground.wait_for("out", "Delete its directory first").await;
+    std::fs::remove_dir_all(directory.join("data/m2")).expect("it exists");
+    playground.process().signal(Signal::USR1);
+    let second = Member::new("m", testkit::our_program(), &directory, ports.port(10), ports.port(11));
+    testkit::until("m2 votes", async || second.status().await.filter(|status| !status.is_learner)).await;
+    testkit::appears(&second.client(), "name").await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
 }
 

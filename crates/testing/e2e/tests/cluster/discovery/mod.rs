@@ -37,6 +37,18 @@ async fn assert_formed(cluster: &Cluster) {
     assert_eq!(cluster.members[0].client().alarm_list().await.unwrap().alarms, []);
 }
 
+/// Starts three members, and wipes one of them twice. The second time, discovery yields an id that is removed.
+async fn assert_rejoins(mut cluster: Cluster) {
+    cluster.members.iter_mut().for_each(|member| member.flags(&crate::rejoin::REJOIN));
+    cluster.start_all();
+    assert_formed(&cluster).await;
+    for _ in 0..2 {
+        let old = crate::rejoin::wipe(&mut cluster, 2).await;
+        cluster.start_all();
+        crate::rejoin::expect_voter(&cluster, 2, old).await;
+    }
+}
+
 /// Starts a member with further flags. It must exit with this cause, and create no data directory.
 async fn assert_refused(member: &mut Member, flags: &[&str], cause: &str) {
     let (arguments, logged) = (member.arguments.len(), member.output().len());

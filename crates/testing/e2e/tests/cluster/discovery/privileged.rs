@@ -32,6 +32,13 @@ async fn a_mixed_cluster_forms_and_restarts_without_srv_records() {
     assert_formed(&cluster).await;
 }
 
+#[tokio::test]
+async fn a_wiped_member_rejoins() {
+    let (cluster, mut dns) = members(vec![our_program(); 3]);
+    dns.serve(&records("etcd-server", &cluster.members));
+    super::assert_rejoins(cluster).await;
+}
+
 /// Each member gives the absent one another name, which the hash chains cover.
 #[tokio::test]
 async fn members_agree_on_one_that_has_not_started() {

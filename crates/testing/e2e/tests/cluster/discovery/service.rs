@@ -44,6 +44,13 @@ async fn the_wait_outlasts_restarts_and_members_with_data_need_no_service() {
 }
 
 #[tokio::test]
+async fn a_wiped_member_rejoins() {
+    let service = Cluster::start("service", 1, &[]).await;
+    put(&service.members[0], SIZE, "3").await;
+    super::assert_rejoins(members_of(&service, vec![our_program(); 3])).await;
+}
+
+#[tokio::test]
 async fn errors_name_their_cause() {
     let service = Cluster::start("service", 1, &[]).await;
     let mut cluster = members_of(&service, vec![our_program(); 3]);

@@ -22,14 +22,7 @@ impl<'a> Pod<'a> {
     /// Starts a pod and waits for its startup probe.
     ///
     /// `number` is the last byte of the address. The container has no /etc/hosts, so only DNS resolves names.
-    /// `config_map` is the data of the ConfigMap in `envFrom`.
-    pub fn start(
-        image: &'a Image,
-        definition: &'a Value,
-        node: &Host,
-        number: u8,
-        config_map: &[(&str, &str)],
-    ) -> Pod<'a> {
+    pub fn start(image: &'a Image, definition: &'a Value, node: &Host, number: u8) -> Pod<'a> {
         let host = node.attach(number);
         let resolver = image.path(&format!("resolv-{number}.conf"));
         fs::write(&resolver, resolv_conf(node, NAMESPACE)).unwrap();
@@ -37,7 +30,6 @@ impl<'a> Pod<'a> {
         let group = definition["spec"]["securityContext"]["fsGroup"].as_u64().map(|id| u32::try_from(id).unwrap());
         let claim = |volume: &Value| provision(&directory(image, volume), group);
         let mut options = kubelet::options(definition, claim);
-        options.environment.extend(config_map.iter().map(|(name, value)| (name.to_string(), value.to_string())));
         options.mounts.push((resolver, "/etc/resolv.conf".to_owned()));
         let container = image.start(&options, &host);
         poll(|| kubelet::probe(definition, "startupProbe", node, &host), |status| *status == 200);

@@ -1,6 +1,6 @@
 //! `deploy/kubernetes/statefulset.yaml`.
 
-use super::control_plane::{NAMESPACE, Node};
+use super::control_plane::Node;
 use super::dns::Dns;
 use super::json::{items, named, text};
 use super::kubelet::{self, await_ready, probe};
@@ -38,7 +38,7 @@ fn three_pods_keep_a_put_and_the_leader_returns_at_another_address() {
     assert_eq!(get(&pods[0].container, "before"), "1");
     put(&pods[1].container, "during", "2");
 
-    let returned = Pod::start(&image, definition, &node, 20, &[]);
+    let returned = Pod::start(&image, definition, &node, 20);
     dns.publish(&returned.full_name(), returned.host.address);
     await_ready(definition, &node, &returned.host);
     assert_eq!(get(&returned.container, "before"), "1");
@@ -67,28 +67,16 @@ fn a_pod_that_has_lost_its_volume_is_replaced() {
         kubelet::container(definition)["envFrom"],
         json!([{"configMapRef": {"name": "etcd", "optional": true}}])
     );
-    let url = format!("http://etcd-0.etcd-peers.{NAMESPACE}.svc:2380");
+    let new = Pod::start(&image, definition, &node, 20);
+    dns.publish(&new.full_name(), new.host.address);
+    await_ready(definition, &node, &new.host);
+    assert_eq!(get(&new.container, "before"), "1");
     let members = || survivor.retry(&["etcdctl", "member", "list"]);
-    let list = members();
-    let (id, _) = list.lines().find(|line| line.contains(&url)).unwrap().split_once(',').unwrap();
-    std::thread::scope(|scope| {
-        let replace = scope.spawn(|| {
-            let output = survivor.exec(&["etcdctl", "member", "replace", id, &url]);
-            assert!(output.status.success(), "{output:?}");
-        });
-        // Until then the container would exit, and a kubelet would start it again.
-        poll(members, |members| members.contains("unstarted"));
-        let new = Pod::start(&image, definition, &node, 20, &[("ETCD_INITIAL_CLUSTER_STATE", "existing")]);
-        dns.publish(&new.full_name(), new.host.address);
-        replace.join().unwrap();
-        await_ready(definition, &node, &new.host);
-        assert_eq!(get(&new.container, "before"), "1");
-    });
-    assert_eq!(members().lines().filter(|line| line.ends_with("false")).count(), 3, "all members vote");
+    poll(members, |members| members.lines().filter(|line| line.ends_with("false")).count() == 3);
 }
 
 fn start<'a>(image: &'a Image, definitions: &'a [Value], node: &Host) -> Vec<Pod<'a>> {
-    definitions.iter().zip(10..).map(|(definition, number)| Pod::start(image, definition, node, number, &[])).collect()
+    definitions.iter().zip(10..).map(|(definition, number)| Pod::start(image, definition, node, number)).collect()
 }
 
 /// Applies the file to a control plane, and returns the pods that its controller creates.

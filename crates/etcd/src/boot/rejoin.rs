@@ -1,0 +1,147 @@
+//! Gives a member that has lost its data a new id in its cluster.
+//!
+//! With `--auto-rejoin` the member asks the leader to replace it. Without the flag it only takes the place that an
+//! operator has made for it. Files are set aside only after their id is removed.
+
+mod requester;
+mod survey;
+
+pub use survey::Survey;
+
+use super::errors::{unreadable, unusable};
+use super::plan::Plan;
+use super::tuning::store_settings;
+use super::{data_dir, repair_log};
+use crate::StartError;
+use config::{ClusterState, Config};
+use disk::{OsDisk, Overlay};
+use member::log::Identity;
+use member::rejoin::{Data, Request, Step, is_successor};
+use net::Dialer;
+use node::{Handle, first_start};
+use requester::Requester;
+use store::roster::{Member, Roster};
+use syntax::url;
+
+const EMPTY: &str = "this member has no data";
+
+/// For an empty directory whose flags create a cluster with the member `me`. Returns `None` if it may do that.
+pub async fn instead_of_bootstrap(
+    config: &Config,
+    dialer: &Dialer,
+    (me, cluster_id): (&Member, u64),
+    peer_urls: &[String],
+    survey: Survey,
+) -> Result<Option<Plan>, StartError> {
+    let mut requester = Requester::new(config, dialer, Data::FirstStart(me.id), Some(cluster_id), peer_urls);
+    requester.own_urls.clone_from(&me.peer_urls);
+    requester.run(survey, EMPTY).await?.map(|plan| finish(config, plan, None, EMPTY)).transpose()
+}
+
+/// For an empty directory whose flags join a cluster. `joined` is the result that these flags alone have.
+pub async fn instead_of_join(
+    config: &Config,
+    dialer: &Dialer,
+    joined: Result<Plan, StartError>,
+    peer_urls: &[String],
+    survey: Survey,
+) -> Result<Plan, StartError> {
+    let applies = match &joined {
+        Ok(plan) => config.auto_rejoin && is_successor(plan.identity.member_id),
+        Err(StartError::DataLost { .. } | StartError::Join(_)) if config.auto_rejoin => !peer_urls.is_empty(),
+        // The flags may be those of a member that `etcdctl member replace` has removed.
+        Err(StartError::Join(_)) => survey.reports(dialer, None).await.iter().any(|report| !report.removed.is_empty()),
+        Err(_) => false,
+    };
+    if !applies {
+        return joined;
+    }
+    match Requester::new(config, dialer, Data::Empty, None, peer_urls).run(survey, EMPTY).await {
+        Ok(Some(plan)) => finish(config, plan, None, EMPTY),
+        Err(error) if config.auto_rejoin => Err(error),
+        _ => joined,
+    }
+}
+
+/// For a directory with the first-start marker. Returns `None` if that start may continue.
+pub async fn instead_of_restart(
+    config: &Config,
+    dialer: &Dialer,
+    identity: Identity,
+) -> Result<Option<Plan>, StartError> {
+    let Identity { member_id, cluster_id } = identity;
+    let disk = data_dir::open(config)?;
+    let _locks = data_dir::lock_all(config, &disk)?;
+    // Damage is reported when the data is opened.
+    let roster = member::boot::roster(Overlay::new(disk.clone()), store_settings(config, identity)).unwrap_or_default();
+    let peer_urls = known_urls(config, &roster);
+    let requester = Requester::new(config, dialer, Data::FirstStart(member_id), Some(cluster_id), &peer_urls);
+    let (survey, cause) = (requester.survey().await, format!("the files of member {member_id:x} are out of date"));
+    requester.run(survey, &cause).await?.map(|plan| finish(config, plan, Some(&disk), &cause)).transpose()
+}
+
+/// For a member that is beyond repair. `peer_urls` are those of the others, and the caller holds the locks of `disk`.
+pub async fn replace_damaged(
+    config: &Config,
+    dialer: &Dialer,
+    disk: &OsDisk,
+    identity: Option<Identity>,
+    peer_urls: &[String],
+    cause: &str,
+) -> Result<Plan, StartError> {
+    let data = identity.map_or(Data::Empty, |identity| Data::Lost(identity.member_id));
+    let requester = Requester::new(config, dialer, data, identity.map(|identity| identity.cluster_id), peer_urls);
+    let survey = requester.survey().await;
+    let plan = requester.run(survey, cause).await?.expect("a member without usable data never keeps its id");
+    finish(config, plan, Some(disk), cause)
+}
+
+/// For a running member that has learned of its removal. Returns an error if its next start can join under a new id,
+/// and leaves the first-start marker, so that this start asks the peers.
+pub async fn check_replaced(
+    config: &Config,
+    dialer: &Dialer,
+    disk: &OsDisk,
+    handle: &Handle,
+) -> Result<(), StartError> {
+    let node::Settings { member_id, cluster_id, .. } = *handle.settings();
+    let is_first_start = handle.peers().is_checking_first_start();
+    if !is_first_start && !config.auto_rejoin {
+        return Ok(());
+    }
+    // A member that has bootstrapped its removed id again may be ahead of the addition.
+    if !is_first_start || config.initial_cluster_state == ClusterState::Existing {
+        let peer_urls = known_urls(config, handle.view().roster());
+        let mut requester = Requester::new(config, dialer, Data::Intact(member_id), Some(cluster_id), &peer_urls);
+        let mut survey = requester.survey().await;
+        if matches!(requester.step(&mut survey).await, Step::Start | Step::Ask(Request { old: None, .. })) {
+            return Ok(());
+        }
+    }
+    if !is_first_start {
+        first_start::begin(disk).map_err(|error| unusable(config, error))?;
+    }
+    let message = format!(
+        "--data-dir {} holds member {member_id:x}, which was removed: start again to join in place of it",
+        config.data_dir.display()
+    );
+    Err(StartError::Removed { member_id, message })
+}
+
+/// The peer URLs in the flags and in `roster`. Either may be out of date.
+fn known_urls(config: &Config, roster: &Roster) -> Vec<String> {
+    let named = config.join_cluster().into_iter().flat_map(|cluster| cluster.members);
+    let others = named.filter(|(name, _)| *name != config.name).flat_map(|(_, urls)| url::to_strings(&urls));
+    others.chain(roster.members().flat_map(|member| member.peer_urls.clone())).collect()
+}
+
+/// Sets the `old` files aside, and records the repair.
+fn finish(config: &Config, plan: Plan, old: Option<&OsDisk>, cause: &str) -> Result<Plan, StartError> {
+    let files = old.map(member::boot::repair::set_aside).transpose().map_err(|fault| unreadable(config, fault))?;
+    let id = plan.identity.member_id;
+    tracing::info!("local-member-id" = format!("{id:x}"), cause, files, "joining the cluster under a new id");
+    if files.is_some() || is_successor(id) {
+        repair_log::record(config, repair_log::Kind::Rejoin, cause, files.as_deref());
+    }
+    Ok(plan)
+}

@@ -1,0 +1,210 @@
+//! Executes the steps of [`member::rejoin::next`] until this member has an id. Writes nothing.
+
+use super::survey::Survey;
+use crate::boot::errors::{advice_to_add, lost_data};
+use crate::boot::learners::refuse_many_learners;
+use crate::boot::plan::Plan;
+use crate::boot::refusals::resolve;
+use crate::{StartError, notify};
+use config::Config;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use member::boot::Start;
+use member::log::Identity;
+use member::rejoin::{self, Data, Refusal, Request, Step};
+use net::Dialer;
+use peer::RejoinError;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+use store::roster::{Member, identity};
+use syntax::url;
+use telemetry::logging::throttle::Throttle;
+
+/// The first pause between two rounds. It doubles up to [`PAUSE_MAX`].
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// A final refusal must last this many election timeouts, up to [`GRACE_MAX`]. Meanwhile the leader may change, or
+/// `etcdctl member replace` may add the new member.
+const GRACE_ELECTIONS: u32 = 10;
+const GRACE_MAX: Duration = Duration::from_secs(10);
+/// How often the same reason for waiting is logged.
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// The time that the service manager is asked to allow for a round.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// A member that may need a new id.
+pub struct Requester<'a> {
+    config: &'a Config,
+    dialer: &'a Dialer,
+    data: Data,
+    /// It never changes once it is known.
+    cluster_id: Option<u64>,
+    /// This member's peer URLs, as the cluster spells them once it has listed them.
+    pub own_urls: Vec<String>,
+    /// The peer URLs from the flags, the files and the responses so far.
+    peers: BTreeSet<String>,
+}
+
+impl<'a> Requester<'a> {
+    /// `peers` may include this member's URLs.
+    pub fn new(config: &'a Config, dialer: &'a Dialer, data: Data, cluster_id: Option<u64>, peers: &[String]) -> Self {
+        // A joining member need not advertise the URLs with which it was added.
+        let is_advertised = config.given_for_first_start.contains(&"initial-advertise-peer-urls");
+        let named = config.join_cluster().ok().and_then(|mut cluster| cluster.members.remove(&config.name));
+        let own_urls = named.as_ref().filter(|_| !is_advertised).unwrap_or(&config.initial_advertise_peer_urls);
+        let (own_urls, peers) = (url::to_strings(own_urls), peers.iter().cloned().collect());
+        Requester { config, dialer, data, cluster_id, own_urls, peers }
+    }
+
+    /// Asks all known peers.
+    pub async fn survey(&self) -> Survey {
+        let others: Vec<String> = self.peers.iter().filter(|url| !self.own_urls.contains(url)).cloned().collect();
+        Survey::take(self.dialer, &others).await
+    }
+
+    /// The next step according to `survey`, which is reduced to this member's cluster.
+    pub async fn step(&mut self, survey: &mut Survey) -> Step {
+        self.find_own_urls(survey);
+        let token = &self.config.initial_cluster_token;
+        let initial_id = identity::member_id(&self.own_urls, token, None);
+        if let Some(derived) = self.cluster_id
+            && self.config.auto_rejoin
+            && self.data == Data::FirstStart(initial_id)
+            && let Some(original) = survey.original_cluster(self.dialer, derived, &self.own_urls, token).await
+        {
+            (self.cluster_id, self.data) = (Some(original), Data::Empty);
+        }
+        self.cluster_id = self.cluster_id.or_else(|| self.only_cluster(survey));
+        survey.retain(self.cluster_id.unwrap_or_default());
+        self.peers.extend(survey.members().flat_map(|member| member.peer_urls.clone()));
+        let mut reports = survey.reports(self.dialer, self.data.id()).await;
+        // etcd does not report removed ids. But all initial members are added before any member runs.
+        for report in reports.iter_mut().filter(|_| self.data.id() == Some(initial_id)) {
+            if report.members.iter().any(Member::has_run) && report.members.iter().all(|it| it.id != initial_id) {
+                report.removed.push(initial_id);
+            }
+        }
+        rejoin::next(self.data, &self.own_urls, &reports)
+    }
+
+    /// The cluster may list a host name where the flags have its address, or the reverse.
+    fn find_own_urls(&mut self, survey: &Survey) {
+        let mut named = survey.members().filter(|member| !member.has_run() || member.name == self.config.name);
+        if !survey.members().any(|member| member.is_at(&self.own_urls))
+            && let Some(me) = named.find(|member| self.config.is_advertised(&member.peer_urls, &resolve))
+        {
+            self.own_urls.clone_from(&me.peer_urls);
+        }
+    }
+
+    /// The only cluster that lists this member or, if none does, the only one that responds.
+    fn only_cluster(&self, survey: &Survey) -> Option<u64> {
+        let is_me = |member: &Member| member.is_at(&self.own_urls);
+        let is_listed = survey.members().any(is_me);
+        let mut lists = survey.lists.iter().filter(|(_, list)| !is_listed || list.members.iter().any(is_me));
+        lists.next().map(|(_, list)| list.id).filter(|&id| lists.all(|(_, list)| list.id == id))
+    }
+
+    /// Returns the plan to join under a new id, or `None` if the first `survey` shows no need for one. The wait for a
+    /// quorum has no time limit.
+    ///
+    /// # Errors
+    /// If only an operator can continue.
+    pub async fn run(mut self, mut survey: Survey, cause: &str) -> Result<Option<Plan>, StartError> {
+        let grace = GRACE_MAX.min(GRACE_ELECTIONS * self.config.election_timeout);
+        let (mut pause, mut final_since, mut warnings) = (PAUSE_MIN, None, Throttle::new(LOG_INTERVAL));
+        loop {
+            let request = match self.step(&mut survey).await {
+                Step::Start => return Ok(None),
+                Step::Join(id) => return self.plan(id, &survey).map(Some),
+                Step::Ask(request) => request,
+            };
+            let old = request.old.or(request.stored);
+            let ran = survey.lists.iter().find_map(|(url, list)| Some((list.has_run(old?)?, url)));
+            // The peer that has shown the loss may be unreachable in the next round.
+            self.data = request.stored.or(ran.map(|(me, _)| me.id)).map_or(Data::Empty, Data::Lost);
+            let answer = match ran {
+                _ if self.config.auto_rejoin => self.ask(&survey, &request).await?,
+                Some((me, url)) => return Err(lost_data(self.config, me, url)),
+                None => request.old.ok_or_else(|| Refusal::NotMember.into()),
+            };
+            let error = match answer {
+                Ok(id) => return self.plan(id, &survey).map(Some),
+                Err(error) => error,
+            };
+            final_since = error.is_final().then(|| final_since.unwrap_or_else(Instant::now));
+            if final_since.is_some_and(|since| since.elapsed() >= grace) {
+                return Err(self.refusal(&request, cause, &error));
+            }
+            let reason = error.to_string();
+            if warnings.due(&reason, Instant::now()).is_some() {
+                tracing::warn!(cause, reason, "waiting to rejoin the cluster");
+            }
+            notify::extend_start(ROUND_TIMEOUT, &format!("waiting to rejoin the cluster: {reason}"));
+            tokio::time::sleep(pause).await;
+            pause = PAUSE_MAX.min(2 * pause);
+            survey = self.survey().await;
+        }
+    }
+
+    /// Sends `request` to all peers in `survey`. Returns the leader's answer, or else the most specific error.
+    ///
+    /// # Errors
+    /// If this member's URLs are in use. A copy that waited would replace the original at its next restart.
+    async fn ask(&self, survey: &Survey, request: &Request) -> Result<Result<u64, RejoinError>, StartError> {
+        if let Some((url, _)) = Survey::take(self.dialer, &self.own_urls).await.lists.first() {
+            return Err(StartError::Config(format!(
+                "cannot rejoin (--auto-rejoin): a member is still running at {url}. If this configuration is a copy, \
+                 give it its own --name and --initial-advertise-peer-urls, and add it with `etcdctl member add`"
+            )));
+        }
+        let timeout = 2 * member::limits::request_timeout(self.config.election_timeout);
+        let mut answers: FuturesUnordered<_> = (survey.lists.iter())
+            .map(|(url, list)| peer::request_rejoin(self.dialer, url, list.id, request.clone(), timeout))
+            .collect();
+        let mut errors = Vec::new();
+        while let Some(answer) = answers.next().await {
+            match answer {
+                Ok(_) | Err(RejoinError::Refused { .. }) => return Ok(answer),
+                Err(error) => errors.push(error),
+            }
+        }
+        Ok(Err(errors.into_iter().min().unwrap_or_else(|| {
+            RejoinError::Failed(format!(
+                "no other member responds ({}): start them, or see docs/guides/repair.md, \"The majority is lost\"",
+                survey.failures.join("; ")
+            ))
+        })))
+    }
+
+    /// `survey` has a list, because an id comes only from a peer in it.
+    fn plan(&self, member_id: u64, survey: &Survey) -> Result<Plan, StartError> {
+        let (_, list) = &survey.lists[0];
+        refuse_many_learners(self.config, list.members.iter())?;
+        let identity = Identity { member_id, cluster_id: list.id };
+        let join_members = survey.members().filter(|member| !member.is_at(&self.own_urls)).cloned().collect();
+        Ok(Plan { identity, start: Start::Join, is_initialized: false, join_members })
+    }
+
+    fn refusal(&self, request: &Request, cause: &str, error: &RejoinError) -> StartError {
+        let (data_dir, urls) = (self.config.data_dir.display(), self.own_urls.join(","));
+        let start = format!("data directory {data_dir}: {cause}");
+        let add = advice_to_add(self.config, &self.own_urls);
+        match (request.old, request.stored) {
+            (Some(member_id), _) => {
+                let message = format!(
+                    "{start}; member {member_id:x} has already been bootstrapped, and cannot rejoin: {error}. To replace \
+                     it yourself, run `etcdctl member replace {member_id:x} {}`, and start it again",
+                    syntax::shell_word(&urls)
+                );
+                StartError::DataLost { member_id, message }
+            }
+            (None, Some(member_id)) if *error == Refusal::NotMember.into() => {
+                let message = format!("{start}; the member has been permanently removed from the cluster: {add}");
+                StartError::Removed { member_id, message }
+            }
+            (None, _) => {
+                StartError::Join(format!("{start}; cannot rejoin at {urls}: {error}. For a new member, {add}"))
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The member lists of the peers that respond.
+
+use crate::boot::refusals::PEER_TIMEOUT;
+use futures_util::future::join_all;
+use member::rejoin::Report;
+use net::Dialer;
+use peer::Cluster;
+use store::roster::{Member, identity};
+
+/// The responses of some peer URLs. They may come from several clusters.
+pub struct Survey {
+    /// Each URL that has responded, with its list.
+    pub lists: Vec<(String, Cluster)>,
+    /// Each other URL, with the reason.
+    pub failures: Vec<String>,
+}
+
+impl Survey {
+    /// Asks all `urls` at once.
+    pub async fn take(dialer: &Dialer, urls: &[String]) -> Survey {
+        let responses = join_all(urls.iter().map(|url| peer::fetch_cluster(dialer, url, PEER_TIMEOUT))).await;
+        let mut survey = Survey { lists: Vec::new(), failures: Vec::new() };
+        for (url, response) in urls.iter().zip(responses) {
+            match response {
+                Ok(list) => survey.lists.push((url.clone(), list)),
+                Err(reason) => survey.failures.push(format!("{url}: {reason}")),
+            }
+        }
+        survey
+    }
+
+    /// Counts the responses of all other clusters as failures.
+    pub fn retain(&mut self, cluster_id: u64) {
+        let others = self.lists.extract_if(.., |(_, list)| list.id != cluster_id);
+        self.failures.extend(others.map(|(url, list)| format!("{url}: it belongs to another cluster, {:x}", list.id)));
+    }
+
+    /// The members in all lists.
+    pub fn members(&self) -> impl Iterator<Item = &Member> {
+        self.lists.iter().flat_map(|(_, list)| &list.members)
+    }
+
+    /// Adds the removed ids to the lists. A peer that lists `own` is not asked, so a first start sends no more requests.
+    pub async fn reports(&self, dialer: &Dialer, own: Option<u64>) -> Vec<Report> {
+        join_all(self.lists.iter().map(|(url, list)| async move {
+            let is_listed = list.members.iter().any(|member| Some(member.id) == own);
+            let removed = if is_listed { Vec::new() } else { peer::fetch_removed(dialer, url, PEER_TIMEOUT).await };
+            Report { members: list.members.clone(), removed }
+        }))
+        .await
+    }
+
+    /// A cluster other than `derived` that has a member at `own_urls` and was created with `token`. Flags or DNS records
+    /// that were updated after a change of the members derive a wrong cluster id.
+    pub async fn original_cluster(
+        &self,
+        dialer: &Dialer,
+        derived: u64,
+        own_urls: &[String],
+        token: &str,
+    ) -> Option<u64> {
+        for (url, Cluster { id, members }) in &self.lists {
+            if *id != derived && members.iter().any(|member| member.is_at(own_urls)) {
+                let mut ids = peer::fetch_removed(dialer, url, PEER_TIMEOUT).await;
+                ids.extend(members.iter().map(|member| member.id));
+                if members.iter().any(|member| ids.contains(&identity::member_id(&member.peer_urls, token, None))) {
+                    return Some(*id);
+                }
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,76 @@
+//! Executes the decisions of [`member::rejoin`] about another member that has lost its data.
+
+use super::{Error, Handle};
+use member::ids::MemberId;
+use member::rejoin::{self, Change, Decision, Leader, Refusal, Request};
+use peer::RejoinError;
+use std::time::Instant;
+use store::AlarmKind;
+use syntax::hex;
+
+/// The decisions for one request: remove, add, answer.
+const DECISIONS_MAX: usize = 3;
+
+impl Handle {
+    /// As the leader, replaces the requester if necessary. Returns the id under which it may join.
+    pub(crate) async fn rejoin(&self, request: Request) -> Result<MemberId, RejoinError> {
+        self.check_leads()?;
+        let mut last = self.0.last_replacement.lock().await;
+        for _ in 0..DECISIONS_MAX {
+            self.linearizable().await.map_err(|_| Refusal::NoQuorum)?;
+            self.check_leads()?;
+            let change = match self.decide(&request, *last)? {
+                Decision::Join(id) => return Ok(id),
+                Decision::Propose(change) => change,
+            };
+            if let Change::Remove { old, successor } = &change {
+                *last = Some(Instant::now());
+                tracing::warn!(
+                    "removed-member-id" = %hex(*old),
+                    "added-member-id" = %hex(successor.id),
+                    "peer-urls" = ?successor.peer_urls,
+                    "replacing a member that has lost its data"
+                );
+            }
+            match self.propose_change(|id| change.encode(id)).await {
+                // A refusal means that another change came first.
+                Ok(_) | Err(Error::Refused(_)) => {}
+                Err(error) => return Err(RejoinError::Failed(error.to_string())),
+            }
+        }
+        Err(Refusal::Outdated.into())
+    }
+
+    fn check_leads(&self) -> Result<(), RejoinError> {
+        match self.status().leader {
+            0 => Err(RejoinError::NoLeader),
+            leader if leader == self.0.settings.member_id => Ok(()),
+            leader => Err(RejoinError::NotLeader(leader)),
+        }
+    }
+
+    fn decide(&self, request: &Request, last: Option<Instant>) -> Result<Decision, Refusal> {
+        let (view, settings) = (self.view(), &self.0.settings);
+        let is_connected = |&id: &MemberId| id == settings.member_id || self.0.peers.active_since(id).is_some();
+        let leader = Leader {
+            is_enabled: settings.auto_rejoin,
+            connected: view.roster().members().map(|member| member.id).filter(is_connected).collect(),
+            is_corrupt: view.alarms().any(AlarmKind::CORRUPT),
+            learners_max: settings.max_learners,
+            is_too_soon: last.is_some_and(|last| last.elapsed() < settings.auto_rejoin_interval),
+        };
+        rejoin::decide(view.roster(), &leader, request)
+    }
+
+    /// Counts a replacement towards the rate limit, which then also holds after a change of leader.
+    pub(crate) async fn record_replacement(&self) {
+        *self.0.last_replacement.lock().await = Some(Instant::now());
+    }
+
+    /// Adds the successor of a removed member, if that is still due.
+    pub(crate) async fn add_successor(&self) -> Result<(), Error> {
+        self.linearizable().await?;
+        let Some(change) = rejoin::addition(self.view().roster(), self.0.settings.max_learners) else { return Ok(()) };
+        self.propose_change(|id| change.encode(id)).await.map(drop)
+    }
+}
