@@ -1,7 +1,7 @@
 //! Turns the flags and the data directory into a member that is ready to run.
 //!
 //! [`plan()`] determines the member's identity, and writes only if that has changed. [`boot()`] then opens or creates
-//! the data.
+//! the data. If either finds damage, [`repair()`] follows.
 
 mod data_dir;
 mod discovery;
@@ -14,6 +14,7 @@ mod old_etcd;
 mod plan;
 mod refusals;
 mod rejoin;
+mod repair;
 mod repair_log;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
 pub use refusals::check_directory;
 pub use rejoin::check_replaced;
+pub use repair::repair;
 
 use crate::StartError;
 use config::Config;

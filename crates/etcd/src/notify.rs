@@ -6,10 +6,15 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 /// The environment variable with systemd's notification socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
+
+/// How often [`keep_extending_start`] asks for more time, and for how much. The last request covers opening the data.
+const EXTENSION_INTERVAL: Duration = Duration::from_secs(10);
+const EXTENSION: Duration = Duration::from_secs(300);
 
 /// Whether a status was sent. systemd shows it until it is replaced.
 static HAS_STATUS: AtomicBool = AtomicBool::new(false);
@@ -46,6 +51,21 @@ pub fn extend_start(more: Duration, status: &str) {
         tracing::warn!(%error, "failed to extend systemd's start timeout");
     }
     HAS_STATUS.store(true, Ordering::Relaxed);
+}
+
+/// Repeats [`extend_start`] on another thread until the result is dropped, for work that blocks and reports no progress.
+pub fn keep_extending_start(status: &'static str) -> mpsc::Sender<()> {
+    let (guard, dropped) = mpsc::channel();
+    extend_start(EXTENSION, status);
+    let repeat = move || {
+        while dropped.recv_timeout(EXTENSION_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            extend_start(EXTENSION, status);
+        }
+    };
+    if let Some(Err(error)) = socket().map(|_| os::threads::spawn("notify", repeat)) {
+        tracing::warn!(%error, "failed to extend systemd's start timeout");
+    }
+    guard
 }
 
 fn socket() -> Option<OsString> {

@@ -6,6 +6,7 @@ pub(crate) mod bind;
 pub(crate) mod host;
 mod lifecycle;
 pub(crate) mod lifecycle_log;
+mod opening;
 
 use crate::Failure;
 use crate::StartError;

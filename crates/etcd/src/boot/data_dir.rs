@@ -22,11 +22,17 @@ pub fn lock(config: &Config) -> Result<DirectoryLock, StartError> {
 }
 
 /// Locks the directory of `disk`, and its parts that are elsewhere, because a copy links to the same ones.
-pub fn lock_all(config: &Config, disk: &OsDisk) -> Result<Vec<DirectoryLock>, StartError> {
+pub fn lock_parts(config: &Config, disk: &OsDisk) -> Result<Vec<DirectoryLock>, StartError> {
     let mut locks = vec![disk.lock_directory("").map_err(|error| lock_error(config, "", error))?];
     for part in outside(config) {
         locks.push(disk.lock_directory(part).map_err(|error| lock_error(config, part, error))?);
     }
+    Ok(locks)
+}
+
+/// Like [`lock_parts`], and links to the log in `--wal-dir` if there is no link yet.
+pub fn lock_all(config: &Config, disk: &OsDisk) -> Result<Vec<DirectoryLock>, StartError> {
+    let locks = lock_parts(config, disk)?;
     // An existing link is replaced only when the log in `--wal-dir` has been found to match the data.
     if !config.data_dir.join(dirs::LOG).is_symlink() {
         link_log(config, disk)?;

@@ -7,8 +7,9 @@ use disk::SegmentError;
 use member::Fault;
 use member::boot::dirs;
 use member::fault::REPAIR_ADVICE;
+use member::log::Identity;
 use node::DISK_FULL_ADVICE;
-use offline::advice::chown;
+use offline::advice::{argument, chown};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
@@ -81,6 +82,70 @@ pub fn damaged(config: &Config, path: &str, message: String) -> StartError {
         _ => (DataPart::EitherLog, config.data_dir.join(path)),
     };
     StartError::Damaged { part, path, message }
+}
+
+/// The message for damage that the member cannot repair under its id.
+pub fn beyond_repair(
+    config: &Config,
+    identity: Option<Identity>,
+    cause: &str,
+    has_peers: bool,
+    can_force: bool,
+) -> String {
+    let alone = if can_force {
+        "start it once with --force-new-cluster: writes that were only in the lost end of the write-ahead log are lost"
+            .to_owned()
+    } else {
+        salvage_advice(config, has_peers)
+    };
+    let remedy = if has_peers {
+        let replace = replace_command(config, identity);
+        let others = if can_force { "if no other member's data is left, " } else { "" };
+        format!(
+            "If a majority runs without it, the member must be removed and added again: start all members with \
+             --auto-rejoin, or run `{replace}`. Otherwise, {others}{alone}"
+        )
+    } else {
+        format!("To continue, {alone}")
+    };
+    unrepaired(config, cause, "This member cannot repair that by itself", &remedy)
+}
+
+/// The message for a store that only a peer can replace. `reasons` has the error of each known peer.
+pub fn no_image(config: &Config, identity: Identity, cause: &str, reasons: &[String]) -> String {
+    let (obstacle, step) = match reasons {
+        [] => ("no peer is known".to_owned(), "If there are other members, name them in --initial-cluster"),
+        _ => (
+            format!("none has sent one ({})", reasons.join("; ")),
+            "Start it again when an intact member of Quorate runs",
+        ),
+    };
+    let remedy = format!(
+        "{step}. While a majority runs without it, you can also run `{}`. If no member is intact, {}",
+        replace_command(config, Some(identity)),
+        salvage_advice(config, !reasons.is_empty())
+    );
+    unrepaired(config, cause, &format!("This member needs a snapshot from a peer, but {obstacle}"), &remedy)
+}
+
+fn unrepaired(config: &Config, cause: &str, obstacle: &str, remedy: &str) -> String {
+    let data_dir = config.data_dir.display();
+    format!("data directory {data_dir}: {cause}. {obstacle}; do not delete this data. {remedy} (docs/guides/repair.md)")
+}
+
+fn replace_command(config: &Config, identity: Option<Identity>) -> String {
+    let member = identity.map_or_else(|| "ID".to_owned(), |identity| syntax::hex(identity.member_id));
+    let urls = syntax::url::to_strings(&config.initial_advertise_peer_urls).join(",");
+    format!("etcdctl member replace {member} {}", shell_word(&urls))
+}
+
+fn salvage_advice(config: &Config, has_peers: bool) -> String {
+    let (dirs, note) = if has_peers {
+        ("DIR…".to_owned(), " with the directories of all members")
+    } else {
+        (argument(&config.data_dir), "")
+    };
+    format!("run `etcdutl salvage {dirs} --output FILE`{note}, and restore that file or a backup")
 }
 
 /// Describes a fault, with advice if it does not include any.

@@ -108,7 +108,7 @@ fn stored_identity(config: &Config) -> Result<Option<Identity>, StartError> {
 }
 
 /// Returns the cluster id and the initial members by id.
-fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Member>) {
+pub fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Member>) {
     let members: BTreeMap<u64, Member> = cluster
         .members
         .iter()

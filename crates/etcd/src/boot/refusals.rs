@@ -89,10 +89,12 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
     let Some(owner) = remote.members.iter().find(|member| is_owner(member)) else { return Ok(()) };
     // The data of an etcd member cannot be read before its import.
     let own = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
-    if own.is_ok_and(|roster| !roster.members().any(is_owner)) {
+    let stored = remote.members.iter().find(|member| member.id == identity.member_id);
+    // The successor of a damaged member has the same address.
+    let is_replaced = stored.is_none() && own.as_ref().is_err_and(member::boot::repair::is_needed_after);
+    if (is_replaced && config.auto_rejoin) || own.is_ok_and(|roster| !roster.members().any(is_owner)) {
         return Ok(());
     }
-    let stored = remote.members.iter().find(|member| member.id == identity.member_id);
     let message = format!(
         "--data-dir {} holds member {:x} ({}), but at --initial-advertise-peer-urls {} the cluster has member {:x} ({}), \
          according to {url}: were the data directories of two members exchanged, or their flags?",

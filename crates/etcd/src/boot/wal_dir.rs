@@ -39,8 +39,10 @@ pub fn check(config: &Config) -> Result<(), StartError> {
     let is_elsewhere = holds_files(&inside) && !disk::is_same_directory(&inside, &wanted);
     // A relative link starts at the directory that contains it.
     let other = link.as_ref().map_or_else(|| inside.clone(), |target| inside.with_file_name("").join(target));
+    // The link shows that the log belongs to this data directory. With `--auto-rejoin`, an empty volume is a lost one.
+    let may_rebuild = config.auto_repair && (config.auto_rejoin || disk::is_same_directory(&inside, &wanted));
     match holds_files(&wanted) {
-        true if !config.data_dir.join(dirs::STORE).is_dir() => Err(refusal(format!(
+        true if !may_rebuild && !config.data_dir.join(dirs::STORE).is_dir() => Err(refusal(format!(
             "--wal-dir {dir} has the write-ahead log of a member whose data is not in --data-dir {data}: put the data back, or \
              give its directory. If the log belongs to another member, give this one a --wal-dir of its own. If the data is \
              lost, move {} aside. {LOSS_ADVICE}",
@@ -57,7 +59,7 @@ pub fn check(config: &Config) -> Result<(), StartError> {
             copy_command(&other, &wanted, link.is_none())
         ))),
         // The link is only created after its target, so a dangling link means a missing log.
-        false if link.is_some() && !inside.is_dir() => Err(refusal(missing(config, &wanted))),
+        false if link.is_some() && !inside.is_dir() && !config.auto_rejoin => Err(refusal(missing(config, &wanted))),
         false if !config.data_dir.join("member").exists() && has_etcd_log(config) => Err(refusal(format!(
             "--wal-dir {dir} has the log of an etcd member whose data is not in --data-dir {data}: put the data back, or give \
              this member a --wal-dir of its own"
@@ -115,7 +117,7 @@ fn check_log_exists(config: &Config, log: &str) -> Result<(), StartError> {
     let data = &config.data_dir;
     // An interrupted first start or import from etcd is repeated.
     let is_initializing = first_start::is_marked(data) || data.join(migration::IMPORT_BEGUN).exists();
-    if is_initializing || holds_files(&self::log(config)) || !holds_files(&data.join(dirs::STORE)) {
+    if is_initializing || has_log(config) || !holds_files(&data.join(dirs::STORE)) {
         return Ok(());
     }
     let message = format!(
@@ -161,6 +163,11 @@ fn files(dir: &Path) -> impl Iterator<Item = PathBuf> {
 
 fn holds_files(dir: &Path) -> bool {
     files(dir).next().is_some()
+}
+
+/// Whether the directory of the write-ahead log has any file.
+pub fn has_log(config: &Config) -> bool {
+    holds_files(&log(config))
 }
 
 /// Whether `--wal-dir` contains a log written by etcd.

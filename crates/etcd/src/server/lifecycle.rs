@@ -3,10 +3,10 @@
 use super::bind::{self, Bound};
 use super::host::{Event, Host, Started, State, Stop};
 use super::lifecycle_log;
+use super::opening::{self, Listeners};
 use crate::boot::{self, Booted, Discovered};
 use crate::options;
 use crate::secure::{TlsContext, expiry};
-use crate::seed::seed;
 use crate::{Failure, StartError};
 use api::Protocols;
 use config::{Config, Discovery, InitialCluster};
@@ -70,7 +70,7 @@ async fn run_member(
         lifecycle_log::process_flags(config);
     }
     // Check the data directory first, because certificates may be generated in it.
-    boot::check_directory(config)?;
+    unless_damaged(boot::check_directory(config))?;
     if config.auto_rejoin {
         // A copy of the configuration on another machine must fail before it can replace the original.
         bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
@@ -93,37 +93,25 @@ async fn run_member(
         // Only generated certificates have been written. The reason for the refusal matters more than an error here.
         let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
     }
-    let Some(plan) = plan? else { return Ok(()) };
-    // Bind before opening the data, so that a port conflict leaves no files behind.
-    let mut files = bind::Files::default();
-    lifecycle_log::peer_tls(config);
-    tracing::info!(listen_peer_urls = ?url::to_strings(&config.listen_peer_urls), "configuring peer listeners");
-    let peer_listeners = bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut files).await?;
-    tracing::info!(listen_client_urls = ?url::to_strings(&config.listen_client_urls), "configuring client listeners");
-    lifecycle_log::plain_clients(config);
-    let grpc_listeners = bind::shared(config, &config.listen_client_urls, "listen-client-urls", &mut files).await?;
-    let http_listeners =
-        bind::shared(config, &config.listen_client_http_urls, "listen-client-http-urls", &mut files).await?;
+    let Some(plan) = plan.transpose() else { return Ok(()) };
+    let (listeners, booted) = tokio::select! {
+        biased;
+        _ = requested(request) => return Ok(()),
+        opened = opening::open(config, &secure.dialer, discovered.as_ref(), plan) => opened?,
+    };
+    let Booted { lock, disk, opened, mut settings, is_initialized, is_first_start, join_members } = booted;
+    held.lock = Some(lock);
+    if request.borrow().is_some() {
+        return Ok(());
+    }
+    let Listeners { files: _files, peers: peer_listeners, grpc, http, metrics: metrics_listeners } = listeners;
     // Without the gateway, operators expect that an HTTP port gives no access to data.
     let http_protocols = if config.enable_grpc_gateway { Protocols::All } else { Protocols::Http };
-    let (client_urls, peer_urls) = (bind::urls(&grpc_listeners), bind::urls(&peer_listeners));
+    let (client_urls, peer_urls) = (bind::urls(&grpc), bind::urls(&peer_listeners));
     let advertised = advertised_urls(config, if host.is_program { &[] } else { &client_urls });
-    let client_listeners = (grpc_listeners.into_iter().map(|bound| (bound, Protocols::All)))
-        .chain(http_listeners.into_iter().map(|bound| (bound, http_protocols)))
+    let client_listeners = (grpc.into_iter().map(|bound| (bound, Protocols::All)))
+        .chain(http.into_iter().map(|bound| (bound, http_protocols)))
         .collect();
-    let metrics_listeners =
-        bind::shared(config, &config.listen_metrics_urls, "listen-metrics-urls", &mut files).await?;
-
-    let is_cancelled = || request.borrow().is_some();
-    if is_cancelled() {
-        return Ok(());
-    }
-    let Booted { lock, disk, opened, mut settings, is_initialized, is_first_start, join_members } =
-        boot::boot(config, plan, seed())?;
-    held.lock = Some(lock);
-    if is_cancelled() {
-        return Ok(());
-    }
     settings.shows_process = host.shows_process();
     settings.enable_pprof &= host.shows_process();
     if let Some((file, offset)) = &opened.torn_tail {
@@ -306,9 +294,16 @@ fn advertised_urls(config: &Config, bound: &[String]) -> Vec<Url> {
     config.advertise_client_urls.iter().map(|url| assigned(url).unwrap_or_else(|| url.clone())).collect()
 }
 
+/// Ignores damage in an early check. [`boot::plan`] finds it again, when a repair can connect to peers.
+fn unless_damaged<T: Default>(checked: Result<T, StartError>) -> Result<T, StartError> {
+    if matches!(checked, Err(StartError::Damaged { .. })) { Ok(T::default()) } else { checked }
+}
+
 /// Opens the TLS files, and finds the initial members if the member needs discovery.
 async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>), StartError> {
-    let Some(discovery) = boot::pending_discovery(config)? else { return Ok((TlsContext::open(config, None)?, None)) };
+    let Some(discovery) = unless_damaged(boot::pending_discovery(config))? else {
+        return Ok((TlsContext::open(config, None)?, None));
+    };
     let mut opened = None;
     // A registration takes a place in the cluster, so the peer ports and certificates are checked before it.
     if matches!(discovery, Discovery::Service(_)) {

@@ -1,5 +1,5 @@
-//! Damage on disk. A torn tail is truncated. Damage that no crash can cause is reported with file and offset, and stops
-//! only that member.
+//! Damage on disk. A torn tail is truncated. Damage that no crash can cause is reported with file and offset. Without a
+//! repair, it stops only that member.
 
 use bytes::Bytes;
 use disk::{OsDisk, OsFile, SegmentPosition, SegmentReader, SegmentWriter};
@@ -155,6 +155,7 @@ async fn a_flipped_bit(title: &str, directory: &str) {
     let mut bytes = std::fs::read(&path).expect("the file is there");
     bytes[middle] ^= 0x10;
     std::fs::write(&path, &bytes).expect("the file can be written");
+    cluster.members[dead].flags(&["--auto-repair=false"]);
 
     let output_before = cluster.members[dead].output().len();
     cluster.members[dead].start();
@@ -199,7 +200,7 @@ async fn a_flipped_bit_in_the_store_stops_the_member() {
 #[tokio::test]
 async fn the_scrub_and_reads_find_a_flipped_bit_in_an_older_segment() {
     const OLDEST: &str = "0000000000000001-0000000000000001-00000000.rev";
-    let mut cluster = Cluster::start("scrub", 1, &ELECTIONS).await;
+    let mut cluster = Cluster::start("scrub", 1, &["--auto-repair=false"]).await;
     let store = cluster.members[0].data.join("member/store");
     for _ in 0..70 {
         let put = PutRequest { key: "large".into(), value: vec![7; 1 << 20].into(), ..Default::default() };

@@ -30,6 +30,7 @@ mod proxies;
 mod reclaim;
 mod refusals;
 mod rejoin;
+mod repair;
 mod replaced_files;
 mod requests;
 mod require_leader;

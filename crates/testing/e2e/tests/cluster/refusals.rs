@@ -211,6 +211,7 @@ async fn incomplete_directories() {
     fixture.expect(&["--data-dir", "is a subdirectory of a data directory (member)", "the directory above it"]);
 
     fixture.member.flags(&["--data-dir", &data.display().to_string()]);
+    fixture.member.flags(&["--auto-repair=false"]);
     let aside = data.with_extension("aside");
     for (part, expected) in [
         ("member/store", "there is a write-ahead log in member/log, but no revision log in member/store"),

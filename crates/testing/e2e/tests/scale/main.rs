@@ -18,6 +18,7 @@ mod migration;
 mod permissions;
 mod prefixes;
 mod pressure;
+mod repair;
 mod unfinished;
 mod unread;
 mod watchers;

@@ -1,0 +1,77 @@
+//! Repairs in a cluster of three that need no snapshot.
+
+use super::support::{expect_refusal, expect_values, fill, flip, repairs, stop};
+use crate::SHORT;
+use testkit::Cluster;
+use testkit::damage::{self, Log};
+
+#[tokio::test]
+async fn a_follower_repairs_each_log_from_the_other_and_keeps_its_id() {
+    let mut cluster = Cluster::start("repair-follower", 3, &[]).await;
+    fill(&cluster).await;
+    let follower = cluster.others(cluster.leader().await)[0];
+    let id = cluster.id(follower).await;
+    for log in [Log::Revisions, Log::WriteAhead] {
+        let member = &mut cluster.members[follower];
+        member.kill();
+        flip(member, log, 10);
+        member.start();
+        expect_values(member).await;
+        assert_eq!(cluster.id(follower).await, id);
+        cluster.wait_until_consistent().await;
+    }
+    let member = &mut cluster.members[follower];
+    assert_eq!(repairs(member), ["store-from-log", "wal"]);
+
+    // An empty log has lost the vote.
+    stop(member).await;
+    damage::segments(&member.data, Log::WriteAhead).iter().for_each(|file| damage::cut(file, 0));
+    expect_refusal(member, &["--auto-rejoin", "`etcdctl member replace "]).await;
+}
+
+#[tokio::test]
+async fn all_members_are_damaged_at_different_places() {
+    let mut cluster = Cluster::start("repair-all", 3, &[]).await;
+    fill(&cluster).await;
+    cluster.kill_all();
+    for (member, (log, key)) in
+        cluster.members.iter_mut().zip([(Log::Revisions, 5), (Log::WriteAhead, 10), (Log::Revisions, 15)])
+    {
+        flip(member, log, key);
+        member.flags(&SHORT);
+    }
+    cluster.start_all();
+    cluster.leader().await;
+    cluster.wait_until_consistent().await;
+    for member in &mut cluster.members {
+        expect_values(member).await;
+        assert_eq!(repairs(member).len(), 1);
+    }
+
+    // A repair also precedes a forced new cluster.
+    cluster.kill_all();
+    flip(&cluster.members[0], Log::WriteAhead, 20);
+    cluster.members[0].flags(&["--force-new-cluster"]);
+    cluster.members[0].start();
+    assert_eq!(cluster.leader().await, 0);
+    expect_values(&mut cluster.members[0]).await;
+}
+
+#[tokio::test]
+async fn either_of_two_volumes_may_return_empty_with_auto_rejoin() {
+    let mut cluster = Cluster::plan("repair-volumes", 3, &["--auto-rejoin"]);
+    for member in &mut cluster.members {
+        member.arguments.push(format!("--wal-dir={}", member.data.with_extension("wal").display()));
+    }
+    cluster.start_all();
+    fill(&cluster).await;
+    let follower = cluster.others(cluster.leader().await)[0];
+    let member = &mut cluster.members[follower];
+    for volume in [member.data.clone(), member.data.with_extension("wal")] {
+        member.kill();
+        damage::wipe(&volume);
+        member.start();
+        expect_values(member).await;
+    }
+    assert_eq!(repairs(member), ["store-from-log", "rejoin"]);
+}

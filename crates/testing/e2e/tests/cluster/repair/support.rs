@@ -1,0 +1,82 @@
+//! Writes known values, damages them, and checks the result of the next start.
+
+use crate::records::records;
+use proto::etcdserverpb::{PutRequest, RangeRequest};
+use rustix::process::Signal;
+use testkit::damage::{self, Log};
+use testkit::{Cluster, Member, command, ours, until};
+
+pub const KEYS: usize = 30;
+
+fn value(number: usize) -> String {
+    format!("value {number:03};").repeat(100)
+}
+
+/// Writes [`KEYS`] keys, and waits until they are in the revision log of each member of Quorate.
+pub async fn fill(cluster: &Cluster) {
+    let client = cluster.members[cluster.leader().await].client();
+    for number in 0..KEYS {
+        let put = PutRequest { key: format!("k{number:03}").into(), value: value(number).into(), ..Default::default() };
+        client.put(put).await.expect("a put");
+    }
+    for member in cluster.members.iter().filter(|member| member.program == testkit::our_program()) {
+        until("the revision log has the last value", async || {
+            let bytes = std::fs::read(damage::segments(&member.data, Log::Revisions).pop()?).ok()?;
+            String::from_utf8_lossy(&bytes).contains(&value(KEYS - 1)).then_some(())
+        })
+        .await;
+    }
+}
+
+pub async fn stop(member: &mut Member) {
+    member.signal(Signal::TERM);
+    member.ended().await;
+}
+
+/// Flips a bit in the value of one key.
+pub fn flip(member: &Member, log: Log, number: usize) {
+    let (file, offset) = damage::find(&member.data, log, value(number).as_bytes());
+    damage::flip_bit(&file, offset);
+}
+
+/// Checks the member's own copy of all keys. This needs no quorum.
+pub async fn expect_values(member: &mut Member) {
+    let range = RangeRequest { key: "k".into(), range_end: "l".into(), serializable: true, ..Default::default() };
+    until("the member serves", async || {
+        assert_eq!(member.describe_exit(), None);
+        testkit::http1::try_get(member.client_port, "/version").await.ok()
+    })
+    .await;
+    let kvs = member.client().range(range).await.expect("a range").kvs;
+    assert!(kvs.iter().map(|kv| kv.value.clone()).eq((0..KEYS).map(value)), "{} has other values", member.name);
+}
+
+/// The kinds of the repairs in its log.
+pub fn repairs(member: &Member) -> Vec<String> {
+    let records = records(member, "repaired the data of this member; its disk may be failing");
+    records.iter().map(|record| record["kind"].as_str().expect("a kind").to_owned()).collect()
+}
+
+/// Starts the member, and expects a refusal with these texts that leaves both logs unchanged.
+pub async fn expect_refusal(member: &mut Member, texts: &[&str]) {
+    let logs = |member: &Member| {
+        let files = [Log::WriteAhead, Log::Revisions].map(|log| damage::segments(&member.data, log)).concat();
+        files.into_iter().map(|file| (damage::used_bytes(&file), file)).collect::<Vec<_>>()
+    };
+    let before = logs(member);
+    member.start();
+    assert_eq!(member.ended().await.code(), Some(1));
+    let output = member.output();
+    let line = output.lines().rfind(|line| !line.starts_with('{')).expect("a plain line");
+    assert!(texts.iter().all(|text| line.contains(text)), "expected {texts:?} in {line}");
+    assert_eq!(logs(member), before);
+}
+
+pub async fn await_log(member: &Member, text: &str) {
+    until(&format!("{} logs {text:?}", member.name), async || member.output().contains(text).then_some(())).await;
+}
+
+pub fn doctor(member: &Member) -> String {
+    let arguments = ["--endpoints", &member.client_url(), "--command-timeout=40s", "doctor"];
+    command::succeed(command::new(ours("etcdctl")).args(arguments), b"")
+}

@@ -1,0 +1,49 @@
+//! A member whose write-ahead log was released replaces a large damaged store, while a client writes.
+
+use crate::memory::{self, MIB};
+use proto::etcdserverpb::PutRequest;
+use std::time::{Duration, Instant};
+use testkit::Cluster;
+use testkit::damage::{self, Log};
+
+const VALUE_BYTES: usize = 256 << 10;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_is_replaced_from_a_peer_in_bounded_memory() {
+    let mut cluster = Cluster::start("scale-repair", 3, &["--quota-backend-bytes", "8000000000"]).await;
+    cluster.make_leader(0).await;
+    let (client, id) = (cluster.members[0].client(), cluster.id(2).await);
+    let put = |key: usize, bytes| PutRequest {
+        key: key.to_string().into(),
+        value: vec![7; bytes].into(),
+        ..Default::default()
+    };
+    let first = damage::segments(&cluster.members[2].data, Log::WriteAhead).remove(0);
+    for key in 0..memory::number("MEGABYTES", 400) * 1_000_000 / VALUE_BYTES {
+        client.put(put(key, VALUE_BYTES)).await.expect("a put");
+    }
+    testkit::until("the log is released", async || (!first.exists()).then_some(())).await;
+    cluster.members[..2].iter().for_each(memory::reset_peak);
+
+    // The scrub finds the damage, and the next start repairs it.
+    let member = &mut cluster.members[2];
+    member.kill();
+    damage::flip_bit(&damage::segments(&member.data, Log::Revisions)[0], MIB);
+    member.start();
+    assert_eq!(member.ended().await.code(), Some(2));
+    member.start();
+    let (started, before, mut slowest) = (Instant::now(), member.output().len(), Duration::ZERO);
+    let mut is_ready = async || {
+        let sent = Instant::now();
+        client.put(put(0, 100)).await.expect("a put");
+        slowest = slowest.max(sent.elapsed());
+        assert_eq!(member.describe_exit(), None);
+        member.output()[before..].contains("notified init daemon").then_some(())
+    };
+    testkit::within("the member is ready", Duration::from_secs(600), &mut is_ready).await;
+    println!("ready after {:.1?}; the slowest put took {slowest:.0?}", started.elapsed());
+    assert!(member.output().contains("store-from-peer"));
+    cluster.members.iter().for_each(|member| memory::check(&member.name, memory::peak(member), 380 * MIB));
+    assert_eq!(cluster.id(2).await, id);
+    cluster.wait_until_consistent().await;
+}
