@@ -92,21 +92,17 @@ pub fn beyond_repair(
     has_peers: bool,
     can_force: bool,
 ) -> String {
-    let alone = if can_force {
-        "start it once with --force-new-cluster: writes that were only in the lost end of the write-ahead log are lost"
-            .to_owned()
-    } else {
-        salvage_advice(config, has_peers)
-    };
+    let force =
+        "start it once with --force-new-cluster: writes that were only in the lost end of the write-ahead log are lost";
+    let salvage = salvage_advice(config, has_peers);
     let remedy = if has_peers {
-        let replace = replace_command(config, identity);
-        let others = if can_force { "if no other member's data is left, " } else { "" };
         format!(
             "If a majority runs without it, the member must be removed and added again: start all members with \
-             --auto-rejoin, or run `{replace}`. Otherwise, {others}{alone}"
+             --auto-rejoin, or run `{}`. If no majority can be started, {salvage}",
+            replace_command(config, identity)
         )
     } else {
-        format!("To continue, {alone}")
+        format!("To continue, {}", if can_force { force } else { &salvage })
     };
     unrepaired(config, cause, "This member cannot repair that by itself", &remedy)
 }
