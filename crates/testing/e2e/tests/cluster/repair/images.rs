@@ -6,13 +6,13 @@ use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType};
 use rustix::process::Signal;
 use testkit::damage::Log;
-use testkit::{Cluster, Member, http1, until};
+use testkit::{Cluster, Member, http1, in_time, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 /// Returns the indexes of a stopped follower with a damaged store, and of the two other members.
 async fn damaged(title: &str) -> (Cluster, usize, Vec<usize>) {
-    let mut cluster = Cluster::start(title, 3, &[]).await;
+    let mut cluster = Cluster::start(title, 3, &["--strict-reconfig-check=false"]).await;
     fill(&cluster).await;
     let follower = cluster.others(cluster.leader().await)[0];
     let others = cluster.others(follower);
@@ -53,7 +53,7 @@ async fn the_wait_for_a_peer_ends_with_a_signal_a_refusal_or_its_start() {
     expect_refusal(member, &["needs a snapshot from a peer", "refused", "`etcdutl salvage DIR… --output FILE`"]).await;
 
     std::fs::write(&member.log, "").unwrap();
-    member.flags(&testkit::STABLE);
+    member.flags(&SHORT);
     member.start();
     await_log(member, "will retry").await;
     cluster.members[others[0]].flags(&SHORT);
@@ -62,18 +62,23 @@ async fn the_wait_for_a_peer_ends_with_a_signal_a_refusal_or_its_start() {
     assert_eq!(repairs(&cluster.members[follower]), ["store-from-peer"]);
 }
 
+/// Accepts connections until one has a request about a snapshot.
+async fn next_request(listener: &TcpListener) -> (TcpStream, Vec<u8>) {
+    until("a snapshot is requested", async || {
+        let (mut client, mut request) = (in_time("a connection", listener.accept()).await.unwrap().0, Vec::new());
+        while !request.ends_with(b"\r\n\r\n") {
+            request.push(client.read_u8().await.ok()?);
+        }
+        request.starts_with(b"GET /quorate/image").then_some((client, request))
+    })
+    .await
+}
+
 /// Forwards the requests at `listener` to `port`. It changes a byte of the first snapshot, and cuts the second.
 async fn faulty_proxy(listener: TcpListener, port: u16) {
     let mut snapshots = 0;
     while snapshots < 3 {
-        let (mut client, mut request) = (listener.accept().await.unwrap().0, Vec::new());
-        while !request.ends_with(b"\r\n\r\n") {
-            let Ok(byte) = client.read_u8().await else { break };
-            request.push(byte);
-        }
-        if !request.starts_with(b"GET /quorate/image") {
-            continue;
-        }
+        let (mut client, request) = next_request(&listener).await;
         let (mut server, mut response) = (TcpStream::connect(("127.0.0.1", port)).await.unwrap(), Vec::new());
         server.write_all(&[&request[..request.len() - 2], b"connection: close\r\n\r\n"].concat()).await.unwrap();
         server.read_to_end(&mut response).await.unwrap();
@@ -101,11 +106,25 @@ async fn a_snapshot_that_is_changed_or_cut_in_transit_is_fetched_again() {
     let member = &mut cluster.members[follower];
     member.flags(&SHORT);
     member.start();
-    testkit::in_time("three snapshots", faulty_proxy(listener, hidden)).await;
+    in_time("three snapshots", faulty_proxy(listener, hidden)).await;
     expect_values(member).await;
     let output = member.output();
     assert!(output.contains("corrupted in transit") && output.contains("the transfer was interrupted"), "{output}");
     assert_eq!(std::fs::read_dir(member.data.join("member/snap")).unwrap().count(), 1, "only the guard is left");
+}
+
+#[tokio::test]
+async fn a_member_that_was_replaced_meanwhile_joins_as_its_successor() {
+    let (mut cluster, follower, others) = damaged("image-replaced").await;
+    let (client, url) = (cluster.client_of(&others), cluster.members[follower].peer_url());
+    let members = client.member_list(Default::default()).await.unwrap().members;
+    client.member_remove(members.iter().find(|member| member.peer_urls[0] == url).unwrap().id).await.unwrap();
+    let successor = client.member_add_as_learner(vec![url]).await.unwrap().member.unwrap().id;
+    cluster.wait_for_membership().await;
+    cluster.members[follower].flags(&["--auto-rejoin"]);
+    cluster.members[follower].start();
+    expect_values(&mut cluster.members[follower]).await;
+    assert_eq!(cluster.id(follower).await, successor);
 }
 
 async fn ask(source: &Member, cluster_id: u64, from: u64, index_min: &str) -> u16 {
@@ -145,6 +164,26 @@ async fn only_a_listed_member_that_is_down_gets_a_snapshot() {
     }
     source.client().member_remove(from).await.unwrap();
     assert_eq!(ask(source, id, from, "1").await, 410);
+}
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_peer_that_agrees_and_then_hangs_loses_its_turn() {
+        let (mut cluster, follower, others) = damaged("image-turn").await;
+        let id = cluster.members[others[0]].status().await.unwrap().header.unwrap().cluster_id;
+        cluster.kill_all();
+        cluster.members.iter_mut().for_each(|member| member.flags(&SHORT));
+        let listener = TcpListener::bind(("127.0.0.1", cluster.members[others[0]].peer_port)).await.unwrap();
+        cluster.members[follower].start();
+        let consent = format!("HTTP/1.1 200 OK\r\nx-etcd-cluster-id: {id:x}\r\ncontent-length: 0\r\n\r\n");
+        next_request(&listener).await.0.write_all(consent.as_bytes()).await.unwrap();
+        let _transfer = next_request(&listener).await;
+        cluster.members[others[1]].start();
+        expect_values(&mut cluster.members[follower]).await;
+        assert!(cluster.members[follower].output().contains("failed to receive a snapshot for the repair"));
+    }
 }
 
 mod with_etcd {

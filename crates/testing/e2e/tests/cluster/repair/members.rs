@@ -26,7 +26,7 @@ async fn a_follower_repairs_each_log_from_the_other_and_keeps_its_id() {
     // An empty log has lost the vote.
     stop(member).await;
     damage::segments(&member.data, Log::WriteAhead).iter().for_each(|file| damage::cut(file, 0));
-    expect_refusal(member, &["--auto-rejoin", "`etcdctl member replace "]).await;
+    expect_refusal(member, &["--auto-rejoin", "`etcdctl member replace ", "`etcdutl salvage DIR…"]).await;
 }
 
 #[tokio::test]
@@ -57,21 +57,25 @@ async fn all_members_are_damaged_at_different_places() {
     expect_values(&mut cluster.members[0]).await;
 }
 
-#[tokio::test]
-async fn either_of_two_volumes_may_return_empty_with_auto_rejoin() {
-    let mut cluster = Cluster::plan("repair-volumes", 3, &["--auto-rejoin"]);
-    for member in &mut cluster.members {
-        member.arguments.push(format!("--wal-dir={}", member.data.with_extension("wal").display()));
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn either_of_two_volumes_may_return_empty_with_auto_rejoin() {
+        let mut cluster = Cluster::plan("repair-volumes", 3, &["--auto-rejoin"]);
+        for member in &mut cluster.members {
+            member.arguments.push(format!("--wal-dir={}", member.data.with_extension("wal").display()));
+        }
+        cluster.start_all();
+        fill(&cluster).await;
+        let follower = cluster.others(cluster.leader().await)[0];
+        let member = &mut cluster.members[follower];
+        for volume in [member.data.clone(), member.data.with_extension("wal")] {
+            member.kill();
+            damage::wipe(&volume);
+            member.start();
+            expect_values(member).await;
+        }
+        assert_eq!(repairs(member), ["store-from-log", "rejoin"]);
     }
-    cluster.start_all();
-    fill(&cluster).await;
-    let follower = cluster.others(cluster.leader().await)[0];
-    let member = &mut cluster.members[follower];
-    for volume in [member.data.clone(), member.data.with_extension("wal")] {
-        member.kill();
-        damage::wipe(&volume);
-        member.start();
-        expect_values(member).await;
-    }
-    assert_eq!(repairs(member), ["store-from-log", "rejoin"]);
 }

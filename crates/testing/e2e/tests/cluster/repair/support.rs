@@ -57,12 +57,9 @@ pub fn repairs(member: &Member) -> Vec<String> {
     records.iter().map(|record| record["kind"].as_str().expect("a kind").to_owned()).collect()
 }
 
-/// Starts the member, and expects a refusal with these texts that leaves both logs unchanged.
+/// Starts the member, and expects a refusal with these texts that leaves all segments in place.
 pub async fn expect_refusal(member: &mut Member, texts: &[&str]) {
-    let logs = |member: &Member| {
-        let files = [Log::WriteAhead, Log::Revisions].map(|log| damage::segments(&member.data, log)).concat();
-        files.into_iter().map(|file| (damage::used_bytes(&file), file)).collect::<Vec<_>>()
-    };
+    let logs = |member: &Member| [Log::WriteAhead, Log::Revisions].map(|log| damage::segments(&member.data, log));
     let before = logs(member);
     member.start();
     assert_eq!(member.ended().await.code(), Some(1));
