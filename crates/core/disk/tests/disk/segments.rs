@@ -1,8 +1,8 @@
 //! The guarantees of segments, tested on a simulated disk.
 
 use disk::{
-    Disk, Ending, Frame, LogKind, OpenMode, SegmentError, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter,
-    SimDisk, SimFaults, SimFile, Tail,
+    Disk, Ending, Frame, LogKind, Lost, OpenMode, Scanned, SegmentError, SegmentHeader, SegmentPosition, SegmentReader,
+    SegmentScanner, SegmentWriter, SimDisk, SimFaults, SimFile, Tail,
 };
 use std::io;
 
@@ -432,5 +432,45 @@ fn a_body_has_the_same_bytes_on_disk_however_it_is_divided_into_parts() {
         let sectors = bytes[offset.next_multiple_of(512)..offset + body.len()].chunks(512);
         let zero_sectors = sectors.filter(|sector| sector.iter().all(|byte| *byte == 0)).count() as u16;
         assert_eq!(bytes[offset - 22..offset - 20], zero_sectors.to_le_bytes(), "at {offset}");
+    }
+}
+
+/// The intact frames, and what each gap has lost.
+fn scan(disk: &SimDisk) -> (Vec<Frame>, Vec<Lost>) {
+    let mut scanner = SegmentScanner::open(disk, PATH, SegmentPosition::Sealed).unwrap();
+    assert_eq!(scanner.salt(), Some(HEADER.salt()));
+    let (mut frames, mut gaps) = (Vec::new(), Vec::new());
+    while let Some(scanned) = scanner.next().unwrap() {
+        match scanned {
+            Scanned::Frame(frame) => frames.push(frame),
+            Scanned::Gap(gap) => gaps.push(gap.lost),
+        }
+    }
+    (frames, gaps)
+}
+
+#[test]
+fn a_scan_loses_only_the_body_with_a_flipped_bit() {
+    let disk = faultless_disk();
+    let (writer, _) = write_three_batches(&disk);
+    let (all, _) = scan(&disk);
+    for at in 0..writer.len() {
+        disk.flip_bit(PATH, at, at as u8 % 8).unwrap();
+        let is_hit = |frame: &Frame| (frame.offset..frame.offset + frame.body.len() as u64).contains(&at);
+        let (hit, intact): (Vec<_>, Vec<_>) = all.iter().cloned().partition(is_hit);
+        let lost = hit.first().map_or(Lost::Nothing, |frame| Lost::Body(frame.kind));
+        assert_eq!(scan(&disk), (intact, vec![lost]), "offset {at}");
+        disk.flip_bit(PATH, at, at as u8 % 8).unwrap();
+    }
+}
+
+#[test]
+fn a_scan_reports_zeros_at_either_end_as_a_gap_of_unknown_frames() {
+    for (at, len, intact) in [(0, 512, 3..6), (200, 4096, 0..2)] {
+        let disk = faultless_disk();
+        let (writer, written) = write_three_batches(&disk);
+        disk::DiskFile::write_at(&*writer.file(), at, &[&vec![0; len]]).unwrap();
+        let (frames, gaps) = scan(&disk);
+        assert_eq!((&bodies(&frames)[..], gaps.last()), (&written[intact], Some(&Lost::Unknown)));
     }
 }

@@ -12,6 +12,7 @@ use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 use store::Store;
 
 mod force_new;
+mod repair;
 
 const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 
@@ -229,11 +230,22 @@ fn a_first_start_recovers_from_a_crash_at_any_operation() {
 }
 
 /// Stores a received image and its sidecar, as the drivers do.
-fn receive(disk: &SimDisk, index: u64, image: &[u8], sidecar: &str) -> std::io::Result<()> {
+fn receive(disk: &impl Disk, index: u64, image: &[u8], sidecar: &str) -> std::io::Result<()> {
     let (part, file) = boot::begin_snapshot(disk, index, 3)?;
     file.write_at(0, &[image])?;
     file.sync()?;
     boot::commit_snapshot(disk, &part, index, sidecar.as_bytes())
+}
+
+fn image_of<D: Disk>(store: &Store<D>) -> Vec<u8> {
+    let mut image = Vec::new();
+    let plan = store.view().image().unwrap();
+    plan.write(&mut |bytes| {
+        image.extend_from_slice(bytes);
+        Ok(())
+    })
+    .unwrap();
+    image
 }
 
 /// Writes a log that starts from a snapshot which Store has not installed. Stores the snapshot's files only if `sidecar`
@@ -252,13 +264,7 @@ fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
         term: view.term(),
         conf_state: boot::raft_conf_state(&view.conf_state()),
     };
-    let mut image = Vec::new();
-    let plan = view.image().unwrap();
-    plan.write(&mut |bytes| {
-        image.extend_from_slice(bytes);
-        Ok(())
-    })
-    .unwrap();
+    let image = image_of(&ahead.store);
     if let Some(sidecar) = sidecar {
         receive(disk, meta.index, &image, sidecar).unwrap();
     }
