@@ -17,8 +17,9 @@ impl Handle {
         self.check_leads()?;
         let mut last = self.0.last_replacement.lock().await;
         for _ in 0..DECISIONS_MAX {
-            self.linearizable().await.map_err(|_| Refusal::NoQuorum)?;
+            let read = self.unless_leader_changes(self.0.settings.member_id, self.linearizable()).await;
             self.check_leads()?;
+            read.and_then(Result::ok).ok_or(Refusal::NoQuorum)?;
             let change = match self.decide(&request, *last)? {
                 Decision::Join(id) => return Ok(id),
                 Decision::Propose(change) => change,

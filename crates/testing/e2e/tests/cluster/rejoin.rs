@@ -52,28 +52,6 @@ fn put() -> PutRequest {
 }
 
 #[tokio::test]
-async fn old_flags_work_after_every_id_has_changed() {
-    let mut cluster = Cluster::start("rejoin-all", 3, &[&REJOIN[..], &ELECTIONS].concat()).await;
-    let load = Load::start(&cluster, "load", 1, &[0, 1, 2]);
-    let outdated = format!("--initial-cluster={},{}", cluster.members[0].pair(), cluster.members[1].pair());
-    let rounds: [(usize, &[&str]); 6] =
-        [(0, &[]), (1, &[EXISTING]), (2, &[]), (2, &[]), (1, &[&outdated]), (0, &[&outdated])];
-    for (number, flags) in rounds {
-        // The leader is the one that is wiped, or the one that the outdated flags omit.
-        cluster.make_leader(2).await;
-        load.wait_for_writes(5).await;
-        let old = wipe(&mut cluster, number).await;
-        cluster.members[number].flags(flags);
-        cluster.start_all();
-        expect_voter(&cluster, number, old).await;
-    }
-    let acknowledged = load.stop().await;
-    load::expect_all(&cluster.client(), "load", &acknowledged).await;
-    cluster.wait_until_consistent().await;
-    assert_eq!(ids(&cluster.members[0]).await.len(), 3);
-}
-
-#[tokio::test]
 async fn a_client_of_another_member_notices_nothing() {
     let mut cluster = Cluster::start("rejoin-bystander", 3, &REJOIN).await;
     cluster.make_leader(0).await;
@@ -93,56 +71,6 @@ async fn a_client_of_another_member_notices_nothing() {
     })
     .await;
     expect_voter(&cluster, 2, old).await;
-}
-
-#[tokio::test]
-async fn a_loss_may_show_only_after_the_start() {
-    let mut cluster = Cluster::start("rejoin-late", 3, &[&REJOIN[..], &ELECTIONS].concat()).await;
-    let (data, image) = (cluster.members[2].data.clone(), cluster.directory.join("image"));
-    let first = cluster.id(2).await;
-    cluster.members[2].kill();
-    damage::copy(&data, &image);
-    damage::wipe(&data);
-    for member in &mut cluster.members[..2] {
-        member.client().put(put()).await.expect("a put");
-    }
-    for member in &mut cluster.members[..2] {
-        member.signal(Signal::TERM);
-        member.ended().await;
-    }
-    start_until(&mut cluster.members[2], "serving peer traffic").await;
-    cluster.start_all();
-    expect_voter(&cluster, 2, first).await;
-
-    // The first volume is mounted again.
-    let second = wipe(&mut cluster, 2).await;
-    damage::copy(&image, &data);
-    start_until(&mut cluster.members[2], "joining the cluster under a new id").await;
-    expect_voter(&cluster, 2, second).await;
-    cluster.wait_until_consistent().await;
-}
-
-#[tokio::test]
-async fn without_a_quorum_members_wait_and_write_nothing() {
-    for count in [2, 3] {
-        let mut cluster = Cluster::start("rejoin-minority", count, &[&REJOIN[..], &SHORT].concat()).await;
-        cluster.wait_for_membership().await;
-        let before = ids(&cluster.members[0]).await;
-        cluster.members[1..].iter_mut().for_each(Member::kill);
-        for member in &mut cluster.members[1..] {
-            damage::wipe(&member.data);
-            start_until(member, "the other members have no quorum").await;
-        }
-        assert_eq!(ids(&cluster.members[0]).await, before);
-        cluster.members[0].kill();
-        for member in &mut cluster.members[1..] {
-            until("it keeps waiting", async || member.output().contains("no other member responds").then_some(()))
-                .await;
-            member.signal(Signal::TERM);
-            assert_eq!(member.ended().await.signal(), Some(Signal::TERM.as_raw()));
-            assert!(!member.data.join("member").exists());
-        }
-    }
 }
 
 #[tokio::test]
@@ -235,41 +163,120 @@ async fn replace_by_hand(cluster: &mut Cluster, moment: Moment) {
 #[tokio::test]
 async fn a_restart_with_the_old_flags_joins_during_a_replacement() {
     let mut cluster = Cluster::start("rejoin-by-hand", 3, &["--strict-reconfig-check=false"]).await;
-    for moment in [Moment::Removed, Moment::Added, Moment::Isolated] {
+    for moment in [Moment::Removed, Moment::Added] {
         replace_by_hand(&mut cluster, moment).await;
     }
     cluster.members[2].flags(&[EXISTING]);
     replace_by_hand(&mut cluster, Moment::Removed).await;
 }
 
-#[tokio::test]
-async fn tls_and_users_need_no_further_settings() {
-    let (directory, ports) = (testkit::new_directory("rejoin-tls"), testkit::Ports::reserve());
-    let tls = client::Tls { skip_verification: true, ..client::Tls::default() };
-    let mut members = Member::initial_members(vec![testkit::our_program(); 3], &directory, &ports, Some(&tls));
-    for member in &mut members {
-        member.disable_syncs();
-        member.flags(&["--auto-tls", "--peer-auto-tls", "--auto-rejoin", "--bcrypt-cost=4"]);
-    }
-    let mut cluster = Cluster { directory, members, ports };
-    cluster.start_all();
-    cluster.make_leader(0).await;
-    wipe(&mut cluster, 2).await;
-    let etcdctl = |member: &Member, line: &str| {
-        let mut command = testkit::command::new(testkit::ours("etcdctl"));
-        command.args(["--insecure-skip-tls-verify", "--endpoints", &member.client_url()]).args(line.split(' '));
-        testkit::command::run(&mut command, b"").status.success()
-    };
-    assert!(etcdctl(&cluster.members[0], "user add root:secret"));
-    assert!(etcdctl(&cluster.members[0], "auth enable"));
-    start_until(&mut cluster.members[2], "ready to serve").await;
-    until("it accepts writes", async || etcdctl(&cluster.members[2], "--user=root:secret put a b").then_some(())).await;
-    assert!(!etcdctl(&cluster.members[2], "get a"));
-}
-
-/// These tests wait for many elections.
+/// These tests depend on short election timeouts, or wait for timeouts to pass.
 mod timed {
     use super::*;
+
+    #[tokio::test]
+    async fn old_flags_work_after_every_id_has_changed() {
+        let mut cluster = Cluster::start("rejoin-all", 3, &[&REJOIN[..], &ELECTIONS].concat()).await;
+        let load = Load::start(&cluster, "load", 1, &[0, 1, 2]);
+        let outdated = format!("--initial-cluster={},{}", cluster.members[0].pair(), cluster.members[1].pair());
+        let rounds: [(usize, &[&str]); 6] =
+            [(0, &[]), (1, &[EXISTING]), (2, &[]), (2, &[]), (1, &[&outdated]), (0, &[&outdated])];
+        for (number, flags) in rounds {
+            // The leader is the one that is wiped, or the one that the outdated flags omit.
+            cluster.make_leader(2).await;
+            load.wait_for_writes(5).await;
+            let old = wipe(&mut cluster, number).await;
+            cluster.members[number].flags(flags);
+            cluster.start_all();
+            expect_voter(&cluster, number, old).await;
+        }
+        let acknowledged = load.stop().await;
+        load::expect_all(&cluster.client(), "load", &acknowledged).await;
+        cluster.wait_until_consistent().await;
+        assert_eq!(ids(&cluster.members[0]).await.len(), 3);
+    }
+
+    #[tokio::test]
+    async fn a_loss_may_show_only_after_the_start() {
+        let mut cluster = Cluster::start("rejoin-late", 3, &[&REJOIN[..], &ELECTIONS].concat()).await;
+        let (data, image) = (cluster.members[2].data.clone(), cluster.directory.join("image"));
+        let first = cluster.id(2).await;
+        cluster.members[2].kill();
+        damage::copy(&data, &image);
+        damage::wipe(&data);
+        for member in &mut cluster.members[..2] {
+            member.client().put(put()).await.expect("a put");
+        }
+        for member in &mut cluster.members[..2] {
+            member.signal(Signal::TERM);
+            member.ended().await;
+        }
+        start_until(&mut cluster.members[2], "serving peer traffic").await;
+        cluster.start_all();
+        expect_voter(&cluster, 2, first).await;
+
+        // The first volume is mounted again.
+        let second = wipe(&mut cluster, 2).await;
+        damage::copy(&image, &data);
+        start_until(&mut cluster.members[2], "joining the cluster under a new id").await;
+        expect_voter(&cluster, 2, second).await;
+        cluster.wait_until_consistent().await;
+    }
+
+    #[tokio::test]
+    async fn without_a_quorum_members_wait_and_write_nothing() {
+        for count in [2, 3] {
+            let mut cluster = Cluster::start("rejoin-minority", count, &[&REJOIN[..], &SHORT].concat()).await;
+            cluster.wait_for_membership().await;
+            let before = ids(&cluster.members[0]).await;
+            cluster.members[1..].iter_mut().for_each(Member::kill);
+            for member in &mut cluster.members[1..] {
+                damage::wipe(&member.data);
+                start_until(member, "the other members have no quorum").await;
+            }
+            assert_eq!(ids(&cluster.members[0]).await, before);
+            cluster.members[0].kill();
+            for member in &mut cluster.members[1..] {
+                until("it keeps waiting", async || member.output().contains("no other member responds").then_some(()))
+                    .await;
+                member.signal(Signal::TERM);
+                assert_eq!(member.ended().await.signal(), Some(Signal::TERM.as_raw()));
+                assert!(!member.data.join("member").exists());
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn tls_and_users_need_no_further_settings() {
+        let (directory, ports) = (testkit::new_directory("rejoin-tls"), testkit::Ports::reserve());
+        let tls = client::Tls { skip_verification: true, ..client::Tls::default() };
+        let mut members = Member::initial_members(vec![testkit::our_program(); 3], &directory, &ports, Some(&tls));
+        for member in &mut members {
+            member.disable_syncs();
+            member.flags(&["--auto-tls", "--peer-auto-tls", "--auto-rejoin", "--bcrypt-cost=4"]);
+        }
+        let mut cluster = Cluster { directory, members, ports };
+        cluster.start_all();
+        cluster.make_leader(0).await;
+        wipe(&mut cluster, 2).await;
+        let etcdctl = |member: &Member, line: &str| {
+            let mut command = testkit::command::new(testkit::ours("etcdctl"));
+            command.args(["--insecure-skip-tls-verify", "--endpoints", &member.client_url()]).args(line.split(' '));
+            testkit::command::run(&mut command, b"").status.success()
+        };
+        assert!(etcdctl(&cluster.members[0], "user add root:secret"));
+        assert!(etcdctl(&cluster.members[0], "auth enable"));
+        start_until(&mut cluster.members[2], "ready to serve").await;
+        until("it accepts writes", async || etcdctl(&cluster.members[2], "--user=root:secret put a b").then_some(()))
+            .await;
+        assert!(!etcdctl(&cluster.members[2], "get a"));
+    }
+
+    #[tokio::test]
+    async fn a_member_that_has_bootstrapped_its_old_id_joins_during_a_replacement() {
+        let mut cluster = Cluster::start("rejoin-isolated", 3, &["--strict-reconfig-check=false"]).await;
+        replace_by_hand(&mut cluster, Moment::Isolated).await;
+    }
 
     #[tokio::test]
     async fn kills_at_each_step_do_not_stop_the_return() {
