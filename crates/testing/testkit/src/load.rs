@@ -32,20 +32,24 @@ impl Load {
     /// Starts writers, each with connections of its own to all of `members`.
     /// Keys begin with `title`.
     pub fn start(cluster: &Cluster, title: &str, writers: usize, members: &[usize]) -> Load {
+        let config = Config::to(members.iter().map(|&number| cluster.members[number].endpoint()));
+        Load::paced(config, title, writers, Duration::ZERO)
+    }
+
+    /// Like [`Load::start`], with these settings of the clients, and a pause after each write.
+    pub fn paced(mut config: Config, title: &str, writers: usize, pause: Duration) -> Load {
+        config.timeout = Some(WRITE_TIMEOUT);
         let mut load = Load {
             acknowledged: Arc::default(),
             count: watch::Sender::new(0),
             stop: Arc::default(),
             writers: Vec::new(),
         };
-        let endpoints: Vec<String> = members.iter().map(|&number| cluster.members[number].endpoint()).collect();
         for writer in 0..writers {
-            let mut config = Config::to(endpoints.clone());
-            config.timeout = Some(WRITE_TIMEOUT);
-            let client = Client::new(config).expect("the endpoints are well-formed");
+            let client = Client::new(config.clone()).expect("the endpoints are well-formed");
             let (acknowledged, count, stop) = (load.acknowledged.clone(), load.count.clone(), load.stop.clone());
             let prefix = format!("{title}/{writer}");
-            load.writers.push(tokio::spawn(write(client, prefix, acknowledged, count, stop)));
+            load.writers.push(tokio::spawn(write(client, prefix, pause, acknowledged, count, stop)));
         }
         load
     }
@@ -81,6 +85,7 @@ impl Load {
 async fn write(
     client: Client,
     prefix: String,
+    pause: Duration,
     acknowledged: Arc<Mutex<Acknowledged>>,
     count: watch::Sender<usize>,
     stop: Arc<AtomicBool>,
@@ -96,6 +101,9 @@ async fn write(
                 let revision = response.header.expect("a put has a header").revision;
                 acknowledged.lock().expect("no writer panics").insert(key, revision);
                 count.send_modify(|count| *count += 1);
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
+                }
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }

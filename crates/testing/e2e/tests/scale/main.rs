@@ -4,6 +4,7 @@
 //! The tests assert memory use and correctness, never duration. They can also measure any etcd at any scale;
 //! docs/reference/performance.md has the commands. With `QUORATE_SCALE_PROGRAM`, they run that program
 //! and only print its memory use. `QUORATE_SCALE_KEYS`, `_UNREAD`, `_TXNS`, `_LEASES` and `_MEGABYTES` set the counts.
+//! The tests of `healing` also read `_ROUNDS`, `_SEED` and `_VALUE_BYTES`.
 
 mod bulk_load;
 mod memory;
@@ -11,6 +12,7 @@ mod slow;
 
 mod catch_up;
 mod full_range;
+mod healing;
 mod keys;
 mod large_responses;
 mod leases;
