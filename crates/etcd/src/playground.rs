@@ -33,6 +33,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a member may take to shut down gracefully.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+/// The pause before an automatic restart. A command that deletes the data finishes meanwhile.
+const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// How much of a log's tail is searched for the reason for an exit.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
 
@@ -181,7 +183,16 @@ fn plan(arguments: &Arguments) -> Result<Vec<Member>, String> {
             let name = format!("m{}", number + 1);
             let data = arguments.data_dir.join(&name);
             let log = arguments.data_dir.join(format!("{name}.log"));
-            Member { name, client_port, peer_port: client_port + 1, data, log, log_start: 0, child: None }
+            Member {
+                name,
+                client_port,
+                peer_port: client_port + 1,
+                data,
+                log,
+                log_start: 0,
+                child: None,
+                failures: Vec::new(),
+            }
         })
         .collect())
 }
@@ -226,7 +237,10 @@ async fn serve(
         tokio::select! {
             exit = next_exit(members) => {
                 let Some(exit) = exit else { break };
-                warn(&exit);
+                if recover(members, commands, &exit).await {
+                    continue;
+                }
+                warn(&exit.text);
                 let summary = match members.iter().filter(|member| member.child.is_some()).count() {
                     0 => break,
                     up if up >= quorum => format!("{up} of {count} members still up, {quorum} needed: the cluster is still available"),
@@ -236,15 +250,39 @@ async fn serve(
             }
             _ = restart.recv() => {
                 for member in members.iter_mut().filter(|member| member.child.is_none()) {
-                    match commands.start(member) {
-                        Ok(()) => print(&format!("member {} restarted, pid {}\n", member.name, member.pid())),
-                        Err(reason) => warn(&reason),
-                    }
+                    start_again(member, commands);
                 }
             }
         }
     }
     Err("all members have exited".to_owned())
+}
+
+/// Restarts a member that has failed by itself, as a service manager would, if a quorum of the others runs. Returns
+/// whether it has done so. A member that was killed or removed stays down.
+async fn recover(members: &mut [Member], commands: &Commands, exit: &Exit) -> bool {
+    let Some(code) = exit.code.filter(|code| members[exit.member].may_recover_from(*code)) else { return false };
+    tokio::time::sleep(RESTART_DELAY).await;
+    let states = members.iter_mut().filter_map(|member| member.child.as_mut()?.try_wait().ok());
+    if states.filter(Option::is_none).count() <= members.len() / 2 {
+        return false;
+    }
+    let member = &mut members[exit.member];
+    warn(&format!(
+        "member {} failed with exit status {code} (log: {}); restarting it",
+        member.name,
+        member.log.display()
+    ));
+    member.failures.push(code);
+    start_again(member, commands);
+    member.child.is_some()
+}
+
+fn start_again(member: &mut Member, commands: &Commands) {
+    match commands.start(member) {
+        Ok(()) => print(&format!("member {} restarted, pid {}\n", member.name, member.pid())),
+        Err(reason) => warn(&reason),
+    }
 }
 
 /// Waits for a leader and returns its name. On the first start, any exit is an error, because its cause is likely to
@@ -265,9 +303,11 @@ async fn wait_for_leader(
             exit = next_exit(members) => {
                 let exit = exit.unwrap_or_default();
                 if !workspace.has_saved_layout() || urls.len() - 1 < quorum {
-                    return Err(exit);
+                    return Err(exit.text);
                 }
-                warn(&format!("{exit}; continuing with the other members, which have the data"));
+                if !recover(members, commands, &exit).await {
+                    warn(&format!("{}; continuing with the other members, which have the data", exit.text));
+                }
             }
             leader = tokio::time::timeout_at(deadline, first_leader(dialer, &urls)) => {
                 let Ok(leader) = leader else {
@@ -284,25 +324,35 @@ async fn wait_for_leader(
     }
 }
 
-/// Waits for a member to exit, and describes the exit. Returns `None` if no member is running.
-async fn next_exit(members: &mut [Member]) -> Option<String> {
+/// The end of a member's process.
+#[derive(Default)]
+struct Exit {
+    /// The index of the member.
+    member: usize,
+    /// `None` after a signal.
+    code: Option<i32>,
+    /// The description for the user.
+    text: String,
+}
+
+/// Waits for a member to exit. Returns `None` if no member is running.
+async fn next_exit(members: &mut [Member]) -> Option<Exit> {
     let running: Vec<_> = members
         .iter_mut()
-        .filter_map(|member| {
-            let child = member.child.as_mut()?;
-            let location = (member.name.clone(), member.log.clone(), member.log_start);
-            Some((location, child))
-        })
-        .map(|(location, child)| Box::pin(async move { (child.wait().await, location) }))
+        .enumerate()
+        .filter_map(|(number, member)| Some((number, member.child.as_mut()?)))
+        .map(|(number, child)| Box::pin(async move { (child.wait().await, number) }))
         .collect();
     if running.is_empty() {
         return None;
     }
-    let ((status, (name, log, log_start)), ..) = select_all(running).await;
-    members.iter_mut().filter(|member| member.name == name).for_each(|member| member.child = None);
+    let ((status, member), ..) = select_all(running).await;
+    let Member { name, log, log_start, child, .. } = &mut members[member];
+    *child = None;
+    let code = status.as_ref().ok().and_then(ExitStatus::code);
     let status = status.map_or_else(|error| error.to_string(), describe_exit);
-    let detail = last_error(&log, log_start).map_or_else(String::new, |line| format!("; its last error: {line}"));
-    Some(format!("member {name} exited with {status}{detail} (log: {})", log.display()))
+    let detail = last_error(log, *log_start).map_or_else(String::new, |line| format!("; its last error: {line}"));
+    Some(Exit { member, code, text: format!("member {name} exited with {status}{detail} (log: {})", log.display()) })
 }
 
 /// Describes an exit status, such as "signal 9 (SIGKILL)" or "exit status 1".

@@ -6,6 +6,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
+use testkit::terminal::Terminal;
 use testkit::{Member, Ports, Process, Scratch};
 
 /// A running `etcd playground`, stopped when dropped.
@@ -197,7 +198,30 @@ async fn the_commands_that_the_playground_prints_run_as_printed() {
     }
 }
 
-/// The others have all data. The member that cannot start rejoins once its directory is empty.
+#[tokio::test]
+async fn a_member_whose_data_is_deleted_as_printed_rejoins() {
+    let (directory, ports) = (Scratch::new("playground's rejoin"), Ports::reserve());
+    let mut terminal = Terminal::run(&mut command(&directory, ports.port(0), &[]), 400);
+    let screen = terminal.wait_for(&["Ctrl-C stops the cluster"]);
+    let run = |text: &str| {
+        let line = screen.lines().find(|line| line.contains(text)).expect("the command is printed");
+        let mut shell = Terminal::run(testkit::command::new("sh").args(["-c", line]).current_dir("/"), 400);
+        testkit::poll(|| shell.process.exit_status(), Option::is_some);
+        shell.output()
+    };
+    let voter =
+        || run(" member list").lines().find(|it| it.contains(" m3,") && it.contains("false")).map(str::to_owned);
+    assert_eq!(run(" put name").trim(), "OK");
+    let old = testkit::poll(voter, Option::is_some);
+    assert_eq!(run("rm -rf "), "");
+    terminal.wait_for(&["member m3 restarted"]);
+    testkit::poll(voter, |new| new.is_some() && *new != old);
+    testkit::poll(|| run(" get name"), |output| output.contains("joe"));
+    terminal.process.signal(Signal::INT);
+    terminal.wait_for(&["stopped; the data stays in"]);
+}
+
+/// A member without data rejoins. If a member cannot start, the others continue.
 #[tokio::test]
 async fn the_playground_starts_again_with_a_majority() {
     let (directory, ports) = (Scratch::new("playground-majority"), Ports::reserve());
@@ -207,20 +231,18 @@ async fn the_playground_starts_again_with_a_majority() {
     first.client().put(put()).await.expect("a put");
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
     std::fs::remove_dir_all(directory.join("data/m2")).expect("it exists");
-    std::fs::create_dir_all(directory.join("data/m2/restore.partial")).expect("a directory");
     let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for_banner().await;
+    let second = Member::new("m", testkit::our_program(), &directory, ports.port(10), ports.port(11));
+    testkit::until("it is a voter", async || second.client().put(put()).await.ok()).await;
+    assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
+    std::fs::remove_dir_all(directory.join("data/m2")).expect("it exists");
+    std::fs::create_dir_all(directory.join("data/m2/restore.partial")).expect("a directory");
+    let mut playground = Playground::start(&directory, &ports, &[]);
     playground.wait_for("err", "a restore that was interrupted").await;
     playground.wait_for("err", "continuing with the other members, which have the data").await;
     playground.wait_for("out", "m2 has exited").await;
     testkit::appears(&first.client(), "name").await;
-
-    playground.wait_for("out", "Delete its directory first").await;
-    std::fs::remove_dir_all(directory.join("data/m2")).expect("it exists");
-    playground.process().signal(Signal::USR1);
-    let second = Member::new("m", testkit::our_program(), &directory, ports.port(10), ports.port(11));
-    testkit::until("m2 votes", async || second.status().await.filter(|status| !status.is_learner)).await;
-    testkit::appears(&second.client(), "name").await;
     assert_eq!(playground.end(Signal::INT).expect("it stops").code(), Some(0));
 }
 
