@@ -148,7 +148,8 @@ impl Peers {
         let before = self.transport.remotes.load_full();
         let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone() };
         for (id, urls) in roster {
-            if id == self.transport.identity.member_id {
+            // A member that rejoins passes the lists of all peers. A second link to one id would never be stopped.
+            if id == self.transport.identity.member_id || after.members.contains_key(&id) {
                 continue;
             }
             after.unlisted.extract_if(.., |sender| sender.id == id).for_each(|sender| sender.stop());

@@ -53,6 +53,13 @@ async fn without_a_stream_a_message_uses_the_pipeline() {
     assert_eq!(one.delivered().await.index, 9);
 }
 
+#[tokio::test]
+async fn a_member_that_is_listed_twice_keeps_its_first_link() {
+    let (one, two) = (node(1).await, node(2).await);
+    one.peers.set_remotes(vec![(2, vec![two.url.clone()]), (2, Vec::new())]);
+    assert_eq!(one.peers.transport.member(2).unwrap().url(), Some(two.url.clone()));
+}
+
 /// A proposal that only the leader of term 3 may append.
 fn bound(from: u64, to: u64, index: u64) -> Message {
     let mut message = message(MessageKind::Prop, from, to, index);
