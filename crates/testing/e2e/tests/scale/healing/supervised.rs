@@ -76,10 +76,13 @@ impl Supervised {
         let hashes = self.until("three voters report their hashes", async |cluster| {
             let revision = cluster.members[leader_of_three(cluster).await?].status().await?.header?.revision;
             let hash = async |member: &Member| {
-                // A call to a member that has exited would wait for its return.
-                member.client().with_timeout(Some(Duration::from_secs(20))).hash_kv(revision).await.map(|it| it.hash)
+                let client = member.client();
+                tokio::select! {
+                    response = client.hash_kv(revision) => response.map(|it| it.hash).map_err(drop),
+                    // The member may find damage and exit. The call would then wait for its return.
+                    () = port_closes(member) => Err(()),
+                }
             };
-            leader_of_three(cluster).await?;
             futures_util::future::try_join_all(cluster.members.iter().map(hash)).await.ok()
         });
         let hashes = hashes.await;
@@ -108,6 +111,15 @@ fn supervise(member: &mut Member) {
     }
     if !member.is_running() {
         member.start();
+    }
+}
+
+async fn port_closes(member: &Member) {
+    loop {
+        tokio::time::sleep(PROBE_TIMEOUT).await;
+        if testkit::http1::connect(member.client_port).await.is_err() {
+            return;
+        }
     }
 }
 
