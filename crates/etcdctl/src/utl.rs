@@ -13,6 +13,7 @@ mod hash_kv;
 mod import;
 mod migrate;
 mod progress;
+mod salvage;
 pub(crate) mod show;
 pub(crate) mod snapshot;
 mod version;
@@ -45,6 +46,7 @@ pub(crate) static ETCDUTL: Program = Program {
             du::COMMAND,
             import::COMMAND,
             export::COMMAND,
+            salvage::COMMAND,
             HELP,
         ],
     }],
@@ -79,6 +81,7 @@ fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
         ["du"] => du::run(&ETCDUTL, path, matches),
         ["import"] => import::run(&ETCDUTL, path, matches),
         ["export"] => export::run(&ETCDUTL, path, matches),
+        ["salvage"] => salvage::run(&ETCDUTL, path, matches),
         ["version"] => version::run(),
         ["completion"] => completion::run(&ETCDUTL, path, matches),
         ["migrate"] => migrate::run(&ETCDUTL, path, matches),

@@ -22,6 +22,20 @@ pub enum Error {
     /// The backup is truncated or corrupt.
     #[error("snapshot file integrity check failed. 1 errors found.\n{0}")]
     Damaged(String),
+    /// A data directory is damaged.
+    #[error(
+        "{what}\nDo not delete this data. To recover it, run `etcdutl salvage {dir} --output salvaged.db`, and add the \
+         data directories of all other members"
+    )]
+    NeedsSalvage {
+        /// The damage.
+        what: String,
+        /// The directory, as a word for a shell.
+        dir: String,
+    },
+    /// Data directories cannot be combined.
+    #[error(transparent)]
+    Salvage(#[from] member::salvage::Error),
     /// The flags or the request are invalid.
     #[error("{0}")]
     Refused(String),
@@ -31,6 +45,16 @@ pub enum Error {
 }
 
 impl Error {
+    /// A fault of the data directory `dir`, with the remedy if it is damage.
+    pub(crate) fn of_member(dir: &Path, fault: impl Into<member::Fault>) -> Error {
+        let what = match fault.into() {
+            member::Fault::Incomplete { what, .. } => what,
+            fault if fault.is_damage() => fault.to_string(),
+            fault => return fault.into(),
+        };
+        Error::NeedsSalvage { what, dir: crate::advice::argument(dir) }
+    }
+
     /// For `map_err`: adds the operation and the path to an I/O error.
     pub(crate) fn file(call: &'static str, path: &Path) -> impl Fn(io::Error) -> Error {
         move |source| Error::File { call, path: path.to_owned(), source }

@@ -32,6 +32,8 @@ pub struct Summary {
     pub hash: HashKv,
     /// The number of nodes of API version 2.
     pub v2_nodes: usize,
+    /// Damage in the data directory that did not affect the result.
+    pub damage: Option<String>,
 }
 
 /// The result of an export.
@@ -69,7 +71,7 @@ pub fn export(
     }
     let _owner = AsOwner::of_member(dir, &links::PARTS, wal_dir);
     if found == Found::Nothing {
-        verified(&summary(&export::stage(&disk, report)?)?);
+        verified(&summary(&export::stage(&disk, report).map_err(|fault| Error::of_member(dir, fault))?)?);
         export::commit(&disk)?;
     }
     let parts = [dirs::LOG, dirs::STORE].map(|part| dir.join(part).canonicalize().ok());
@@ -143,13 +145,14 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
     Err(Error::Refused(refusal))
 }
 
-fn summary(Staged { identity, view, tail, .. }: &Staged<OsDisk>) -> Result<Summary, Error> {
+fn summary(Staged { identity, view, tail, damage, .. }: &Staged<OsDisk>) -> Result<Summary, Error> {
     let (first, end) = v2keys::Path::root().descendants();
     Ok(Summary {
         identity: *identity,
         cluster_version: view.roster().cluster_version().map(str::to_owned),
         applied: view.applied(),
         tail: *tail,
+        damage: damage.clone(),
         hash: view.hash_kv(0).map_err(|error| Error::Refused(error.to_string()))?,
         v2_nodes: view.count(KeyRange::from_wire(&first, &end)),
     })

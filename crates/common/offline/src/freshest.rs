@@ -11,7 +11,7 @@ use member::migration;
 use store::snapshot;
 
 use crate::Error;
-use crate::location::{Location, LockTimeout, open_image, read_log, read_member};
+use crate::location::{Location, LockTimeout, open_image, read_logs};
 
 /// The log position and state of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub struct Survivor {
     pub applied: u64,
     /// The main revision at `applied`.
     pub revision: i64,
+    /// Damage in the data directory that did not affect the result.
+    pub damage: Option<String>,
 }
 
 /// Inspects Quorate or etcd data directories and returns them newest first. Ties keep the given order.
@@ -37,7 +39,7 @@ pub struct Survivor {
 pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survivor>, Error> {
     let inspect = |dir: &PathBuf| match survivor(dir, lock_timeout) {
         // These name a file relative to the directory, or none.
-        Err(error @ (Error::Member(_) | Error::Damaged(_))) => {
+        Err(error @ (Error::Member(_) | Error::Damaged(_) | Error::NeedsSalvage { .. })) => {
             Err(Error::Refused(format!("{}: {error}", dir.display())))
         }
         result => result,
@@ -61,9 +63,8 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
 fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
     match Location::of(dir) {
         Location::Member(root) => {
-            let locked = read_member(&root, lock_timeout)?;
+            let (locked, recovered, damage) = read_logs(&root, lock_timeout)?;
             let view = locked.store.view();
-            let recovered = read_log(&root, lock_timeout)?;
             let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
             Ok(Survivor {
                 dir: dir.to_owned(),
@@ -72,6 +73,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
                 last_index: last.0,
                 applied: view.applied(),
                 revision: view.revision(),
+                damage,
             })
         }
         Location::Image(database) if dir.is_dir() => {
@@ -88,6 +90,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
                 last_index: last.0,
                 applied: position.applied,
                 revision: position.revision,
+                damage: None,
             })
         }
         Location::Image(path) => {

@@ -5,6 +5,7 @@
 //!                        ──▶ restore ──▶ data directory of a new cluster's member
 //!   data directories     ──▶ status, usage, hash_kv, defrag, freshest
 //!                        ──▶ export ──▶ data directory of etcd ──▶ dry_run of its import
+//!                        ──▶ salvage ──▶ backup
 //! ```
 //!
 //! A path may name a backup, an etcd database file, or a Quorate or etcd data directory. A directory in use is refused
@@ -26,6 +27,7 @@ pub mod links;
 mod location;
 mod ownership;
 mod restore;
+mod salvage;
 mod source;
 mod status;
 pub mod stray;
@@ -41,6 +43,7 @@ pub use hash_kv::hash_kv;
 pub use location::{Location, LockTimeout, incomplete_etcd};
 pub use member::migration::{Progress, Rules};
 pub use restore::{Restore, Restored, restore};
+pub use salvage::{Salvaged, salvage};
 pub use status::{Status, status};
 pub use store::HashKv;
 pub use stray::has_etcd_log;

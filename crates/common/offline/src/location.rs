@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use disk::{DirectoryLock, Disk, OsDisk, Overlay};
-use member::boot::dirs;
+use member::boot::{RepairedCopy, dirs};
 use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{Log, Recovered};
 use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN, WAL};
@@ -149,19 +149,30 @@ fn lock_and_open<D: Disk>(
     lock_timeout: LockTimeout,
     wrap: impl FnOnce(OsDisk) -> (D, Option<AsOwner>),
 ) -> Result<Locked<D>, Error> {
+    let (disk, _locks) = lock_store(dir, lock_timeout)?;
+    let (disk, _owner) = wrap(disk);
+    let store = Store::open(disk, dirs::STORE, Settings::default()).map_err(|fault| Error::of_member(dir, fault))?;
+    Ok(Locked { store, _owner, _locks })
+}
+
+fn lock_store(dir: &Path, lock_timeout: LockTimeout) -> Result<(OsDisk, Vec<DirectoryLock>), Error> {
     let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
     let mut locks = vec![wait_for_lock(dir, lock_timeout, || disk.lock_directory(""))?];
     for part in store_links(dir) {
         locks.push(wait_for_lock(&dir.join(part), lock_timeout, || disk.lock_directory(part))?);
     }
-    let (disk, _owner) = wrap(disk);
-    let store = Store::open(disk, dirs::STORE, Settings::default())?;
-    Ok(Locked { store, _owner, _locks: locks })
+    Ok((disk, locks))
 }
 
-/// Reads the write-ahead log of a locked data directory. The log may be a symlink, which copies of the data directory
-/// share. It is then locked separately, to detect a running member.
-pub(crate) fn read_log(dir: &Path, lock_timeout: LockTimeout) -> Result<Recovered, Error> {
+/// Opens both logs without modifying any file. Damage is repaired in memory if possible, and its description returned.
+///
+/// The write-ahead log may be a symlink, which copies of the data directory share. It is then locked separately, to
+/// detect a running member.
+pub(crate) fn read_logs(
+    dir: &Path,
+    lock_timeout: LockTimeout,
+) -> Result<(Locked<Overlay>, Recovered, Option<String>), Error> {
+    let (disk, _locks) = lock_store(dir, lock_timeout)?;
     let log = dir.join(dirs::LOG);
     let _lock = match std::fs::read_link(&log) {
         // Check that the directory exists first, because locking would create it.
@@ -174,8 +185,16 @@ pub(crate) fn read_log(dir: &Path, lock_timeout: LockTimeout) -> Result<Recovere
     if links::linked(dir).contains(&dirs::LOG) {
         links::check_log_unchanged(dir)?;
     }
-    let disk = Overlay::new(OsDisk::new(dir).map_err(Error::file("open", dir))?);
-    Ok(Log::open(disk, dirs::LOG, LOG_SEGMENT_BYTES)?.1)
+    let open = || {
+        let store = Store::open(Overlay::new(disk.clone()), dirs::STORE, Settings::default())?;
+        Ok((store, Log::open(Overlay::new(disk.clone()), dirs::LOG, LOG_SEGMENT_BYTES)?.1, None))
+    };
+    let opened = open().or_else(|fault| match RepairedCopy::after(&fault, &disk, Settings::default())? {
+        Some(RepairedCopy { store, recovered, cause }) => Ok((store, recovered, Some(cause))),
+        None => Err(fault),
+    });
+    let (store, recovered, damage) = opened.map_err(|fault| Error::of_member(dir, fault))?;
+    Ok((Locked { store, _owner: None, _locks }, recovered, damage))
 }
 
 /// Locks a data directory.

@@ -70,6 +70,8 @@ pub struct Restored {
     pub revision: i64,
     /// The compaction revision, or −1 if there is none.
     pub compacted: i64,
+    /// Damage in the data directory that did not affect the result.
+    pub damage: Option<String>,
 }
 
 /// Creates the data directory. Members restored from the same backup with the same flags form one cluster, including
@@ -117,6 +119,7 @@ fn stage(
         disk = disk.with_directory(dirs::LOG, dir.log());
         disk.link_directory(dirs::LOG).map_err(Error::file("link", &dir.log()))?;
     }
+    let damage = source.damage.clone();
     let image = source.into_image(&disk)?;
     let beginning = RestoredCluster {
         members: cluster.members.clone(),
@@ -138,7 +141,7 @@ fn stage(
     }
     guard::place(&disk)?;
     let view = store.view();
-    Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted() }))
+    Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted(), damage }))
 }
 
 /// Refuses a data directory that has more than stray files.

@@ -9,6 +9,7 @@ pub mod dirs;
 pub(crate) mod force_new;
 pub(crate) mod received;
 pub mod repair;
+mod repaired_copy;
 pub(crate) mod restore;
 pub mod rollback;
 
@@ -26,6 +27,7 @@ use store::Store;
 
 pub use received::{ReceivedSnapshots, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
 pub use repair::repair;
+pub use repaired_copy::RepairedCopy;
 pub use restore::restore;
 
 /// How a member starts.

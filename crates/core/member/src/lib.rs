@@ -39,6 +39,7 @@ pub mod limits;
 pub mod log;
 pub mod migration;
 pub mod rejoin;
+pub mod salvage;
 pub mod store_driver;
 
 pub use fault::Fault;

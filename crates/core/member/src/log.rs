@@ -28,6 +28,7 @@ pub use frame::{Identity, Record};
 pub use reader::LogReader;
 pub use recover::Recovered;
 pub use retained::Release;
+pub(crate) use scan::intact_end;
 pub use scan::{Hidden, Scanned, scan};
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.

@@ -33,6 +33,7 @@ pub mod refusal;
 pub mod reply;
 pub mod revision;
 pub mod roster;
+pub mod salvage;
 pub mod snapshot;
 
 mod admit;

@@ -20,10 +20,12 @@ mod survey;
 mod sweep;
 mod writer;
 
-pub(crate) use checkpoint::{put_alarms, put_chain, put_lease, put_lease_revoked};
+pub(crate) use checkpoint::{put_alarms, put_chain, put_lease, put_lease_revoked, replay_item};
+pub(crate) use frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART};
 pub use index::IndexWriter;
 pub(crate) use install::Installer;
 pub(crate) use layout::{Layout, exists};
+pub(crate) use name::Name;
 pub(crate) use open::{Opened, open};
 pub(crate) use rewrite::Sweep;
 pub use scrub::{Scrub, remove_index_of};

@@ -153,6 +153,11 @@ pub fn body_bytes_of_frame(salt: u32, offset: u64, bytes: &[u8]) -> Option<u32> 
     FrameHeader::decode(salt, u32::try_from(offset).ok()?, header).map(|(header, _)| header.body_bytes)
 }
 
+/// Whether `body` has the checksum that this frame header states.
+pub fn is_body_of_frame(header: &[u8], body: &[u8]) -> bool {
+    header.len() as u64 == FRAME_HEADER_BYTES && u32_at(header, 12) == crc32c::crc32c(body)
+}
+
 /// The checksum of a frame header. It covers the segment's salt, the offset and the fields, which include the body's
 /// checksum and the previous frame's chain value.
 fn frame_checksum(salt: u32, offset: u32, fields: &[u8]) -> u32 {

@@ -18,7 +18,9 @@ mod reader;
 mod scanner;
 mod writer;
 
-pub use layout::{BODY_BYTES_MAX, FRAME_HEADER_BYTES, HEADER_BYTES, LogKind, SegmentHeader, body_bytes_of_frame};
+pub use layout::{
+    BODY_BYTES_MAX, FRAME_HEADER_BYTES, HEADER_BYTES, LogKind, SegmentHeader, body_bytes_of_frame, is_body_of_frame,
+};
 pub use reader::{Ending, Frame, SegmentPosition, SegmentReader, Tail};
 pub use scanner::{Gap, Lost, Scanned, SegmentScanner};
 pub use writer::SegmentWriter;

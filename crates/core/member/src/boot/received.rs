@@ -149,6 +149,17 @@ pub fn check_image<D: Disk>(disk: &D, path: &str, sidecar: &[u8]) -> Result<(), 
     Ok(store::snapshot::check(Image(file), sidecar)?)
 }
 
+/// Installs a received snapshot into a store elsewhere. Returns false for one from etcd, which has no checksum.
+pub(crate) fn install_verified<D: Disk>(disk: &D, store: &mut store::Store<D>, index: Index) -> Result<bool, Fault> {
+    let (image, sidecar) = (open_snapshot(disk, index)?, read_sidecar(disk, index)?);
+    if !store::snapshot::has_chain(&sidecar) {
+        return Ok(false);
+    }
+    let metadata = store::snapshot::Reader::open(&image)?.metadata().clone();
+    store.install_with(&image, index, metadata.term, metadata.roster.conf_state().clone(), &sidecar)?;
+    Ok(true)
+}
+
 /// Removes the received snapshots up to `index`.
 pub(crate) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fault> {
     let fault = |source| Fault::Log { path: dirs::SNAPSHOTS.to_owned(), source };

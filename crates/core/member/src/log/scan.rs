@@ -4,7 +4,8 @@ use super::frame::{self, Record};
 use super::recover::sequences;
 use super::segment::path_of;
 use crate::Fault;
-use disk::{Disk, LogKind, Lost, SegmentPosition, SegmentScanner};
+use crate::ids::{Index, Term};
+use disk::{Disk, DiskFile, LogKind, Lost, SegmentPosition, SegmentScanner};
 
 /// The records that are durable before a segment gets its name.
 const PREAMBLE_RECORDS: usize = 3;
@@ -90,6 +91,33 @@ pub fn scan<D: Disk>(disk: &D, dir: &str, mut visit: impl FnMut(Scanned)) -> Res
         previous = Some((sequence, end, scanner.chain()));
     }
     Ok(())
+}
+
+/// The last entry of the log, unless a torn tail or a cut can hide later ones. The open segment is preallocated, so a
+/// file that ends with a record was cut or has lost its successor.
+pub(crate) fn intact_end<D: Disk>(disk: &D, dir: &str) -> Result<Option<(Index, Term)>, Fault> {
+    let Some(path) = sequences(disk, dir)?.pop().map(|sequence| path_of(dir, sequence)) else { return Ok(None) };
+    let mut scanner = SegmentScanner::open(disk, &path, SegmentPosition::Sealed)?;
+    let (mut last, mut end) = (None, 0);
+    while let Some(scanned) = scanner.next()? {
+        match scanned {
+            disk::Scanned::Frame(frame) => {
+                end = frame.offset + frame.body.len() as u64;
+                if let Record::Position { index, term } | Record::Entry(raft::Entry { index, term, .. }) =
+                    frame::read(&path, frame.kind, frame.body)?
+                {
+                    last = Some((index, term));
+                }
+            }
+            disk::Scanned::Gap(gap) if gap.lost == Lost::Nothing => {}
+            disk::Scanned::Gap(gap) => {
+                end = gap.end;
+                last = last.filter(|_| matches!(hidden(gap.lost), Hidden::Nothing | Hidden::HardState));
+            }
+        }
+    }
+    let len = scanner.file().len().map_err(|source| Fault::Log { path, source })?;
+    Ok(last.filter(|_| end + disk::segment::FRAME_HEADER_BYTES <= len))
 }
 
 fn hidden(lost: Lost) -> Hidden {

@@ -15,7 +15,7 @@ use super::wal::{self, Record};
 use super::{guard, snap, source};
 use crate::Fault;
 use crate::boot::archive::Archive;
-use crate::boot::{self, dirs, force_new};
+use crate::boot::{self, RepairedCopy, dirs, force_new};
 use crate::files::{self, at, exists};
 use crate::ids::Index;
 use crate::log::{Identity, Log, Recovered};
@@ -43,6 +43,8 @@ pub struct Staged<D: Disk> {
     pub hard_state: HardState,
     /// The number of entries after the database.
     pub tail: usize,
+    /// Damage in the member's files that did not affect the result.
+    pub damage: Option<String>,
 }
 
 /// Writes and verifies etcd's files under temporary names.
@@ -50,7 +52,13 @@ pub struct Staged<D: Disk> {
 /// # Errors
 /// If a disk operation fails, the data is damaged, or the member is not part of a cluster. The member can still run.
 pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, Fault> {
-    let (store, Recovered { identity, hard_state, entries, .. }) = recover(disk)?;
+    let mut damage = None;
+    let (store, recovered) = open(disk).or_else(|fault| {
+        let RepairedCopy { store, recovered, cause } = repair(disk, &fault)?.ok_or(fault)?;
+        damage = Some(cause);
+        Ok::<_, Fault>((store, recovered))
+    })?;
+    let (store, Recovered { identity, hard_state, entries, .. }) = apply_committed(store, recovered)?;
     let view = store.view();
     if view.roster().get(identity.member_id).is_none() || exists(disk, dirs::FIRST_START)? {
         let why = match view.roster().is_removed(identity.member_id) {
@@ -72,7 +80,7 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
     guard::place(disk)?;
     discard(disk)?;
     let tail: Vec<Entry> = entries.into_iter().filter(|entry| entry.index > view.applied()).collect();
-    let staged = Staged { identity, view, hard_state, tail: tail.len() };
+    let staged = Staged { identity, view, hard_state, tail: tail.len(), damage };
     match write(disk, &staged, tail, report).and_then(|()| Archive::begin(disk, ARCHIVE)) {
         Ok(_) => Ok(staged),
         Err(fault) => {
@@ -139,10 +147,9 @@ fn staged<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
     Ok(paths)
 }
 
-/// Opens both logs, and applies the committed entries. They are applied in memory, because the member's flags are
-/// unknown here, and it may still run again.
-fn recover<D: Disk>(disk: &D) -> Result<(Store<Overlay<D>>, Recovered), Fault> {
-    let (_, mut recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
+/// Opens both logs. Changes stay in memory, because the member's flags are unknown here, and it may still run again.
+fn open<D: Disk>(disk: &D) -> Result<(Store<Overlay<D>>, Recovered), Fault> {
+    let (_, recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
     let open = || Store::open(Overlay::new(disk.clone()), dirs::STORE, Settings::default());
     let mut store = open()?;
     if recovered.base.0 > store.applied().0 {
@@ -151,6 +158,17 @@ fn recover<D: Disk>(disk: &D) -> Result<(Store<Overlay<D>>, Recovered), Fault> {
         store = open()?;
     }
     boot::check(&store, &recovered)?;
+    Ok((store, recovered))
+}
+
+/// Repairs both logs in memory, unless the result depends on `--max-learners`.
+fn repair<D: Disk>(disk: &D, fault: &Fault) -> Result<Option<RepairedCopy<D>>, Fault> {
+    let with = |learners_max| RepairedCopy::after(fault, disk, Settings { learners_max, ..Settings::default() });
+    let Some(roster) = with(usize::MAX)?.map(|copy| copy.store.view().roster().clone()) else { return Ok(None) };
+    Ok(with(1)?.filter(|copy| *copy.store.view().roster() == roster))
+}
+
+fn apply_committed<D: Disk>(mut store: Store<D>, mut recovered: Recovered) -> Result<(Store<D>, Recovered), Fault> {
     let Recovered { base: (base, base_term), entries, hard_state, .. } = &mut recovered;
     hard_state.commit = hard_state.commit.max(store.applied().0);
     // A crash can keep the entries of a new term and lose the hard state that follows them.

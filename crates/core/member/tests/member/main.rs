@@ -5,3 +5,4 @@ mod core;
 mod keepers;
 mod log;
 mod rejoin;
+mod salvage;

@@ -100,6 +100,11 @@ pub(crate) fn chain(state: &State, sum: u64, snapshot_data: &[u8]) -> Result<Cha
     Ok(chain)
 }
 
+/// Whether the data of a snapshot has the sender's hash chain, which verifies the image.
+pub fn has_chain(snapshot_data: &[u8]) -> bool {
+    legacy::chain_in_store(snapshot_data).is_some()
+}
+
 /// Reads a whole image and verifies it against the sender's hash chain in `snapshot_data`.
 ///
 /// # Errors

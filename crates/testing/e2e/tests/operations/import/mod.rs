@@ -3,6 +3,7 @@
 
 mod privileged;
 mod round_trip;
+mod salvage;
 mod stray;
 mod survivors;
 
