@@ -11,6 +11,7 @@ pub mod queues;
 pub mod raft;
 pub mod reads;
 pub mod record;
+pub mod repair;
 pub mod revocations;
 mod verdict;
 pub mod watch;

@@ -9,7 +9,7 @@ use std::fmt;
 /// The kind of run that must detect a mutant.
 #[derive(Clone, Copy)]
 pub enum Detector {
-    /// A random run, as in `cargo x sim`, without users and slow links.
+    /// A random run, as in `cargo x sim`, without users, slow links and repairs.
     World,
     /// A random run with users and roles.
     WorldWithAuth,
@@ -20,7 +20,7 @@ pub enum Detector {
 }
 
 /// Each mutant, the run that must detect it, and the number of seeds that this may take.
-pub const ALL: [(Mutant, Detector, u64); 92] = [
+pub const ALL: [(Mutant, Detector, u64); 95] = [
     (Mutant::AcknowledgesBeforeWriting, Detector::World, 12),
     (Mutant::SkipsSync, Detector::World, 8),
     (Mutant::OmitsVotes, Detector::Scenario(scenario::power_loss_after_vote::run), 12),
@@ -113,6 +113,9 @@ pub const ALL: [(Mutant, Detector, u64); 92] = [
     (Mutant::TrustsDeposedLeaders, Detector::Scenario(scenario::renewals_at_deposed_etcd::run), 10),
     (Mutant::TrustsEveryReport, Detector::Scenario(scenario::restarting_proxies::run), 4),
     (Mutant::ForgetsFalseReports, Detector::Scenario(scenario::restarting_proxies::run), 2),
+    (Mutant::RepairForgetsVote, Detector::Scenario(scenario::damaged_logs::run), 4),
+    (Mutant::RepairDropsEntries, Detector::Scenario(scenario::damaged_logs::run), 12),
+    (Mutant::RetryRemovesSuccessor, Detector::Scenario(scenario::interrupted_rejoin::run), 2),
 ];
 
 /// The result of running a mutant. All but `Escaped` have the seed that panicked.
@@ -156,12 +159,11 @@ impl Detector {
     }
 
     fn run(self, seed: u64, mutant: Option<Mutant>) -> Result<Outcome, Failure> {
+        let plain = Settings { mutant, auth: false, slow_links: false, repairs: false, ..Settings::of(seed) };
         failure::catch(|| match self {
-            Detector::World => run(Settings { mutant, auth: false, slow_links: false, ..Settings::of(seed) }),
-            Detector::WorldWithAuth => run(Settings { mutant, auth: true, slow_links: false, ..Settings::of(seed) }),
-            Detector::WorldWithSlowLinks => {
-                run(Settings { mutant, auth: false, slow_links: true, ..Settings::of(seed) })
-            }
+            Detector::World => run(plain),
+            Detector::WorldWithAuth => run(Settings { auth: true, ..plain }),
+            Detector::WorldWithSlowLinks => run(Settings { slow_links: true, ..plain }),
             Detector::Scenario(scenario) => scenario(Variant { seed, mutant }),
         })
     }

@@ -1,5 +1,6 @@
 //! The kinds of faults and their schedule. Each seed draws its own mix.
 
+use crate::damage::Damage;
 use crate::random::between;
 use crate::time::Micros;
 use fastrand::Rng;
@@ -107,10 +108,19 @@ pub enum Fault {
     SlowMachine(usize, Micros),
     /// These members are told that the leader is down, although it is running.
     FalseReport(Vec<usize>),
+    /// A file of the write-ahead log is damaged.
+    DamagedWal(usize, Damage),
+    /// A file of the revision log is damaged.
+    DamagedStore(usize, Damage),
+    /// The machine restarts from an earlier copy of its disk.
+    RolledBack(usize),
 }
 
 /// The number of fault kinds. A kind is the position of a variant in [`Fault`].
-pub const KINDS: usize = 50;
+pub const KINDS: usize = 53;
+
+/// A [`Plan`] draws the kinds below this one. The others occur only in clusters that repair their members.
+pub const PLANNED_KINDS: usize = 50;
 
 /// The name of each kind.
 pub const NAMES: [&str; KINDS] = [
@@ -164,6 +174,9 @@ pub const NAMES: [&str; KINDS] = [
     "AllClientsCut",
     "SlowMachine",
     "FalseReport",
+    "DamagedWal",
+    "DamagedStore",
+    "RolledBack",
 ];
 
 /// The kinds that cut links.
@@ -190,6 +203,7 @@ pub fn can_overlap(one: usize, other: usize, unlimited_faults: bool) -> bool {
     one != other
         && one != HEAL
         && other != HEAL
+        && !(unlimited_faults && one.max(other) >= PLANNED_KINDS)
         && (unlimited_faults || !(CORRUPTIONS.contains(&one) && CORRUPTIONS.contains(&other)))
 }
 
@@ -208,7 +222,7 @@ pub struct Plan {
     /// Mean time between two faults.
     pub every: Micros,
     /// Weights of the kinds, in the order of the enum.
-    weights: [u32; KINDS],
+    weights: [u32; PLANNED_KINDS],
     /// Two kinds that should overlap: when one has an effect, the other follows shortly.
     pair: Option<(usize, usize)>,
 }
@@ -222,7 +236,7 @@ impl Plan {
 
     fn draw_for(rng: &mut Rng, unlimited_faults: bool) -> Plan {
         let mut weights = std::array::from_fn(|_| if rng.bool() { rng.u32(1..10) } else { 0 });
-        let pair = (rng.usize(..KINDS), rng.usize(..KINDS));
+        let pair = (rng.usize(..PLANNED_KINDS), rng.usize(..PLANNED_KINDS));
         (weights[pair.0], weights[pair.1]) = (40, 40);
         let pair = can_overlap(pair.0, pair.1, unlimited_faults).then_some(pair);
         Plan { every: rng.u64(300_000..4_000_000), weights, pair }
@@ -238,12 +252,12 @@ impl Plan {
 
     /// No faults at all.
     pub fn none() -> Plan {
-        Plan { every: 1 << 44, weights: [0; KINDS], pair: None }
+        Plan { every: 1 << 44, weights: [0; PLANNED_KINDS], pair: None }
     }
 
     /// Whether the plan injects no faults.
     pub fn is_none(&self) -> bool {
-        self.weights == [0; KINDS]
+        self.weights == [0; PLANNED_KINDS]
     }
 
     /// Whether a member loses power while it installs a snapshot that it has just received.
@@ -338,7 +352,10 @@ impl Fault {
             46 => Fault::StopAll,
             47 => Fault::AllClientsCut(rng.u64(50_000..3_000_000)),
             48 => Fault::SlowMachine(one, rng.u64(200_000..4_000_000)),
-            _ => Fault::FalseReport((0..count).filter(|_| rng.u8(..4) != 0).collect()),
+            49 => Fault::FalseReport((0..count).filter(|_| rng.u8(..4) != 0).collect()),
+            50 => Fault::DamagedWal(one, Damage::ALL[rng.usize(..Damage::ALL.len())]),
+            51 => Fault::DamagedStore(one, Damage::ALL[rng.usize(..Damage::ALL.len())]),
+            _ => Fault::RolledBack(one),
         }
     }
 }
@@ -350,8 +367,8 @@ mod tests {
     #[test]
     fn every_kind_is_drawn_by_its_weight() {
         let mut rng = Rng::with_seed(1);
-        for kind in 0..KINDS {
-            let mut weights = [0; KINDS];
+        for kind in 0..PLANNED_KINDS {
+            let mut weights = [0; PLANNED_KINDS];
             weights[kind] = 1;
             let plan = Plan { every: 1, weights, pair: None };
             assert_eq!(plan.next(&mut rng, 5).kind(), kind, "{}", NAMES[kind]);

@@ -11,6 +11,7 @@
 //!     ├── member   Core, Log, Store, Hub, Keeper of one running member
 //!     ├── load     clients: puts, deletes, transactions, ranges, leases, watches, users and roles
 //!     ├── faults   the kinds of faults and their schedule
+//!     ├── damage   flipped bits, zeroed blocks, cut files and copies of disks
 //!     ├── ledger   which faults had an effect, and which overlapped
 //!     └── check    the record of entries, responses and watch events, and one file per guarantee
 //! ```
@@ -22,6 +23,7 @@
 //! under load. Then the load ends, and the cluster must quiesce and converge. Finally, the record is checked.
 
 pub mod check;
+pub mod damage;
 pub mod defect;
 pub mod detection;
 pub mod failure;

@@ -44,6 +44,7 @@ fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCod
     Some(match *args {
         ["replay", seed] => replay(world(seed.parse().ok()?)),
         ["seeds", count] => run_many(world, from..from.saturating_add(count.parse().ok()?), None),
+        ["repairs", count] => run_repairs(world, from..from.saturating_add(count.parse().ok()?)),
         ["minutes", minutes] => run_many(world, from..u64::MAX, Some(minutes.parse().ok()?)),
         ["unlimited-faults" | "beyond", count] => {
             run_unlimited_faults(world, from..from.saturating_add(count.parse().ok()?))
@@ -66,7 +67,7 @@ fn usage() -> ExitCode {
     eprintln!(
         "usage: sim replay SEED | sim seeds N [--from SEED] [--members 1..7] | sim minutes N [--from SEED] | \
          sim unlimited-faults N [--from SEED] | sim unlimited-faults replay SEED | sim scenario NAME SEED [MUTANT] | \
-         sim mutants N [NAME] | sim matrix N [NAME] | sim history N"
+         sim repairs N [--from SEED] | sim mutants N [NAME] | sim matrix N [NAME] | sim history N"
     );
     ExitCode::from(2)
 }
@@ -155,12 +156,21 @@ fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: 
         "{} snapshots under load after the faults; {} entries read from the retained log",
         counts.catch_up_snapshots, counts.fetched
     );
+    println!("without an operator: {:?}", counts.repairs);
     print_decisions(&counts);
     print_fault_stats(&total.kinds, false);
     // Fewer seeds, or those of one cluster size, need not cover everything.
     if members.is_none() && total.runs >= SEEDS_FOR_COVERAGE {
         let ineffective = (0..KINDS).filter(|&kind| kind != HEAL && total.kinds.effective[kind] == 0);
-        let rare = (counts.limit_hits.retained == 0).then_some("a full retained log");
+        let rare = [
+            (counts.limit_hits.retained, "a full retained log"),
+            (counts.repairs.from_log, "a repair from the log"),
+            (counts.repairs.from_peer, "a repair from a peer"),
+            (counts.repairs.wal, "a repaired write-ahead log"),
+            (counts.repairs.rollbacks, "a detected rollback"),
+            (counts.repairs.interrupted, "an interrupted repair"),
+        ];
+        let rare = rare.into_iter().filter(|(count, _)| *count == 0).map(|(_, name)| name);
         let missing: Vec<&str> =
             ineffective.map(|kind| NAMES[kind]).chain(total.never_happened()).chain(rare).collect();
         if !missing.is_empty() && failed.is_empty() {
@@ -191,6 +201,15 @@ fn run_unlimited_faults(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64
     print_decisions(&counts);
     print_fault_stats(&total.kinds, true);
     report_failures(&failed, " --unlimited-faults")
+}
+
+/// Runs as many seeds as the range has, from its start on, and skips those without repairs.
+fn run_repairs(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>) -> ExitCode {
+    let chosen = (seeds.start..).filter(|seed| world(*seed).repairs);
+    let nth = |number| world(chosen.clone().nth(number as usize).expect("seeds with repairs recur"));
+    let (total, failed) = run_all(nth, 0..seeds.end - seeds.start, || false);
+    println!("{} seeds without an operator: {:?}; {} violations", total.runs, total.counts.repairs, failed.len());
+    report_failures(&failed, "")
 }
 
 fn print_decisions(counts: &Counts) {

@@ -12,7 +12,7 @@ use crate::check::queues::{Bounds, QueueSizes};
 use crate::check::record::{LimitHits, Record};
 use crate::mutant::Mutant;
 use crate::time::{Micros, TIMING};
-use disk::{Disk as _, SimDisk, SimFile};
+use disk::{Disk as _, DiskFile as _, SimDisk, SimFile};
 use leases::Leases;
 use member::Fault;
 use member::boot::{self, Opened, ReceivedSnapshots, Start};
@@ -26,9 +26,10 @@ use proto::etcdserverpb::InternalRaftRequest;
 use raft::Append;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
-use store::{AppliedEvents, IndexWriter, LeaseChange, Scrub, Settings, View};
+use store::{AppliedEvents, IndexWriter, LeaseChange, Scrub, View};
 
 pub use job::{Done, Job};
+pub use mutations::mutate_repair;
 pub use tuning::Tuning;
 
 /// A running member.
@@ -135,6 +136,14 @@ impl Content {
     pub fn size(&self) -> u64 {
         (self.bytes.len() + self.sidecar.len()) as u64
     }
+
+    /// Stores the data durably as the received snapshot at `index`.
+    pub fn store(&self, disk: &SimDisk, index: u64) -> std::io::Result<()> {
+        let (part, file) = boot::begin_snapshot(disk, index, 0)?;
+        file.write_at(0, &[&self.bytes])?;
+        file.sync()?;
+        boot::commit_snapshot(disk, &part, index, &self.sidecar)
+    }
 }
 
 impl Member {
@@ -166,21 +175,12 @@ impl Member {
             _ => tuning.retain_ticks.unwrap_or(core.raft.retain_ticks),
         };
         core.priority = priority;
-        core.checks_changes = false;
+        core.checks_changes = tuning.checks_changes;
         core.backlog_bytes_max = match tuning.mutant {
             Some(Mutant::StoreUnbounded) => u64::MAX,
             _ => tuning.backlog_bytes,
         };
-        let settings = Settings {
-            member_id: identity.member_id,
-            cluster_id: identity.cluster_id,
-            segment_bytes: (2 * tuning.log_segment_bytes).min(32 << 10),
-            resident_bytes: tuning.resident_bytes,
-            frame_bytes: tuning.frame_bytes,
-            reads_index: true,
-            reports_links: true,
-            ..Settings::default()
-        };
+        let settings = tuning.store_settings(identity);
         let Opened { core, log, mut store, .. } =
             boot::open_sized(disk.clone(), identity, start, core, settings, tuning.log_segment_bytes)?;
         // Space is freed as soon as Store finds the disk full.
@@ -469,7 +469,6 @@ impl Member {
     }
 
     fn store_snapshot(&mut self, index: u64, image: &Content, part: &str, file: &disk::SimFile) -> std::io::Result<()> {
-        use disk::DiskFile;
         for (number, chunk) in image.bytes.chunks(4_096).enumerate() {
             file.write_at(number as u64 * 4_096, &[chunk])?;
         }

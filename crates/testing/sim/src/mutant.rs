@@ -191,4 +191,10 @@ pub enum Mutant {
     TrustsEveryReport,
     /// A false report that has caused an election does not delay the next one.
     ForgetsFalseReports,
+    /// A repair keeps the term but not the vote.
+    RepairForgetsVote,
+    /// A repair drops the acknowledged entries that the repaired store has not applied.
+    RepairDropsEntries,
+    /// A rejoin removes whichever member has the requester's URLs, so a retry removes the successor.
+    RetryRemovesSuccessor,
 }

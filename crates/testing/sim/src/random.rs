@@ -19,6 +19,8 @@ pub struct Rngs {
     pub auth: Rng,
     /// The speeds of slow machines, and the limits and latencies of the retained log.
     pub catch_up: Rng,
+    /// Damaged files, and the interruptions of repairs.
+    pub damage: Rng,
 }
 
 impl Rngs {
@@ -33,6 +35,7 @@ impl Rngs {
             members: stream(5),
             auth: stream(6),
             catch_up: stream(7),
+            damage: stream(8),
         }
     }
 }

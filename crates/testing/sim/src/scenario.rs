@@ -4,6 +4,7 @@
 
 pub mod alarm_for_member_zero;
 pub mod alarm_twice;
+pub mod all_damaged;
 pub mod all_killed;
 pub mod applied_index_mismatch;
 pub mod backlog_on_slow_link;
@@ -12,6 +13,7 @@ pub mod broken_connections;
 pub mod checkpoints_across_leaders;
 pub mod concurrent_conf_changes;
 pub mod corrupt_disk;
+pub mod damaged_logs;
 pub mod degraded_minority;
 pub mod deletion_near_compaction;
 pub mod deposed_leader_and_leases;
@@ -22,6 +24,7 @@ pub mod forced_new_cluster;
 pub mod full_disk;
 pub mod healthy_under_load;
 pub mod interrupted_compaction;
+pub mod interrupted_rejoin;
 pub mod interrupted_snapshot;
 pub mod interrupted_sweep;
 pub mod late_heartbeat_responses;
@@ -55,6 +58,7 @@ pub mod restarting_proxies;
 pub mod restored_and_read;
 pub mod restored_from_backup;
 pub mod revoked_in_snapshot;
+pub mod rolled_back;
 pub mod slow_majority;
 pub mod slow_watch_and_compaction;
 pub mod snapshot_during_sweep;
@@ -91,18 +95,19 @@ macro_rules! named {
 }
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 66] = named! {
-    alarm_for_member_zero, alarm_twice, all_killed, applied_index_mismatch, backlog_on_slow_link, behind_on_slow_link,
-    broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk, degraded_minority,
-    deletion_near_compaction, deposed_leader_and_leases, duplicate_events, expiry_after_fast_election,
-    follower_lost_in_catch_up, forced_new_cluster, full_disk, healthy_under_load, interrupted_compaction,
-    interrupted_snapshot, interrupted_sweep, late_heartbeat_responses, leader_lost_in_catch_up, learner_on_slow_link,
-    lease_deadline_rounding, leases_across_leaders, majority_lost, member_replaced, negative_lease_ids,
-    power_loss_after_alarm, power_loss_after_vote, preferred_leader, progress_under_load, read_after_pause,
-    read_at_first_commit, removed_members, renewal_after_pause, renewal_near_expiry, renewal_races_grant,
-    renewals_at_deposed_etcd, renewals_on_a_hung_disk, renewals_on_a_slow_store, repeated_leader_failures,
-    reports_of_exits, response_before_sync, responses_lost, restart_on_stalled_disk, restarting_proxies,
-    restored_and_read, restored_from_backup, revoked_in_snapshot, slow_majority, slow_watch_and_compaction,
-    snapshot_during_sweep, stalled_leader, store_behind, torn_tail, two_snapshots, txns_that_fail, unsynced_directory,
-    users_restored, watch_across_snapshot, watch_bytes, watch_from_minus_one, watches_of_every_kind
+pub const ALL: [(&str, Scenario); 70] = named! {
+    alarm_for_member_zero, alarm_twice, all_damaged, all_killed, applied_index_mismatch, backlog_on_slow_link,
+    behind_on_slow_link, broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk,
+    damaged_logs, degraded_minority, deletion_near_compaction, deposed_leader_and_leases, duplicate_events,
+    expiry_after_fast_election, follower_lost_in_catch_up, forced_new_cluster, full_disk, healthy_under_load,
+    interrupted_compaction, interrupted_rejoin, interrupted_snapshot, interrupted_sweep, late_heartbeat_responses,
+    leader_lost_in_catch_up, learner_on_slow_link, lease_deadline_rounding, leases_across_leaders, majority_lost,
+    member_replaced, negative_lease_ids, power_loss_after_alarm, power_loss_after_vote, preferred_leader,
+    progress_under_load, read_after_pause, read_at_first_commit, removed_members, renewal_after_pause,
+    renewal_near_expiry, renewal_races_grant, renewals_at_deposed_etcd, renewals_on_a_hung_disk,
+    renewals_on_a_slow_store, repeated_leader_failures, reports_of_exits, response_before_sync, responses_lost,
+    restart_on_stalled_disk, restarting_proxies, restored_and_read, restored_from_backup, revoked_in_snapshot,
+    rolled_back, slow_majority, slow_watch_and_compaction, snapshot_during_sweep, stalled_leader, store_behind,
+    torn_tail, two_snapshots, txns_that_fail, unsynced_directory, users_restored, watch_across_snapshot, watch_bytes,
+    watch_from_minus_one, watches_of_every_kind
 };

@@ -50,6 +50,7 @@ impl Totals {
         sum.watches_revoked += one.watches_revoked;
         sum.watches_compacted += one.watches_compacted;
         sum.replaced += one.replaced;
+        sum.repairs.add(&one.repairs);
         sum.indexed_starts += one.indexed_starts;
         self.kinds.add(&outcome.kinds);
         self.peak_queues.merge_max(&outcome.peak_queues);
@@ -57,7 +58,7 @@ impl Totals {
 
     /// Names what has not happened in any run. The checks of these things have passed without checking anything.
     pub fn never_happened(&self) -> Vec<&'static str> {
-        let Counts { decisions, limit_hits, .. } = self.counts;
+        let Counts { decisions, limit_hits, repairs, .. } = self.counts;
         let counts = [
             (self.counts.answered, "a response"),
             (self.counts.crashes, "a crash"),
@@ -66,6 +67,8 @@ impl Totals {
             (self.counts.catch_up_snapshots, "a snapshot under load after the faults"),
             (self.counts.fetched, "an entry from the retained log"),
             (self.counts.replaced, "a replaced member"),
+            (repairs.from_log + repairs.from_peer, "a repaired store"),
+            (repairs.rejoins, "a rejoin"),
             (self.counts.indexed_starts, "a start from an index file"),
             (self.counts.events, "a watch event"),
             (self.counts.progress, "a progress response"),

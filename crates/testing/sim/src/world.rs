@@ -8,6 +8,7 @@ mod changes;
 mod client_state;
 mod clients;
 mod components;
+mod damage;
 mod degraded;
 mod disk_faults;
 mod event;
@@ -19,6 +20,8 @@ mod operator;
 mod pending_changes;
 mod queue;
 mod quiesce;
+mod rejoin;
+mod repair;
 mod retained;
 mod scripted;
 mod sending;
@@ -81,11 +84,13 @@ pub struct Settings {
     pub auth: bool,
     /// Give some members links of limited bandwidth. Runs beyond the fault model ignore this.
     pub slow_links: bool,
+    /// Damage files, and let the members recover without an operator. Runs beyond the fault model ignore this.
+    pub repairs: bool,
 }
 
 impl Settings {
-    /// The settings that `cargo x sim` uses for a seed. One seed in four has users and roles, and one in five
-    /// has slow links.
+    /// The settings that `cargo x sim` uses for a seed. One seed in four has users and roles, one in five has slow
+    /// links, and two in eleven have repairs.
     pub fn of(seed: u64) -> Settings {
         let (auth, slow_links) = (seed % 4 == 2, seed % 5 == 3);
         Settings {
@@ -97,6 +102,7 @@ impl Settings {
             unlimited_faults: false,
             auth,
             slow_links,
+            repairs: seed % 11 >= 9,
         }
     }
 }
@@ -133,6 +139,11 @@ pub fn run(settings: Settings) -> Outcome {
     world.run_load();
     if settings.unlimited_faults {
         return world.end_unlimited_faults();
+    }
+    if settings.repairs {
+        world.end_faults();
+        world.lighten_load();
+        world.await_voters();
     }
     if !world.retains_too_little() {
         world.catch_up();
@@ -180,6 +191,10 @@ pub struct World {
     quiescing: bool,
     /// Any number of disks may be corrupted, and a member that exits on one stays down.
     unlimited_faults: bool,
+    /// The members repair and replace themselves, and the operator does not change the membership.
+    repairs: bool,
+    /// In a run with repairs: all initial members have published their client URLs.
+    has_formed: bool,
     /// Members restart after 50 ms.
     quick_restarts: bool,
     /// Disables the chain checker, so that the members must detect divergence themselves.
@@ -213,8 +228,11 @@ pub struct World {
 impl World {
     /// A cluster whose members are about to start.
     pub fn new(settings: Settings) -> World {
+        let settings = Settings { repairs: settings.repairs && !settings.unlimited_faults, ..settings };
         let mut rngs = Rngs::new(settings.seed);
         let drawn = [3, 3, 3, 5, 5, 1, 2, 4, 6, 7][rngs.faults.usize(..10)];
+        // A smaller cluster has no majority without the damaged member.
+        let drawn = if settings.repairs && drawn < 3 { 2 * drawn + 1 } else { drawn };
         let count = settings.members.unwrap_or(drawn);
         let profile = NetProfile::draw(&mut rngs.net);
         let plan = match settings.unlimited_faults {
@@ -222,6 +240,10 @@ impl World {
             false => Plan::draw(&mut rngs.faults),
         };
         let mut world = World::with(settings, rngs, count, profile, plan);
+        if settings.repairs {
+            world.enable_repairs();
+            world.at(SECOND, Event::Damage);
+        }
         if settings.seed % 7 == 5 {
             (0..count).for_each(|slot| world.set_priority(slot, slot as u32 % 3));
         }
@@ -233,7 +255,7 @@ impl World {
 
     fn with(settings: Settings, mut rngs: Rngs, count: usize, profile: NetProfile, plan: Plan) -> World {
         let mut slots: Vec<Slot> = (0..count).map(|_| Slot::new(&mut rngs.members)).collect();
-        if count >= 4 && !plan.is_none() && rngs.members.bool() {
+        if count >= 4 && !plan.is_none() && !settings.repairs && rngs.members.bool() {
             let last = slots.last_mut().expect("there are at least four slots");
             (last.joins, last.learner) = (true, rngs.members.bool());
         }
@@ -267,6 +289,8 @@ impl World {
             faults_ended: None,
             quiescing: false,
             unlimited_faults: settings.unlimited_faults,
+            repairs: false,
+            has_formed: false,
             quick_restarts: false,
             chain_checker_off: false,
             images: Vec::new(),
@@ -350,6 +374,10 @@ impl World {
             Event::Credit(slot, incarnation, stream, bytes) => self.read(slot, incarnation, stream, bytes),
             Event::Fault => self.fault(),
             Event::FaultOf(kind) => self.fault_of(kind),
+            Event::Damage => self.draw_damage(),
+            Event::Rejoin(slot, call) => self.receive_rejoin(slot, *call),
+            Event::Decide(slot, id) => self.decide_rejoin(slot, id),
+            Event::Join(slot, incarnation, id) => self.join(slot, incarnation, id),
             Event::Operate => self.operate(),
             Event::Compare(slot, incarnation) => self.compare(slot, incarnation),
             Event::Flap(from, to, left, by) => self.flap(from, to, left, by),

@@ -3,6 +3,7 @@
 //!
 //! - Durable entries, terms and votes survive a restart.
 //! - A vote or acknowledgement is sent only after it is durable.
+//! - A member votes for one candidate in a term.
 //! - A leader commits an entry only if it is of the leader's term and durable on a majority of the voters in the
 //!   applied configuration. Store receives only entries that a leader has committed.
 //! - A new leader has every entry that leaders of lower terms committed.
@@ -20,6 +21,10 @@ use store::Entry;
 pub struct Logs {
     /// By member.
     durable: BTreeMap<u64, DurableLog>,
+    /// The logs that members had when they lost their data. A leader may still count their acknowledgements.
+    forgotten: BTreeMap<u64, DurableLog>,
+    /// The candidate, by voter and term.
+    votes: BTreeMap<(u64, u64), u64>,
     /// The committed entries from index 1: the entry's term, and the term of the leader that committed it.
     committed: Vec<(u64, u64)>,
     /// Entries by index and term.
@@ -123,6 +128,26 @@ pub fn is_durable(member: u64, disk: &SimDisk) {
     assert_eq!(unsynced, 0, "the log of {member:x} reports unsynced data as durable");
 }
 
+/// Records that a member has lost its log, or a part of it.
+pub fn forgets(logs: &mut Logs, member: u64) {
+    if let Some(durable) = logs.durable.remove(&member) {
+        logs.forgotten.entry(member).or_insert(durable);
+    }
+}
+
+/// Returns the durable term of a member.
+pub fn term_of(logs: &Logs, member: u64) -> Option<u64> {
+    logs.durable.get(&member).map(|durable| durable.term)
+}
+
+/// Records that a repair installs the image at this position. If the log has another entry there, the entries after it
+/// can never be committed, and may be dropped.
+pub fn installs(logs: &mut Logs, member: u64, index: u64, term: u64) {
+    if let Some(durable) = logs.durable.get_mut(&member).filter(|durable| !durable.holds(index, term)) {
+        durable.torn_from = Some(index.min(durable.torn_from.unwrap_or(index)));
+    }
+}
+
 /// Checks the state that a member has recovered from its disk.
 ///
 /// # Panics
@@ -159,8 +184,8 @@ pub fn restarted(logs: &mut Logs, member: u64, core: &Core) {
 /// Checks an outgoing message.
 ///
 /// # Panics
-/// If it has a vote or acknowledgement that is not durable.
-pub fn sends(logs: &Logs, member: u64, message: &Message) {
+/// If it has a vote or acknowledgement that is not durable, or a second vote in a term.
+pub fn sends(logs: &mut Logs, member: u64, message: &Message) {
     let durable = logs.durable.get(&member).expect("the sender has started");
     let voted = match message.kind {
         MessageKind::VoteResp if !message.reject => message.to,
@@ -179,6 +204,8 @@ pub fn sends(logs: &Logs, member: u64, message: &Message) {
         }
         _ => return,
     };
+    let first = *logs.votes.entry((member, message.term)).or_insert(voted);
+    assert_eq!(first, voted, "{member:x} votes twice in term {}", message.term);
     assert!(
         durable.term > message.term || (durable.term, durable.vote) == (message.term, voted),
         "{member:x} votes for {voted:x} in term {} before that is durable: term {}, vote {:x}",
@@ -206,7 +233,9 @@ pub fn commits(logs: &mut Logs, core: &Core) {
         "{:x} leads term {term} and counts the entry at {commit} as committed, which is of another term",
         status.id
     );
-    let holds = |id: &&u64| logs.durable.get(id).is_some_and(|durable| durable.holds(commit, term));
+    let holds = |id: &&u64| {
+        [&logs.durable, &logs.forgotten].iter().filter_map(|of| of.get(id)).any(|log| log.holds(commit, term))
+    };
     let copies = status.voters.iter().filter(holds).count();
     assert!(
         2 * copies > status.voters.len(),

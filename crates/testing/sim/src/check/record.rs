@@ -4,6 +4,7 @@ use crate::check::auth::{Decisions, Observations};
 use crate::check::once::Applied;
 use crate::check::queues::QueueSizes;
 use crate::check::raft::{self, Logs};
+use crate::check::repair::Lost;
 use crate::check::revocations::Revocations;
 use crate::model::Model;
 use bytes::Bytes;
@@ -57,6 +58,8 @@ pub struct Record {
     pub held: BTreeMap<u64, Vec<Held>>,
     /// The state of the raft checker.
     pub raft: Logs,
+    /// The members that have lost data.
+    pub lost: Lost,
     /// The state of the revocation checker.
     pub ends: Revocations,
     /// The hash chain after each entry, from the first member that applied it.
@@ -96,6 +99,8 @@ pub struct Counts {
     pub progress: u64,
     /// Members replaced because their disk was lost.
     pub replaced: u64,
+    /// What members did without an operator.
+    pub repairs: Repairs,
     /// Starts that used an index file.
     pub indexed_starts: u64,
     /// Leases renewed.
@@ -110,6 +115,36 @@ pub struct Counts {
     pub watches_compacted: u64,
     /// Limits that were reached.
     pub limit_hits: LimitHits,
+}
+
+/// How often members recovered from damaged or lost data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Repairs {
+    /// Stores rebuilt from the member's own log.
+    pub from_log: u64,
+    /// Stores rebuilt from a peer's image.
+    pub from_peer: u64,
+    /// Write-ahead logs rewritten.
+    pub wal: u64,
+    /// Rollbacks detected.
+    pub rollbacks: u64,
+    /// Members that joined under a new id.
+    pub rejoins: u64,
+    /// Crashes during a repair, or while files were set aside.
+    pub interrupted: u64,
+}
+
+impl Repairs {
+    /// Adds the counts of `other`.
+    pub fn add(&mut self, other: &Repairs) {
+        let Repairs { from_log, from_peer, wal, rollbacks, rejoins, interrupted } = *other;
+        self.from_log += from_log;
+        self.from_peer += from_peer;
+        self.wal += wal;
+        self.rollbacks += rollbacks;
+        self.rejoins += rejoins;
+        self.interrupted += interrupted;
+    }
 }
 
 /// How often each limit split a batch or rejected work.
@@ -262,6 +297,12 @@ impl Record {
     pub fn holds(&mut self, view: &View<SimDisk>) {
         self.held.entry(view.applied()).or_default().push(Held::of(view));
         self.auth.holds(view);
+    }
+
+    /// Records that a member's disk is wiped or rolled back.
+    pub fn loses_data(&mut self, member: u64) {
+        self.lost.insert(member);
+        raft::forgets(&mut self.raft, member);
     }
 
     /// Records that a member is the leader of a term.

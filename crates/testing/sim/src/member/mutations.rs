@@ -1,17 +1,20 @@
 //! The mutations of a member. They exist only in the simulator's driver, never in production code.
 
-use super::Member;
 use super::job::request_id;
+use super::{Member, Tuning};
 use crate::model::ROOT;
 use crate::mutant::Mutant;
+use disk::SimDisk;
+use member::boot::dirs;
 use member::core::{Input, Proposal};
 use member::hub::Response;
+use member::log::Log;
 use prost::Message as _;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestOp, TxnRequest, WatchCreateRequest};
-use raft::{Append, MessageKind};
-use store::{Entry, EntryKind};
+use raft::{Append, HardState, MessageKind, SnapshotMeta};
+use store::{Entry, EntryKind, Store};
 
 impl Member {
     /// Mutants that cause divergence affect only members with an even id.
@@ -216,4 +219,20 @@ pub(super) fn flip_bit(entry: &mut Entry) -> bool {
     put.value = value.into();
     entry.data = request.encode_to_vec().into();
     true
+}
+
+/// Mutates the write-ahead log that a repair has left on `disk`.
+pub fn mutate_repair(disk: &SimDisk, tuning: Tuning) {
+    let Some(mutant @ (Mutant::RepairForgetsVote | Mutant::RepairDropsEntries)) = tuning.mutant else { return };
+    let Ok((mut log, recovered)) = Log::open(disk.clone(), dirs::LOG, tuning.log_segment_bytes) else { return };
+    let mut append =
+        Append { mark: Default::default(), entries: Vec::new(), hard_state: None, snapshot: None, must_sync: true };
+    if mutant == Mutant::RepairForgetsVote {
+        append.hard_state = Some(HardState { vote: 0, ..recovered.hard_state });
+    } else if let Ok(store) = Store::open(disk.clone(), dirs::STORE, tuning.store_settings(recovered.identity)) {
+        let (index, term) = store.applied();
+        append.snapshot = Some(SnapshotMeta { index, term, conf_state: Default::default() });
+    }
+    // After a disk error the mutant has no effect.
+    let _ = log.append(&[append]);
 }

@@ -183,6 +183,17 @@ impl Member {
         Ok(())
     }
 
+    /// Scrubs all sealed segments, and returns whether they are intact. Damage removes the index file on `disk`.
+    pub fn scrub_all(&self, disk: &SimDisk) -> bool {
+        let (view, mut last) = (self.current_view(), None);
+        while let Some(scrub) = view.scrub(last.as_ref()) {
+            if last.insert(scrub).step(disk, u64::MAX).is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
     fn mutate_events(&self, events: &mut AppliedEvents) {
         if self.has_mutant(Mutant::DropsEvents) {
             events.retain(|change| change.revision % 20 != 0);

@@ -2,6 +2,7 @@
 
 use crate::mutant::Mutant;
 use crate::time::ELECTION_TICKS;
+use member::log::Identity;
 use member::{core, limits};
 use store::Settings;
 
@@ -38,6 +39,8 @@ pub struct Tuning {
     pub message_bytes: usize,
     /// The interval between lease checkpoints, in milliseconds. `None` disables them.
     pub checkpoint_ms: Option<u64>,
+    /// `--strict-reconfig-check`
+    pub checks_changes: bool,
     /// The mutant of this run.
     pub mutant: Option<Mutant>,
 }
@@ -61,7 +64,22 @@ impl Tuning {
             uncommitted_bytes: [8 << 10, 64 << 10, limits::UNCOMMITTED_BYTES_MAX][rng.usize(..3)],
             message_bytes: [150, 2 << 10, default_message_bytes()][rng.usize(..3)],
             in_flight_bytes: [64 << 10, limits::IN_FLIGHT_BYTES_MAX][rng.usize(..2)],
+            checks_changes: false,
             mutant,
+        }
+    }
+
+    /// The settings of a member's Store.
+    pub fn store_settings(&self, identity: Identity) -> Settings {
+        Settings {
+            member_id: identity.member_id,
+            cluster_id: identity.cluster_id,
+            segment_bytes: (2 * self.log_segment_bytes).min(32 << 10),
+            resident_bytes: self.resident_bytes,
+            frame_bytes: self.frame_bytes,
+            reads_index: true,
+            reports_links: true,
+            ..Settings::default()
         }
     }
 

@@ -115,3 +115,15 @@ pub(super) fn await_snapshot(world: &mut World, follower: usize, has_ended: bool
         write_until(false);
     }
 }
+
+/// A cluster under load that repairs its members, and its size: three for even seeds, and otherwise five.
+pub(super) fn repairing(variant: Variant, releases_log: bool) -> (World, usize) {
+    let members = [3, 5][variant.seed as usize % 2];
+    let catch_up_entries = if releases_log { 4 } else { 100_000 };
+    let (mut world, _) = busy_with_catch_up(catch_up_entries, variant, members, World::enable_repairs);
+    world.enable_quick_restarts();
+    world.await_voters();
+    world.set_load(Mix::default(), SECOND / 20, None);
+    world.write_for(SECOND);
+    (world, members)
+}

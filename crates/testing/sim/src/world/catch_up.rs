@@ -51,14 +51,19 @@ impl World {
         is_lowered && self.slots.iter().any(|slot| slot.speed.is_some())
     }
 
+    /// Reduces the load of the clients to what every link can carry.
+    pub(super) fn lighten_load(&mut self) {
+        // New leases would only prolong the end of the run.
+        self.set_load(Mix { grants: 0, filler: Mix::default().filler, ..self.mix }, THINK_TIME, None);
+    }
+
     /// Ends the faults and continues the load until every member has caught up.
     ///
     /// # Panics
     /// If that takes too long or too many snapshots.
     pub fn catch_up(&mut self) {
         self.end_faults();
-        // New leases would only prolong the end of the run.
-        self.set_load(Mix { grants: 0, filler: Mix::default().filler, ..self.mix }, THINK_TIME, None);
+        self.lighten_load();
         self.run_for(self.downtimes_end() - self.now);
         self.snapshots_sent.clear();
         let (start, backlog) = (self.now, self.slots.iter().map(|slot| self.backlog_bytes(slot)).max().unwrap_or(0));

@@ -132,6 +132,7 @@ impl World {
     pub(super) fn answered_write(&mut self, slot: usize, id: u64, outcome: Result<Reply, Refusal>) {
         check::revocations::decided(&mut self.record.ends, id, outcome.is_ok());
         self.changes.answered(slot, id, outcome.is_ok());
+        self.resume_rejoin(slot, id, outcome.is_ok());
         let Some(open) = self.close(slot, id) else { return };
         let id = self.original_ids.remove(&id).unwrap_or(id);
         let index = self.record.index_of.get(&id).copied().unwrap_or_default();
@@ -148,6 +149,7 @@ impl World {
     }
 
     pub(super) fn answered_read(&mut self, slot: usize, id: u64) {
+        self.resume_rejoin(slot, id, true);
         if let Some(client) = self.pending.get(&(slot, id))
             && let Some(InFlight { renewal: Some(renewing), .. }) = self.clients[*client].open
         {
@@ -183,6 +185,7 @@ impl World {
 
     pub(super) fn reject(&mut self, slot: usize, id: u64) {
         self.changes.answered(slot, id, false);
+        self.resume_rejoin(slot, id, false);
         if let Some(member) = self.slots[slot].alive.as_mut()
             && member.leases.reject(id)
         {

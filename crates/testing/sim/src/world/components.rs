@@ -159,6 +159,13 @@ impl World {
         if message.to != self.slots[slot].id {
             return; // The message is for a previous member in this slot.
         }
+        if self.slots[slot]
+            .volume
+            .witness
+            .is_some_and(|leader| (message.from, message.term) != (leader.id, leader.term))
+        {
+            return;
+        }
         if let (Some(image), Some(snapshot)) = (&image, &message.snapshot) {
             if self.has_faults() && self.plan.interrupts_snapshot(&mut self.rngs.faults) {
                 // Installing a snapshot is the riskiest time for a power loss.
@@ -209,6 +216,9 @@ impl World {
         // One pass is enough. Only a renewal can cause more outputs, and these can wait for the next tick.
         let monotonic = self.slots[slot].monotonic(self.now);
         if let Some(member) = self.slots[slot].alive.as_mut() {
+            if let Some(rollback) = member.core.rollback() {
+                return self.halt_after_rollback(slot, rollback);
+            }
             let mut outputs = Outputs::default();
             member.core.take(&mut outputs);
             check::queues::held(&member.core, &member.tuning.core);
@@ -380,7 +390,9 @@ impl Executor for Dispatcher<'_> {
     }
 
     fn invalid_message(&mut self, invalid_message: InvalidMessage) {
-        // All simulated members are correct, so an invalid message is a bug.
-        check::violated(format_args!("m{} received an invalid message: {invalid_message:?}", self.slot));
+        // All simulated members are correct, so an invalid message is a bug unless one side has lost data.
+        let ends = [self.world.slots[self.slot].id, invalid_message.from];
+        let is_expected = ends.iter().any(|id| self.world.record.lost.contains(id));
+        check::guarantee(is_expected, format_args!("m{} received an invalid message: {invalid_message:?}", self.slot));
     }
 }

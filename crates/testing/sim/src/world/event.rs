@@ -1,5 +1,6 @@
 //! The events that drive a simulation.
 
+use super::rejoin::Call;
 use crate::ledger::FaultId;
 use crate::member::Image;
 use raft::Message;
@@ -34,6 +35,14 @@ pub(super) enum Event {
     Fault,
     /// A follow-up fault of this kind is injected.
     FaultOf(usize),
+    /// A disk is damaged, wiped or rolled back.
+    Damage,
+    /// A request to rejoin arrives.
+    Rejoin(usize, Box<Call>),
+    /// The read or change with this id is complete, and a request to rejoin has waited for it.
+    Decide(usize, u64),
+    /// A member without data receives the id under which it may join.
+    Join(usize, u32, u64),
     /// The operator checks the membership.
     Operate,
     /// A member compares its hash chain with those of its peers.
@@ -57,6 +66,9 @@ impl Event {
             | Event::Fetch(slot, ..)
             | Event::Deliver(slot, ..)
             | Event::SnapshotSent(slot, ..)
+            | Event::Rejoin(slot, _)
+            | Event::Decide(slot, _)
+            | Event::Join(slot, ..)
             | Event::Compare(slot, _)
             | Event::Credit(slot, ..) => Some(*slot),
             Event::Restart(_)
@@ -67,6 +79,7 @@ impl Event {
             | Event::PollWatches(_)
             | Event::Fault
             | Event::FaultOf(_)
+            | Event::Damage
             | Event::Operate
             | Event::Flap(..)
             | Event::SpaceFreed(..) => None,

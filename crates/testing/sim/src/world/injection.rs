@@ -20,9 +20,13 @@ const FOLLOW_UP_INTERVAL: Micros = 2_000_000;
 impl World {
     /// Handles a fatal error of a member. It is expected after a power loss or disk fault, and a bug otherwise.
     pub(super) fn failed(&mut self, slot: usize, message: &str) {
-        let dead = self.slots[slot].disk.is_dead();
-        let healthy = !self.slots[slot].has_io_errors() && self.slots[slot].corrupted_by.is_none();
-        check::guarantee(dead || !healthy, format_args!("m{slot} stopped on a healthy disk: {message}"));
+        let machine = &self.slots[slot];
+        check::guarantee(!machine.has_healthy_disk(), format_args!("m{slot} stopped on a healthy disk: {message}"));
+        // As in production, the next start does not use an index file that hides damage.
+        if let Some(member) = machine.alive.as_ref().filter(|_| !machine.volume.damaged.is_empty()) {
+            member.scrub_all(&machine.disk);
+        }
+        let dead = machine.disk.is_dead();
         self.crash(slot, dead);
     }
 
@@ -44,7 +48,7 @@ impl World {
         let machine = &mut self.slots[slot];
         machine.alive = None;
         machine.incarnation += 1;
-        (machine.paused, machine.full) = Default::default();
+        (machine.paused, machine.full, machine.responder) = Default::default();
         (machine.outputs_left, machine.power_loss_at_vote) = (None, None);
         if power && !machine.disk.is_dead() {
             machine.disk.kill();
@@ -84,10 +88,16 @@ impl World {
     }
 
     pub(super) fn restart(&mut self, slot: usize) {
-        let machine = &mut self.slots[slot];
-        if machine.alive.is_some() || machine.down {
-            return;
+        let machine = &self.slots[slot];
+        let is_postponed = self.repairs && self.now < machine.restarts_at;
+        if machine.alive.is_none() && !machine.down && !is_postponed && (!self.has_formed || self.may_open(slot)) {
+            self.open(slot);
         }
+    }
+
+    /// Starts a member from its files, or creates them.
+    pub(super) fn open(&mut self, slot: usize) {
+        let machine = &mut self.slots[slot];
         let identity = Identity { member_id: machine.id, cluster_id: super::CLUSTER };
         let start = if machine.joins { Start::Join } else { Start::New(self.first_changes.clone()) };
         if self.tuning.mutant == Some(Mutant::LogDirectoryUnsynced) {
@@ -117,13 +127,10 @@ impl World {
                     machine.crashes_left = (left > 1).then_some((left - 1, by));
                     machine.outputs_left = Some((self.rngs.faults.u32(1..30), by));
                 }
+                self.note_start(slot);
                 self.dispatch(slot);
             }
-            // A running member waits for free space. A starting member exits and is restarted.
-            Err(fault) if fault.is_full() && self.slots[slot].full.is_active(self.now) => {
-                self.crash(slot, false);
-            }
-            Err(fault) => self.failed(slot, &fault.to_string()),
+            Err(fault) => self.recover(slot, &fault),
         }
     }
 
@@ -159,7 +166,8 @@ impl World {
 
     /// Corrupts a disk, if the cluster tolerates its loss.
     fn corrupt_disk(&mut self, slot: usize, by: FaultId, disk_fault: DiskFault) {
-        if self.tolerates_loss_of(slot) {
+        if self.tolerates_loss_of(slot) && self.slots[slot].alive.is_some() {
+            self.slots[slot].volume.is_affected = self.repairs;
             self.slots[slot].corrupted_by = Some(by);
             self.slots[slot].add_disk_fault(by, disk_fault);
         }
@@ -229,6 +237,11 @@ impl World {
             | Fault::Misdirected(_)
             | Fault::StaleReads(_)
             | Fault::MisdirectedReads(_) => self.inject_corruption(&fault, by),
+            Fault::DamagedWal(slot, _) | Fault::DamagedStore(slot, _) | Fault::RolledBack(slot) => {
+                if self.may_affect(slot) {
+                    self.inject_damage(&fault, by);
+                }
+            }
             Fault::ClientsCut(slot, time) => self.cut_clients(slot, condition(time)),
             Fault::AllClientsCut(time) => {
                 let cut = condition(time);

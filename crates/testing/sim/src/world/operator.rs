@@ -22,6 +22,9 @@ impl World {
     pub(super) fn operate(&mut self) {
         self.at(self.now + POLL_INTERVAL, Event::Operate);
         self.set_up_auth();
+        if self.repairs {
+            return self.supervise();
+        }
         let Some(leader) = self.leader() else { return };
         let Some((kind, id, promote)) = self.next_change(leader) else { return };
         let member = self.slots[leader].alive.as_mut().expect("the leader is running");
@@ -72,6 +75,9 @@ impl World {
         if self.unlimited_faults {
             return self.slots[slot].alive.is_some();
         }
+        if self.repairs {
+            return self.may_affect(slot);
+        }
         let intact = self.slots.iter().all(|machine| machine.corrupted_by.is_none());
         let settled = self.leader().is_some_and(|leader| leader != slot || self.slots.len() > 3)
             && self.slots.iter().filter_map(|machine| machine.alive.as_ref()).all(|member| {
@@ -87,8 +93,11 @@ impl World {
         intact && settled && voters >= 3 && self.slots[slot].alive.is_some()
     }
 
-    /// Puts a new member with an empty disk into a slot.
+    /// Puts a new member with an empty disk into a slot. A member that repairs itself only gets the disk.
     pub(super) fn replace(&mut self, slot: usize) {
+        if self.repairs {
+            return self.wipe(slot);
+        }
         let id = self.rngs.members.u64(1..=u64::MAX);
         let disk = SimDisk::new(self.rngs.members.u64(..), SimFaults::default());
         let machine = &mut self.slots[slot];

@@ -21,7 +21,7 @@ impl World {
         let Some(member) = self.running(slot, incarnation) else { return };
         let read = member.read_log(&fetch);
         let machine = &mut self.slots[slot];
-        let is_healthy = !machine.disk.is_dead() && !machine.has_io_errors() && machine.corrupted_by.is_none();
+        let is_healthy = machine.has_healthy_disk();
         let entries = read.unwrap_or_else(|fault| {
             check::guarantee(!is_healthy, format_args!("m{slot} cannot read its log on a healthy disk: {fault}"));
             Vec::new()

@@ -12,7 +12,10 @@ use std::rc::{Rc, Weak};
 
 impl World {
     pub(super) fn send(&mut self, from: usize, mut message: Message) {
-        check::raft::sends(&self.record.raft, self.slots[from].id, &message);
+        if self.slots[from].volume.witness.is_some_and(|leader| message.to != leader.id || message.term > leader.term) {
+            return;
+        }
+        check::raft::sends(&mut self.record.raft, self.slots[from].id, &message);
         self.slots[from].alive.iter_mut().for_each(|member| member.forwards(&message));
         let Some(to) = self.slots.iter().position(|slot| slot.id == message.to) else { return };
         if !self.alter_signals(from, &mut message) {

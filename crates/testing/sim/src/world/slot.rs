@@ -1,6 +1,8 @@
 //! A slot is the machine of a member. It outlives the member's processes.
 
+use super::damage::Volume;
 use super::disk_faults::{DiskFault, DiskFaults};
+use super::rejoin::Responder;
 use crate::defect::Defect;
 use crate::ledger::{Condition, FaultId, Ledger};
 use crate::link::Speed;
@@ -12,7 +14,11 @@ use fastrand::Rng;
 /// A machine with its disk, clock, process and active faults.
 pub(super) struct Slot {
     pub id: u64,
+    /// The peer URL of the first member, and of those that rejoin in its place.
+    pub url: String,
     pub disk: SimDisk,
+    pub volume: Volume,
+    pub responder: Responder,
     pub incarnation: u32,
     pub alive: Option<Box<Member>>,
     /// The speed of a slow machine. On others, neither messages nor snapshots take time for their size.
@@ -60,8 +66,12 @@ pub(super) struct Slot {
 impl Slot {
     /// Creates a machine whose member has not started yet.
     pub fn new(members: &mut Rng) -> Slot {
+        let id = members.u64(1..=u64::MAX);
         Slot {
-            id: members.u64(1..=u64::MAX),
+            id,
+            url: format!("http://{id:x}:1"),
+            volume: Volume::default(),
+            responder: Responder::default(),
             disk: SimDisk::new(members.u64(..), SimFaults::default()),
             incarnation: 0,
             alive: None,
@@ -167,8 +177,18 @@ impl Slot {
         }
     }
 
+    /// Whether the disk has no power, returns fatal I/O errors, or corrupts data.
+    pub fn has_failing_disk(&self) -> bool {
+        self.disk.is_dead() || self.has_io_errors() || self.corrupted_by.is_some()
+    }
+
+    /// Whether every read and write must succeed, given free space.
+    pub fn has_healthy_disk(&self) -> bool {
+        !self.has_failing_disk() && self.volume.damaged.is_empty()
+    }
+
     /// Whether the disk returns fatal I/O errors. A full disk is not fatal.
-    pub fn has_io_errors(&self) -> bool {
+    fn has_io_errors(&self) -> bool {
         self.disk_faults
             .0
             .iter()

@@ -92,6 +92,10 @@ tests! {
     fn restarting_proxies_cause_no_repeated_elections() => restarting_proxies, 4;
     fn a_lease_outlasts_the_renewals_of_a_deposed_etcd_leader() => renewals_at_deposed_etcd, 10;
     fn renewals_reflect_committed_grants_and_revocations() => renewals_on_a_slow_store, 2;
+    fn a_member_returns_after_any_damage_in_either_log() => damaged_logs, 4;
+    fn a_flipped_bit_in_every_revision_log_loses_nothing() => all_damaged, 2;
+    fn wiped_members_become_voters_although_the_rejoin_is_interrupted() => interrupted_rejoin, 6;
+    fn a_follower_that_was_rolled_back_is_replaced() => rolled_back, 4;
 }
 
 #[test]
