@@ -112,6 +112,7 @@ pub fn open_sized<D: Disk>(
             format!("a repair was interrupted ({}), and a start with --auto-repair completes it", dirs::REPAIRING);
         return Err(Fault::incomplete(dirs::REPAIRING, what));
     }
+    repair::aside::sync_markers(&disk)?;
     if !Log::exists(&disk, dirs::LOG)? {
         // Create the store first, because a log without a store is rejected below.
         create_store(&disk, &store)?;

@@ -7,7 +7,7 @@
 //!
 //! No step removes data that a later one needs. An interrupted repair is therefore simply planned again.
 
-mod aside;
+pub(super) mod aside;
 mod outcome;
 mod plan;
 pub(crate) mod stop;
@@ -83,6 +83,11 @@ fn attempt<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -
         set_aside(disk)?;
     }
     let mut evidence = match Evidence::read(disk) {
+        // All files belonged to this member when the repair began. Its new segment looks stray if it loses its header.
+        Err(fault) if fault.is_damage() && files::exists(disk, dirs::REPAIRING)? => {
+            let cause = format!("{fault}, after an interrupted repair");
+            return Ok(Outcome::BeyondRepair { identity: None, peers: Vec::new(), cause, can_force: false });
+        }
         Err(fault) if fault.is_damage() => return Ok(Outcome::NotDamage),
         read => read?,
     };

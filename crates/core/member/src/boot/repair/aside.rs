@@ -27,6 +27,13 @@ pub fn begin<D: Disk>(disk: &D, marker: &str, contents: &[u8]) -> Result<Archive
     Archive::last(disk, NAME)
 }
 
+/// Makes the removal of the markers durable, if this member was ever repaired. The process may have exited before that,
+/// and a power loss would then repeat the operation on newer data.
+pub fn sync_markers<D: Disk>(disk: &D) -> Result<(), Fault> {
+    let dir = disk::parent(dirs::REPAIRING);
+    if Archive::all(disk, NAME)?.is_empty() { Ok(()) } else { disk.sync_dir(dir).map_err(at(dir)) }
+}
+
 /// Moves both logs and the received snapshots to a new directory of damaged files, and returns its path. The member
 /// counts as absent from the first step on, and the next start completes an interrupted move.
 ///

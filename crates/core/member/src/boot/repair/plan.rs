@@ -7,7 +7,7 @@ use super::outcome::{Kind, Options, Outcome};
 use super::stop::{self, Stop, is_sole_member};
 use super::suffix::Suffix;
 use crate::Fault;
-use crate::boot::received::{check_image, read_sidecar, snapshot_path};
+use crate::boot::received::{check_image, read_sidecar, sidecar_path, snapshot_path};
 use crate::boot::{dirs, force_new, rollback};
 use crate::fault::ROLLBACK_CAUSE;
 use crate::files;
@@ -221,8 +221,11 @@ impl Evidence {
 /// Why the received snapshot at `index` cannot be installed.
 fn image_problem<D: Disk>(disk: &D, index: Index) -> Result<Option<String>, Fault> {
     let path = snapshot_path(index);
-    if !files::exists(disk, &path)? {
-        return Ok(Some(format!("{path} is missing")));
+    // A power loss can undo the removal of an installed image, but not that of its sidecar, which has the hash chain.
+    for path in [&path, &sidecar_path(index)] {
+        if !files::exists(disk, &path)? {
+            return Ok(Some(format!("{path} is missing")));
+        }
     }
     match read_sidecar(disk, index).and_then(|sidecar| check_image(disk, &path, &sidecar)) {
         Ok(()) => Ok(None),
