@@ -22,6 +22,7 @@ mod queue;
 mod quiesce;
 mod rejoin;
 mod repair;
+mod repair_state;
 mod retained;
 mod scripted;
 mod sending;

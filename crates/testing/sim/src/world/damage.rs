@@ -3,9 +3,10 @@
 //! Only a minority is affected at a time. A member stays affected until it is a voter with intact files again, and can be
 //! damaged any number of times until then.
 
+use super::repair_state::{Volume, Witness};
 use super::{Event, World};
 use crate::check;
-use crate::damage::{self, Damage, File};
+use crate::damage::{self, Damage};
 use crate::faults::{Fault, PLANNED_KINDS};
 use crate::ledger::FaultId;
 use crate::time::{Micros, SECOND};
@@ -14,28 +15,6 @@ use member::boot::dirs;
 
 /// The longest time between two of these faults in a random run.
 const INTERVAL_MAX: Micros = 2 * SECOND;
-
-/// What has happened to the files of a slot.
-#[derive(Debug, Default)]
-pub(super) struct Volume {
-    pub is_affected: bool,
-    /// The directories with damage that has not been repaired.
-    pub damaged: Vec<&'static str>,
-    /// An earlier copy of all files, and their member.
-    copy: Option<(u64, Vec<File>)>,
-    /// Set from a rollback until the member has recorded it.
-    pub witness: Option<Witness>,
-}
-
-/// The leader that holds the acknowledgements of a member that was rolled back. No other member can reveal the loss, so
-/// the member is partitioned from them.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Witness {
-    pub id: u64,
-    pub term: u64,
-    /// The leader's last index at the rollback.
-    last: u64,
-}
 
 impl World {
     /// Injects a random fault of this module, and schedules the next one.

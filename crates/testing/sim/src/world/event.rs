@@ -1,6 +1,6 @@
 //! The events that drive a simulation.
 
-use super::rejoin::Call;
+use super::repair_state::Call;
 use crate::ledger::FaultId;
 use crate::member::Image;
 use raft::Message;

@@ -2,6 +2,7 @@
 //!
 //! Requests and responses share the faults of the network. Rosters are read from the reachable peers without a delay.
 
+use super::repair_state::Call;
 use super::{Event, World};
 use crate::check;
 use crate::member::Member;
@@ -9,7 +10,7 @@ use crate::mutant::Mutant;
 use crate::time::{Micros, REQUEST_TIMEOUT, SECOND};
 use member::boot;
 use member::core::{Input, Promotion};
-use member::rejoin::{self, Change, Data, Decision, Leader, Report, Request, Step};
+use member::rejoin::{self, Change, Data, Decision, Leader, Report, Step};
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -19,22 +20,6 @@ use store::{AlarmKind, Settings, roster};
 
 /// `--auto-rejoin-interval`. It is short, so that a run has time for several replacements.
 const INTERVAL: Micros = 2 * SECOND;
-
-/// A request, with the slot and incarnation that wait for its response.
-#[derive(Clone, Debug)]
-pub(super) struct Call {
-    from: (usize, u32),
-    request: Request,
-}
-
-/// The state of a process that answers requests.
-#[derive(Debug, Default)]
-pub(super) struct Responder {
-    /// The call in progress, the id of the read or change that it waits for, and its deadline.
-    call: Option<(Call, u64, Micros)>,
-    /// No replacement begins before this time.
-    next_removal: Micros,
-}
 
 impl World {
     /// Returns the member in slot `to`, if it answers calls from slot `from`.

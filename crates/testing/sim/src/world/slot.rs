@@ -1,8 +1,7 @@
 //! A slot is the machine of a member. It outlives the member's processes.
 
-use super::damage::Volume;
 use super::disk_faults::{DiskFault, DiskFaults};
-use super::rejoin::Responder;
+use super::repair_state::{Responder, Volume};
 use crate::defect::Defect;
 use crate::ledger::{Condition, FaultId, Ledger};
 use crate::link::Speed;

@@ -223,7 +223,7 @@ fn image_problem<D: Disk>(disk: &D, index: Index) -> Result<Option<String>, Faul
     let path = snapshot_path(index);
     // A power loss can undo the removal of an installed image, but not that of its sidecar, which has the hash chain.
     for path in [&path, &sidecar_path(index)] {
-        if !files::exists(disk, &path)? {
+        if !files::exists(disk, path)? {
             return Ok(Some(format!("{path} is missing")));
         }
     }
