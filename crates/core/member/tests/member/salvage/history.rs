@@ -168,7 +168,8 @@ impl History {
 }
 
 fn write_log(disk: &SimDisk, member_id: u64, entries: &[Entry], commit: u64, shape: Shape) {
-    let segment_bytes = if shape.releases && shape.unapplied == 0 { 1 } else { shape.segment_bytes };
+    // Only whole segments are released. Many files make the simulated disk slow.
+    let segment_bytes = if shape.releases && entries.len() < 20 { 1 } else { shape.segment_bytes };
     let mut log = Log::create(disk.clone(), LOG, Identity { member_id, cluster_id: 7 }, segment_bytes).unwrap();
     let mut append = |Entry { index, term, kind, data }: Entry| {
         let kind = if kind == EntryKind::Normal { raft::EntryKind::Normal } else { raft::EntryKind::ConfChange };
