@@ -10,7 +10,8 @@ use testkit::{Cluster, Member, Ports};
 /// The limit on each wait. It includes the repair of a large store.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(180);
 /// The supervisor runs between two probes, so these are short.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const PORT_INTERVAL: Duration = Duration::from_millis(200);
 /// Keeps the size of the store independent of the speed of the machine.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -75,15 +76,11 @@ impl Supervised {
     pub async fn until_equal(&mut self) {
         let hashes = self.until("three voters report their hashes", async |cluster| {
             let revision = cluster.members[leader_of_three(cluster).await?].status().await?.header?.revision;
-            let hash = async |member: &Member| {
-                let client = member.client();
-                tokio::select! {
-                    response = client.hash_kv(revision) => response.map(|it| it.hash).map_err(drop),
-                    // The member may find damage and exit. The call would then wait for its return.
-                    () = port_closes(member) => Err(()),
-                }
-            };
-            futures_util::future::try_join_all(cluster.members.iter().map(hash)).await.ok()
+            let hash = async |member: &Member| Some(while_up(member, member.client().hash_kv(revision)).await?.hash);
+            futures_util::future::join_all(cluster.members.iter().map(hash))
+                .await
+                .into_iter()
+                .collect::<Option<Vec<_>>>()
         });
         let hashes = hashes.await;
         assert_eq!(hashes, [hashes[0]; 3], "the members differ");
@@ -114,12 +111,19 @@ fn supervise(member: &mut Member) {
     }
 }
 
-async fn port_closes(member: &Member) {
-    loop {
-        tokio::time::sleep(PROBE_TIMEOUT).await;
-        if testkit::http1::connect(member.client_port).await.is_err() {
-            return;
+/// Abandons a call if the member's port is closed. The call would wait for a restart, and the supervisor for the call.
+async fn while_up<T>(member: &Member, call: impl Future<Output = Result<T, client::Error>>) -> Option<T> {
+    let closed = async {
+        loop {
+            tokio::time::sleep(PORT_INTERVAL).await;
+            if testkit::http1::connect(member.client_port).await.is_err() {
+                return;
+            }
         }
+    };
+    tokio::select! {
+        response = call => response.ok(),
+        () = closed => None,
     }
 }
 
@@ -127,7 +131,7 @@ async fn leader_of_three(cluster: &Cluster) -> Option<usize> {
     let mut leader = None;
     for (number, member) in cluster.members.iter().enumerate() {
         let client = member.client().with_timeout(Some(PROBE_TIMEOUT));
-        let list = client.member_list(MemberListRequest { linearizable: true }).await.ok()?;
+        let list = while_up(member, client.member_list(MemberListRequest { linearizable: true })).await?;
         if list.members.len() != 3 || list.members.iter().any(|it| it.is_learner) {
             return None;
         }
