@@ -49,6 +49,14 @@ pub fn main(config: &Config, commit: &str) -> i32 {
             lifecycle_log::closing(config, "closed etcd server");
             signal.map_or(0, exit_by_signal)
         }
+        // As in etcd, a removal is not a failure, so a service manager does not start the member again.
+        Err(reason)
+            if matches!(reason.downcast_ref(), Some(StartError::Removed { .. })) && !config.force_new_cluster =>
+        {
+            tracing::warn!(error = %reason, "server error");
+            logging::plain(&format!("etcd: {reason}"));
+            0
+        }
         Err(reason) => fail(&reason.to_string()),
     }
 }

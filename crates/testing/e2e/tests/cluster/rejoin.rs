@@ -41,8 +41,12 @@ async fn start_until(member: &mut Member, text: &str) {
 
 /// The member exits with this text, and leaves its volume empty.
 async fn expect_refusal(member: &mut Member, text: &str) {
+    expect_exit(member, 1, text).await;
+}
+
+async fn expect_exit(member: &mut Member, code: i32, text: &str) {
     member.start();
-    assert_eq!(member.ended().await.code(), Some(1));
+    assert_eq!(member.ended().await.code(), Some(code));
     assert!(member.log_tail(1).contains(text), "{}", member.log_tail(5));
     assert!(!member.data.join("member").exists());
 }
@@ -125,7 +129,7 @@ async fn the_leader_must_opt_in_and_a_removed_member_stays_out() {
 
     cluster.make_leader(1).await;
     until("it is removed", async || cluster.members[1].client().member_remove(old).await.ok()).await;
-    expect_refusal(&mut cluster.members[2], "permanently removed").await;
+    expect_exit(&mut cluster.members[2], 0, "permanently removed").await;
     assert_eq!(ids(&cluster.members[1]).await.len(), 2);
 }
 
