@@ -84,7 +84,8 @@ fn text(salvaged: &Salvaged, output: &Path) -> String {
         let bump = bump_revision.map(|bump| format!(" --bump-revision {bump} --mark-compacted")).unwrap_or_default();
         lines.push(format!(
             "Wrote {}. Restore it on every member, and add that member's --name, --initial-cluster and \
-             --initial-advertise-peer-urls, an empty --data-dir, and one new --initial-cluster-token for all:\n  \
+             --initial-advertise-peer-urls, an empty --data-dir, and one new --initial-cluster-token for all. Put \
+             that token into their configuration too:\n  \
              etcdutl snapshot restore {}{bump}",
             output.display(),
             offline::advice::argument(output)
