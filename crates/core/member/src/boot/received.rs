@@ -36,7 +36,7 @@ pub fn begin_snapshot<D: Disk>(disk: &D, index: Index, number: u64) -> std::io::
 /// Renames the complete and synced snapshot at `part` to its final name, and writes its sidecar, even an empty one.
 /// Both are durable on return.
 ///
-/// The sidecar is renamed first, and existing files are replaced atomically. A snapshot therefore always has a sidecar,
+/// The sidecar is durable first, and existing files are replaced atomically. A snapshot therefore always has a sidecar,
 /// even after a crash.
 ///
 /// # Errors
@@ -45,7 +45,8 @@ pub fn commit_snapshot<D: Disk>(disk: &D, part: &str, index: Index, sidecar: &[u
     let sidecar_part = format!("{part}.beside");
     let file = recreate(disk, &sidecar_part)?;
     let written = file.write_at(0, &[&encode_sidecar(sidecar)]).and_then(|()| file.sync());
-    if let Err(error) = written.and_then(|()| disk.rename(&sidecar_part, &sidecar_path(index))) {
+    let renamed = written.and_then(|()| disk.rename(&sidecar_part, &sidecar_path(index)));
+    if let Err(error) = renamed.and_then(|()| disk.sync_dir(dirs::SNAPSHOTS)) {
         // If this fails, the next start removes the file.
         let _ = disk.remove(&sidecar_part);
         return Err(error);
@@ -173,6 +174,10 @@ pub(crate) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fau
         if u64::from_str_radix(stem, 16).is_ok_and(|of| of <= index) {
             // The thread that stores a snapshot may have removed the file meanwhile.
             disk.remove_if_exists(&format!("{}/{name}", dirs::SNAPSHOTS)).map_err(fault)?;
+            // The sidecar comes later in the list. A power loss must not restore the snapshot without it.
+            if name.ends_with(".snap.db") {
+                disk.sync_dir(dirs::SNAPSHOTS).map_err(fault)?;
+            }
         }
     }
     Ok(())

@@ -353,6 +353,25 @@ fn a_snapshot_that_arrives_twice_always_has_a_sidecar() {
     }
 }
 
+/// During a repair, the log already starts at the snapshot when it arrives.
+#[test]
+fn a_power_loss_never_leaves_a_snapshot_without_its_sidecar() {
+    for (step, seed) in (1..=14).flat_map(|step| (0..20).map(move |seed| (step, seed))) {
+        let disk = SimDisk::new(seed, SimFaults::default());
+        disk.set_faults(SimFaults { power_loss_at: Some(step), ..SimFaults::default() });
+        if receive(&disk, 9, b"image", "").is_ok() && !disk.is_dead() {
+            disk.set_faults(SimFaults::default());
+            // This removes both files.
+            drop(open(&disk));
+        } else {
+            assert!(step < 14, "the last step tests the removal");
+        }
+        let disk = disk.restart();
+        let exists = |path: String| disk.exists(&path).unwrap();
+        assert!(exists(boot::sidecar_path(9)) || !exists(boot::snapshot_path(9)), "step {step}, seed {seed}");
+    }
+}
+
 #[test]
 fn a_crash_while_installing_at_start_is_tried_again() {
     let whole = disk();
