@@ -73,7 +73,7 @@ impl<'a, D: Disk> Entries<'a, D> {
     /// Reads the log of the next source, whose store has reached `applied`.
     pub(super) fn read(&mut self, number: usize, applied: Index) -> Result<(), Error> {
         let source = &self.sources[number];
-        let (mut tail, mut commit, mut conflict) = (Tail::default(), applied, None);
+        let (mut tail, mut commit, mut term, mut conflict) = (Tail::default(), applied, 0, None);
         // The last entry that is known to be in the log at this place.
         let mut known: Option<(Index, Term)> = None;
         let scanned = log::scan(&source.disk, dirs::LOG, |scanned| match scanned {
@@ -95,7 +95,7 @@ impl<'a, D: Disk> Entries<'a, D> {
                 tail.last = known;
             }
             Scanned::Record(Record::HardState(state)) => {
-                commit = commit.max(state.commit);
+                (commit, term) = (commit.max(state.commit), term.max(state.term));
                 if let Some((index, term)) = known {
                     let leader = self.leader(index, term, Some(number));
                     leader.chosen = leader.chosen.max(state.commit.min(index));
@@ -110,7 +110,8 @@ impl<'a, D: Disk> Entries<'a, D> {
         let is_rolled_back = boot::rollback::is_marked(&source.disk).map_err(|fault| source.error(fault))?;
         tail.last = tail.last.filter(|end| end.0 >= commit && Some(*end) == last && !is_rolled_back);
         if let Some(stop) = boot::repair::stop::read(&source.disk).map_err(|fault| source.error(fault))? {
-            (tail.identity, tail.stopped) = (tail.identity.or(Some(stop.identity)), Some(stop.applied.0));
+            tail.identity.get_or_insert(stop.identity);
+            tail.stopped = stop.is_current(applied, term).then_some(stop.applied.0);
         }
         self.commit = self.commit.max(commit).max(tail.stopped.unwrap_or(0));
         self.tails.push(tail);
@@ -218,14 +219,24 @@ impl<'a, D: Disk> Entries<'a, D> {
         let all = || self.sources.iter().zip(&self.tails);
         let current = || all().filter(|(source, _)| !source.is_set_aside).map(|(_, tail)| tail);
         let intact = || current().filter_map(|tail| Some((tail.identity?.member_id, tail.last?)));
-        let members: BTreeSet<_> = intact().map(|(id, _)| id).collect();
+        let id_of = |tail: &Tail| tail.identity.map(|identity| identity.member_id);
+        // An intact copy of a member may be older than a damaged one, so it proves nothing about that one's end.
+        let cut: Vec<_> = current().filter(|tail| tail.last.is_none() && tail.stopped.is_none()).map(id_of).collect();
+        let members: BTreeSet<_> = intact().map(|(id, _)| id).filter(|id| !cut.contains(&Some(*id))).collect();
+        // The same holds for more logs without an identity than there are members without a log.
+        let absent = roster.members().filter(|member| current().all(|tail| id_of(tail) != Some(member.id))).count();
+        let surplus = cut.iter().filter(|id| id.is_none()).count().saturating_sub(absent);
         // A log that has lost its identity belongs to the only member, if there is only one.
         let is_sole = roster.members().len() == 1
+            && cut.iter().all(|id| id.is_some_and(|id| !voters.contains(&id)))
             && current().any(|tail| match tail.last {
                 Some((index, _)) if tail.identity.is_none() && index == applied => true,
                 _ => tail.stopped == Some(applied),
             });
-        let has_quorum = is_sole || (!voters.is_empty() && voters.difference(&members).count() <= voters.len() / 2);
+        // Current logs that include one of every majority have every committed entry.
+        let has_commit = intact().any(|(_, (index, _))| index >= self.commit);
+        let unproven = voters.difference(&members).count() + surplus;
+        let has_quorum = is_sole || (has_commit && !voters.is_empty() && unproven <= voters.len() / 2);
         let mut index = self.leaders.values().next_back().map_or(0, |leader| leader.last);
         if has_quorum && let Some((_, last)) = intact().map(|(_, (index, term))| (term, index)).max() {
             index = index.min(last);

@@ -140,6 +140,24 @@ fn a_cut_log_after_a_crash_is_a_loss() {
 }
 
 #[test]
+fn an_older_copy_does_not_prove_the_end_of_a_cut_log() {
+    let puts = || [history::put("a", "1", 0), history::put("b", &"v".repeat(5000), 0)];
+    let cut = |history: &History, id, place| {
+        let disk = history.member(id, Shape { unapplied: 2, releases: false, ..Shape::PLAIN });
+        damage(&disk, &files(&disk, LOG)[0], Damage::Cut, place);
+        disk
+    };
+    let history = History::of(1, puts());
+    for (place, stops) in [(0.5, false), (0.5, true), (0.0, false), (0.0, true)] {
+        let disks = [cut(&history, 1, place), history.member(1, Shape { behind: 2, stops, ..Shape::PLAIN })];
+        assert_eq!(salvage(&disks).unwrap().losses, [Loss::EndOfLog("m1".into())], "{place}, {stops}");
+    }
+    let history = History::of(3, puts());
+    let older = |id| history.member(id, Shape { behind: 3, ..Shape::PLAIN });
+    assert_eq!(salvage(&[cut(&history, 1, 0.5), older(2), older(3)]).unwrap().losses, [Loss::EndOfLog("m1".into())]);
+}
+
+#[test]
 fn diverged_histories_are_refused() {
     let refusal = |requests: [pb::InternalRaftRequest; 2], releases| {
         let disks = requests.map(|request| History::of(3, [request]).member(1, Shape { releases, ..Shape::PLAIN }));

@@ -54,9 +54,8 @@ impl Evidence {
         if stop.is_some_and(|stop| *log.identity.get_or_insert(stop.identity) != stop.identity) {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
         }
-        // A version that does not remove the record may have run since.
         let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(0));
-        let stop = stop.filter(|stop| store.applied <= stop.applied && term <= stop.applied.1);
+        let stop = stop.filter(|stop| stop.is_current(store.applied.0, term.max(store.applied.1)));
         let applied = stop.map_or(store.applied, |stop| stop.applied);
         let commit = log.hard_state.commit.max(applied.0);
         log.has_end &= commit <= log.last() && !log.contradicts(applied);
@@ -221,7 +220,7 @@ impl Evidence {
 /// Why the received snapshot at `index` cannot be installed.
 fn image_problem<D: Disk>(disk: &D, index: Index) -> Result<Option<String>, Fault> {
     let path = snapshot_path(index);
-    // A power loss can undo the removal of an installed image, but not that of its sidecar, which has the hash chain.
+    // The sidecar has the hash chain, which verifies the image.
     for path in [&path, &sidecar_path(index)] {
         if !files::exists(disk, path)? {
             return Ok(Some(format!("{path} is missing")));

@@ -19,6 +19,14 @@ pub struct Stop {
     pub applied: (Index, Term),
 }
 
+impl Stop {
+    /// Whether the member has not run since, given the applied index and the highest term in its files. Older versions
+    /// do not remove the record.
+    pub fn is_current(&self, applied: Index, term: Term) -> bool {
+        applied <= self.applied.0 && term <= self.applied.1
+    }
+}
+
 /// Records an orderly stop, after the last [`Store::sync`]. `led_term` is the term in which this member last led, or 0.
 ///
 /// Writes nothing if there are other members, or if no entry of that term is applied. The write-ahead log may then have

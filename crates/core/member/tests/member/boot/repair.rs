@@ -121,6 +121,28 @@ fn a_stop_is_not_recorded_before_the_log_is_applied_or_with_other_members() {
 }
 
 #[test]
+fn a_recorded_stop_proves_nothing_after_an_older_version_has_run() {
+    let disk = disk_with(&SOLE.files(), 1);
+    let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
+    let hard_state = Some(HardState { term: TERM + 1, vote: 7, commit: COMMIT });
+    let mark = AppendMark::default();
+    log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot: None, must_sync: true }]).unwrap();
+    log.close().unwrap();
+    let mut files = read(&disk, "member");
+    // The writes of that term were in the next segment.
+    files.insert(format!("{}/{:016x}.wal", dirs::LOG, paths(&files, dirs::LOG).len()), Vec::new());
+    assert!(matches!(boot::repair(&disk_with(&files, 1), &options()), Ok(Outcome::BeyondRepair { .. })));
+
+    let mut store = Store::open(disk.clone(), dirs::STORE, settings()).unwrap();
+    SOLE.advance(&mut store, LAST);
+    repair::record_stop(&disk, &store, TERM).unwrap();
+    files.extend(read(&disk, "member"));
+    let source = member::salvage::Source { name: "m".into(), disk: disk_with(&files, 1), is_set_aside: false };
+    let losses = member::salvage::salvage(&[source], &self::disk()).unwrap().losses;
+    assert_eq!(losses, [member::salvage::Loss::EndOfLog("m".into())]);
+}
+
+#[test]
 fn a_repair_applies_the_committed_entries_and_keeps_the_damaged_files() {
     let healthy = PLAIN.files();
     for (files, kind) in damaged_members() {

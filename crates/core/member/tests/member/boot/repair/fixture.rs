@@ -43,7 +43,7 @@ impl History {
     }
 
     /// Applies the entries up to `last`.
-    fn advance<D: Disk>(self, store: &mut Store<D>, last: u64) {
+    pub fn advance<D: Disk>(self, store: &mut Store<D>, last: u64) {
         for Entry { kind, term, index, data } in (store.applied().0 + 1..=last).map(|index| self.entry(index)) {
             let kind = if kind == EntryKind::Normal { store::EntryKind::Normal } else { store::EntryKind::ConfChange };
             store.apply(&[store::Entry { index, term, kind, data }], &|_| false).unwrap();
