@@ -8,7 +8,7 @@ mod survey;
 
 pub use survey::Survey;
 
-use super::errors::{unreadable, unusable};
+use super::errors::{refused, unreadable, unusable};
 use super::plan::Plan;
 use super::tuning::store_settings;
 use super::{data_dir, repair_log};
@@ -33,9 +33,29 @@ pub async fn instead_of_bootstrap(
     peer_urls: &[String],
     survey: Survey,
 ) -> Result<Option<Plan>, StartError> {
+    if peer_urls.is_empty() {
+        refuse_interrupted(config)?;
+    }
     let mut requester = Requester::new(config, dialer, Data::FirstStart(me.id), Some(cluster_id), peer_urls);
     requester.own_urls.clone_from(&me.peer_urls);
     requester.run(survey, EMPTY).await?.map(|plan| finish(config, plan, None, EMPTY)).transpose()
+}
+
+/// Refuses a cluster of one in a directory whose logs were set aside. Only those logs named the peers, and the member
+/// would serve an empty store to the clients of its cluster.
+fn refuse_interrupted(config: &Config) -> Result<(), StartError> {
+    if !config.data_dir.join("member").is_dir() {
+        return Ok(());
+    }
+    let files = member::boot::repair::last_archive(&data_dir::open(config)?);
+    let Some(files) = files.map_err(|fault| unreadable(config, fault))? else { return Ok(()) };
+    let message = format!(
+        "--data-dir {} has only files that were set aside ({files}), as after an interrupted rejoin, and the flags name \
+         no other member: list all members in --initial-cluster, with --initial-cluster-state existing. To create an \
+         empty cluster, move the data directory aside",
+        config.data_dir.display()
+    );
+    Err(refused(config, message))
 }
 
 /// For an empty directory whose flags join a cluster. `joined` is the result that these flags alone have.

@@ -24,7 +24,7 @@ use disk::{Disk, DiskFile, OpenMode};
 use plan::{Evidence, Plan};
 use store::{Prefix, Store, Survey};
 
-pub use aside::{free_space, set_aside};
+pub use aside::{free_space, last_archive, set_aside};
 pub use outcome::{Kind, Options, Outcome, Report};
 pub use stop::record_stop;
 

@@ -133,6 +133,33 @@ async fn the_leader_must_opt_in_and_a_removed_member_stays_out() {
     assert_eq!(ids(&cluster.members[1]).await.len(), 2);
 }
 
+/// The first member of a cluster that has grown knows its peers only from its files.
+#[tokio::test]
+async fn an_interrupted_rejoin_creates_no_cluster_of_one() {
+    let mut cluster = Cluster::start("rejoin-interrupted", 3, &REJOIN).await;
+    cluster.make_leader(0).await;
+    let old = cluster.id(2).await;
+    cluster.wait_for_membership().await;
+    let all = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    let member = &mut cluster.members[2];
+    member.signal(Signal::TERM);
+    member.ended().await;
+    std::fs::remove_dir_all(member.data.join("member/log")).expect("it exists");
+    member.flags(&["--initial-cluster", &member.pair()]);
+
+    // The port conflict ends the start after the files are set aside.
+    let conflict = std::net::TcpListener::bind(("127.0.0.1", member.client_port)).expect("the port is free");
+    start_until(member, "joining the cluster under a new id").await;
+    assert_eq!(member.ended().await.code(), Some(1));
+    drop(conflict);
+    start_until(member, "has only files that were set aside (member/damaged)").await;
+    assert_eq!(member.ended().await.code(), Some(1));
+
+    member.flags(&["--initial-cluster", &all, EXISTING]);
+    member.start();
+    expect_voter(&cluster, 2, old).await;
+}
+
 #[derive(Clone, Copy, PartialEq)]
 enum Moment {
     Removed,
