@@ -340,6 +340,7 @@ mod tests {
         let context = Context {
             disk: disk.clone(),
             view: Arc::new(ArcSwap::from_pointee(store.view())),
+            status: Arc::default(),
             waiters: Arc::default(),
             hub: hub_queue::new().0,
             keeper: mpsc::channel().0,
