@@ -179,7 +179,9 @@ async fn replace_by_hand(cluster: &mut Cluster, moment: Moment) {
     if moment == Moment::Removed {
         start_until(&mut cluster.members[2], "waiting to rejoin").await;
     }
-    let added = client.member_add_as_learner(vec![cluster.members[2].peer_url()]).await.expect("it is added");
+    // An id is derived from the URLs and the time in seconds. Within one second, it is the removed id again.
+    let urls = vec![cluster.members[2].peer_url()];
+    let added = until("it is added", async || client.member_add_as_learner(urls.clone()).await.ok()).await;
     if moment == Moment::Isolated {
         cluster.members[..2].iter().for_each(Member::pause);
         start_until(&mut cluster.members[2], "serving peer traffic").await;
