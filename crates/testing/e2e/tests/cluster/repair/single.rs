@@ -128,7 +128,9 @@ async fn a_repair_is_reported_for_a_day_across_restarts() {
     assert_eq!(repairs, [0.0, 1.0, 0.0, 99.0]);
     assert_eq!(samples(&metrics, "quorate_last_repair").iter().sum::<f64>(), time.parse::<f64>().unwrap() + 1000.0);
     let survey = http1::request("POST", "/console/api/v3/inspect/survey", &[("x-quorate-console", "1")], "{}");
-    for report in [doctor(member), http1::ask(member.client_port, survey).await.text()] {
+    let surveyed = http1::ask(member.client_port, survey).await.text();
+    assert!(surveyed.contains(r#""repaired""#), "{surveyed}");
+    for report in [doctor(member), surveyed] {
         let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
         for text in ["m1 has repaired its data; its disk may be failing", files, "ends 24 hours after the last repair"]
         {

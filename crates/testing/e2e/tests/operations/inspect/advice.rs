@@ -6,6 +6,9 @@ use std::path::Path;
 const SOURCES: [&str; 4] =
     ["common/inspect/src/findings", "etcdctl/src/cmd/member", "etcdctl/src/cmd/migration", "etcdctl/src/cmd/no_leader"];
 
+/// The tests that cause findings, below `crates`.
+const TESTS: [&str; 2] = ["testing/e2e/tests/operations/inspect", "testing/e2e/tests/cluster/repair"];
+
 /// Each test, and the commands that it takes from real output and executes. A command has one entry for each place in
 /// the sources.
 const EXECUTED: &[(&str, &[&str])] = &[
@@ -42,7 +45,7 @@ fn code(module: &Path) -> String {
 #[test]
 fn all_advice_has_a_test() {
     let crates = testkit::project_root().join("crates");
-    let tests = code(&crates.join("testing/e2e/tests/operations/inspect"));
+    let tests = TESTS.map(|path| code(&crates.join(path))).concat();
     let sources = SOURCES.map(|path| code(&crates.join(path))).concat();
     let mut advised: Vec<String> =
         sources.split("etcdctl ").skip(1).map(|rest| rest.chars().take(60).collect()).collect();
