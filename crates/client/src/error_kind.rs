@@ -1,6 +1,6 @@
 //! The kinds of errors. etcd's gRPC codes are ambiguous, so most kinds are derived from the message.
 
-use proto::status::{NO_CONNECTION, STALLED, STARTING};
+use proto::status::{MEMORY_EXHAUSTED, NO_CONNECTION, STALLED, STARTING};
 use tonic::Code;
 
 use crate::transport::HTTP_ERROR;
@@ -113,6 +113,7 @@ impl ErrorKind {
             (Code::DeadlineExceeded, _) | (_, "context deadline exceeded") => Self::Timeout,
             _ if message.starts_with("etcdserver: request timed out") => Self::Timeout,
             (Code::Unavailable | Code::Cancelled, _) | (_, "raft proposal dropped") => Self::Unavailable,
+            (Code::ResourceExhausted, MEMORY_EXHAUSTED) => Self::TooManyRequests,
             (Code::ResourceExhausted, _) if message.contains("message larger than max") => Self::MessageTooLarge,
             (Code::InvalidArgument, _) => Self::InvalidArgument,
             (Code::PermissionDenied, _) => Self::PermissionDenied,

@@ -96,6 +96,10 @@ impl Listing {
                         request.limit = KEYS_FIRST;
                     }
                     Some(Code::ResourceExhausted) if request.limit > 1 => request.limit /= 2,
+                    // This page may go to a member that lags behind the one that served the first.
+                    _ if request.serializable && error.kind() == crate::ErrorKind::FutureRevision => {
+                        request.serializable = false;
+                    }
                     _ => return Err(error),
                 },
                 Ok(response) => break response,

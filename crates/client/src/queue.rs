@@ -77,11 +77,14 @@ impl Entry {
     /// `left` is closed without a message.
     async fn manage(self, put: Op, report: oneshot::Sender<Result<Option<i64>>>, left: oneshot::Receiver<()>) {
         let txn = self.kv.txn().when(Compare::missing(&self.key)).then(put).otherwise(Op::get(&self.key));
-        let was_unknown = AtomicBool::new(false);
+        let (was_unknown, may_be_late) = (AtomicBool::new(false), AtomicBool::new(false));
         let attempt = || async {
-            let outcome = txn.clone().commit().await;
-            was_unknown.fetch_or(outcome.as_ref().is_err_and(Error::is_outcome_unknown), Ordering::Relaxed);
-            outcome
+            txn.clone().commit().await.map_err(|error| {
+                was_unknown.fetch_or(error.is_outcome_unknown(), Ordering::Relaxed);
+                may_be_late.fetch_or(may_be_applied_later(&error), Ordering::Relaxed);
+                // An error that is not temporary ends the attempts for a caller that has gone.
+                if report.is_closed() { Error::session_lost() } else { error }
+            })
         };
         let outcome = if self.retries { repeat(&self.expiry, attempt).await } else { attempt().await };
         let was_unknown = was_unknown.load(Ordering::Relaxed);
@@ -95,7 +98,7 @@ impl Entry {
             if left.await.is_err() && (exists || was_unknown) {
                 self.delete(exists).await?;
             }
-            if was_unknown {
+            if may_be_late.load(Ordering::Relaxed) {
                 for doublings in 0..LATE_DELETES {
                     sleep(Duration::from_secs(1 << doublings)).await;
                     self.delete(false).await?;
@@ -115,6 +118,12 @@ impl Entry {
         let remains = exists || matches!(self.kv.get(&self.key).await, Ok(Some(_)));
         if remains { Err(error) } else { Ok(()) }
     }
+}
+
+/// Whether a failed write may still be on its way. The excepted errors are sent instead of applying it, or afterwards.
+fn may_be_applied_later(error: &Error) -> bool {
+    error.is_outcome_unknown()
+        && !matches!(error.kind(), ErrorKind::NoSpace | ErrorKind::Corrupt | ErrorKind::MessageTooLarge)
 }
 
 /// Repeats an idempotent call after temporary errors, until the session is lost.

@@ -25,6 +25,21 @@ async fn a_read_is_retried_while_unavailable() {
     assert_eq!(server.requests(), 4);
 }
 
+#[tokio::test]
+async fn a_serializable_listing_waits_for_a_member_that_lags() {
+    clock::start();
+    let server = Server::new(|count, _, _| match count {
+        1 => Answer::Error(Code::OutOfRange, client::FUTURE_REVISION),
+        _ => body(&RangeResponse { kvs: vec![Default::default()], more: count == 0, ..RangeResponse::default() }),
+    })
+    .await;
+    let request = RangeRequest { serializable: true, ..RangeRequest::default() };
+    let mut listing = client(&[&server.endpoint]).list(request).await.unwrap();
+    for has_key in [true, true, false] {
+        assert_eq!(listing.next().await.unwrap().is_some(), has_key);
+    }
+}
+
 /// A timer alone is not enough: a call on an open connection is faster than one timer tick.
 #[tokio::test]
 async fn past_its_deadline_a_call_sends_nothing() {

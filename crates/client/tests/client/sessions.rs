@@ -67,6 +67,49 @@ async fn a_key_that_cannot_be_deleted_ends_its_session() {
 }
 
 #[tokio::test]
+async fn a_delete_that_an_overloaded_member_refuses_is_repeated() {
+    static DELETES: Semaphore = Semaphore::const_new(0);
+    clock::start();
+    let server = Server::new(|_, path, _| match path {
+        path::DELETE_RANGE => {
+            DELETES.add_permits(1);
+            Answer::Error(Code::ResourceExhausted, proto::status::MEMORY_EXHAUSTED)
+        }
+        _ => lease(path, 60),
+    })
+    .await;
+    let session = client(&[&server.endpoint]).session(TTL).await.unwrap();
+    drop(session.enqueue("name", "").await.unwrap());
+    assert!(timeout(TTL, DELETES.acquire_many(3)).await.is_ok());
+    assert!(!session.is_lost());
+}
+
+#[tokio::test]
+async fn a_cancelled_or_refused_lock_stops_sending_requests() {
+    static PUTS: AtomicUsize = AtomicUsize::new(0);
+    static DELETES: AtomicUsize = AtomicUsize::new(0);
+    clock::start();
+    let server = Server::new(|_, path, _| match path {
+        path::TXN => match PUTS.fetch_add(1, Ordering::SeqCst) {
+            0 => Answer::Error(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
+            _ => NO_LEADER,
+        },
+        _ => {
+            DELETES.fetch_add(usize::from(path == path::DELETE_RANGE), Ordering::SeqCst);
+            lease(path, 60)
+        }
+    })
+    .await;
+    let session = client(&[&server.endpoint]).session(TTL).await.unwrap();
+    assert_eq!(session.lock("name").await.unwrap_err().kind(), ErrorKind::NoSpace);
+    assert!(timeout(Duration::from_secs(1), session.lock("name")).await.is_err());
+    let puts = PUTS.load(Ordering::SeqCst);
+    assert!(timeout(TTL, session.lost()).await.is_err());
+    assert!(PUTS.load(Ordering::SeqCst) <= puts + 1);
+    assert_eq!(DELETES.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
 async fn a_session_is_renewed_after_a_grant_that_took_longer_than_its_ttl() {
     clock::start();
     let server = Server::new(|count, path, _| if count < 10 { NO_LEADER } else { lease(path, 1) }).await;

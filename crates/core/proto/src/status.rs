@@ -1,4 +1,4 @@
-//! gRPC's status codes by name, and the messages of Unavailable which guarantee that a call has had no effect.
+//! gRPC's status codes by name, and Quorate's own messages. Those of Unavailable guarantee that a call has had no effect.
 
 /// The member has not caught up with a leader since its start.
 pub const STARTING: &str = "etcdserver: member is not ready: it waits for a quorum after a restart";
@@ -6,6 +6,8 @@ pub const STARTING: &str = "etcdserver: member is not ready: it waits for a quor
 pub const STALLED: &str = "etcdserver: member is not ready: it makes no progress";
 /// Replaces the other two where etcd's Go client would not repeat the call after them.
 pub const NO_CONNECTION: &str = "there is no connection available";
+/// With ResourceExhausted: the member is at its limit of memory for requests.
+pub const MEMORY_EXHAUSTED: &str = "etcdserver: too much memory is held by open calls and unfinished requests";
 
 /// The names that Go prints in errors and metrics, indexed by code.
 pub const CODE_NAMES: [&str; 17] = [

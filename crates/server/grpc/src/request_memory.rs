@@ -32,7 +32,7 @@ static PLAIN_REQUESTS: Allowance = Allowance::new(PLAIN_BYTES_MAX);
 
 /// The error of a refusal.
 pub fn exhausted() -> Status {
-    Status::new(Code::ResourceExhausted, "etcdserver: too much memory is held by open calls and unfinished requests")
+    Status::new(Code::ResourceExhausted, proto::status::MEMORY_EXHAUSTED)
 }
 
 /// The memory of a call without its messages.
