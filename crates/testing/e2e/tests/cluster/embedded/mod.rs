@@ -4,7 +4,7 @@ mod host;
 
 use client::{Client, Credentials, Tls};
 use etcd::{Failure, LocalCluster, Server, StartError};
-use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
+use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest};
 use rustix::io::Errno;
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
@@ -128,6 +128,8 @@ fn a_leader_with_a_failed_sync_is_replaced_and_can_start_again() {
         let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
         let mut watch = client_of_failing.watch_stream(create).await.unwrap();
         assert!(watch.next().await.unwrap().unwrap().created);
+        let lease = client_of_failing.lease_grant(LeaseGrantRequest { id: 0, ttl: 600 }).await.unwrap().id;
+        client_of_failing.lease_keep_alive_once(lease).await.unwrap();
 
         disk.fail_syncs(&directory.join(format!("m{index}/member/log")), Errno::IO);
         let with_timeout = client_of_failing.with_timeout(Some(Duration::from_millis(300)));
@@ -140,6 +142,7 @@ fn a_leader_with_a_failed_sync_is_replaced_and_can_start_again() {
                 .await
                 .is_err()
         );
+        assert!(with_timeout.lease_keep_alive_once(lease).await.is_err(), "no renewal is confirmed");
         assert!(watch.next().await.is_err(), "no event is sent");
         until_closed(failing).await;
         assert!(matches!(cluster.stop(index).await, Err(Failure::Disk(_))));
