@@ -199,7 +199,11 @@ pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
 /// An even number of voters and a learner both remain after an interrupted change of the membership.
 pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
     const RESUME: &str = "If a replacement was interrupted, repeat its command.";
-    let Diagnosis { voters, quorum, .. } = *cluster.diagnosis;
+    let Diagnosis { available, voters, quorum, .. } = *cluster.diagnosis;
+    if !cluster.has_leader && available < quorum {
+        // The membership cannot change without a quorum.
+        return Vec::new();
+    }
     let learners = cluster.members.iter().filter(|member| member.is_learner);
     let promotion = |learner: &MemberSurvey| format!("etcdctl member promote {:x}", learner.id);
     if voters % 2 == 1 || !cluster.has_list {

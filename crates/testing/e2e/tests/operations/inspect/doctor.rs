@@ -72,6 +72,14 @@ async fn concurrent_scrapes_see_all_links() {
     tokio::join!(scrape(), scrape(), scrape(), scrape());
 }
 
+#[tokio::test]
+async fn no_change_of_the_membership_is_advised_without_a_quorum() {
+    let mut cluster = start("doctor-even", vec![our_program(); 2], &[]).await;
+    cluster.make_leader(1).await;
+    cluster.members[1].kill();
+    diagnosed(&cluster.members[0], "", &["no-quorum", "unreachable: m2"]).await;
+}
+
 /// Returns the summary without a quorum.
 async fn with_users(program: PathBuf) -> serde_json::Value {
     let mut cluster = start("doctor-users", vec![program; 3], &[]).await;
