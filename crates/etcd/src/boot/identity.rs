@@ -163,13 +163,7 @@ fn uses_srv(config: &Config) -> bool {
 async fn plan_join(config: &Config, dialer: &Dialer, discovered: Option<InitialCluster>) -> Result<Plan, StartError> {
     let cluster = discovered.map_or_else(|| config.join_cluster(), Ok);
     let cluster = cluster.map_err(|error| with_cluster_hint(config, error))?;
-    let others: Vec<String> = cluster
-        .members
-        .iter()
-        .filter(|(name, _)| **name != config.name)
-        .flat_map(|(_, urls)| urls)
-        .map(Url::to_string)
-        .collect();
+    let others = cluster.other_urls(&config.name);
     let survey = Survey::take(dialer, &others).await;
     refuse_old_etcd(dialer, survey.lists.iter().map(|(url, _)| url).collect()).await?;
     rejoin::instead_of_join(config, dialer, best_join_plan(config, &cluster, &survey), &others, survey).await

@@ -110,13 +110,12 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
 
 /// The URL and the member list of the first peer in `--initial-cluster` that responds for this member's cluster.
 async fn first_peer(config: &Config, dialer: &Dialer, identity: Identity) -> Option<(String, peer::Cluster)> {
-    let cluster = config.join_cluster().ok()?;
-    let others = cluster.members.iter().filter(|(name, _)| **name != config.name).flat_map(|(_, urls)| urls);
+    let others = config.join_cluster().ok()?.other_urls(&config.name);
     let request = |url: String| async move {
         let remote = peer::fetch_cluster(dialer, &url, PEER_TIMEOUT).await.ok();
         remote.filter(|remote| remote.id == identity.cluster_id).map(|remote| (url, remote)).ok_or(())
     };
-    let requests: Vec<_> = others.map(|url| Box::pin(request(url.to_string()))).collect();
+    let requests: Vec<_> = others.into_iter().map(|url| Box::pin(request(url))).collect();
     if requests.is_empty() {
         return None;
     }

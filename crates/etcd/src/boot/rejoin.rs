@@ -21,7 +21,6 @@ use net::Dialer;
 use node::{Handle, first_start};
 use requester::Requester;
 use store::roster::{Member, Roster};
-use syntax::url;
 
 const EMPTY: &str = "this member has no data";
 
@@ -150,9 +149,8 @@ pub async fn check_replaced(
 
 /// The peer URLs in the flags and in `roster`. Either may be out of date.
 fn known_urls(config: &Config, roster: &Roster) -> Vec<String> {
-    let named = config.join_cluster().into_iter().flat_map(|cluster| cluster.members);
-    let others = named.filter(|(name, _)| *name != config.name).flat_map(|(_, urls)| url::to_strings(&urls));
-    others.chain(roster.members().flat_map(|member| member.peer_urls.clone())).collect()
+    let named = config.join_cluster().into_iter().flat_map(|cluster| cluster.other_urls(&config.name));
+    named.chain(roster.members().flat_map(|member| member.peer_urls.clone())).collect()
 }
 
 /// Sets the `old` files aside, and records the repair.

@@ -116,8 +116,7 @@ async fn peer_urls(config: &Config, stored: Vec<Member>) -> Vec<String> {
         Some(srv @ Discovery::Srv { .. }) => discovery::discover(config, srv).await.ok().map(|found| found.cluster),
         _ => config.join_cluster().ok(),
     };
-    let named = cluster.into_iter().flat_map(|cluster| cluster.members).filter(|(name, _)| *name != config.name);
-    let mut urls: BTreeSet<String> = named.flat_map(|(_, urls)| url::to_strings(&urls)).collect();
+    let mut urls: BTreeSet<String> = cluster.iter().flat_map(|cluster| cluster.other_urls(&config.name)).collect();
     urls.extend(stored.into_iter().flat_map(|member| member.peer_urls));
     let own = url::to_strings(&config.initial_advertise_peer_urls);
     urls.into_iter().filter(|url| !own.contains(url)).collect()

@@ -49,6 +49,12 @@ impl InitialCluster {
         Ok(InitialCluster { members })
     }
 
+    /// The peer URLs of all members except the one with this name.
+    pub fn other_urls(&self, name: &str) -> Vec<String> {
+        let others = self.members.iter().filter(|(other, _)| *other != name);
+        others.flat_map(|(_, urls)| urls).map(Url::to_string).collect()
+    }
+
     /// Returns a warning if the number of members is even.
     pub fn warning(&self) -> Option<Record> {
         let count = self.members.len();
