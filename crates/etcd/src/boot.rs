@@ -76,7 +76,6 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
     let disk = data_dir::open(config)?;
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
     let settings = crate::options::settings(config, plan.identity.member_id, plan.identity.cluster_id);
-    let settings = Settings { repairs: node::repairs::read(&disk), ..settings };
     import::import(config, &disk, store_settings(config, plan.identity))?;
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
     let is_first_start = marked.and_then(|()| first_start::is_in_progress(&disk));
@@ -97,6 +96,10 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
         let message = format!("data directory {data_dir} was claimed by another member while this one was starting");
         return Err(refused(config, message));
     }
+    if let Some(cause) = &opened.lost_store_end {
+        repair_log::record(config, repair_log::Kind::StoreFromLog, cause, None);
+    }
+    let settings = Settings { repairs: node::repairs::read(&disk), ..settings };
     refuse_many_learners(config, opened.store.view().roster().members())?;
     data_dir::claim(config, &disk)?;
     Ok(Booted {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use disk::{DirectoryLock, Disk, OsDisk, Overlay};
-use member::boot::{RepairedCopy, dirs};
+use member::boot::{RepairedCopy, dirs, repair};
 use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{Log, Recovered};
 use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN, WAL};
@@ -150,6 +150,7 @@ fn lock_and_open<D: Disk>(
     wrap: impl FnOnce(OsDisk) -> (D, Option<AsOwner>),
 ) -> Result<Locked<D>, Error> {
     let (disk, _locks) = lock_store(dir, lock_timeout)?;
+    repair::check_complete(&disk).map_err(|fault| Error::of_member(dir, fault))?;
     let (disk, _owner) = wrap(disk);
     let store = Store::open(disk, dirs::STORE, Settings::default()).map_err(|fault| Error::of_member(dir, fault))?;
     Ok(Locked { store, _owner, _locks })
@@ -186,8 +187,11 @@ pub(crate) fn read_logs(
         links::check_log_unchanged(dir)?;
     }
     let open = || {
+        repair::check_complete(&disk)?;
         let store = Store::open(Overlay::new(disk.clone()), dirs::STORE, Settings::default())?;
-        Ok((store, Log::open(Overlay::new(disk.clone()), dirs::LOG, LOG_SEGMENT_BYTES)?.1, None))
+        let (_, recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, LOG_SEGMENT_BYTES)?;
+        repair::check_stop(&disk, &recovered)?;
+        Ok((store, recovered, None))
     };
     let opened = open().or_else(|fault| match RepairedCopy::after(&fault, &disk, Settings::default())? {
         Some(RepairedCopy { store, recovered, cause }) => Ok((store, recovered, Some(cause))),

@@ -15,7 +15,7 @@ pub mod rollback;
 
 use crate::core::{self, Core};
 use crate::ids::Index;
-use crate::log::{Identity, Log, Recovered};
+use crate::log::{Identity, Log, Recovered, Unopened};
 use crate::{Fault, files, limits};
 use bytes::Bytes;
 use disk::Disk;
@@ -54,6 +54,9 @@ pub struct Opened<D: Disk> {
     pub identity: Identity,
     /// The file and offset at which a torn tail of the log was truncated.
     pub torn_tail: Option<(String, u64)>,
+    /// A description of the damage, if the revision log has lost an end that was durable. The write-ahead log has
+    /// those entries, and they are applied again.
+    pub lost_store_end: Option<String>,
     /// Whether an entry after the recovered commit index restricts access. It may have been applied before a crash.
     pub has_unconfirmed_restriction: bool,
 }
@@ -107,11 +110,7 @@ pub fn open_sized<D: Disk>(
     if files::exists(&disk, dirs::SETTING_ASIDE)? {
         repair::set_aside(&disk)?;
     }
-    if files::exists(&disk, dirs::REPAIRING)? {
-        let what =
-            format!("a repair was interrupted ({}), and a start with --auto-repair completes it", dirs::REPAIRING);
-        return Err(Fault::incomplete(dirs::REPAIRING, what));
-    }
+    repair::check_complete(&disk)?;
     repair::aside::sync_markers(&disk)?;
     if !Log::exists(&disk, dirs::LOG)? {
         // Create the store first, because a log without a store is rejected below.
@@ -126,19 +125,23 @@ pub fn open_sized<D: Disk>(
         );
         return Err(Fault::incomplete(dirs::STORE, what));
     }
-    let (mut log, mut recovered) = Log::open(disk.clone(), dirs::LOG, log_segment_bytes)?;
+    let unopened = Log::read(&disk, dirs::LOG)?;
     let is_forced = matches!(start, Start::ForceNewCluster);
     if !is_forced {
-        rollback::check(&disk, &recovered)?;
+        rollback::check(&disk, &unopened.recovered)?;
+        repair::check_stop(&disk, &unopened.recovered)?;
     }
+    let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
+    check(&disk, &store, &unopened.recovered)?;
+    let lost_store_end = lost_store_end(&disk, &store, &unopened)?;
+    // A refused start must keep a torn tail. It shows a salvage that the end of the log may be lost.
+    let (mut log, mut recovered) = Log::resume(disk.clone(), dirs::LOG, unopened, log_segment_bytes)?;
     if is_blank(&recovered)
         && let Start::New(changes) = start
     {
         bootstrap(&mut log, &mut recovered, changes)?;
     }
-    let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
     install_pending(&disk, &mut store, &recovered)?;
-    check(&store, &recovered)?;
     if is_forced {
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
     }
@@ -151,7 +154,15 @@ pub fn open_sized<D: Disk>(
     let has_unconfirmed_restriction = entries.iter().any(|entry| {
         entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
     });
-    Ok(Opened { core, log, store, identity, torn_tail, has_unconfirmed_restriction })
+    Ok(Opened { core, log, store, identity, torn_tail, lost_store_end, has_unconfirmed_restriction })
+}
+
+/// An orderly stop syncs the store, so a store that is torn or behind after one has lost durable data.
+fn lost_store_end<D: Disk>(disk: &D, store: &Store<D>, log: &Unopened) -> Result<Option<String>, Fault> {
+    let (applied, _) = store.applied();
+    let is_behind = repair::stop::of(disk, &log.recovered)?.is_some_and(|stop| applied < stop.applied.0);
+    let is_lost = is_behind || (log.is_closed() && store.stats().torn_bytes > 0);
+    Ok(is_lost.then(|| format!("the end of {} after index {applied} was lost since an orderly stop", dirs::STORE)))
 }
 
 /// Installs a received snapshot and removes its files, and older ones.
@@ -232,11 +243,14 @@ pub(crate) fn install_pending<D: Disk>(disk: &D, store: &mut Store<D>, recovered
     Ok(())
 }
 
-pub(crate) fn check<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> {
-    let (base, _) = recovered.base;
-    let (applied, term) = store.applied();
-    let last = base + recovered.entries.len() as u64;
-    if applied < base || applied > last {
+/// Checks that the write-ahead log continues the store, or a snapshot that is pending. Changes nothing.
+pub(crate) fn check<D: Disk>(disk: &impl Disk, store: &Store<D>, recovered: &Recovered) -> Result<(), Fault> {
+    let ((base, _), (last, _)) = (recovered.base, recovered.end());
+    if store.applied().0 < base {
+        open_snapshot(disk, base)?;
+    }
+    let (applied, term) = store.applied().max(recovered.base);
+    if applied > last {
         let what = format!(
             "the revision log has applied index {applied}, but the write-ahead log holds {base} to {last}: \
              they come from different members or different times"

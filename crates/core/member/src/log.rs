@@ -27,6 +27,7 @@ use terms::Terms;
 pub use frame::{Identity, Record};
 pub use reader::LogReader;
 pub use recover::Recovered;
+pub(crate) use recover::Unopened;
 pub use retained::Release;
 pub(crate) use scan::intact_end;
 pub use scan::{Hidden, Scanned, scan};
@@ -112,11 +113,25 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// If a disk operation fails or the log is corrupt.
     pub fn open(disk: D, dir: &str, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
-        if Log::exists(&disk, dir)? {
+        let unopened = Log::read(&disk, dir)?;
+        Log::resume(disk, dir, unopened, segment_bytes)
+    }
+
+    /// The first half of [`Log::open`]. It changes no segment.
+    pub(crate) fn read(disk: &D, dir: &str) -> Result<Unopened, Fault> {
+        if Log::exists(disk, dir)? {
             // This comes first, because recovery needs free space.
-            retained::remove_leftovers(&disk, dir)?;
+            retained::remove_leftovers(disk, dir)?;
         }
-        let recover::Reopened { segments, writer, terms, recovered } = recover::open(&disk, dir, segment_bytes)?;
+        recover::read(disk, dir)
+    }
+
+    /// The second half of [`Log::open`]. It truncates a torn tail, and makes the contents durable.
+    pub(crate) fn resume(disk: D, dir: &str, log: Unopened, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
+        let Unopened { recovered, segments, terms, tail } = log;
+        let path = path_of(dir, tail.header.sequence);
+        let mut writer = SegmentWriter::resume(&disk, &path, &tail).map_err(|source| Fault::Log { path, source })?;
+        writer.allocate(segment_bytes);
         let Recovered { identity, hard_state, .. } = recovered;
         let (dir, retained, stats) = (dir.to_owned(), Retained::default(), Stats::default());
         let log = Log { disk, dir, identity, segment_bytes, segments, retained, writer, hard_state, terms, stats };

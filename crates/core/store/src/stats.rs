@@ -47,6 +47,8 @@ pub struct Stats {
     pub replayed_bytes: u64,
     /// Whether opening the store removed an index file that was damaged or did not match the segments.
     pub is_index_discarded: bool,
+    /// Bytes of a torn tail that were truncated when the store was opened.
+    pub torn_bytes: u64,
     /// The estimated memory use of the key tree.
     pub keys_memory_bytes: u64,
 }

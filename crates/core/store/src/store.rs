@@ -54,10 +54,10 @@ impl<D: Disk> Store<D> {
     /// Opens the store in a directory. A tail torn by a crash is truncated. The store is then at an earlier entry, but
     /// never before the last one that [`Store::sync`] returned.
     pub fn open(disk: D, dir: &str, settings: Settings) -> Result<Store<D>, Fault> {
-        let Opened { writer, mut state, replayed_bytes, is_index_discarded } =
+        let Opened { writer, mut state, replayed_bytes, is_index_discarded, torn_bytes } =
             storage::open(layout(disk, dir, &settings), settings.reads_index)?;
         state.sample_link();
-        let stats = Stats { replayed_bytes, is_index_discarded, ..Stats::default() };
+        let stats = Stats { replayed_bytes, is_index_discarded, torn_bytes, ..Stats::default() };
         Ok(Store { stats, ..Store::new(settings, writer, state) })
     }
 

@@ -117,7 +117,11 @@ async fn run_member(
     if let Some((file, offset)) = &opened.torn_tail {
         tracing::warn!(file, offset, "the end of the write-ahead log was torn by a crash and has been truncated");
     }
-    if opened.store.stats().is_index_discarded {
+    let store::Stats { torn_bytes, is_index_discarded, .. } = opened.store.stats();
+    if torn_bytes > 0 && opened.lost_store_end.is_none() {
+        tracing::warn!(torn_bytes, "the end of the revision log was torn by a crash; its entries are applied again");
+    }
+    if is_index_discarded {
         tracing::warn!("the index file was damaged or outdated; all segments were read instead, and no data is lost");
     }
     (host.on_event)(Event::Opened);

@@ -26,7 +26,7 @@ use store::{Prefix, Store, Survey};
 
 pub use aside::{free_space, last_archive, set_aside};
 pub use outcome::{Kind, Options, Outcome, Report};
-pub use stop::record_stop;
+pub use stop::{check_stop, record_stop};
 
 /// The limit on the cache of the store while entries are applied again. Nothing else reads it.
 const RESIDENT_BYTES_MAX: usize = 4 << 20;
@@ -35,6 +35,22 @@ const RESIDENT_BYTES_MAX: usize = 4 << 20;
 pub fn is_needed_after(fault: &Fault) -> bool {
     fault.is_damage()
         || matches!(fault, Fault::Incomplete { .. } | Fault::RolledBack { .. } | Fault::Store(store::Fault::Image(_)))
+}
+
+/// Refuses the files of an interrupted repair or rejoin. They can look like intact logs with less data.
+///
+/// # Errors
+/// [`Fault::Incomplete`] for such files, or if a disk operation fails.
+pub fn check_complete<D: Disk>(disk: &D) -> Result<(), Fault> {
+    let operations = [(dirs::REPAIRING, "repair"), (dirs::SETTING_ASIDE, "rejoin")];
+    for (marker, operation) in operations {
+        if files::exists(disk, marker)? {
+            let what =
+                format!("a {operation} was interrupted ({marker}), and a start with --auto-{operation} completes it");
+            return Err(Fault::incomplete(marker, what));
+        }
+    }
+    Ok(())
 }
 
 /// Reads both logs, and repairs them if the member's own files suffice.
@@ -122,8 +138,8 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
     let resident_bytes = settings.resident_bytes.min(RESIDENT_BYTES_MAX);
     let open = if prefix.is_some() { Store::open } else { Store::create };
     let mut store = open(disk.clone(), dirs::STORE, store::Settings { resident_bytes, ..settings.clone() })?;
+    check(disk, &store, &recovered)?;
     install_pending(disk, &mut store, &recovered)?;
-    check(&store, &recovered)?;
     recovered.entries.retain(|entry| entry.index <= commit.max(recovered.hard_state.commit));
     force_new::apply(&mut store, &recovered.entries)?;
     let applied = store.sync()?;

@@ -35,11 +35,11 @@ pub fn clear<D: Disk>(disk: &D) -> Result<(), Fault> {
 
 /// Refuses a marked log, unless it has the entries again: the current files were put back, or a build that ignores the
 /// marker has caught up.
-pub(super) fn check<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
+pub(crate) fn check<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
     if !is_marked(disk)? {
         return Ok(());
     }
-    let (last, last_term) = log.entries.last().map_or(log.base, |entry| (entry.index, entry.term));
+    let (last, last_term) = log.end();
     match parse(&files::read(disk, ROLLED_BACK)?) {
         Some(Rollback { term, index }) if last >= index && last_term >= term => Ok(()),
         _ => Err(Fault::RolledBack { id: log.identity.member_id }),

@@ -5,10 +5,10 @@ use super::segment::{Segment, path_of};
 use super::terms::Terms;
 use crate::Fault;
 use crate::ids::{Index, Term};
-use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, Tail};
+use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentPosition, SegmentReader, Tail};
 use raft::{Entry, HardState};
 
-/// The contents of the log when it was opened. All of it is durable.
+/// The contents of the log. All of it is durable once the log is open.
 #[derive(Clone, Debug)]
 pub struct Recovered {
     /// The member that wrote the log.
@@ -21,6 +21,13 @@ pub struct Recovered {
     pub entries: Vec<Entry>,
     /// The file and offset at which a torn tail was truncated.
     pub torn_tail: Option<(String, u64)>,
+}
+
+impl Recovered {
+    /// The index and term of the last entry, or the base if there is none.
+    pub fn end(&self) -> (Index, Term) {
+        self.entries.last().map_or(self.base, |entry| (entry.index, entry.term))
+    }
 }
 
 /// Sequence numbers of the segments in `dir`, ascending.
@@ -53,15 +60,22 @@ pub(super) fn identity<D: Disk>(disk: &D, dir: &str) -> Result<Option<Identity>,
     Err(Fault::corrupt(&path, format!("{path} has no member id")))
 }
 
-/// The contents of a log, and the state that is needed to append to it.
-pub(super) struct Reopened<D: Disk> {
-    pub segments: Vec<Segment>,
-    pub writer: SegmentWriter<D::File>,
-    pub terms: Terms,
+/// A log that was read and not changed, with the state that is needed to append to it.
+pub(crate) struct Unopened {
     pub recovered: Recovered,
+    pub(super) segments: Vec<Segment>,
+    pub(super) terms: Terms,
+    pub(super) tail: Tail,
 }
 
-pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<Reopened<D>, Fault> {
+impl Unopened {
+    /// Whether the log ends with the empty frame of an orderly stop. All other frames have a body.
+    pub fn is_closed(&self) -> bool {
+        self.tail.synced + disk::segment::FRAME_HEADER_BYTES == self.tail.offset
+    }
+}
+
+pub(super) fn read<D: Disk>(disk: &D, dir: &str) -> Result<Unopened, Fault> {
     let sequences = sequences(disk, dir)?;
     let Some((&newest, older)) = sequences.split_last() else {
         return Err(Fault::Mismatch(format!("{dir} holds no write-ahead log")));
@@ -82,10 +96,6 @@ pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<R
     segments.push(Segment { sequence: newest, last_index: end.last_index });
 
     let path = path_of(dir, newest);
-    let fault = |source| Fault::Log { path: path.clone(), source };
-    let mut writer = SegmentWriter::resume(disk, &path, &end.tail).map_err(fault)?;
-    writer.allocate(segment_bytes);
-
     let Some(identity) = replay.identity else {
         return Err(Fault::corrupt(&path, format!("{path} has no member id")));
     };
@@ -99,7 +109,7 @@ pub(super) fn open<D: Disk>(disk: &D, dir: &str, segment_bytes: u64) -> Result<R
         entries: replay.entries,
         torn_tail: end.cut.map(|offset| (path, offset)),
     };
-    Ok(Reopened { segments, writer, terms, recovered })
+    Ok(Unopened { recovered, segments, terms, tail: end.tail })
 }
 
 /// Where a segment ended.

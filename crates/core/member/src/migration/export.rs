@@ -123,7 +123,7 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     // A link to `--wal-dir` would make a later import look for the log there. This fails for a directory.
     let _ = files::remove(disk, dirs::LOG);
     boot::received::sweep_snapshots(disk, Index::MAX)?;
-    [dirs::STOPPED, dirs::REPAIRING].iter().try_for_each(|marker| files::remove(disk, marker))?;
+    [dirs::STOPPED, dirs::REPAIRING, dirs::ROLLED_BACK].iter().try_for_each(|marker| files::remove(disk, marker))?;
     guard::remove(disk)?;
     // If etcd is started before this, it creates an empty database and exits. The rename replaces that.
     files::rename(disk, EXPORTED_DATABASE, DATABASE)?;
@@ -149,15 +149,19 @@ fn staged<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
 
 /// Opens both logs. Changes stay in memory, because the member's flags are unknown here, and it may still run again.
 fn open<D: Disk>(disk: &D) -> Result<(Store<Overlay<D>>, Recovered), Fault> {
+    boot::repair::check_complete(disk)?;
     let (_, recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
+    // etcd knows neither record, and would run without acknowledged entries.
+    boot::rollback::check(disk, &recovered)?;
+    boot::repair::check_stop(disk, &recovered)?;
     let open = || Store::open(Overlay::new(disk.clone()), dirs::STORE, Settings::default());
     let mut store = open()?;
+    boot::check(disk, &store, &recovered)?;
     if recovered.base.0 > store.applied().0 {
         drop(store);
         boot::install_pending(disk, &mut Store::open(disk.clone(), dirs::STORE, Settings::default())?, &recovered)?;
         store = open()?;
     }
-    boot::check(&store, &recovered)?;
     Ok((store, recovered))
 }
 

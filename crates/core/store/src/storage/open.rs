@@ -7,7 +7,7 @@
 //! The index file is only a cache. If anything is wrong with it or disagrees with it, it is removed and all segments
 //! are replayed. So every reported fault comes from the segments alone.
 
-use disk::{Disk, Frame, SegmentPosition, SegmentReader, SegmentWriter};
+use disk::{Disk, DiskFile, Frame, SegmentPosition, SegmentReader, SegmentWriter};
 
 use super::frame::FRAME_CHECKPOINT;
 use super::index::{self, Loaded};
@@ -28,6 +28,8 @@ pub(crate) struct Opened<D: Disk> {
     pub(crate) replayed_bytes: u64,
     /// Whether an index file was found and removed.
     pub(crate) is_index_discarded: bool,
+    /// Bytes that were truncated from the last segment.
+    pub(crate) torn_bytes: u64,
 }
 
 /// Opens the log, with the help of its index file if `reads_index` is set.
@@ -54,6 +56,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
     let Replayed { mut log, state, tail, dead, indexed, replayed_bytes } = replayed;
     unfinished.iter().rev().try_for_each(|name| remove(&layout, &name.file()))?;
     let path = log.active.path.clone();
+    let torn_bytes = log.active.file.len().map_err(|error| Fault::disk(&path, error))?.saturating_sub(tail.offset);
     let segment = SegmentWriter::resume(&layout.disk, &path, &tail).map_err(|error| Fault::disk(&path, error))?;
     log.active.file = segment.file();
     // After a process crash, the replacements of obsolete segments may exist only in the page cache. Their content is
@@ -66,7 +69,7 @@ pub(crate) fn open<D: Disk>(layout: Layout<D>, reads_index: bool) -> Result<Open
     }
     let ledger = Ledger::new(dead, &log.sealed);
     let writer = Writer { ledger, indexed, ..Writer::new(layout, segment, names, base, log, &state) };
-    Ok(Opened { writer, state, replayed_bytes, is_index_discarded })
+    Ok(Opened { writer, state, replayed_bytes, is_index_discarded, torn_bytes })
 }
 
 /// Removes the index file. Returns whether there was one.

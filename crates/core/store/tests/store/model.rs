@@ -14,7 +14,13 @@ fn reopen(disk: &SimDisk, settings: &Settings) -> (Store<SimDisk>, bool) {
     let without_index = Settings { reads_index: false, ..settings.clone() };
     let replayed = Store::open(Overlay::new(disk.clone()), "revisions", without_index).unwrap();
     let store = Store::open(disk.clone(), "revisions", settings.clone()).unwrap();
-    let state = |stats: Stats| Stats { replayed_bytes: 0, is_index_discarded: false, keys_memory_bytes: 0, ..stats };
+    let state = |stats: Stats| Stats {
+        replayed_bytes: 0,
+        is_index_discarded: false,
+        torn_bytes: 0,
+        keys_memory_bytes: 0,
+        ..stats
+    };
     assert_eq!((state(store.stats()), store.view().link()), (state(replayed.stats()), replayed.view().link()));
     let is_spared = store.stats().replayed_bytes < replayed.stats().replayed_bytes;
     (store, is_spared)

@@ -4,10 +4,10 @@
 //! CRC-32C. A start removes it before the member can acknowledge anything.
 
 use crate::Fault;
-use crate::boot::dirs::STOPPED;
+use crate::boot::dirs::{LOG, STOPPED};
 use crate::files;
 use crate::ids::{Index, MemberId, Term};
-use crate::log::Identity;
+use crate::log::{Identity, Recovered};
 use bytes::Buf;
 use disk::Disk;
 use store::{Roster, Store};
@@ -24,6 +24,12 @@ impl Stop {
     /// do not remove the record.
     pub fn is_current(&self, applied: Index, term: Term) -> bool {
         applied <= self.applied.0 && term <= self.applied.1
+    }
+
+    /// Describes the loss if the write-ahead log ends at `last`, before this stop.
+    pub fn shortfall(&self, last: Index) -> Option<String> {
+        let (applied, _) = self.applied;
+        (last < applied).then(|| format!("{LOG} ends at index {last}, but {STOPPED} records index {applied}"))
     }
 }
 
@@ -54,6 +60,24 @@ pub fn read<D: Disk>(disk: &D) -> Result<Option<Stop>, Fault> {
         identity: Identity { member_id: bytes.get_u64_le(), cluster_id: bytes.get_u64_le() },
         applied: (bytes.get_u64_le(), bytes.get_u64_le()),
     }))
+}
+
+/// The record, if it describes the last run of the member with this log.
+pub fn of<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<Stop>, Fault> {
+    // Every run of a cluster's only member begins a term.
+    let term = log.hard_state.term.max(log.end().1);
+    Ok(read(disk)?.filter(|stop| stop.identity == log.identity && stop.is_current(0, term)))
+}
+
+/// Refuses a log that ends before the recorded stop. If the store lacks the same entries, nothing else shows the loss.
+///
+/// # Errors
+/// [`Fault::Incomplete`] for such a log, or if a disk operation fails.
+pub fn check_stop<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
+    match of(disk, log)?.and_then(|stop| stop.shortfall(log.end().0)) {
+        Some(what) => Err(Fault::incomplete(LOG, what)),
+        None => Ok(()),
+    }
 }
 
 /// Learners count too, because they can have entries that the store lacks.

@@ -44,6 +44,16 @@ fn committed_entries_are_applied_and_the_others_are_kept() {
 }
 
 #[test]
+fn a_rolled_back_member_is_not_exported() {
+    let disk = quorate(1);
+    boot::rollback::mark(&disk, crate::core::Rollback { term: 1, index: LAST + 1 }).unwrap();
+    assert!(matches!(run_export(&disk), Err(Fault::RolledBack { .. })));
+    boot::rollback::mark(&disk, crate::core::Rollback { term: 1, index: LAST }).unwrap();
+    run_export(&disk).unwrap();
+    assert!(!disk.exists(dirs::ROLLED_BACK).unwrap());
+}
+
+#[test]
 fn a_crash_at_any_point_loses_nothing() {
     interrupt(quorate, run_export, |disk| {
         if find(disk).unwrap() == Found::Nothing {

@@ -143,6 +143,52 @@ fn a_recorded_stop_proves_nothing_after_an_older_version_has_run() {
 }
 
 #[test]
+fn a_recorded_stop_refuses_two_logs_that_have_lost_the_same_entries() {
+    let mut files = SOLE.files();
+    for dir in [dirs::LOG, dirs::STORE] {
+        files = cut_at_value(&files, dir, 50);
+    }
+    let disk = disk_with(&files, 1);
+    assert!(refusal(&disk).contains("member/log ends at index 49, but member/stopped records index 60"));
+    assert!(!assert_beyond_repair(&files, "member/stopped records index 60"));
+    assert_eq!(try_open(&disk, Start::ForceNewCluster).unwrap().store.applied().0, 49);
+}
+
+#[test]
+fn a_store_that_loses_its_end_after_an_orderly_stop_is_reported() {
+    let lost_end = |files: &Files| open(&disk_with(files, 1)).lost_store_end;
+    for history in [PLAIN, SOLE] {
+        assert_eq!(lost_end(&history.files()), None);
+        let cause = lost_end(&cut_at_value(&history.files(), dirs::STORE, 50));
+        assert_eq!(cause.unwrap(), "the end of member/store after index 49 was lost since an orderly stop");
+    }
+    // Only the record reveals a cut between two frames.
+    let files = SOLE.files();
+    let path = paths(&files, dirs::STORE).pop().unwrap();
+    assert!(
+        lost_end(&Damage::Cut(frames(&files, path).pop().unwrap().offset as usize - 24).apply(&files, path)).is_some()
+    );
+
+    // After a crash, a torn tail is normal.
+    let files = cut_at_value(&PLAIN.files(), dirs::STORE, 50);
+    let path = paths(&files, dirs::LOG).pop().unwrap();
+    let crashed = open(&disk_with(&Damage::Cut(files[path].len() - 24).apply(&files, path), 1));
+    assert!(crashed.lost_store_end.is_none() && crashed.store.stats().torn_bytes > 0);
+}
+
+#[test]
+fn a_refused_start_leaves_the_evidence_of_a_cut_log_for_salvage() {
+    let files = cut_at_value(&Damage::Delete.apply(&SOLE.files(), dirs::STOPPED), dirs::LOG, LAST);
+    let files = flip_value(&files, dirs::STORE, 30);
+    let disk = disk_with(&files, 1);
+    assert!(refusal(&disk).contains("corrupt"));
+    assert!(read(&disk, "member") == files);
+    let source = member::salvage::Source { name: "m".into(), disk, is_set_aside: false };
+    let losses = member::salvage::salvage(&[source], &self::disk()).unwrap().losses;
+    assert_eq!(losses, [member::salvage::Loss::EndOfLog("m".into())]);
+}
+
+#[test]
 fn a_repair_applies_the_committed_entries_and_keeps_the_damaged_files() {
     let healthy = PLAIN.files();
     for (files, kind) in damaged_members() {

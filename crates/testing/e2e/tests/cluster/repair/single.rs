@@ -2,7 +2,7 @@
 
 use super::support::{doctor, expect_refusal, expect_values, fill, flip, repairs, stop};
 use testkit::damage::{self, Log};
-use testkit::{Cluster, Member, http1};
+use testkit::{Cluster, Member, command, http1, ours};
 use tokio::net::UnixDatagram;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -42,6 +42,7 @@ async fn six_cases(title: &str, is_killed: bool) {
                 expect_refusal(member, &["start it once with --force-new-cluster", "are lost"]).await;
                 member.flags(&["--force-new-cluster"]);
             }
+            let earlier = repairs(member).len();
             // The second start opens what the first has written.
             for _ in 0..2 {
                 member.start();
@@ -50,6 +51,10 @@ async fn six_cases(title: &str, is_killed: bool) {
                 member.kill();
                 member.flags(&["--force-new-cluster=false"]);
             }
+            // After a kill, a store that is cut looks like one that was not synced.
+            let is_torn = is_killed && log == Log::Revisions && kind != Harm::Empty;
+            assert_eq!(repairs(member).len() - earlier, usize::from(!is_torn));
+            assert!(!is_torn || member.output().contains("the end of the revision log was torn"));
         }
     }
 }
@@ -74,6 +79,24 @@ async fn a_value_that_is_damaged_in_both_logs_is_left_to_salvage() {
     flip(member, Log::Revisions, 10);
     let command = format!("`etcdutl salvage {} --output FILE`", member.data.display());
     expect_refusal(member, &[&command, "do not delete this data"]).await;
+}
+
+#[tokio::test]
+async fn tools_do_not_take_the_store_of_an_interrupted_repair_for_the_whole() {
+    let mut cluster = Cluster::start("repair-tools", 1, &[]).await;
+    fill(&cluster).await;
+    let member = &mut cluster.members[0];
+    stop(member).await;
+    harm(member, Log::Revisions, Harm::Cut);
+    std::fs::write(member.data.join("member/repairing"), "StoreFromLog a cause\n").unwrap();
+    let etcdutl = |line: &str| command::run(command::new(ours("etcdutl")).args(line.split(' ')).arg(&member.data), b"");
+    for line in ["hashkv", "snapshot status", "du", "defrag --data-dir"] {
+        let output = etcdutl(line);
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && error.contains("a repair was interrupted"), "{line}: {error}");
+    }
+    member.start();
+    expect_values(member).await;
 }
 
 #[tokio::test]

@@ -195,7 +195,19 @@ impl Damage {
 
 /// Flips a bit of the value that entry `index` has put.
 pub fn flip_value(files: &Files, dir: &str, index: u64) -> Files {
-    let find = |path: &String| files[path].windows(400).position(|bytes| bytes == [index as u8; 400]);
-    let (path, at) = paths(files, dir).into_iter().find_map(|path| Some((path, find(path)?))).unwrap();
+    let (path, at) = find_value(files, dir, index);
     Damage::Flip(at + 9).apply(files, path)
+}
+
+/// Makes the log in `dir` end inside the value that entry `index` has put.
+pub fn cut_at_value(files: &Files, dir: &str, index: u64) -> Files {
+    let (path, at) = find_value(files, dir, index);
+    let mut files = Damage::Cut(at + 9).apply(files, path);
+    files.retain(|other, _| disk::parent(other) != dir || other <= path);
+    files
+}
+
+fn find_value<'a>(files: &'a Files, dir: &str, index: u64) -> (&'a String, usize) {
+    let find = |path: &String| files[path].windows(400).position(|bytes| bytes == [index as u8; 400]);
+    paths(files, dir).into_iter().find_map(|path| Some((path, find(path)?))).unwrap()
 }
