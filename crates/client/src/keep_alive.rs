@@ -24,7 +24,7 @@ const ATTEMPTS_PER_TTL: u32 = 3;
 const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 impl Client {
-    /// Renews a lease once. An unknown lease is an error.
+    /// Renews a lease once. An unknown lease is an error. This call is a stream, so the client's timeout does not apply.
     pub async fn lease_keep_alive_once(&self, id: i64) -> Result<LeaseKeepAliveResponse> {
         let mut failures = 0;
         let mut refreshes = self.refreshes();

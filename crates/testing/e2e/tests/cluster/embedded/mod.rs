@@ -142,7 +142,8 @@ fn a_leader_with_a_failed_sync_is_replaced_and_can_start_again() {
                 .await
                 .is_err()
         );
-        assert!(with_timeout.lease_keep_alive_once(lease).await.is_err(), "no renewal is confirmed");
+        let renewal = tokio::time::timeout(Duration::from_millis(300), with_timeout.lease_keep_alive_once(lease));
+        assert!(!matches!(renewal.await, Ok(Ok(_))), "no renewal is confirmed");
         assert!(watch.next().await.is_err(), "no event is sent");
         until_closed(failing).await;
         assert!(matches!(cluster.stop(index).await, Err(Failure::Disk(_))));
