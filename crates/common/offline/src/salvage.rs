@@ -142,7 +142,16 @@ fn open(dir: &Path, locks: &mut Vec<(PathBuf, DirectoryLock)>, timeout: LockTime
         }
     }
     let is_set_aside = member.file_stem().is_some_and(|stem| stem == "damaged");
-    let disk = OsDisk::new(&root).map_err(Error::file("open", dir))?.with_directory("member", member);
+    let mut disk = OsDisk::new(&root).map_err(Error::file("open", dir))?.with_directory("member", member.clone());
+    if let Some(folder) = member.file_name().filter(|_| is_set_aside) {
+        // The files of a log on another file system are set aside inside its own directory.
+        for (dir, part) in [(dirs::LOG, "log"), (dirs::STORE, "store")] {
+            let beside = member.with_file_name(part).join(folder);
+            if beside.is_dir() && stray::entries(&member.join(part)).next().is_none() {
+                disk = disk.with_directory(dir, beside);
+            }
+        }
+    }
     Ok(Source { name, disk, is_set_aside })
 }
 

@@ -15,6 +15,7 @@ use store::{Roster, Store};
 use super::source::{Error, Source};
 use crate::boot::{self, dirs};
 use crate::core::entry::store_entry;
+use crate::files;
 use crate::ids::{Index, Term};
 use crate::log::{self, Hidden, Identity, Record, Scanned};
 
@@ -107,8 +108,10 @@ impl<'a, D: Disk> Entries<'a, D> {
         });
         scanned.map_err(|fault| source.error(fault))?;
         let last = log::intact_end(&source.disk, dirs::LOG).map_err(|fault| source.error(fault))?;
-        let is_rolled_back = boot::rollback::is_marked(&source.disk).map_err(|fault| source.error(fault))?;
-        tail.last = tail.last.filter(|end| end.0 >= commit && Some(*end) == last && !is_rolled_back);
+        // A member in its first start may have lost the log of an earlier run under the same id.
+        let exists = |marker| files::exists(&source.disk, marker).map_err(|fault| source.error(fault));
+        let may_be_outdated = exists(dirs::ROLLED_BACK)? || exists(dirs::FIRST_START)?;
+        tail.last = tail.last.filter(|end| end.0 >= commit && Some(*end) == last && !may_be_outdated);
         if let Some(stop) = boot::repair::stop::read(&source.disk).map_err(|fault| source.error(fault))? {
             tail.identity.get_or_insert(stop.identity);
             tail.stopped = stop.is_current(applied, term).then_some(stop.applied.0);

@@ -2,10 +2,10 @@
 
 mod history;
 
-use disk::SimDisk;
+use disk::{Disk, OpenMode, SimDisk};
 use fastrand::Rng;
 use history::{Damage, History, Shape, damage, files, find, flip, state};
-use member::boot::dirs::{LOG, STORE};
+use member::boot::dirs::{FIRST_START, LOG, ROLLED_BACK, STORE};
 use member::salvage::{Error, Loss, Salvaged, Source};
 use proto::etcdserverpb as pb;
 
@@ -155,6 +155,18 @@ fn an_older_copy_does_not_prove_the_end_of_a_cut_log() {
     let history = History::of(3, puts());
     let older = |id| history.member(id, Shape { behind: 3, ..Shape::PLAIN });
     assert_eq!(salvage(&[cut(&history, 1, 0.5), older(2), older(3)]).unwrap().losses, [Loss::EndOfLog("m1".into())]);
+}
+
+#[test]
+fn a_member_that_may_have_lost_its_log_does_not_count_for_a_majority() {
+    let history = History::of(3, [history::put("a", "1", 0)]);
+    for marker in [FIRST_START, ROLLED_BACK] {
+        let disks = [1, 2].map(|id| history.member(id, Shape::PLAIN));
+        expect_complete(&history, &disks, marker);
+        disks[1].open(marker, OpenMode::Create).unwrap();
+        let salvaged = salvage(&disks).unwrap();
+        assert_eq!((salvaged.losses, salvaged.has_quorum), (vec![Loss::EndOfLog("m2".into())], false), "{marker}");
+    }
 }
 
 #[test]

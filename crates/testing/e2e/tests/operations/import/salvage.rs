@@ -75,6 +75,19 @@ async fn salvage_and_restore(title: &str, by: PathBuf, program: PathBuf) {
 }
 
 #[tokio::test]
+async fn a_log_that_was_set_aside_on_its_own_file_system_is_read() {
+    let mut cluster = Cluster::start("salvage-beside", 1, &[]).await;
+    cluster.client().kv().put("key", "value").await.unwrap();
+    cluster.kill_all();
+    let member = cluster.members[0].data.join("member");
+    std::fs::rename(member.join("log"), member.join("moved")).unwrap();
+    ["damaged/log", "log"].iter().for_each(|dir| std::fs::create_dir_all(member.join(dir)).unwrap());
+    std::fs::rename(member.join("moved"), member.join("log/damaged")).unwrap();
+    let line = format!("salvage {} --output beside.db --allow-loss -w json", member.join("damaged").display());
+    expect(&cluster.directory, &line, 0, &[r#""keys":1"#]);
+}
+
+#[tokio::test]
 async fn three_damaged_members_are_salvaged() {
     salvage_and_restore("salvage-ours", testkit::ours("etcdutl"), testkit::our_program()).await;
 }
