@@ -146,7 +146,7 @@ pub fn open_sized<D: Disk>(
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
     }
     rollback::clear(&disk)?;
-    files::remove(&disk, dirs::STOPPED)?;
+    [dirs::STOPPED, dirs::REJOINING].iter().try_for_each(|record| files::remove(&disk, record))?;
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
     let core = Core::new(core, restored(&store, &recovered));

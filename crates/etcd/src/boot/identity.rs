@@ -72,9 +72,10 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             let start = restart_mode(config, identity, discovered);
             Ok(Plan { identity, start, is_initialized: true, join_members: Vec::new() })
         }
-        None => match config.initial_cluster_state {
-            ClusterState::New => plan_new(config, dialer, discovered).await,
-            ClusterState::Existing => plan_join(config, dialer, discovered).await,
+        None => match (rejoin::resume(config, dialer).await?, config.initial_cluster_state) {
+            (Some(plan), _) => Ok(plan),
+            (None, ClusterState::New) => plan_new(config, dialer, discovered).await,
+            (None, ClusterState::Existing) => plan_join(config, dialer, discovered).await,
         },
     }
 }

@@ -14,7 +14,7 @@ use net::Dialer;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
-use store::roster::Member;
+use store::roster::{Member, Roster};
 use syntax::Url;
 
 /// The timeout for fetching cluster information from another member (etcd: 1 s).
@@ -90,8 +90,9 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
     // The data of an etcd member cannot be read before its import.
     let own = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
     let stored = remote.members.iter().find(|member| member.id == identity.member_id);
-    // The successor of a damaged member has the same address.
-    let is_replaced = stored.is_none() && own.as_ref().is_err_and(member::boot::repair::is_needed_after);
+    // The successor of a damaged member has the same address. If only the old log is back, the store is the successor's.
+    let is_outdated = |roster: &Roster| roster.is_removed(identity.member_id);
+    let is_replaced = stored.is_none() && own.as_ref().map_or_else(member::boot::repair::is_needed_after, is_outdated);
     if (is_replaced && config.auto_rejoin) || own.is_ok_and(|roster| !roster.members().any(is_owner)) {
         return Ok(());
     }

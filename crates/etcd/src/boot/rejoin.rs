@@ -8,18 +8,21 @@ mod survey;
 
 pub use survey::Survey;
 
-use super::errors::{refused, unreadable, unusable};
+use super::errors::{unreadable, unusable};
 use super::plan::Plan;
 use super::tuning::store_settings;
 use super::{data_dir, repair_log};
 use crate::StartError;
 use config::{ClusterState, Config};
 use disk::{OsDisk, Overlay};
+use member::boot::dirs;
+use member::boot::repair::{Peers, set_aside};
 use member::log::Identity;
-use member::rejoin::{Data, Request, Step, is_successor};
+use member::rejoin::{Data, is_successor};
 use net::Dialer;
 use node::{Handle, first_start};
-use requester::Requester;
+use requester::{Admitted, Requester};
+use std::collections::BTreeSet;
 use store::roster::{Member, Roster};
 
 const EMPTY: &str = "this member has no data";
@@ -32,29 +35,22 @@ pub async fn instead_of_bootstrap(
     peer_urls: &[String],
     survey: Survey,
 ) -> Result<Option<Plan>, StartError> {
-    if peer_urls.is_empty() {
-        refuse_interrupted(config)?;
-    }
     let mut requester = Requester::new(config, dialer, Data::FirstStart(me.id), Some(cluster_id), peer_urls);
     requester.own_urls.clone_from(&me.peer_urls);
-    requester.run(survey, EMPTY).await?.map(|plan| finish(config, plan, None, EMPTY)).transpose()
+    requester.run(survey, EMPTY).await?.map(|admitted| finish(config, admitted, None, EMPTY)).transpose()
 }
 
-/// Refuses a cluster of one in a directory whose logs were set aside. Only those logs named the peers, and the member
-/// would serve an empty store to the clients of its cluster.
-fn refuse_interrupted(config: &Config) -> Result<(), StartError> {
-    if !config.data_dir.join("member").is_dir() {
-        return Ok(());
+/// For a directory without a log. Continues a rejoin that has set the old files aside, whatever the flags describe.
+pub async fn resume(config: &Config, dialer: &Dialer) -> Result<Option<Plan>, StartError> {
+    if !config.data_dir.join(dirs::REJOINING).exists() {
+        return Ok(None);
     }
-    let files = member::boot::repair::last_archive(&data_dir::open(config)?);
-    let Some(files) = files.map_err(|fault| unreadable(config, fault))? else { return Ok(()) };
-    let message = format!(
-        "--data-dir {} has only files that were set aside ({files}), as after an interrupted rejoin, and the flags name \
-         no other member: list all members in --initial-cluster, with --initial-cluster-state existing. To create an \
-         empty cluster, move the data directory aside",
-        config.data_dir.display()
-    );
-    Err(refused(config, message))
+    let recorded = Peers::read(&data_dir::open(config)?).map_err(|fault| unreadable(config, fault))?;
+    let Some(Peers { cluster_id, mut urls }) = recorded else { return Ok(None) };
+    urls.extend(known_urls(config, &Roster::default()));
+    let requester = Requester::new(config, dialer, Data::Empty, Some(cluster_id), &urls);
+    let (survey, cause) = (requester.survey().await, format!("a rejoin was interrupted ({})", dirs::REJOINING));
+    requester.run(survey, &cause).await?.map(|admitted| finish(config, admitted, None, &cause)).transpose()
 }
 
 /// For an empty directory whose flags join a cluster. `joined` is the result that these flags alone have.
@@ -76,7 +72,7 @@ pub async fn instead_of_join(
         return joined;
     }
     match Requester::new(config, dialer, Data::Empty, None, peer_urls).run(survey, EMPTY).await {
-        Ok(Some(plan)) => finish(config, plan, None, EMPTY),
+        Ok(Some(admitted)) => finish(config, admitted, None, EMPTY),
         Err(error) if config.auto_rejoin => Err(error),
         _ => joined,
     }
@@ -96,7 +92,7 @@ pub async fn instead_of_restart(
     let peer_urls = known_urls(config, &roster);
     let requester = Requester::new(config, dialer, Data::FirstStart(member_id), Some(cluster_id), &peer_urls);
     let (survey, cause) = (requester.survey().await, format!("the files of member {member_id:x} are out of date"));
-    requester.run(survey, &cause).await?.map(|plan| finish(config, plan, Some(&disk), &cause)).transpose()
+    requester.run(survey, &cause).await?.map(|admitted| finish(config, admitted, Some(&disk), &cause)).transpose()
 }
 
 /// For a member that is beyond repair. `peer_urls` are those of the others, and the caller holds the locks of `disk`.
@@ -111,8 +107,8 @@ pub async fn replace_damaged(
     let data = identity.map_or(Data::Empty, |identity| Data::Lost(identity.member_id));
     let requester = Requester::new(config, dialer, data, identity.map(|identity| identity.cluster_id), peer_urls);
     let survey = requester.survey().await;
-    let plan = requester.run(survey, cause).await?.expect("a member without usable data never keeps its id");
-    finish(config, plan, Some(disk), cause)
+    let admitted = requester.run(survey, cause).await?.expect("a member without usable data never keeps its id");
+    finish(config, admitted, Some(disk), cause)
 }
 
 /// For a running member that has learned of its removal. Returns an error if its next start can join under a new id,
@@ -131,9 +127,8 @@ pub async fn check_replaced(
     // A member that has bootstrapped its removed id again may be ahead of the addition.
     if !is_first_start || config.initial_cluster_state == ClusterState::Existing {
         let peer_urls = known_urls(config, handle.view().roster());
-        let mut requester = Requester::new(config, dialer, Data::Intact(member_id), Some(cluster_id), &peer_urls);
-        let mut survey = requester.survey().await;
-        if matches!(requester.step(&mut survey).await, Step::Start | Step::Ask(Request { old: None, .. })) {
+        let requester = Requester::new(config, dialer, Data::Intact(member_id), Some(cluster_id), &peer_urls);
+        if !requester.may_return().await {
             return Ok(());
         }
     }
@@ -154,11 +149,17 @@ fn known_urls(config: &Config, roster: &Roster) -> Vec<String> {
 }
 
 /// Sets the `old` files aside, and records the repair.
-fn finish(config: &Config, plan: Plan, old: Option<&OsDisk>, cause: &str) -> Result<Plan, StartError> {
-    let files = old.map(member::boot::repair::set_aside).transpose().map_err(|fault| unreadable(config, fault))?;
-    let id = plan.identity.member_id;
+fn finish(config: &Config, admitted: Admitted, old: Option<&OsDisk>, cause: &str) -> Result<Plan, StartError> {
+    let Admitted { plan, has_replaced } = admitted;
+    let Identity { member_id: id, cluster_id } = plan.identity;
+    let urls: BTreeSet<_> = plan.join_members.iter().flat_map(|member| member.peer_urls.clone()).collect();
+    let peers = Peers { cluster_id, urls: urls.into_iter().collect() };
+    let files = old.map(|disk| peers.record(disk).and_then(|()| set_aside(disk)));
+    let files = files.transpose().map_err(|fault| unreadable(config, fault))?;
     tracing::info!("local-member-id" = format!("{id:x}"), cause, files, "joining the cluster under a new id");
-    if files.is_some() || is_successor(id) {
+    // A rejoin that is resumed has already been recorded.
+    let is_resumed = files.is_none() && config.data_dir.join(dirs::REJOINING).exists();
+    if files.is_some() || has_replaced || (is_successor(id) && !is_resumed) {
         repair_log::record(config, repair_log::Kind::Rejoin, cause, files.as_deref());
     }
     Ok(plan)

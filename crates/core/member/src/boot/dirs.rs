@@ -18,6 +18,8 @@ pub const ROLLED_BACK: &str = "member/rolled-back";
 pub const REPAIRING: &str = "member/repairing";
 /// The marker of a member whose files are being moved aside.
 pub const SETTING_ASIDE: &str = "member/setting-aside";
+/// The record of the peers of a member that has set its files aside, and has no new log yet.
+pub const REJOINING: &str = "member/rejoining";
 /// The record of an orderly stop of a cluster's only member.
 pub const STOPPED: &str = "member/stopped";
 /// The name of the file in a linked directory that records which data directory uses it.

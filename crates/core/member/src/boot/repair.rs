@@ -9,6 +9,7 @@
 
 pub(super) mod aside;
 mod outcome;
+mod peers;
 mod plan;
 pub(crate) mod stop;
 mod suffix;
@@ -24,8 +25,9 @@ use disk::{Disk, DiskFile, OpenMode};
 use plan::{Evidence, Plan};
 use store::{Prefix, Store, Survey};
 
-pub use aside::{free_space, last_archive, set_aside};
+pub use aside::{free_space, set_aside};
 pub use outcome::{Kind, Options, Outcome, Report};
+pub use peers::Peers;
 pub use stop::{check_stop, record_stop};
 
 /// The limit on the cache of the store while entries are applied again. Nothing else reads it.

@@ -82,6 +82,10 @@ pub fn next(data: Data, peer_urls: &[String], reports: &[Report]) -> Step {
     match listed.map(|member| member.id).min_by_key(|&id| has_run(id)) {
         // The cluster may have no leader until an added voter starts. A successor can wait for the leader's roster.
         Some(id) if !has_run(id) && !is_successor(id) && data.id().is_none_or(is_removed) => Step::Join(id),
-        old => Step::Ask(Request { peer_urls: peer_urls.to_vec(), old, stored: data.id() }),
+        listed => {
+            // An operator has replaced intact files on purpose, and their URLs may now belong to another machine.
+            let old = listed.filter(|&id| !matches!(data, Data::Intact(_)) || is_successor(id));
+            Step::Ask(Request { peer_urls: peer_urls.to_vec(), old, stored: data.id() })
+        }
     }
 }

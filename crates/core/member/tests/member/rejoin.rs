@@ -100,6 +100,7 @@ fn a_member_that_an_operator_removed_returns_only_when_it_is_added() {
     assert_eq!(rejoin::next(Data::FirstStart(3), &urls(3), &[(&voters(3)).into(), (&roster).into()]), Step::Join(7));
 
     publish(&mut roster, 7);
+    assert_eq!(request(&roster, 3, Data::Intact(3)).old, None, "the old machine does not evict its replacement");
     let new = replace(&mut roster, &leader, 3, Data::Empty).unwrap();
     publish(&mut roster, new);
     assert_eq!(rejoin::promotions(&roster).count(), 0, "an operator's learner stays a learner");

@@ -30,6 +30,15 @@ const GRACE_MAX: Duration = Duration::from_secs(10);
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The time that the service manager is asked to allow for a round.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(90);
+/// How often a removed member with `--auto-rejoin` asks for a peer that confirms the removal.
+const CONFIRMATIONS_MAX: usize = 4;
+
+/// A member that has a new id.
+pub struct Admitted {
+    pub plan: Plan,
+    /// Whether it has asked the leader to replace a member that had run.
+    pub has_replaced: bool,
+}
 
 /// A member that may need a new id.
 pub struct Requester<'a> {
@@ -62,7 +71,7 @@ impl<'a> Requester<'a> {
     }
 
     /// The next step according to `survey`, which is reduced to this member's cluster.
-    pub async fn step(&mut self, survey: &mut Survey) -> Step {
+    async fn step(&mut self, survey: &mut Survey) -> Step {
         self.find_own_urls(survey);
         let token = &self.config.initial_cluster_token;
         let initial_id = identity::member_id(&self.own_urls, token, None);
@@ -104,31 +113,49 @@ impl<'a> Requester<'a> {
         lists.next().map(|(_, list)| list.id).filter(|&id| lists.all(|(_, list)| list.id == id))
     }
 
+    /// For a member that has learned of its removal: whether the cluster has a place for it under another id.
+    pub async fn may_return(mut self) -> bool {
+        for round in 1.. {
+            let mut survey = self.survey().await;
+            match self.step(&mut survey).await {
+                // A service manager does not restart a removed member, so one slow response must not decide.
+                Step::Start if self.config.auto_rejoin && round < CONFIRMATIONS_MAX => {
+                    tokio::time::sleep(PAUSE_MAX).await;
+                }
+                Step::Start | Step::Ask(Request { old: None, .. }) => break,
+                Step::Join(_) | Step::Ask(_) => return true,
+            }
+        }
+        false
+    }
+
     /// Returns the plan to join under a new id, or `None` if the first `survey` shows no need for one. The wait for a
     /// quorum has no time limit.
     ///
     /// # Errors
     /// If only an operator can continue.
-    pub async fn run(mut self, mut survey: Survey, cause: &str) -> Result<Option<Plan>, StartError> {
+    pub async fn run(mut self, mut survey: Survey, cause: &str) -> Result<Option<Admitted>, StartError> {
         let grace = GRACE_MAX.min(GRACE_ELECTIONS * self.config.election_timeout);
         let (mut pause, mut final_since, mut warnings) = (PAUSE_MIN, None, Throttle::new(LOG_INTERVAL));
+        let mut has_replaced = false;
         loop {
             let request = match self.step(&mut survey).await {
                 Step::Start => return Ok(None),
-                Step::Join(id) => return self.plan(id, &survey).map(Some),
+                Step::Join(id) => return self.plan(id, &survey).map(|plan| Some(Admitted { plan, has_replaced })),
                 Step::Ask(request) => request,
             };
             let old = request.old.or(request.stored);
             let ran = survey.lists.iter().find_map(|(url, list)| Some((list.has_run(old?)?, url)));
             // The peer that has shown the loss may be unreachable in the next round.
             self.data = request.stored.or(ran.map(|(me, _)| me.id)).map_or(Data::Empty, Data::Lost);
+            has_replaced |= ran.is_some();
             let answer = match ran {
                 _ if self.config.auto_rejoin => self.ask(&survey, &request).await?,
                 Some((me, url)) => return Err(lost_data(self.config, me, url)),
                 None => request.old.ok_or_else(|| Refusal::NotMember.into()),
             };
             let error = match answer {
-                Ok(id) => return self.plan(id, &survey).map(Some),
+                Ok(id) => return self.plan(id, &survey).map(|plan| Some(Admitted { plan, has_replaced })),
                 Err(error) => error,
             };
             final_since = error.is_final().then(|| final_since.unwrap_or_else(Instant::now));

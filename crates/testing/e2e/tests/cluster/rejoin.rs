@@ -135,12 +135,11 @@ async fn the_leader_must_opt_in_and_a_removed_member_stays_out() {
 
 /// The first member of a cluster that has grown knows its peers only from its files.
 #[tokio::test]
-async fn an_interrupted_rejoin_creates_no_cluster_of_one() {
+async fn an_interrupted_rejoin_continues_although_the_flags_name_no_peer() {
     let mut cluster = Cluster::start("rejoin-interrupted", 3, &REJOIN).await;
     cluster.make_leader(0).await;
     let old = cluster.id(2).await;
     cluster.wait_for_membership().await;
-    let all = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
     let member = &mut cluster.members[2];
     member.signal(Signal::TERM);
     member.ended().await;
@@ -152,12 +151,34 @@ async fn an_interrupted_rejoin_creates_no_cluster_of_one() {
     start_until(member, "joining the cluster under a new id").await;
     assert_eq!(member.ended().await.code(), Some(1));
     drop(conflict);
-    start_until(member, "has only files that were set aside (member/damaged)").await;
-    assert_eq!(member.ended().await.code(), Some(1));
-
-    member.flags(&["--initial-cluster", &all, EXISTING]);
     member.start();
     expect_voter(&cluster, 2, old).await;
+    assert_eq!(ids(&cluster.members[2]).await.len(), 3);
+    assert_eq!(recorded_repairs(&cluster.members[2]), 1);
+    assert!(!cluster.members[2].data.join("member/rejoining").exists());
+}
+
+fn recorded_repairs(member: &Member) -> usize {
+    std::fs::read_to_string(member.data.join("member/repairs")).expect("a record").lines().count()
+}
+
+#[tokio::test]
+async fn a_wiped_learner_returns_as_a_learner_and_reports_it() {
+    let mut cluster = Cluster::plan("rejoin-learner", 2, &REJOIN);
+    cluster.start_first(1).await;
+    let all = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    let (client, urls) = (cluster.members[0].client(), vec![cluster.members[1].peer_url()]);
+    until("it is added", async || client.member_add_as_learner(urls.clone()).await.ok()).await;
+    cluster.members[1].flags(&["--initial-cluster", &all, EXISTING]);
+    start_until(&mut cluster.members[1], "ready to serve").await;
+    let old = cluster.id(1).await;
+    cluster.members[1].kill();
+    damage::wipe(&cluster.members[1].data);
+    cluster.wait_for_membership().await;
+    start_until(&mut cluster.members[1], "ready to serve").await;
+    let status = cluster.members[1].status().await.expect("a status");
+    assert!(status.is_learner && status.header.expect("a header").member_id != old);
+    assert_eq!(recorded_repairs(&cluster.members[1]), 1);
 }
 
 #[derive(Clone, Copy, PartialEq)]

@@ -34,14 +34,6 @@ pub fn sync_markers<D: Disk>(disk: &D) -> Result<(), Fault> {
     if Archive::all(disk, NAME)?.is_empty() { Ok(()) } else { disk.sync_dir(dir).map_err(at(dir)) }
 }
 
-/// The path of the newest directory of damaged files, if there is one.
-///
-/// # Errors
-/// If a disk operation fails.
-pub fn last_archive<D: Disk>(disk: &D) -> Result<Option<String>, Fault> {
-    Ok(Archive::all(disk, NAME)?.last().map(Archive::path))
-}
-
 /// Moves both logs and the received snapshots to a new directory of damaged files, and returns its path. The member
 /// counts as absent from the first step on, and the next start completes an interrupted move.
 ///

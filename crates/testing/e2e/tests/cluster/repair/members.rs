@@ -62,7 +62,7 @@ mod timed {
 
     #[tokio::test]
     async fn either_of_two_volumes_may_return_empty_with_auto_rejoin() {
-        let mut cluster = Cluster::plan("repair-volumes", 3, &["--auto-rejoin"]);
+        let mut cluster = Cluster::plan("repair-volumes", 3, &crate::rejoin::REJOIN);
         for member in &mut cluster.members {
             member.arguments.push(format!("--wal-dir={}", member.data.with_extension("wal").display()));
         }
@@ -70,12 +70,21 @@ mod timed {
         fill(&cluster).await;
         let follower = cluster.others(cluster.leader().await)[0];
         let member = &mut cluster.members[follower];
-        for volume in [member.data.clone(), member.data.with_extension("wal")] {
+        let (wal, unmounted) = (member.data.with_extension("wal"), member.data.with_extension("unmounted"));
+        for volume in [member.data.clone(), wal.clone()] {
             member.kill();
+            damage::copy(&wal, &unmounted);
             damage::wipe(&volume);
             member.start();
             expect_values(member).await;
         }
         assert_eq!(repairs(member), ["store-from-log", "rejoin"]);
+
+        // The log of the old id is mounted again, beside the store of its successor.
+        stop(member).await;
+        damage::copy(&unmounted, &wal);
+        member.start();
+        expect_values(member).await;
+        assert_eq!(repairs(member), ["store-from-log", "rejoin", "rejoin"]);
     }
 }

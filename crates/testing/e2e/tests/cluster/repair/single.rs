@@ -42,7 +42,6 @@ async fn six_cases(title: &str, is_killed: bool) {
                 expect_refusal(member, &["start it once with --force-new-cluster", "are lost"]).await;
                 member.flags(&["--force-new-cluster"]);
             }
-            let earlier = repairs(member).len();
             // The second start opens what the first has written.
             for _ in 0..2 {
                 member.start();
@@ -53,7 +52,8 @@ async fn six_cases(title: &str, is_killed: bool) {
             }
             // After a kill, a store that is cut looks like one that was not synced.
             let is_torn = is_killed && log == Log::Revisions && kind != Harm::Empty;
-            assert_eq!(repairs(member).len() - earlier, usize::from(!is_torn));
+            let record = std::fs::read_to_string(member.data.join("member/repairs")).unwrap_or_default();
+            assert_eq!(record.lines().count(), usize::from(!is_torn), "{record}");
             assert!(!is_torn || member.output().contains("the end of the revision log was torn"));
         }
     }
