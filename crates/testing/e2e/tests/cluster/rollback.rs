@@ -34,8 +34,10 @@ async fn with_images(mut cluster: Cluster) -> Cluster {
     cluster.make_leader(0).await;
     for member in &cluster.members {
         put(member, "old").await;
-        take_image(member);
     }
+    // The images must be equal. Otherwise a majority of older ones can overwrite entries that the newest has committed.
+    cluster.wait_until_consistent().await;
+    cluster.members.iter().for_each(take_image);
     for member in &cluster.members {
         put(member, "new").await;
         // This read follows the acknowledgement on the same stream.
