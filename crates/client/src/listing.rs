@@ -88,8 +88,9 @@ impl Listing {
 
     async fn read_page(&mut self) -> Result<()> {
         let request = &mut self.request;
+        let mut serializable = request.serializable;
         let response = loop {
-            match self.client.range(request.clone()).await {
+            match self.client.range(RangeRequest { serializable, ..request.clone() }).await {
                 // The values may be far larger than those of the previous page.
                 Err(error) => match error.code() {
                     Some(Code::DeadlineExceeded | Code::ResourceExhausted) if request.limit > KEYS_FIRST => {
@@ -97,8 +98,8 @@ impl Listing {
                     }
                     Some(Code::ResourceExhausted) if request.limit > 1 => request.limit /= 2,
                     // This page may go to a member that lags behind the one that served the first.
-                    _ if request.serializable && error.kind() == crate::ErrorKind::FutureRevision => {
-                        request.serializable = false;
+                    _ if serializable && self.count > 0 && error.kind() == crate::ErrorKind::FutureRevision => {
+                        serializable = false;
                     }
                     _ => return Err(error),
                 },

@@ -122,8 +122,8 @@ impl Entry {
 
 /// Whether a failed write may still be on its way. The excepted errors are sent instead of applying it, or afterwards.
 fn may_be_applied_later(error: &Error) -> bool {
-    error.is_outcome_unknown()
-        && !matches!(error.kind(), ErrorKind::NoSpace | ErrorKind::Corrupt | ErrorKind::MessageTooLarge)
+    use ErrorKind::{Corrupt, MessageTooLarge, NoSpace, TooManyRequests};
+    error.is_outcome_unknown() && !matches!(error.kind(), NoSpace | Corrupt | MessageTooLarge | TooManyRequests)
 }
 
 /// Repeats an idempotent call after temporary errors, until the session is lost.

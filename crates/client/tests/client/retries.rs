@@ -30,7 +30,7 @@ async fn a_serializable_listing_waits_for_a_member_that_lags() {
     clock::start();
     let server = Server::new(|count, _, _| match count {
         1 => Answer::Error(Code::OutOfRange, client::FUTURE_REVISION),
-        _ => body(&RangeResponse { kvs: vec![Default::default()], more: count == 0, ..RangeResponse::default() }),
+        _ => body(&RangeResponse { kvs: vec![Default::default()], more: count == 0, count: 2, header: None }),
     })
     .await;
     let request = RangeRequest { serializable: true, ..RangeRequest::default() };
