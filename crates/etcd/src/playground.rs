@@ -5,7 +5,7 @@
 use self::member::{Member, PARENT_PID_VARIABLE};
 use clap::{Parser, builder::PossibleValuesParser, builder::TypedValueParser};
 use commands::Commands;
-use futures_util::future::select_all;
+use futures_util::future::{OptionFuture, join_all, select_all};
 use keys::Keys;
 use net::{Dialer, http_client};
 use rustix::process::{Pid, Signal};
@@ -35,6 +35,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// The pause before an automatic restart. A command that deletes the data finishes meanwhile.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
+/// After a restart, the cluster is expected to be available within this time.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The end of a message about a cluster without a leader.
+const LOST_MAJORITY_ADVICE: &str = "Members cannot rejoin if a majority has lost its data. To start an empty cluster \
+    then, delete the playground's --data-dir while it is stopped";
 /// How much of a log's tail is searched for the reason for an exit.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
 
@@ -233,11 +238,20 @@ async fn serve(
     print(&greeting::text(members, &leader, commands, &etcdctl));
     let pid = std::process::id();
     let (count, quorum) = (members.len(), members.len() / 2 + 1);
+    let mut restarted: Option<tokio::time::Instant> = None;
     loop {
+        let check = OptionFuture::from(restarted.map(|time| tokio::time::sleep_until(time + RECOVERY_TIMEOUT)));
         tokio::select! {
+            Some(()) = check => {
+                restarted = None;
+                if is_stuck(members, commands, dialer).await {
+                    warn(&format!("the members run, but none is healthy; see their logs. {LOST_MAJORITY_ADVICE}"));
+                }
+            }
             exit = next_exit(members) => {
                 let Some(exit) = exit else { break };
                 if recover(members, commands, &exit).await {
+                    restarted = Some(tokio::time::Instant::now());
                     continue;
                 }
                 warn(&exit.text);
@@ -249,6 +263,7 @@ async fn serve(
                 warn(&format!("{summary}; kill -USR1 {pid} restarts the exited members"));
             }
             _ = restart.recv() => {
+                restarted = Some(tokio::time::Instant::now());
                 for member in members.iter_mut().filter(|member| member.child.is_none()) {
                     start_again(member, commands);
                 }
@@ -256,6 +271,14 @@ async fn serve(
         }
     }
     Err("all members have exited".to_owned())
+}
+
+/// Whether no member is healthy although enough of them run for a quorum.
+async fn is_stuck(members: &[Member], commands: &Commands, dialer: &Dialer) -> bool {
+    let running = members.iter().filter(|member| member.child.is_some());
+    let urls: Vec<String> = running.map(|member| commands.url(member.client_port)).collect();
+    let health = join_all(urls.chunks(1).map(|url| leader(dialer, url))).await;
+    urls.len() > members.len() / 2 && health.iter().all(Option::is_none)
 }
 
 /// Restarts a member that has failed by itself, as a service manager would, if a quorum of the others runs. Returns
@@ -313,7 +336,7 @@ async fn wait_for_leader(
                 let Ok(leader) = leader else {
                     let logs: Vec<String> = members.iter().map(|member| member.log.display().to_string()).collect();
                     return Err(format!(
-                        "no leader within {} s; see the members' logs: {}",
+                        "no leader within {} s; see the members' logs: {}. {LOST_MAJORITY_ADVICE}",
                         START_TIMEOUT.as_secs(),
                         logs.join(", ")
                     ));

@@ -377,3 +377,25 @@ async fn the_playground_refuses_flags_that_conflict_with_its_directory() {
     assert!(error.contains(&made), "{error}");
     assert!(log() > before, "a restart appends to the log");
 }
+
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_loss_of_two_members_data_is_explained() {
+        let (directory, ports) = (Scratch::new("playground-lost-majority"), Ports::reserve());
+        let playground = Playground::start(&directory, &ports, &[]);
+        playground.wait_for_banner().await;
+        let survivor = Member::new("m", testkit::our_program(), &directory, ports.port(0), ports.port(1));
+        survivor.client().put(put()).await.expect("a put");
+        for number in [2, 3] {
+            kill(&directory, number);
+        }
+        playground.wait_for("err", "quorum lost").await;
+        for name in ["data/m2", "data/m3"] {
+            std::fs::remove_dir_all(directory.join(name)).expect("it exists");
+        }
+        playground.process().signal(Signal::USR1);
+        playground.wait_for("err", "none is healthy; see their logs. Members cannot rejoin").await;
+    }
+}
