@@ -48,6 +48,11 @@ impl Location {
             _ => Location::Image(path.to_owned()),
         }
     }
+
+    /// Whether this is a member that was found to lack entries which it had acknowledged.
+    pub fn is_rolled_back(&self) -> bool {
+        matches!(self, Location::Member(dir) if dir.join(dirs::ROLLED_BACK).exists())
+    }
 }
 
 /// Whether Quorate's files are the valid ones in a data directory.
@@ -152,7 +157,9 @@ fn lock_and_open<D: Disk>(
     let (disk, _locks) = lock_store(dir, lock_timeout)?;
     repair::check_complete(&disk).map_err(|fault| Error::of_member(dir, fault))?;
     let (disk, _owner) = wrap(disk);
-    let store = Store::open(disk, dirs::STORE, Settings::default()).map_err(|fault| Error::of_member(dir, fault))?;
+    let store =
+        Store::open(disk.clone(), dirs::STORE, Settings::default()).map_err(|fault| Error::of_member(dir, fault))?;
+    repair::check_stopped_store(&disk, &store).map_err(|fault| Error::of_member(dir, fault))?;
     Ok(Locked { store, _owner, _locks })
 }
 

@@ -160,8 +160,11 @@ pub fn open_sized<D: Disk>(
 /// An orderly stop syncs the store, so a store that is torn or behind after one has lost durable data.
 fn lost_store_end<D: Disk>(disk: &D, store: &Store<D>, log: &Unopened) -> Result<Option<String>, Fault> {
     let (applied, _) = store.applied();
-    let is_behind = repair::stop::of(disk, &log.recovered)?.is_some_and(|stop| applied < stop.applied.0);
-    let is_lost = is_behind || (log.is_closed() && store.stats().torn_bytes > 0);
+    let is_lost = match repair::stop::of(disk, &log.recovered)? {
+        // A forced start accepts a log that ends before the stop. That is a loss, and no repair.
+        Some(stop) => applied < stop.applied.0 && stop.applied.0 <= log.recovered.end().0,
+        None => log.is_closed() && store.stats().torn_bytes > 0,
+    };
     Ok(is_lost.then(|| format!("the end of {} after index {applied} was lost since an orderly stop", dirs::STORE)))
 }
 

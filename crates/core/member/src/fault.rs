@@ -10,7 +10,7 @@ pub const REPAIR_ADVICE: &str = "do not delete this data. If a majority runs wit
 /// What to do when a part of a member's data is gone.
 pub const LOSS_ADVICE: &str = "If the other members have a majority, replace this member (docs/guides/repair.md, \"A member has \
     lost its data\"). Otherwise continue with another member's data (\"The majority is lost\"), or, as for a single \
-    member, restore a backup";
+    member, salvage what is left (\"Salvage\") or restore a backup";
 
 /// What has happened to a member with [`Fault::RolledBack`].
 pub const ROLLBACK_CAUSE: &str =

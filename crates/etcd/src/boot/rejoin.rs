@@ -8,7 +8,7 @@ mod survey;
 
 pub use survey::Survey;
 
-use super::errors::{unreadable, unusable};
+use super::errors::{refused, unreadable, unusable};
 use super::plan::Plan;
 use super::tuning::store_settings;
 use super::{data_dir, repair_log};
@@ -16,7 +16,7 @@ use crate::StartError;
 use config::{ClusterState, Config};
 use disk::{OsDisk, Overlay};
 use member::boot::dirs;
-use member::boot::repair::{Peers, set_aside};
+use member::boot::repair::{Peers, last_archive, set_aside};
 use member::log::Identity;
 use member::rejoin::{Data, is_successor};
 use net::Dialer;
@@ -35,9 +35,29 @@ pub async fn instead_of_bootstrap(
     peer_urls: &[String],
     survey: Survey,
 ) -> Result<Option<Plan>, StartError> {
+    if peer_urls.is_empty() {
+        refuse_interrupted(config)?;
+    }
     let mut requester = Requester::new(config, dialer, Data::FirstStart(me.id), Some(cluster_id), peer_urls);
     requester.own_urls.clone_from(&me.peer_urls);
     requester.run(survey, EMPTY).await?.map(|admitted| finish(config, admitted, None, EMPTY)).transpose()
+}
+
+/// Refuses a cluster of one in a directory whose logs were set aside, and whose record of the peers is lost. The member
+/// would serve an empty store to the clients of its cluster.
+fn refuse_interrupted(config: &Config) -> Result<(), StartError> {
+    if !config.data_dir.join("member").is_dir() {
+        return Ok(());
+    }
+    let files = last_archive(&data_dir::open(config)?);
+    let Some(files) = files.map_err(|fault| unreadable(config, fault))? else { return Ok(()) };
+    let message = format!(
+        "--data-dir {} has only files that were set aside ({files}), as after an interrupted rejoin, and the flags name \
+         no other member: list all members in --initial-cluster, with --initial-cluster-state existing. To create an \
+         empty cluster, move the data directory aside",
+        config.data_dir.display()
+    );
+    Err(refused(config, message))
 }
 
 /// For a directory without a log. Continues a rejoin that has set the old files aside, whatever the flags describe.
@@ -157,10 +177,11 @@ fn finish(config: &Config, admitted: Admitted, old: Option<&OsDisk>, cause: &str
     let files = old.map(|disk| peers.record(disk).and_then(|()| set_aside(disk)));
     let files = files.transpose().map_err(|fault| unreadable(config, fault))?;
     tracing::info!("local-member-id" = format!("{id:x}"), cause, files, "joining the cluster under a new id");
-    // A rejoin that is resumed has already been recorded.
-    let is_resumed = files.is_none() && config.data_dir.join(dirs::REJOINING).exists();
-    if files.is_some() || has_replaced || (is_successor(id) && !is_resumed) {
-        repair_log::record(config, repair_log::Kind::Rejoin, cause, files.as_deref());
+    // A start that failed later may already have recorded this rejoin.
+    let prefix = format!("now member {id:x}: ");
+    let is_recorded = || repair_log::last_cause(config).is_some_and(|last| last.starts_with(&prefix));
+    if files.is_some() || ((has_replaced || is_successor(id)) && !is_recorded()) {
+        repair_log::record(config, repair_log::Kind::Rejoin, &format!("{prefix}{cause}"), files.as_deref());
     }
     Ok(plan)
 }

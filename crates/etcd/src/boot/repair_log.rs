@@ -23,3 +23,8 @@ pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
         tracing::warn!(%error, "cannot write {}; the metrics and `etcdctl doctor` will omit this repair", repairs::PATH);
     }
 }
+
+/// The cause of the last recorded repair.
+pub fn last_cause(config: &Config) -> Option<String> {
+    Some(repairs::read(&OsDisk::new(&config.data_dir).ok()?).pop()?.cause)
+}

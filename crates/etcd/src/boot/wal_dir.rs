@@ -8,7 +8,6 @@
 //! only the operator knows the mount layout. `offline::links` keeps a copy of the data directory from using the link.
 
 use super::errors::{damaged, refused};
-use super::first_start;
 use super::wal_path::{dir, log};
 use crate::StartError;
 use config::Config;
@@ -115,8 +114,9 @@ fn contains_all(copy: &Path, original: &Path) -> bool {
 /// would prevent a start after the log is restored.
 fn check_log_exists(config: &Config, log: &str) -> Result<(), StartError> {
     let data = &config.data_dir;
-    // An interrupted first start or import from etcd is repeated.
-    let is_initializing = first_start::is_marked(data) || data.join(migration::IMPORT_BEGUN).exists();
+    // An interrupted first start, import from etcd or rejoin is repeated.
+    let markers = [dirs::FIRST_START, migration::IMPORT_BEGUN, dirs::SETTING_ASIDE];
+    let is_initializing = markers.iter().any(|marker| data.join(marker).exists());
     if is_initializing || has_log(config) || !holds_files(&data.join(dirs::STORE)) {
         return Ok(());
     }

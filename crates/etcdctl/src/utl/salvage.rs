@@ -29,8 +29,14 @@ pub const COMMAND: CommandSpec = CommandSpec {
         .flags(&[OUTPUT, ALLOW_LOSS])
 };
 
-/// Warns if another command has read a data directory despite damage.
+/// Warns if another command has read a data directory despite damage or a rollback.
 pub fn warn_of_damage(dir: &Path, damage: Option<&str>) {
+    if offline::Location::of(dir).is_rolled_back() {
+        let dir = dir.display();
+        out::warning(&format!(
+            "{dir} was rolled back (member/rolled-back), and may lack writes that it has acknowledged"
+        ));
+    }
     if let Some(damage) = damage {
         let dir = dir.display();
         out::warning(&format!("{dir} is damaged, but its intact parts have all its data. Check its disk: {damage}"));

@@ -25,10 +25,10 @@ use disk::{Disk, DiskFile, OpenMode};
 use plan::{Evidence, Plan};
 use store::{Prefix, Store, Survey};
 
-pub use aside::{free_space, set_aside};
+pub use aside::{check_complete, free_space, last_archive, set_aside};
 pub use outcome::{Kind, Options, Outcome, Report};
 pub use peers::Peers;
-pub use stop::{check_stop, record_stop};
+pub use stop::{check_stop, check_stopped_store, record_stop};
 
 /// The limit on the cache of the store while entries are applied again. Nothing else reads it.
 const RESIDENT_BYTES_MAX: usize = 4 << 20;
@@ -37,22 +37,6 @@ const RESIDENT_BYTES_MAX: usize = 4 << 20;
 pub fn is_needed_after(fault: &Fault) -> bool {
     fault.is_damage()
         || matches!(fault, Fault::Incomplete { .. } | Fault::RolledBack { .. } | Fault::Store(store::Fault::Image(_)))
-}
-
-/// Refuses the files of an interrupted repair or rejoin. They can look like intact logs with less data.
-///
-/// # Errors
-/// [`Fault::Incomplete`] for such files, or if a disk operation fails.
-pub fn check_complete<D: Disk>(disk: &D) -> Result<(), Fault> {
-    let operations = [(dirs::REPAIRING, "repair"), (dirs::SETTING_ASIDE, "rejoin")];
-    for (marker, operation) in operations {
-        if files::exists(disk, marker)? {
-            let what =
-                format!("a {operation} was interrupted ({marker}), and a start with --auto-{operation} completes it");
-            return Err(Fault::incomplete(marker, what));
-        }
-    }
-    Ok(())
 }
 
 /// Reads both logs, and repairs them if the member's own files suffice.

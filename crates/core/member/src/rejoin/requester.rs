@@ -3,7 +3,7 @@
 //! Any roster may be stale. Two facts never change once they hold, so one peer is enough to prove them: that an id has
 //! run, and that it was removed.
 
-use super::successor::is_successor;
+use super::successor::{has_rejoined, is_successor};
 use crate::ids::MemberId;
 use store::roster::{Member, Roster};
 
@@ -84,7 +84,10 @@ pub fn next(data: Data, peer_urls: &[String], reports: &[Report]) -> Step {
         Some(id) if !has_run(id) && !is_successor(id) && data.id().is_none_or(is_removed) => Step::Join(id),
         listed => {
             // An operator has replaced intact files on purpose, and their URLs may now belong to another machine.
-            let old = listed.filter(|&id| !matches!(data, Data::Intact(_)) || is_successor(id));
+            let old = listed.filter(|&id| match data {
+                Data::Intact(own) => members().any(|member| member.id == id && has_rejoined(member, own)),
+                _ => true,
+            });
             Step::Ask(Request { peer_urls: peer_urls.to_vec(), old, stored: data.id() })
         }
     }

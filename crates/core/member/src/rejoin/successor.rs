@@ -16,11 +16,20 @@ fn marked(id: MemberId) -> MemberId {
     upper | u64::from(crc32c::crc32c(&upper.to_le_bytes()))
 }
 
+fn derived(old: MemberId, peer_urls: &[String], attempt: i64) -> MemberId {
+    identity::member_id(peer_urls, &format!("successor of {old:x} "), Some(attempt))
+}
+
+/// Whether a rejoin has added `member`: in place of any voter, or directly in place of the learner `old`.
+pub(super) fn has_rejoined(member: &Member, old: MemberId) -> bool {
+    is_successor(member.id) || member.id == derived(old, &member.peer_urls, 0)
+}
+
 /// The learner that replaces `old`. Every leader derives the same one.
 pub(super) fn of(roster: &Roster, old: &Member) -> Member {
     let will_vote = !old.is_learner || is_successor(old.id);
     let id = (0..)
-        .map(|attempt| identity::member_id(&old.peer_urls, &format!("successor of {:x} ", old.id), Some(attempt)))
+        .map(|attempt| derived(old.id, &old.peer_urls, attempt))
         .map(|id| if will_vote { marked(id) } else { id })
         .find(|&id| roster.get(id).is_none() && !roster.is_removed(id))
         .expect("a roster has fewer ids than there are attempts");

@@ -104,6 +104,7 @@ fn a_member_that_an_operator_removed_returns_only_when_it_is_added() {
     let new = replace(&mut roster, &leader, 3, Data::Empty).unwrap();
     publish(&mut roster, new);
     assert_eq!(rejoin::promotions(&roster).count(), 0, "an operator's learner stays a learner");
+    assert_eq!(request(&roster, 3, Data::Intact(7)).old, Some(new), "an old image of that learner rejoins");
 }
 
 #[test]

@@ -151,11 +151,22 @@ async fn an_interrupted_rejoin_continues_although_the_flags_name_no_peer() {
     start_until(member, "joining the cluster under a new id").await;
     assert_eq!(member.ended().await.code(), Some(1));
     drop(conflict);
+    let path = |name: &str| member.data.join("member").join(name);
+    let (record, hidden, store) = (path("rejoining"), path("hidden"), [path("damaged/store"), path("store")]);
+    let marker = path("setting-aside");
+    std::fs::rename(&record, &hidden).expect("the peers are recorded");
+    start_until(member, "has only files that were set aside (member/damaged)").await;
+    assert_eq!(member.ended().await.code(), Some(1));
+    std::fs::rename(hidden, &record).expect("it is put back");
+
+    // The state after a kill in the middle of the move.
+    std::fs::rename(&store[0], &store[1]).expect("the store was set aside");
+    std::fs::write(marker, "").expect("a marker");
     member.start();
     expect_voter(&cluster, 2, old).await;
     assert_eq!(ids(&cluster.members[2]).await.len(), 3);
     assert_eq!(recorded_repairs(&cluster.members[2]), 1);
-    assert!(!cluster.members[2].data.join("member/rejoining").exists());
+    assert!(!record.exists());
 }
 
 fn recorded_repairs(member: &Member) -> usize {

@@ -3,7 +3,7 @@
 use proto::etcdserverpb::PutRequest;
 use std::path::PathBuf;
 use testkit::load::{Load, expect_all};
-use testkit::{Cluster, Member, damage};
+use testkit::{Cluster, Member, command, damage, ours};
 
 const MARKER: &str = "member/rolled-back";
 
@@ -62,6 +62,8 @@ async fn it_stays_out_without_the_leader_and_can_continue_as_the_last_copy() {
     let member = &mut cluster.members[2];
     member.start();
     expect_exit(member, 1).await;
+    let compared = command::run(command::new(ours("etcdutl")).arg("compare").arg(&member.data), b"");
+    assert!(compared.status.success() && String::from_utf8_lossy(&compared.stderr).contains("was rolled back"));
 
     member.flags(&["--force-new-cluster"]);
     member.start();

@@ -34,6 +34,30 @@ pub fn sync_markers<D: Disk>(disk: &D) -> Result<(), Fault> {
     if Archive::all(disk, NAME)?.is_empty() { Ok(()) } else { disk.sync_dir(dir).map_err(at(dir)) }
 }
 
+/// Refuses the files of an interrupted repair or rejoin. They can look like intact logs with less data.
+///
+/// # Errors
+/// [`Fault::Incomplete`] for such files, or if a disk operation fails.
+pub fn check_complete<D: Disk>(disk: &D) -> Result<(), Fault> {
+    let operations = [(dirs::REPAIRING, "repair"), (dirs::SETTING_ASIDE, "rejoin")];
+    for (marker, operation) in operations {
+        if files::exists(disk, marker)? {
+            let what =
+                format!("a {operation} was interrupted ({marker}), and a start with --auto-{operation} completes it");
+            return Err(Fault::incomplete(marker, what));
+        }
+    }
+    Ok(())
+}
+
+/// The path of the newest directory of damaged files, if there is one.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn last_archive<D: Disk>(disk: &D) -> Result<Option<String>, Fault> {
+    Ok(Archive::all(disk, NAME)?.last().map(Archive::path))
+}
+
 /// Moves both logs and the received snapshots to a new directory of damaged files, and returns its path. The member
 /// counts as absent from the first step on, and the next start completes an interrupted move.
 ///

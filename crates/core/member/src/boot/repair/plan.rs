@@ -60,7 +60,7 @@ impl Evidence {
         let commit = log.hard_state.commit.max(applied.0);
         log.has_end &= commit <= log.last() && !log.contradicts(applied);
         if !log.has_end {
-            let shortfall = stop.and_then(|stop| stop.shortfall(log.last()));
+            let shortfall = stop.and_then(|stop| stop.shortfall(dirs::LOG, log.last()));
             log.damage.get_or_insert(shortfall.unwrap_or_else(|| format!("the end of {} is missing", dirs::LOG)));
         }
         let loss = match (files::exists(disk, dirs::LOG)?, rollback::is_marked(disk)?) {

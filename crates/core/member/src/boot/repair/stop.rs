@@ -4,7 +4,7 @@
 //! CRC-32C. A start removes it before the member can acknowledge anything.
 
 use crate::Fault;
-use crate::boot::dirs::{LOG, STOPPED};
+use crate::boot::dirs::{LOG, STOPPED, STORE};
 use crate::files;
 use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Recovered};
@@ -26,10 +26,10 @@ impl Stop {
         applied <= self.applied.0 && term <= self.applied.1
     }
 
-    /// Describes the loss if the write-ahead log ends at `last`, before this stop.
-    pub fn shortfall(&self, last: Index) -> Option<String> {
+    /// Describes the loss if the log in `dir` ends at `last`, before this stop.
+    pub fn shortfall(&self, dir: &str, last: Index) -> Option<String> {
         let (applied, _) = self.applied;
-        (last < applied).then(|| format!("{LOG} ends at index {last}, but {STOPPED} records index {applied}"))
+        (last < applied).then(|| format!("{dir} ends at index {last}, but {STOPPED} records index {applied}"))
     }
 }
 
@@ -74,8 +74,20 @@ pub fn of<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<Stop>, Fault> {
 /// # Errors
 /// [`Fault::Incomplete`] for such a log, or if a disk operation fails.
 pub fn check_stop<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
-    match of(disk, log)?.and_then(|stop| stop.shortfall(log.end().0)) {
+    match of(disk, log)?.and_then(|stop| stop.shortfall(LOG, log.end().0)) {
         Some(what) => Err(Fault::incomplete(LOG, what)),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a store that ends before the recorded stop, for tools that do not read the write-ahead log.
+///
+/// # Errors
+/// [`Fault::Incomplete`] for such a store, or if a disk operation fails.
+pub fn check_stopped_store<D: Disk>(disk: &D, store: &Store<D>) -> Result<(), Fault> {
+    let (applied, term) = store.applied();
+    match read(disk)?.filter(|stop| stop.is_current(applied, term)).and_then(|stop| stop.shortfall(STORE, applied)) {
+        Some(what) => Err(Fault::incomplete(STORE, what)),
         None => Ok(()),
     }
 }

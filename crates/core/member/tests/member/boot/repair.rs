@@ -151,7 +151,8 @@ fn a_recorded_stop_refuses_two_logs_that_have_lost_the_same_entries() {
     let disk = disk_with(&files, 1);
     assert!(refusal(&disk).contains("member/log ends at index 49, but member/stopped records index 60"));
     assert!(!assert_beyond_repair(&files, "member/stopped records index 60"));
-    assert_eq!(try_open(&disk, Start::ForceNewCluster).unwrap().store.applied().0, 49);
+    let forced = try_open(&disk, Start::ForceNewCluster).unwrap();
+    assert_eq!((forced.store.applied().0, forced.lost_store_end), (49, None));
 }
 
 #[test]

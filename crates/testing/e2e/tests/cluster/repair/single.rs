@@ -82,19 +82,22 @@ async fn a_value_that_is_damaged_in_both_logs_is_left_to_salvage() {
 }
 
 #[tokio::test]
-async fn tools_do_not_take_the_store_of_an_interrupted_repair_for_the_whole() {
+async fn tools_refuse_a_store_that_is_known_to_be_incomplete() {
     let mut cluster = Cluster::start("repair-tools", 1, &[]).await;
     fill(&cluster).await;
     let member = &mut cluster.members[0];
     stop(member).await;
     harm(member, Log::Revisions, Harm::Cut);
+    let expect_refusals = |reason: &str| {
+        for line in ["hashkv", "snapshot status", "du", "defrag --data-dir"] {
+            let output = command::run(command::new(ours("etcdutl")).args(line.split(' ')).arg(&member.data), b"");
+            let error = String::from_utf8_lossy(&output.stderr);
+            assert!(!output.status.success() && error.contains(reason), "{line}: {error}");
+        }
+    };
+    expect_refusals("but member/stopped records index");
     std::fs::write(member.data.join("member/repairing"), "StoreFromLog a cause\n").unwrap();
-    let etcdutl = |line: &str| command::run(command::new(ours("etcdutl")).args(line.split(' ')).arg(&member.data), b"");
-    for line in ["hashkv", "snapshot status", "du", "defrag --data-dir"] {
-        let output = etcdutl(line);
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && error.contains("a repair was interrupted"), "{line}: {error}");
-    }
+    expect_refusals("a repair was interrupted");
     member.start();
     expect_values(member).await;
 }
