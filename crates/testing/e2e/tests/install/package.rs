@@ -83,6 +83,16 @@ fn the_unit_is_valid_and_its_sandbox_is_in_effect() {
     assert_eq!(state(&system), "inactive disabled");
 }
 
+/// A removed member without data exits like this.
+#[test]
+fn an_exit_with_0_before_readiness_is_not_restarted() {
+    let host = Host::isolated();
+    let system = System::boot("exit", &host);
+    system.run(&format!("{INSTALL} ./quorate.deb; echo DAEMON_ARGS=--version >>/etc/default/etcd"));
+    assert!(!system.try_run("systemctl start etcd").status.success());
+    assert_eq!(system.run("systemctl show etcd --value -p SubState"), "failed\n");
+}
+
 #[test]
 fn man_pages_and_completions_are_installed() {
     let host = Host::isolated();
