@@ -89,7 +89,7 @@ pub enum Input {
     Transfer(MemberId),
     /// The member is about to shut down. A leader hands over.
     Resign,
-    /// Become leader if possible.
+    /// Become leader if possible, unless there is one. A leader can reach a starting member before this input.
     Campaign,
     /// The member is idle: send the deferred commit index to the followers.
     SendCommits,
@@ -323,7 +323,8 @@ impl Core {
             Input::SnapshotSent(id, ok) => self.raft.report_snapshot(id, ok),
             Input::Transfer(to) => self.health.start_transfer(&mut self.raft, to, TransferReason::Requested),
             Input::Resign => self.health.resign(&mut self.raft, |id| self.exits.is_down(id)),
-            Input::Campaign => self.raft.campaign(),
+            Input::Campaign if self.raft.leader_id() == 0 => self.raft.campaign(),
+            Input::Campaign => {}
             Input::SendCommits => self.raft.flush_commits(),
         }
     }

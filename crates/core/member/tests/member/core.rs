@@ -33,6 +33,13 @@ fn proposals_are_proposed_in_order_once_there_is_a_leader() {
 }
 
 #[test]
+fn the_campaign_of_a_start_does_not_give_up_a_known_leader() {
+    let mut cluster = Cluster::with_leader(3);
+    cluster.at(2).step(Input::Campaign);
+    assert_eq!((cluster.at(2).role(), cluster.at(2).core.status().leader), (Role::Follower, 1));
+}
+
+#[test]
 fn a_followers_proposals_go_to_the_leader_once() {
     let mut cluster = Cluster::with_leader(3);
     cluster.at(2).propose(7);
