@@ -48,7 +48,9 @@ async fn with_images(mut cluster: Cluster) -> Cluster {
 
 async fn expect_exit(member: &mut Member, code: i32) {
     assert_eq!(member.ended().await.code(), Some(code));
-    let reason = member.log_tail(1);
+    // Other threads of a running member can still log after the reason.
+    let output = member.output();
+    let reason = output.lines().rfind(|line| !line.starts_with('{')).expect("a plain line");
     assert!(reason.contains("lacks entries that it has acknowledged") && reason.contains(MARKER), "{reason}");
 }
 
