@@ -82,3 +82,12 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &Ar
         }
     }
 }
+
+/// Runs an asynchronous command on this thread.
+pub fn block_on<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let result = runtime.block_on(command);
+    // A thread may still be blocked reading standard input.
+    runtime.shutdown_background();
+    result
+}

@@ -12,6 +12,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod advice;
+mod archive_flags;
 mod cli;
 mod cmd;
 pub mod commands;
@@ -42,7 +43,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use cmd::ETCDCTL;
-use dispatch::{dispatch, is_called_as, report};
+use dispatch::{block_on, dispatch, is_called_as, report};
 use fail::{Exit, Failure, Result};
 pub use manual::manuals;
 use route::{Route, route};
@@ -83,12 +84,4 @@ fn run_either(line: v2::line::Line) -> Result<()> {
 fn fall_back(reason: &str) -> Result<()> {
     out::warning(&format!("using API version 3 despite ETCDCTL_API=2: {reason}"));
     run_v3()
-}
-
-fn block_on<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let result = runtime.block_on(command);
-    // A thread may still be blocked reading standard input.
-    runtime.shutdown_background();
-    result
 }

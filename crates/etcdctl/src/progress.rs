@@ -33,6 +33,12 @@ impl Progress {
         Progress { text, thread: thread.flatten().map(|thread| (stop, thread)) }
     }
 
+    /// A function that replaces the text, for other threads.
+    pub fn setter(&self) -> Arc<dyn Fn(String) + Send + Sync> {
+        let shown = self.text.clone();
+        Arc::new(move |text| *shown.lock().unwrap_or_else(PoisonError::into_inner) = text)
+    }
+
     /// Replaces the text.
     pub fn set(&self, text: String) {
         *self.text.lock().unwrap_or_else(PoisonError::into_inner) = text;

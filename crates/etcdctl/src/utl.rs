@@ -3,6 +3,7 @@
 //! Each command module in `utl/` checks its arguments in the same order as etcd's etcdutl. Crate `offline` does the
 //! work, and `show` prints the result.
 
+mod archive;
 mod args;
 mod compare;
 mod completion;
@@ -47,6 +48,7 @@ pub(crate) static ETCDUTL: Program = Program {
             import::COMMAND,
             export::COMMAND,
             salvage::COMMAND,
+            archive::COMMAND,
             HELP,
         ],
     }],
@@ -71,6 +73,9 @@ pub fn main() -> ExitCode {
 
 fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let names: Vec<&str> = path.iter().map(|spec| spec.name()).collect();
+    if let ["archive", command] = names[..] {
+        return archive::run(command, matches);
+    }
     let _progress = Progress::new(format!("etcdutl {} is running", names.join(" ")));
     match names.as_slice() {
         ["defrag"] => defrag::run(&ETCDUTL, path, matches),

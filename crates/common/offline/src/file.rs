@@ -19,7 +19,7 @@ const READ_BYTES: usize = 256 << 10;
 
 /// The image in a file, excluding its optional trailing hash.
 #[derive(Debug)]
-pub(crate) struct Backup {
+pub struct Backup {
     file: File,
     image_bytes: u64,
     /// The SHA-256 stored in the file.
@@ -28,7 +28,7 @@ pub(crate) struct Backup {
 
 impl Backup {
     /// Detects a trailing hash from the file length, as etcd does.
-    pub(crate) fn new(file: File, path: &Path) -> Result<Backup, Error> {
+    pub fn new(file: File, path: &Path) -> Result<Backup, Error> {
         let len = file.metadata().map_err(Error::file("stat", path))?.len();
         if len % SECTOR_BYTES != HASH_BYTES {
             return Ok(Backup { file, image_bytes: len, hash: None });
@@ -40,12 +40,12 @@ impl Backup {
     }
 
     /// Whether the file ends with a hash.
-    pub(crate) fn has_hash(&self) -> bool {
+    pub fn has_hash(&self) -> bool {
         self.hash.is_some()
     }
 
     /// Verifies the image against its hash, if it has one.
-    pub(crate) fn check_hash(&self, path: &Path) -> Result<(), Error> {
+    pub fn check_hash(&self, path: &Path) -> Result<(), Error> {
         let Some(expected) = self.hash else { return Ok(()) };
         let mut hasher = Context::new(&SHA256);
         let mut buffer = vec![0; READ_BYTES];

@@ -29,8 +29,8 @@ use crate::{Error, stray};
 const SCRATCH: &str = "salvaging";
 /// The output in that directory.
 const STAGED: &str = "snapshot";
-/// The margin for revisions of which no directory has a trace. It covers a day of 10,000 writes per second.
-const BUMP_MARGIN: u64 = 1_000_000_000;
+/// The margin of `--bump-revision` for revisions that have left no trace. It covers a day of 10,000 writes per second.
+pub const BUMP_MARGIN: u64 = 1_000_000_000;
 
 /// The result of [`salvage`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,16 +2,16 @@
 
 use std::cmp::Ordering;
 
+use archive::read::Target;
 use bytes::Bytes;
 use clap::ArgMatches;
 use client::range::range_of;
-use client::{Client, Listing};
 use inspect::words::count;
-use proto::etcdserverpb::RangeRequest;
 use serde_json::json;
 
-use super::past::{history_command, readable};
-use crate::fail::{Failure, Result, while_listing};
+use super::past::{self, Keys, history_command, readable};
+use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
+use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::{Session, record_connection};
 use crate::out;
@@ -20,42 +20,57 @@ use crate::print::{Format, unsupported};
 use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 
-const FROM: Flag = Flag::int("from", "The earlier revision (required)");
-const TO: Flag = Flag::int("to", "The later revision (default: the current one)");
+const FROM: Flag = Flag::text("from", "", "The earlier revision (required); with --archive, also a time");
+const TO: Flag = Flag::text("to", "", "The later revision (default: the current one); with --archive, also a time");
 const PREFIX: Flag = Flag::switch("prefix", "Has no effect, because the argument is always a prefix");
 const KEYS_ONLY: Flag = Flag::switch("keys-only", "List the keys without their values");
 
 /// The command.
-pub const COMMAND: CommandSpec = CommandSpec {
-    long: "\
+pub const COMMAND: CommandSpec =
+    CommandSpec {
+        long: "\
 Lists the keys that were created, deleted or changed, with the lines of their values that differ. A key with the same
 value and lease at both revisions is not listed. The whole prefix is read twice.
+
+With --archive, the given revisions or times are read from there. The cluster is then needed only without --to. For a
+snapshot file, --from defaults to its revision.
 ",
-    ..CommandSpec::new("diff [options] <prefix> --from <revision>", "Shows the changes between two revisions")
-        .flags(&[FROM, TO, KEYS_ONLY, PREFIX])
-};
+        ..CommandSpec::new("diff [options] <prefix> --from <revision>", "Shows the changes between two revisions")
+            .flags(&[FROM, TO, KEYS_ONLY, PREFIX, ARCHIVE, IDENTITY, TIMELINE, TEMP_DIR, CLOUD_CREDENTIALS])
+    };
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let Ok([prefix]) = <[Vec<u8>; 1]>::try_from(arguments(matches)) else {
         return Err(Failure::arguments("diff command needs 1 argument, the prefix; \"\" means all keys"));
     };
-    let (from, to) = (FROM.number(matches), TO.number(matches));
-    if to < 0 {
+    let (from, to) = (past::target(&FROM, matches)?, past::target(&TO, matches)?);
+    if matches!(to, Some(Target::Revision(..0))) {
         return Err(Failure::arguments("--to must not be negative"));
     }
-    if from < 1 {
+    let to = to.filter(|to| *to != Target::Revision(0));
+    if matches!(from, Some(Target::Revision(..1))) || (from.is_none() && !past::is_file(matches)) {
         record_connection(matches);
+        crate::archive_flags::record(matches);
         let history = history_command(&prefix, true);
         return Err(Failure::arguments(format!("give --from a revision, 1 or more; {history} lists them")));
     }
-    let session = Session::open(matches).await?;
-    let is_json = is_json(&session)?;
-    let _progress = Progress::new("comparing the revisions");
-    for (flag, revision) in [(FROM, from), (TO, to)] {
-        readable(&session.timed(), &prefix, true, &flag, revision).await?;
-    }
-    let mut changes = Changes::open(&session.timed(), range_of(&prefix, true), from, to).await?;
+    let needs_cluster = to.is_none() || !ARCHIVE.is_given(matches);
+    let session =
+        if needs_cluster { Session::open(matches).await? } else { Session::without_login(matches, &[]).await? };
+    let (is_json, client, range) = (is_json(&session)?, session.timed(), range_of(&prefix, true));
+    let progress = Progress::new("comparing the revisions");
+    let mut source = past::source(matches, &progress).await?;
+    let mut open = async |flag: &Flag, target: Option<Target>| match (&mut source, target) {
+        (Some(source), Some(target)) => Keys::archived(source, &range, target).await,
+        (None, Some(Target::Revision(revision))) => {
+            readable(&client, &prefix, true, flag, revision).await?;
+            Keys::list(&client, &range, revision).await
+        }
+        _ => Keys::list(&client, &range, 0).await,
+    };
+    let mut changes =
+        Changes { before: open(&FROM, from.or(Some(Target::Newest))).await?, after: open(&TO, to).await? };
     let (mut found, mut listed) = (0, Vec::new());
     while let Some(mut change) = changes.next().await? {
         found += 1;
@@ -68,10 +83,10 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
         listed.push(change.json());
     }
-    let to = changes.after.revision();
+    let [from, to] = [&changes.before, &changes.after].map(Keys::point);
     out::line(&match is_json {
-        true => json!({ "from": from, "to": to, "changes": listed }).to_string(),
-        false => format!("{} from revision {from} to {to}.", count(found, "change")),
+        true => json!({ "from": from.revision, "to": to.revision, "changes": listed }).to_string(),
+        false => format!("{} from revision {} to {}.", count(found, "change"), describe(&from), describe(&to)),
     })
 }
 
@@ -87,27 +102,14 @@ pub fn is_json(session: &Session) -> Result<bool> {
 
 /// The keys of a range that differ between two revisions, in order.
 pub struct Changes {
-    pub before: Listing,
-    pub after: Listing,
+    pub before: Keys,
+    pub after: Keys,
 }
 
 impl Changes {
-    /// A revision of 0 is the current one.
-    pub async fn open(client: &Client, range: (Bytes, Bytes), before: i64, after: i64) -> Result<Changes> {
-        let (key, range_end) = range;
-        let range = RangeRequest { key, range_end, ..RangeRequest::default() };
-        let list = |revision| client.list(RangeRequest { revision, ..range.clone() });
-        Ok(Changes {
-            before: list(before).await.map_err(while_listing(before))?,
-            after: list(after).await.map_err(while_listing(after))?,
-        })
-    }
-
     pub async fn next(&mut self) -> Result<Option<Change>> {
-        let (in_before, in_after) = (while_listing(self.before.revision()), while_listing(self.after.revision()));
         loop {
-            let before = self.before.peek().await.map_err(in_before)?;
-            let order = match (before, self.after.peek().await.map_err(in_after)?) {
+            let order = match (self.before.peek().await?, self.after.peek().await?) {
                 (None, None) => return Ok(None),
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,

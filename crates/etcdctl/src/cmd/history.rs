@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use archive::Time;
+use archive::read::{Source, Target};
 use bytes::Bytes;
 use clap::ArgMatches;
 use client::range::range_of;
@@ -14,6 +16,8 @@ use serde_json::{Value, json};
 use syntax::Version;
 use tokio::time::timeout;
 
+use super::past;
+use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
@@ -25,6 +29,7 @@ use crate::spec::{CommandSpec, arguments};
 
 const PREFIX: Flag = Flag::switch("prefix", "List the changes of all keys with this prefix");
 const LIMIT: Flag = Flag::new("limit", Kind::Int, "20", "Maximum number of versions; 0 means all");
+const TO: Flag = Flag::text("to", "", "With --archive: the last revision or time to list");
 
 /// A watch that is silent for this long is asked for its progress. Servers ignore that while it is catching up.
 const SILENCE: Duration = Duration::from_millis(100);
@@ -41,16 +46,30 @@ pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Lists the versions and deletions of a key since the last compaction, newest first. Long values are cut;
 `get KEY --rev REVISION` prints one whole, and so does -w json.
+
+With --archive it lists the versions in an archive with their times, or those in a snapshot file. It then needs no
+cluster.
 ",
-    ..CommandSpec::new("history [options] <key>", "Lists the versions of a key").flags(&[PREFIX, LIMIT])
+    ..CommandSpec::new("history [options] <key>", "Lists the versions of a key").flags(&[
+        PREFIX,
+        LIMIT,
+        ARCHIVE,
+        TO,
+        IDENTITY,
+        TIMELINE,
+        TEMP_DIR,
+        CLOUD_CREDENTIALS,
+    ])
 };
 
 /// What is left of the history of a key.
 pub struct History {
     /// Newest first. A deletion has the version 0.
     pub versions: VecDeque<KeyValue>,
-    /// The number of older versions beyond the limit.
+    /// The number of older versions beyond the limit. An archive counts only the first.
     omitted: u64,
+    /// From an archive: when each version arrived, and whether that was long after it was written.
+    times: Option<Vec<(Option<Time>, bool)>>,
     /// The revision at which it was read.
     revision: i64,
     /// The revision of the last compaction, or 0.
@@ -64,15 +83,30 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let limit =
         usize::try_from(LIMIT.number(matches)).map_err(|_| Failure::arguments("--limit must not be negative"))?;
-    let session = Session::open(matches).await?;
-    let format = session.style.format;
+    let (limit, to) = (if limit == 0 { usize::MAX } else { limit }, past::target(&TO, matches)?);
+    let is_archived = ARCHIVE.is_given(matches);
+    if to.is_some() && !is_archived {
+        return Err(Failure::arguments("--to needs --archive"));
+    }
+    let session =
+        if is_archived { Session::without_login(matches, &[]).await? } else { Session::open(matches).await? };
+    let (format, range) = (session.style.format, range_of(&key, PREFIX.is_on(matches)));
     format.require_text_or_json()?;
-    let history =
-        read(&session, range_of(&key, PREFIX.is_on(matches)), if limit == 0 { usize::MAX } else { limit }).await?;
+    let progress = Progress::new("reading the history");
+    let history = match past::source(matches, &progress).await? {
+        Some(mut source) => read_archive(&mut source, &range, to.unwrap_or(Target::Newest), limit).await?,
+        None => read(&session, range, limit).await?,
+    };
+    drop(progress);
     if format == Format::Json {
-        let version =
-            |kv: &KeyValue| json!({ "type": if kv.version == 0 { "DELETE" } else { "PUT" }, "kv": keys::json(kv) });
-        let versions: Value = history.versions.iter().map(version).collect();
+        let version = |(at, kv): (usize, &KeyValue)| {
+            let mut version = json!({ "type": if kv.version == 0 { "DELETE" } else { "PUT" }, "kv": keys::json(kv) });
+            if let Some((time, is_late)) = history.times.as_ref().map(|times| times[at]) {
+                (version["time"], version["late"]) = (time.map(Time::rfc_3339).into(), is_late.into());
+            }
+            version
+        };
+        let versions: Value = history.versions.iter().enumerate().map(version).collect();
         let History { omitted, revision, compacted, .. } = history;
         let all = json!({ "revision": revision, "compacted": compacted, "versions": versions, "omitted": omitted });
         return out::line(&all.to_string());
@@ -82,7 +116,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 /// The last column has the keys of a prefix, or the values of a key.
 fn text(history: &History, style: Style, is_prefix: bool) -> String {
-    let row = |kv: &KeyValue| {
+    let times = history.times.as_ref().filter(|times| times.iter().any(|(time, _)| time.is_some()));
+    let row = |(at, kv): (usize, &KeyValue)| {
         let last = match keys::text(&kv.value) {
             _ if is_prefix => keys::name(&kv.key),
             _ if style.hex => kv.value.iter().take(VALUE_CHARACTERS_MAX).map(|byte| format!("\\x{byte:02x}")).collect(),
@@ -93,15 +128,32 @@ fn text(history: &History, style: Style, is_prefix: bool) -> String {
             0 => ["deleted", "-"].map(str::to_owned),
             version => [version.to_string(), si(kv.value.len() as u64)],
         };
-        vec![kv.mod_revision.to_string(), version, size, cut(&last, VALUE_CHARACTERS_MAX)]
+        let time = times.map(|times| match times[at] {
+            (None, _) => "-".to_owned(),
+            (Some(time), true) => format!("before {}", time.ceil()),
+            // A restore to the time that is shown does not have the change.
+            (Some(time), false) => Time(time.0 - 1).floor().to_string(),
+        });
+        [kv.mod_revision.to_string()]
+            .into_iter()
+            .chain(time)
+            .chain([version, size, cut(&last, VALUE_CHARACTERS_MAX)])
+            .collect()
     };
-    let titles = vec!["revision", "version", "size", if is_prefix { "key" } else { "value" }];
+    let mut titles = vec!["revision", "time", "version", "size", if is_prefix { "key" } else { "value" }];
+    titles.retain(|title| *title != "time" || times.is_some());
     let mut text = match history.versions.is_empty() {
         true if is_prefix => "No key with this prefix has changed.\n".to_owned(),
         true => "The key has no history. For all keys with a prefix, add --prefix.\n".to_owned(),
-        false => keys::listing(style.format, Table { titles, rows: history.versions.iter().map(row).collect() }, false),
+        false => keys::listing(
+            style.format,
+            Table { titles, rows: history.versions.iter().enumerate().map(row).collect() },
+            false,
+        ),
     };
-    if history.omitted > 0 {
+    if history.omitted > 0 && history.times.is_some() {
+        text += "There are older versions. --limit sets the number.\n";
+    } else if history.omitted > 0 {
         text += &format!("Not shown: {}. --limit sets the number.\n", count(history.omitted, "older version"));
     } else if history.compacted > 0 {
         text += &format!("The history before revision {} has been compacted.\n", history.compacted);
@@ -109,9 +161,17 @@ fn text(history: &History, style: Style, is_prefix: bool) -> String {
     text
 }
 
+/// Like [`read`], from an archive or a snapshot file.
+pub async fn read_archive(source: &mut Source, range: &(Bytes, Bytes), to: Target, limit: usize) -> Result<History> {
+    let (found, point) = source.versions(range, to, limit).await?;
+    point.warnings.iter().for_each(|warning| out::warning(warning));
+    let (versions, times) = found.versions.into_iter().map(|it| (it.kv, (it.time, it.is_late))).unzip();
+    let compacted = if found.oldest_revision > 1 && !found.has_more { found.oldest_revision } else { 0 };
+    Ok(History { versions, omitted: found.has_more.into(), times: Some(times), revision: point.revision, compacted })
+}
+
 /// Reads the newest `limit` versions of a key or a range.
 pub async fn read(session: &Session, (key, range_end): (Bytes, Bytes), limit: usize) -> Result<History> {
-    let _progress = Progress::new("reading the history");
     let client = session.timed();
     let is_range = !range_end.is_empty();
     let at = |revision| RangeRequest {
@@ -126,7 +186,7 @@ pub async fn read(session: &Session, (key, range_end): (Bytes, Bytes), limit: us
     // The last change of a key that exists is known. That of a deleted key or a range is not.
     let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision);
     let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
-    let mut history = History { versions: VecDeque::new(), omitted: 0, revision, compacted: 0 };
+    let mut history = History { versions: VecDeque::new(), omitted: 0, times: None, revision, compacted: 0 };
     let watch = async |start_revision| {
         let create =
             WatchCreateRequest { key: key.clone(), range_end: range_end.clone(), start_revision, ..Default::default() };

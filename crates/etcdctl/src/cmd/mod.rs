@@ -4,6 +4,7 @@
 //! Arguments are checked before any request, in the same order as in etcd's etcdctl.
 
 pub mod alarm;
+mod archive;
 pub mod auth;
 pub mod cancellation;
 pub mod check;
@@ -81,6 +82,7 @@ const GROUPS: &[Group] = &[
             move_leader::COMMAND,
             defrag::COMMAND,
             snapshot::COMMAND,
+            archive::COMMAND,
             downgrade::COMMAND,
             migration::COMMAND,
         ],
@@ -172,6 +174,7 @@ async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> 
         ["snapshot", "save"] => snapshot::save::run(matches).await,
         ["snapshot", "status"] => snapshot::legacy::status(matches),
         ["snapshot", "restore"] => snapshot::legacy::restore(matches),
+        ["archive", "run"] => archive::run(matches).await,
         ["doctor"] => doctor::run(matches).await,
         ["top"] => top::run(matches).await,
         ["du"] => du::run(matches).await,

@@ -1,13 +1,100 @@
-//! Checks that keys can be read as they were at a revision of the command line.
+//! Keys as they were at a revision or a time of the command line, from the cluster or from `--archive`.
 
+use std::collections::VecDeque;
+
+use archive::Time;
+use archive::read::{Point, Source, Target};
 use bytes::Bytes;
+use clap::ArgMatches;
 use client::range::range_of;
-use client::{COMPACTED, Client, FUTURE_REVISION};
+use client::{COMPACTED, Client, FUTURE_REVISION, Listing};
 use proto::etcdserverpb::RangeRequest;
+use proto::mvccpb::KeyValue;
 
-use crate::fail::{Exit, Failure, Result};
+use crate::archive_flags::{self, ARCHIVE, READING};
+use crate::fail::{Exit, Failure, Result, while_listing};
 use crate::flag::Flag;
 use crate::print::keys::argument;
+use crate::progress::Progress;
+use crate::{go, out};
+
+/// The keys of a range at one revision, in order.
+pub enum Keys {
+    Cluster(Box<Listing>),
+    Archive(VecDeque<KeyValue>, Point),
+}
+
+impl Keys {
+    /// A revision of 0 is the current one.
+    pub async fn list(client: &Client, (key, range_end): &(Bytes, Bytes), revision: i64) -> Result<Keys> {
+        let range = RangeRequest { key: key.clone(), range_end: range_end.clone(), revision, ..Default::default() };
+        Ok(Keys::Cluster(Box::new(client.list(range).await.map_err(while_listing(revision))?)))
+    }
+
+    /// Prints the warnings of the archive.
+    pub async fn archived(source: &mut Source, range: &(Bytes, Bytes), target: Target) -> Result<Keys> {
+        let (keys, point) = source.keys(range, target).await?;
+        point.warnings.iter().for_each(|warning| out::warning(warning));
+        Ok(Keys::Archive(keys.into(), point))
+    }
+
+    pub fn point(&self) -> Point {
+        match self {
+            Keys::Cluster(listing) => Point { revision: listing.revision(), ..Point::default() },
+            Keys::Archive(_, point) => point.clone(),
+        }
+    }
+
+    pub async fn peek(&mut self) -> Result<Option<&KeyValue>> {
+        match self {
+            Keys::Cluster(listing) => {
+                let revision = listing.revision();
+                listing.peek().await.map_err(while_listing(revision))
+            }
+            Keys::Archive(keys, _) => Ok(keys.front()),
+        }
+    }
+
+    /// Takes the key that was peeked at.
+    pub async fn next(&mut self) -> Result<Option<KeyValue>> {
+        match self {
+            Keys::Cluster(listing) => Ok(listing.next().await?),
+            Keys::Archive(keys, _) => Ok(keys.pop_front()),
+        }
+    }
+}
+
+/// The value of a flag that takes a revision, or with `--archive` also a time.
+pub fn target(flag: &Flag, matches: &ArgMatches) -> Result<Option<Target>> {
+    let text = flag.value(matches);
+    match go::number::parse_int(text.as_bytes(), 0) {
+        _ if !flag.is_given(matches) => Ok(None),
+        Ok(revision) => Ok(Some(Target::Revision(revision))),
+        Err(_) if ARCHIVE.is_given(matches) => Ok(Some(Target::Time(Time::parse(&text)?))),
+        Err(_) => Err(Failure::new(
+            Exit::Error,
+            format!("--{} {text:?} is not a revision. A cluster records no times: they need --archive", flag.name),
+        )),
+    }
+}
+
+/// Whether `--archive` names a snapshot file.
+pub fn is_file(matches: &ArgMatches) -> bool {
+    std::path::Path::new(&ARCHIVE.value(matches)).is_file()
+}
+
+/// Opens `--archive`, if it is given.
+pub async fn source(matches: &ArgMatches, progress: &Progress) -> Result<Option<Source>> {
+    if !ARCHIVE.is_given(matches) {
+        return match READING.iter().find(|flag| flag.is_given(matches)) {
+            Some(flag) => Err(Failure::arguments(format!("--{} needs --archive", flag.name))),
+            None => Ok(None),
+        };
+    }
+    let (location, options) = (ARCHIVE.value(matches), archive_flags::options(matches, progress)?);
+    archive_flags::record(matches);
+    Ok(Some(Source::open(&location, archive_flags::credentials(matches), options).await?))
+}
 
 /// The revision to read for the `revision` that `flag` gives. They differ only for a single key, if `revision` wrote
 /// the version that a compaction has kept. Later compacted revisions are refused: a restore may have skipped them.
@@ -33,7 +120,7 @@ pub async fn readable(client: &Client, key: &[u8], is_prefix: bool, flag: &Flag,
 /// The command that lists the revisions of a key or a prefix, for a message.
 pub fn history_command(key: &[u8], is_prefix: bool) -> String {
     let command = crate::advice::command(if is_prefix { "etcdctl history --prefix" } else { "etcdctl history" });
-    format!("`{command} {}`", argument(key))
+    format!("`{command}{} {}`", archive_flags::recorded(), argument(key))
 }
 
 /// The revision of the last compaction, by bisection. The error for the revision `refused` does not name it.

@@ -7,6 +7,8 @@ mod v2;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
+use archive::Time;
+use archive::read::{Point, Source, Target};
 use clap::ArgMatches;
 use client::range::range_of;
 use client::{Client, Code};
@@ -18,7 +20,8 @@ use serde_json::{Value, json};
 
 use super::diff::{Changes, is_json};
 use super::history;
-use super::past::{history_command, readable};
+use super::past::{self, Keys, history_command, readable};
+use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::{Session, record_connection};
@@ -28,6 +31,7 @@ use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 
 const REV: Flag = Flag::int("rev", "The revision to return to (default for a key: the one before its last change)");
+const TIME: Flag = Flag::text("time", "", "With --archive: the time to return to, in place of --rev");
 const PREFIX: Flag = Flag::switch("prefix", "Revert all keys with this prefix; needs --rev");
 const DELETE_NEW: Flag = Flag::switch("delete-new", "Also delete the keys that did not exist at that revision");
 const DRY_RUN: Flag = Flag::switch("dry-run", "Show all changes, and make none");
@@ -48,15 +52,29 @@ same command with --rev does the rest. To undo a deletion, give the revision bef
 
 A key gets its old lease. If that has ended, a single key keeps its current one, and a key below a prefix is skipped.
 The same applies to the TTL of a node of API version 2.
+
+With --archive the old keys come from there, so they may have been compacted. For a snapshot file, --rev defaults to its
+revision.
 ",
-    ..CommandSpec::new("revert [options] <key>", "Puts back an old or deleted key or prefix")
-        .flags(&[REV, PREFIX, DELETE_NEW, DRY_RUN, YES])
+    ..CommandSpec::new("revert [options] <key>", "Puts back an old or deleted key or prefix").flags(&[
+        REV,
+        PREFIX,
+        DELETE_NEW,
+        DRY_RUN,
+        YES,
+        ARCHIVE,
+        TIME,
+        IDENTITY,
+        TIMELINE,
+        TEMP_DIR,
+        CLOUD_CREDENTIALS,
+    ])
 };
 
 /// What the command would do.
 #[derive(Default)]
 struct Plan {
-    revision: i64,
+    point: Point,
     /// From the current keys to the old ones.
     changes: Vec<Change>,
     /// The keys that are newer than the revision, and stay.
@@ -74,8 +92,18 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("revert command needs 1 argument, the key or the prefix"));
     };
     let (is_prefix, is_dry) = (PREFIX.is_on(matches), DRY_RUN.is_on(matches));
-    if REV.number(matches) < 1 && (is_prefix || REV.is_given(matches)) {
+    let target = match (REV.is_given(matches), TIME.is_given(matches)) {
+        (true, true) => return Err(Failure::arguments("give either --rev or --time")),
+        (_, true) if !ARCHIVE.is_given(matches) => {
+            return Err(Failure::arguments("--time needs --archive: a cluster records no times"));
+        }
+        (_, true) => Some(Target::Time(Time::parse(&TIME.value(matches))?)),
+        (true, _) => Some(Target::Revision(REV.number(matches))),
+        _ => past::is_file(matches).then_some(Target::Newest),
+    };
+    if matches!(target, Some(Target::Revision(..1))) || (is_prefix && target.is_none()) {
         record_connection(matches);
+        crate::archive_flags::record(matches);
         let history = history_command(&key, is_prefix);
         return Err(Failure::arguments(format!(
             "--rev needs a revision, which is 1 or more; {history} lists revisions"
@@ -83,8 +111,15 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
     let session = Session::open(matches).await?;
     let is_json = is_json(&session)?;
-    let revision = if REV.is_given(matches) { REV.number(matches) } else { previous_revision(&session, &key).await? };
-    let plan = plan(&session.timed(), &key, revision, matches).await?;
+    let progress = Progress::new("comparing the revisions");
+    let mut source = past::source(matches, &progress).await?;
+    let target = match target {
+        Some(target) => target,
+        None => Target::Revision(previous_revision(&session, source.as_mut(), &key).await?),
+    };
+    let plan = plan(&session.timed(), source, &key, target, matches).await?;
+    let revision = plan.point.revision;
+    drop(progress);
     if !is_json {
         out::write(preview(&plan, is_prefix, is_dry).as_bytes())?;
     }
@@ -97,7 +132,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
     }
     if is_json {
-        let Plan { revision, changes, kept, .. } = &plan;
+        let Plan { changes, kept, .. } = &plan;
         let expired = plan.expired + plan.expired_nodes;
         let changes: Value = changes.iter().map(Change::json).collect();
         let all =
@@ -110,22 +145,64 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 }
 
 /// The revision before the last change of a key.
-async fn previous_revision(session: &Session, key: &[u8]) -> Result<i64> {
-    let mut last = session.timed().kv().get(key).await?;
-    if last.is_none() {
-        last = history::read(session, range_of(key, false), 1).await?.versions.pop_front();
-    }
+async fn previous_revision(session: &Session, source: Option<&mut Source>, key: &[u8]) -> Result<i64> {
+    let range = range_of(key, false);
+    let last = match (session.timed().kv().get(key).await?, source) {
+        (Some(current), _) => Some(current),
+        (None, None) => history::read(session, range, 1).await?.versions.pop_front(),
+        (None, Some(source)) => {
+            let last = history::read_archive(source, &range, Target::Newest, 1).await?.versions.pop_front();
+            // The archive may not have the deletion yet.
+            if let Some(put) = last.as_ref().filter(|last| last.version > 0) {
+                return Ok(put.mod_revision);
+            }
+            last
+        }
+    };
     let unknown = "the key does not exist, and has no history since the last compaction. For all keys with a prefix, \
                    give --prefix and --rev";
     Ok(last.ok_or_else(|| Failure::new(Exit::Error, unknown))?.mod_revision - 1)
 }
 
-async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) -> Result<Plan> {
-    let _progress = Progress::new("comparing the revisions");
+/// The old keys, and the state that they are from.
+async fn old_keys(
+    client: &Client,
+    source: Option<Source>,
+    key: &[u8],
+    is_prefix: bool,
+    target: Target,
+) -> Result<(Keys, Point)> {
+    let range = range_of(key, is_prefix);
+    let keys = match (source, target) {
+        (Some(mut source), _) => Keys::archived(&mut source, &range, target).await?,
+        (None, Target::Revision(revision)) => {
+            let keys = Keys::list(client, &range, readable(client, key, is_prefix, &REV, revision).await?).await?;
+            return Ok((keys, Point { revision, ..Point::default() }));
+        }
+        (None, _) => unreachable!("only an archive has other targets"),
+    };
+    let point = keys.point();
+    if let Some((archived, _)) = point.origin {
+        let running = client.status().await?.header.unwrap_or_default().cluster_id;
+        if archived != running {
+            out::warning(&format!("the archive is of the cluster {archived:x}, but this is the cluster {running:x}"));
+        }
+    }
+    Ok((keys, point))
+}
+
+async fn plan(
+    client: &Client,
+    source: Option<Source>,
+    key: &[u8],
+    target: Target,
+    matches: &ArgMatches,
+) -> Result<Plan> {
     let is_prefix = PREFIX.is_on(matches);
-    let source = readable(client, key, is_prefix, &REV, revision).await?;
-    let mut changes = Changes::open(client, range_of(key, is_prefix), 0, source).await?;
-    let mut plan = Plan { revision, ..Plan::default() };
+    let (mut old, point) = old_keys(client, source, key, is_prefix, target).await?;
+    let (revision, had_keys) = (describe(&point), old.peek().await?.is_some());
+    let mut changes = Changes { before: Keys::list(client, &range_of(key, is_prefix), 0).await?, after: old };
+    let mut plan = Plan { point, ..Plan::default() };
     let mut has_ended = BTreeMap::from([(0, false)]);
     while let Some(mut change) = changes.next().await? {
         let Some(old) = &mut change.after else {
@@ -152,7 +229,7 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
         }
         plan.changes.push(change);
     }
-    if changes.after.count() == 0 && !DELETE_NEW.is_on(matches) {
+    if !had_keys && !DELETE_NEW.is_on(matches) {
         let text = match (is_prefix, plan.kept) {
             (true, _) => format!(
                 "no key with this prefix existed at revision {revision}. To undo a deletion, give the revision before \
@@ -175,8 +252,12 @@ async fn plan(client: &Client, key: &[u8], revision: i64, matches: &ArgMatches) 
 fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
     let shown = if is_dry { usize::MAX } else { PREVIEW_MAX };
     let mut text = match plan.changes.len() {
-        0 => format!("Nothing to revert to revision {}.\n", plan.revision),
-        keys => format!("Reverting {} to revision {} makes these changes:\n", count(keys as u64, "key"), plan.revision),
+        0 => format!("Nothing to revert to revision {}.\n", describe(&plan.point)),
+        keys => format!(
+            "Reverting {} to revision {} makes these changes:\n",
+            count(keys as u64, "key"),
+            describe(&plan.point)
+        ),
     };
     text.extend(plan.changes.iter().take(shown).map(|change| change.text(false)));
     if plan.changes.len() > shown {
@@ -228,7 +309,7 @@ async fn apply(client: &Client, plan: &Plan, applied: &mut usize) -> Result<()> 
         let is_too_large = |error: &client::Error| {
             ["too many operations", "too large", "larger than max"].iter().any(|it| error.to_string().contains(it))
         };
-        let again = format!("Run the command again with --rev {}, and check the new preview", plan.revision);
+        let again = format!("Run the command again with --rev {}, and check the new preview", plan.point.revision);
         match client.txn(txn(&plan.changes[*applied..][..keys])).await {
             Ok(response) if response.succeeded => *applied += keys,
             Ok(_) => {

@@ -87,17 +87,22 @@ fn text(salvaged: &Salvaged, output: &Path) -> String {
         }
     }
     if *is_written {
-        let bump = bump_revision.map(|bump| format!(" --bump-revision {bump} --mark-compacted")).unwrap_or_default();
-        lines.push(format!(
-            "Wrote {}. Restore it on every member, and add that member's --name, --initial-cluster and \
-             --initial-advertise-peer-urls, an empty --data-dir, and one new --initial-cluster-token for all. Put \
-             that token into their configuration too:\n  \
-             etcdutl snapshot restore {}{bump}",
-            output.display(),
-            offline::advice::argument(output)
-        ));
+        lines.push(next_step(output, *bump_revision));
     }
     lines.join("\n")
+}
+
+/// How to restore a snapshot that was written.
+pub fn next_step(output: &Path, bump_revision: Option<u64>) -> String {
+    let bump = bump_revision.map(|bump| format!(" --bump-revision {bump} --mark-compacted")).unwrap_or_default();
+    format!(
+        "Wrote {}. Restore it on every member, and add that member's --name, --initial-cluster and \
+         --initial-advertise-peer-urls, an empty --data-dir, and one new --initial-cluster-token for all. Put \
+         that token into their configuration too:\n  \
+         etcdutl snapshot restore {}{bump}",
+        output.display(),
+        offline::advice::argument(output)
+    )
 }
 
 fn object(salvaged: &Salvaged, output: &Path) -> String {

@@ -40,7 +40,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("api", "inspect v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto syntax tls socket"),
     ("proxy", "client grpc fair net telemetry os tls socket proto"),
-    ("etcdctl", "inspect client offline v2keys syntax proto tls srv"),
+    ("archive", "client offline store proto"),
+    ("etcdctl", "archive inspect client offline v2keys syntax proto tls srv"),
     (
         "etcd",
         "api v2 config node peer traces net telemetry etcdctl offline os syntax tls socket member store disk proto client srv proxy grpc",

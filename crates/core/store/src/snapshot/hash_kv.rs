@@ -6,7 +6,7 @@ use bolt::{Image, ReadAt};
 use bytes::Bytes;
 
 use super::name;
-use super::read::{bucket, compaction, fault, number, row};
+use super::read::{bucket, compaction, fault, number, stored_rows};
 use crate::fault::Fault;
 use crate::hash::{HashKv, KvHash};
 use crate::ids::{Index, Term};
@@ -31,7 +31,7 @@ pub fn hash_kv<S: ReadAt>(source: S, revision: i64) -> Result<HashKv, ReadError>
     let compacted = compaction(&meta, name::SCHEDULED_COMPACT)?.max(compaction(&meta, name::FINISHED_COMPACT)?);
     let mut current = compacted.max(FIRST_REVISION);
     let mut newest: BTreeMap<Bytes, Newest> = BTreeMap::new();
-    for row in rows(&image)? {
+    for row in stored_rows(&image)? {
         let Record { revision: at, key, .. } = row?;
         current = current.max(at.main);
         if revision == 0 || at.main <= revision {
@@ -47,7 +47,7 @@ pub fn hash_kv<S: ReadAt>(source: S, revision: i64) -> Result<HashKv, ReadError>
     }
     let hash_revision = if revision == 0 { current } else { revision };
     let mut hash = KvHash::new(hash_revision, compacted);
-    for row in rows(&image)? {
+    for row in stored_rows(&image)? {
         let Record { revision: at, tombstone, key, kv } = row?;
         let is_newest = newest.get(&key).is_some_and(|newest| {
             // As in `hashes`, a key that a transaction deletes and puts again does not count at that revision.
@@ -75,17 +75,9 @@ pub fn position<S: ReadAt>(source: S) -> Result<Position, Fault> {
     let meta = bucket(&image, name::META)?;
     let compacted = compaction(&meta, name::SCHEDULED_COMPACT)?.max(compaction(&meta, name::FINISHED_COMPACT)?);
     let mut revision = compacted.max(FIRST_REVISION);
-    for row in rows(&image)? {
+    for row in stored_rows(&image)? {
         revision = revision.max(row?.revision.main);
     }
     let applied = number(&meta, name::CONSISTENT_INDEX)?.unwrap_or_default();
     Ok(Position { applied, term: number(&meta, name::TERM)?.unwrap_or_default(), revision })
-}
-
-fn rows<S: ReadAt>(image: &Image<S>) -> Result<impl Iterator<Item = Result<Record, Fault>>, Fault> {
-    let rows = bucket(image, name::KEY)?.entries();
-    Ok(rows.map(|pair| {
-        let (key, value) = pair.map_err(fault)?;
-        Ok(row(&key, value)?.0)
-    }))
 }

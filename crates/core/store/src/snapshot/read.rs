@@ -138,6 +138,11 @@ impl<S: ReadAt> Reader<S> {
         Ok(metadata)
     }
 
+    /// The rows as they are stored, in revision order. They include those that an unfinished compaction would drop.
+    pub fn stored_rows(&self) -> Result<impl Iterator<Item = Result<Record, Fault>>, Fault> {
+        stored_rows(&self.image)
+    }
+
     /// The newest row of every key at or below the compacted revision.
     fn newest_compacted(&self) -> Result<BTreeMap<Bytes, Revision>, Fault> {
         let mut newest = BTreeMap::new();
@@ -170,8 +175,16 @@ impl<S: ReadAt> Reader<S> {
     }
 }
 
+pub(super) fn stored_rows<S: ReadAt>(image: &Image<S>) -> Result<impl Iterator<Item = Result<Record, Fault>>, Fault> {
+    let rows = bucket(image, name::KEY)?.entries();
+    Ok(rows.map(|pair| {
+        let (key, value) = pair.map_err(fault)?;
+        Ok(row(&key, value)?.0)
+    }))
+}
+
 /// Decodes a row and its lease id.
-pub(super) fn row(key: &[u8], value: Bytes) -> Result<(Record, LeaseId), Fault> {
+fn row(key: &[u8], value: Bytes) -> Result<(Record, LeaseId), Fault> {
     let bad = |what: &str| malformed(format!("row {key:02x?} of the key bucket {what}"));
     let (revision, rest) = revision(key).ok_or_else(|| bad("is not a revision"))?;
     let tombstone = match rest {

@@ -1,0 +1,187 @@
+//! Turns content into an object and back: zstd, then optionally age, then the hash in the name.
+
+use std::io::{Read, Write};
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::Error;
+use crate::name::{Label, Name, TimelineId};
+
+/// The fastest regular level. Higher ones gain little on keys and values.
+const LEVEL: i32 = 1;
+/// No content is larger. A chunk exceeds its usual size by one event at most.
+const CONTENT_BYTES_MAX: u64 = 1 << 30;
+const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
+const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
+
+/// The public keys for which objects are encrypted. Without any, they are not.
+#[derive(Clone, Default)]
+pub struct Recipients(Vec<Arc<dyn age::Recipient + Send + Sync>>);
+
+impl Recipients {
+    /// Parses keys of the form `age1…`, and those in a file with one on each line.
+    #[expect(deprecated, reason = "X25519 is the kind of key that `age-keygen` creates by default")]
+    pub fn new(mut keys: Vec<String>, file: Option<&Path>) -> Result<Recipients, Error> {
+        keys.extend(file.map(key_lines).transpose()?.into_iter().flatten());
+        let parse = |(at, key): (usize, &String)| -> Result<Arc<dyn age::Recipient + Send + Sync>, Error> {
+            // The text is not repeated, because it may be a secret.
+            let problem = match (key.parse::<age::x25519::Recipient>(), key.parse::<age::pq::Recipient>()) {
+                (Ok(key), _) => return Ok(Arc::new(key)),
+                (_, Ok(key)) => return Ok(Arc::new(key)),
+                _ if key.to_uppercase().starts_with(SECRET_PREFIX) => "is a secret key",
+                _ => "is not a public key of age, which begins with age1",
+            };
+            Err(Error::Argument(format!("recipient {} {problem}: `age-keygen -y FILE` prints the public key", at + 1)))
+        };
+        let recipients = Recipients(keys.iter().enumerate().map(parse).collect::<Result<_, _>>()?);
+        if !keys.is_empty() {
+            recipients.encryptor().map_err(|error| Error::Argument(format!("cannot encrypt: {error}")))?;
+        }
+        Ok(recipients)
+    }
+
+    fn encryptor(&self) -> Result<age::Encryptor, age::EncryptError> {
+        age::Encryptor::with_recipients(self.0.iter().map(|key| &**key as &dyn age::Recipient))
+    }
+
+    pub(crate) fn seal(&self, timeline: &TimelineId, label: Label, content: &[u8]) -> (Name, Bytes) {
+        let mut object = zstd::bulk::compress(content, LEVEL).expect("compression in memory does not fail");
+        if !self.0.is_empty() {
+            let encryptor = self.encryptor().expect("the recipients were checked");
+            let encrypted = encryptor.wrap_output(Vec::with_capacity(object.len() + object.len() / 1024 + 4096));
+            let encrypted = encrypted.and_then(|mut writer| writer.write_all(&object).and_then(|()| writer.finish()));
+            object = encrypted.expect("encryption in memory does not fail");
+        }
+        object.shrink_to_fit();
+        (Name::of(timeline, label, !self.0.is_empty(), &object), object.into())
+    }
+}
+
+/// The secret keys with which objects are decrypted.
+#[derive(Clone, Default)]
+pub struct Identities(Vec<Arc<dyn age::Identity + Send + Sync>>);
+
+impl Identities {
+    /// Reads a file as `age-keygen` writes it. It may have several keys.
+    pub fn read(path: &Path) -> Result<Identities, Error> {
+        let parse = |key: &String| -> Result<Arc<dyn age::Identity + Send + Sync>, Error> {
+            let problem = match (key.parse::<age::x25519::Identity>(), key.parse::<age::pq::Identity>()) {
+                (Ok(key), _) => return Ok(Arc::new(key)),
+                (_, Ok(key)) => return Ok(Arc::new(key)),
+                _ if key.starts_with("age1") => "has a public key",
+                _ if key.contains("age-encryption.org") || key.contains("AGE ENCRYPTED") => {
+                    "is encrypted, and `age -d` decrypts it"
+                }
+                _ => "has a line that is not a secret key of age",
+            };
+            let path = path.display();
+            Err(Error::Argument(format!("{path} {problem}: give a file with a line that begins with {SECRET_PREFIX}")))
+        };
+        Ok(Identities(key_lines(path)?.iter().map(parse).collect::<Result<_, _>>()?))
+    }
+
+    /// The content of an object. The hash is checked first, so damage is never mistaken for a wrong key.
+    pub(crate) fn open(&self, name: &Name, object: &[u8]) -> Result<Bytes, Error> {
+        let damaged = |what: String| Error::Object { path: name.to_string(), what: format!("is damaged: {what}") };
+        if Name::of(&name.timeline, name.label, name.suffix.is_encrypted, object) != *name {
+            return Err(damaged("its content does not match the hash in its name".to_owned()));
+        }
+        let mut decrypted = Vec::new();
+        if name.suffix.is_encrypted {
+            if self.0.is_empty() {
+                return Err(Error::Key("the objects are encrypted: give the secret key with --identity FILE"));
+            }
+            let keys = self.0.iter().map(|key| &**key as &dyn age::Identity);
+            let mut reader = match age::Decryptor::new_buffered(object).and_then(|file| file.decrypt(keys)) {
+                Err(age::DecryptError::NoMatchingKeys) => {
+                    return Err(Error::Key("the objects are encrypted for another key than those of --identity"));
+                }
+                other => other.map_err(|error| damaged(error.to_string()))?,
+            };
+            decrypted.reserve(object.len());
+            reader.read_to_end(&mut decrypted).map_err(|error| damaged(error.to_string()))?;
+        }
+        let compressed = if name.suffix.is_encrypted { &decrypted } else { object };
+        let size = zstd::zstd_safe::get_frame_content_size(compressed).ok().flatten();
+        let size =
+            size.filter(|size| *size <= CONTENT_BYTES_MAX).ok_or_else(|| damaged("its size is invalid".into()))?;
+        Ok(zstd::bulk::decompress(compressed, size as usize).map_err(|error| damaged(error.to_string()))?.into())
+    }
+}
+
+/// The lines of a file of keys, without comments. There is at least one.
+fn key_lines(path: &Path) -> Result<Vec<String>, Error> {
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes));
+    read.map_err(|error| match path.to_string_lossy().to_uppercase().starts_with(SECRET_PREFIX) {
+        true => Error::Argument("a secret key was given in place of the name of its file".to_owned()),
+        false => Error::file("read", path)(error),
+    })?;
+    // Keys are ASCII. Dropping other bytes also removes a byte order mark, and decodes UTF-16.
+    let text: String = bytes.into_iter().filter(|byte| (1..128).contains(byte)).map(char::from).collect();
+    let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines: Vec<String> = lines.map(str::to_owned).collect();
+    if lines.is_empty() {
+        return Err(Error::Argument(format!("{} has no key", path.display())));
+    }
+    Ok(lines)
+}
+
+#[cfg(test)]
+#[expect(deprecated, reason = "X25519 keys are supported")]
+mod tests {
+    use age::secrecy::ExposeSecret;
+
+    use super::*;
+    use crate::Time;
+    use crate::name::Part;
+
+    fn identities(file: impl AsRef<[u8]>) -> Result<Identities, Error> {
+        let saved = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(saved.path(), file).unwrap();
+        Identities::read(saved.path())
+    }
+
+    fn seal(keys: &[String]) -> (Name, Bytes) {
+        let label = Label::Part(Part { sequence: 0, time: Time(1), index: 0 });
+        Recipients::new(keys.to_vec(), None).unwrap().seal(&TimelineId::new(1, Time(1)), label, b"content")
+    }
+
+    #[test]
+    fn damage_and_wrong_keys_are_told_apart() {
+        let [key, other] = [(); 2].map(|()| age::x25519::Identity::generate());
+        let (name, object) = seal(&[key.to_public().to_string()]);
+        let [key, other] = [key, other].map(|key| identities(key.to_string().expose_secret()).unwrap());
+        assert_eq!(key.open(&name, &object).unwrap(), "content");
+        assert!(matches!(other.open(&name, &object), Err(Error::Key(text)) if text.contains("another key")));
+        assert!(matches!(Identities::default().open(&name, &object), Err(Error::Key(_))));
+        assert!(matches!(other.open(&name, &object[1..]), Err(Error::Object { .. })));
+        let moved = Name { timeline: TimelineId::new(2, Time(1)), ..name };
+        assert!(matches!(key.open(&moved, &object), Err(Error::Object { .. })));
+    }
+
+    #[test]
+    fn key_files_are_read_as_editors_save_them() {
+        let key = age::pq::Identity::generate();
+        let (name, object) = seal(&[key.to_public().to_string()]);
+        let text = format!("\u{feff}# für uns\r\n\r\n  {} \r\n", key.to_string().expose_secret());
+        let utf_16: Vec<u8> = text.replace('ü', "u").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for file in [text.into_bytes(), utf_16] {
+            assert_eq!(identities(file).unwrap().open(&name, &object).unwrap(), "content");
+        }
+    }
+
+    #[test]
+    fn a_misplaced_secret_is_refused_and_not_shown() {
+        let key = age::x25519::Identity::generate();
+        let secret = key.to_string().expose_secret().to_owned();
+        for error in [Recipients::new(vec![secret.clone()], None).err(), Identities::read(Path::new(&secret)).err()] {
+            let text = error.unwrap().to_string();
+            assert!(text.contains("secret key") && !text.contains(&secret), "{text}");
+        }
+        assert!(identities(key.to_public().to_string()).err().unwrap().to_string().contains("has a public key"));
+        assert!(identities("# nothing\n").err().unwrap().to_string().contains("has no key"));
+    }
+}

@@ -1,0 +1,208 @@
+//! An opened archive, and the search for a readable way to a state.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures_util::TryStreamExt;
+
+use super::fetch::Fetcher;
+use super::select::{Point, Target, nearest, select};
+use crate::catalog::{Catalog, Span};
+use crate::location::Entry;
+use crate::name::Name;
+use crate::{Error, Identities, Location};
+
+/// The most damaged objects that one command works around.
+const DAMAGED_MAX: usize = 20;
+/// The most causes in one error.
+const CAUSES_MAX: usize = 5;
+
+/// How an archive is read.
+#[derive(Clone)]
+pub struct Options {
+    /// The keys for encrypted objects.
+    pub identities: Identities,
+    /// Reads only one timeline or one cluster, given by the beginning of its id.
+    pub timeline: Option<String>,
+    /// For a copy of a snapshot and its changes.
+    pub temp_dir: PathBuf,
+    /// Gets the text of each step.
+    pub progress: Arc<dyn Fn(String) + Send + Sync>,
+}
+
+/// The objects at a location, as they were listed when it was opened.
+pub struct Archive {
+    pub(super) catalog: Catalog,
+    pub(super) fetcher: Fetcher,
+    /// The highest revision of any timeline, also of those that are not read.
+    pub(super) highest_revision: i64,
+    /// Objects that are missing or damaged.
+    pub(super) problems: Vec<String>,
+    pub(super) has_other_version: bool,
+}
+
+impl Archive {
+    /// Lists the objects.
+    ///
+    /// # Errors
+    /// If the store fails, or has no archive.
+    pub async fn open(location: Location, options: Options) -> Result<Archive, Error> {
+        let Options { identities, timeline, temp_dir, progress } = options;
+        let mut catalog = Catalog::default();
+        let mut has_other_version = list(&location, &mut catalog, &*progress).await?;
+        // A listing is not atomic. It can miss an object that is written meanwhile, or show one that is deleted.
+        if !catalog.problems().is_empty() {
+            let mut again = Catalog::default();
+            list(&location, &mut again, &*progress).await?;
+            has_other_version |= list(&location, &mut catalog, &*progress).await?;
+            catalog = if again.problems().len() < catalog.problems().len() { again } else { catalog };
+        }
+        let highest = catalog.timelines.values().map(|timeline| timeline.last_revision()).max();
+        let highest_revision = highest.ok_or_else(|| {
+            Error::Unavailable(match has_other_version {
+                true => format!("the archive in {location} has a newer format: use the release that has written it"),
+                false => format!("{location} has no archive: give the location of `etcdctl archive run`"),
+            })
+        })?;
+        if let Some(id) = timeline {
+            keep_only(&mut catalog, &id)?;
+        }
+        let (problems, fetcher) = (catalog.problems(), Fetcher { location, identities, temp_dir, progress });
+        Ok(Archive { catalog, fetcher, highest_revision, problems, has_other_version })
+    }
+
+    /// Calls `read` with a way to the target. After a damaged object, it tries the other ways.
+    pub(super) async fn with<T>(
+        &mut self,
+        mut target: Target,
+        read: impl AsyncFn(&Archive, Span<'_>, &mut Point) -> Result<T, Error>,
+    ) -> Result<(T, Point), Error> {
+        let mut causes: Vec<String> = Vec::new();
+        while causes.len() < DAMAGED_MAX {
+            let mut newest = None;
+            let attempt = async {
+                let Some((span, mut point)) = select(&self.catalog, &self.fetcher, target).await? else {
+                    return Ok(None);
+                };
+                if target == Target::Newest {
+                    // An older state is never taken for the newest.
+                    let cluster = span.timeline.id.cluster;
+                    let unreachable =
+                        self.catalog.timelines.values().filter(|it| it.end() >= span.end() || it.id.cluster == cluster);
+                    let highest = unreachable.map(|timeline| timeline.last_revision()).max().unwrap_or_default();
+                    newest = Some(highest);
+                    if highest > point.revision {
+                        return Ok(None);
+                    }
+                }
+                Ok(Some((read(self, span, &mut point).await?, point)))
+            };
+            let result = attempt.await;
+            let pinned = newest.map_or(target, Target::Revision);
+            match result {
+                Ok(Some((result, mut point))) => {
+                    point.warnings.extend(causes.iter().map(|cause| format!("{cause}; other objects were used")));
+                    point.warnings.extend(self.other_version());
+                    return Ok((result, point));
+                }
+                Ok(None) if pinned == target => break,
+                Ok(None) => {}
+                Err(error) => causes.push(self.forget(error).await?),
+            }
+            target = pinned;
+        }
+        Err(self.unavailable(target, causes))
+    }
+
+    /// Removes the objects that an error concerns from the catalog, and returns its text. Other errors are passed on.
+    pub(super) async fn forget(&mut self, error: Error) -> Result<String, Error> {
+        match &error {
+            Error::Object { path, .. } => Name::parse(path).iter().for_each(|name| self.catalog.remove(name)),
+            Error::Key(_) => {
+                let mut unreadable = Vec::new();
+                for span in self.catalog.timelines.values().filter_map(|timeline| timeline.spans().next()) {
+                    if matches!(self.fetcher.summary(span).await, Err(Error::Key(_))) {
+                        unreadable.push(span.timeline.id.clone());
+                    }
+                }
+                self.catalog.timelines.retain(|id, _| !unreadable.contains(id));
+                if unreadable.is_empty() || self.catalog.spans().next().is_none() {
+                    return Err(error);
+                }
+            }
+            _ => return Err(error),
+        }
+        Ok(error.to_string())
+    }
+
+    pub(super) fn other_version(&self) -> Option<String> {
+        self.has_other_version.then(|| "the location also has objects of a newer format, which were ignored".to_owned())
+    }
+
+    fn unavailable(&self, target: Target, mut causes: Vec<String>) -> Error {
+        let ranges = self.catalog.ranges();
+        let (first, last) =
+            (ranges.first().map(|range| range[0].snapshot()), self.catalog.spans().max_by_key(Span::end));
+        let timelines = || self.catalog.timelines.values();
+        let reason = match (target, first.zip(last)) {
+            _ if !causes.is_empty() => None,
+            (_, None) => Some("the archive has no complete snapshot"),
+            (Target::Time(time), _) if time > crate::Time::now() => Some("it is in the future"),
+            (Target::Time(time), Some((first, _))) if time < first.time => Some("it is before the first snapshot"),
+            (Target::Time(time), _) if timelines().all(|timeline| time > timeline.end()) => Some(
+                "the archive ends before it. While a cluster is idle, the end advances only every few minutes; without \
+                 a time, the newest state is used",
+            ),
+            (Target::Revision(revision), _) if timelines().all(|timeline| revision > timeline.last_revision()) => {
+                Some("the archive ends before it")
+            }
+            (Target::Revision(revision), _) if self.catalog.spans().all(|span| revision < span.snapshot().oldest) => {
+                Some("it is older than the archive")
+            }
+            _ => Some("it is in a gap of the archive"),
+        };
+        causes.extend(reason.map(str::to_owned));
+        causes.extend(self.problems.iter().cloned());
+        causes.truncate(CAUSES_MAX);
+        let what = match target {
+            Target::Newest => "the newest state".to_owned(),
+            Target::Revision(revision) => format!("revision {revision}"),
+            Target::Time(time) => time.to_string(),
+        };
+        Error::Unavailable(format!(
+            "{what} cannot be restored: {}. {}",
+            causes.join("; "),
+            nearest(&self.catalog, target)
+        ))
+    }
+}
+
+/// Adds the objects of a location. Returns whether some have another version of the format.
+async fn list(location: &Location, catalog: &mut Catalog, progress: &(dyn Fn(String) + Sync)) -> Result<bool, Error> {
+    let (mut listing, mut has_other_version, mut objects) = (location.list(None), false, 0u64);
+    while let Some(entry) = listing.try_next().await? {
+        match entry {
+            Entry::Object(name, bytes) => catalog.add(name, bytes),
+            Entry::OtherVersion => has_other_version = true,
+        }
+        objects += 1;
+        if objects.is_multiple_of(1000) {
+            progress(format!("listing the archive: {objects} objects"));
+        }
+    }
+    catalog.sort();
+    Ok(has_other_version)
+}
+
+/// Removes all but the timeline or the cluster whose id begins with `prefix`.
+fn keep_only(catalog: &mut Catalog, prefix: &str) -> Result<(), Error> {
+    let is_cluster = |cluster: u64| format!("{cluster:x}").starts_with(prefix);
+    catalog.timelines.retain(|id, _| id.name.starts_with(prefix) || is_cluster(id.cluster));
+    let mut ids = catalog.timelines.keys();
+    let problem = match ids.next() {
+        None => "no timeline or cluster has",
+        Some(first) if ids.any(|id| id.cluster != first.cluster || !is_cluster(id.cluster)) => "several timelines have",
+        Some(_) => return Ok(()),
+    };
+    Err(Error::Unavailable(format!("{problem} an id that begins with {prefix}: `etcdutl archive list` shows the ids")))
+}

@@ -1,0 +1,131 @@
+//! Writes rows as a snapshot file, compacted and with the leases that its keys need.
+//!
+//! No server takes part, so no lease can expire and no write can be refused on the way. The first pass over the rows
+//! holds every key in memory, but no value.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::mpsc::sync_channel;
+
+use aws_lc_rs::digest::{Context, SHA256};
+use foldhash::HashMap;
+use store::Leases;
+use store::snapshot::{Metadata, Plan, WriteError};
+
+use super::rows::{Rows, fields};
+use crate::Error;
+
+/// How many pieces of a snapshot may wait for the thread that hashes and writes them.
+const PIECES_MAX: usize = 32;
+/// The file is synced after this many bytes, so that the disk works while rows are merged.
+const SYNC_BYTES: usize = 64 << 20;
+
+/// What the first pass knows of a row.
+struct Slot {
+    bytes: u32,
+    is_deletion: bool,
+    is_kept: bool,
+}
+
+/// The rows of a snapshot at a revision.
+pub struct Layout {
+    revision: i64,
+    compacted: i64,
+    slots: Vec<Slot>,
+    /// The number of keys that exist.
+    pub keys: u64,
+    /// Their leases.
+    pub leases: BTreeSet<i64>,
+    /// The leases of keys that have changed since the snapshot. Those without keys were probably revoked.
+    detached: BTreeSet<i64>,
+}
+
+impl Layout {
+    /// Keeps the rows that a member at `revision` has after a compaction to `compacted`.
+    pub fn of(rows: &Rows, revision: i64, compacted: i64) -> Result<Layout, Error> {
+        let (mut slots, mut detached) = (Vec::<Slot>::new(), BTreeSet::new());
+        // The slot and the lease of each key's newest row.
+        let mut newest: HashMap<Box<[u8]>, (usize, i64)> = HashMap::default();
+        for row in rows.until(revision)? {
+            let row = row?;
+            let (main, entry) = (row.revision.main, (slots.len(), fields(&row).lease));
+            let is_kept = !row.tombstone || main >= compacted;
+            slots.push(Slot { bytes: row.kv.len() as u32, is_deletion: row.tombstone, is_kept });
+            let Some((slot, lease)) = newest.get_mut(&row.key[..]).map(|old| std::mem::replace(old, entry)) else {
+                newest.insert(row.key[..].into(), entry);
+                continue;
+            };
+            slots[slot].is_kept &= main > compacted;
+            detached.extend(Some(lease).filter(|lease| *lease != 0 && main > rows.revision));
+        }
+        let live = || newest.iter().filter(|(key, (slot, _))| !key.is_empty() && !slots[*slot].is_deletion);
+        let (keys, leases) = (live().count() as u64, live().map(|(_, it)| it.1).filter(|id| *id != 0).collect());
+        Ok(Layout { revision, compacted, slots, keys, leases, detached })
+    }
+
+    /// The leases of the result, each with its whole TTL: it may have been renewed since the snapshot.
+    pub fn leases(&self, ttls: &BTreeMap<i64, i64>, snapshot: &Leases, fallback_seconds: i64) -> Leases {
+        let mut leases = Leases::default();
+        for (id, lease) in snapshot.iter().filter(|(id, _)| !self.detached.contains(id)) {
+            leases.restore(id, lease.ttl_seconds(), 0);
+        }
+        for id in &self.leases {
+            leases.restore(*id, ttls.get(id).copied().filter(|seconds| *seconds > 0).unwrap_or(fallback_seconds), 0);
+        }
+        leases
+    }
+
+    /// Writes the snapshot with its trailing SHA-256. `progress` gets percentages. The caller syncs the end.
+    pub fn write(
+        &self,
+        rows: &Rows,
+        leases: Leases,
+        (mut file, path): (&File, &Path),
+        is_synced: bool,
+        progress: &dyn Fn(u64),
+    ) -> Result<(), Error> {
+        let metadata =
+            Metadata { revision: self.revision, compacted: self.compacted, leases, ..rows.metadata().clone() };
+        let kept = self.slots.iter().filter(|slot| slot.is_kept);
+        let plan = Plan::new(metadata, kept.map(|slot| (slot.is_deletion, slot.bytes as usize)))?;
+        let failure = Cell::new(None);
+        let all = rows.until(self.revision)?.map_while(|row| row.map_err(|error| failure.set(Some(error))).ok());
+        let kept = all.zip(&self.slots).filter(|(_, slot)| slot.is_kept).map(|(row, _)| Ok(row));
+
+        let ((pieces, queue), (syncs, requests)) = (sync_channel::<Vec<u8>>(PIECES_MAX), sync_channel(1));
+        let (planned, written) = std::thread::scope(|scope| {
+            let syncer = scope.spawn(move || requests.into_iter().try_for_each(|()| file.sync_data()));
+            let writer = scope.spawn(move || {
+                let (mut hash, mut bytes) = (Context::new(&SHA256), 0);
+                for piece in queue {
+                    hash.update(&piece);
+                    file.write_all(&piece)?;
+                    if is_synced && (bytes + piece.len()) / SYNC_BYTES > bytes / SYNC_BYTES {
+                        // A sync that is already requested covers these bytes too.
+                        let _ = syncs.try_send(());
+                    }
+                    bytes += piece.len();
+                }
+                file.write_all(hash.finish().as_ref())
+            });
+            let mut bytes = 0;
+            let planned = plan.write(kept, &mut |piece| {
+                bytes += piece.len() as u64;
+                progress(100 * bytes / plan.size_bytes());
+                pieces.send(piece.to_vec()).map_err(|_| io::ErrorKind::BrokenPipe.into())
+            });
+            drop(pieces);
+            let [written, synced] = [writer, syncer].map(|thread| thread.join().expect("writing does not panic"));
+            (planned, written.and(synced))
+        });
+        written.map_err(Error::file("write", path))?;
+        failure.take().map_or(Ok(()), Err)?;
+        planned.map_err(|error| match error {
+            WriteError::Sink(source) => Error::file("write", path)(source),
+            WriteError::Fault(fault) => fault.into(),
+        })
+    }
+}

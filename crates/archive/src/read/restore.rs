@@ -1,0 +1,127 @@
+//! Writes a state of an archive as an ordinary snapshot file.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::archive::Archive;
+use super::merge::Layout;
+use super::select::{Point, Target};
+use crate::catalog::Span;
+use crate::messages::{AuthState, Header, LeaseTtl};
+use crate::scratch::blocking;
+use crate::{Error, Time};
+
+/// A lookup can end after the chunk with the lease's key. This many later chunks are searched for it.
+const LOOKAHEAD_CHUNKS: usize = 100;
+
+/// The result of [`Archive::restore`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restored {
+    /// The state in the file.
+    pub point: Point,
+    /// The number of keys.
+    pub keys: u64,
+    /// The number of leases.
+    pub leases: u64,
+    /// A `--bump-revision` that leads far beyond every revision in the archive.
+    pub bump_revision: u64,
+}
+
+impl Archive {
+    /// Writes `output`, which must not exist. It appears when it is complete and durable. The file is compacted at its
+    /// revision, because the changes since the snapshot could exceed the quota.
+    ///
+    /// A lease gets `fallback_ttl` if its own is unknown.
+    pub async fn restore(&mut self, target: Target, output: &Path, fallback_ttl: Duration) -> Result<Restored, Error> {
+        let exists = || Error::Unavailable(format!("{} exists: give another --output, or remove it", output.display()));
+        if output.symlink_metadata().is_ok() {
+            return Err(exists());
+        }
+        let dir = output.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        File::open(dir).map_err(Error::file("open the directory", dir))?;
+        let partial = tempfile::Builder::new().prefix("archive-restore-").suffix(".part").tempfile_in(dir);
+        let partial = partial.map_err(Error::file("create a file in", dir))?;
+        let file = Arc::new(partial.as_file().try_clone().map_err(Error::file("write", output))?);
+        let write = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
+            archive.write(span, point, (file.clone(), output), fallback_ttl).await
+        };
+        let ((keys, leases), point) = self.with(target, write).await?;
+        (self.fetcher.progress)("syncing the snapshot".to_owned());
+        blocking(move || file.sync_all()).await.map_err(Error::file("write", output))?;
+        partial.persist_noclobber(output).map_err(|failed| match failed.error.kind() {
+            ErrorKind::AlreadyExists => exists(),
+            _ => Error::file("write", output)(failed.error),
+        })?;
+        File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::file("sync", dir))?;
+        let bump_revision = (self.highest_revision - point.revision) as u64 + offline::BUMP_MARGIN;
+        Ok(Restored { point, keys, leases, bump_revision })
+    }
+
+    /// Returns the numbers of keys and leases. No object is read after the first byte is written.
+    async fn write(
+        &self,
+        span: Span<'_>,
+        point: &mut Point,
+        (file, path): (Arc<File>, &Path),
+        fallback_ttl: Duration,
+    ) -> Result<(u64, u64), Error> {
+        let (revision, snapshot) = (point.revision, span.snapshot());
+        let chunks = span.chunks_until(revision);
+        let (mut looked_up, mut auth, mut arrived) = (Vec::new(), None, None);
+        let each = |header: Header| {
+            looked_up.extend(header.leases);
+            auth = header.auth;
+            arrived = header.marks.iter().find(|mark| mark.revision >= revision).map(|mark| Time(mark.arrived));
+        };
+        let rows = Arc::new(self.fetcher.rows(span, chunks, each).await?);
+        point.time = point.time.or(arrived).or(Some(snapshot.time).filter(|_| revision == snapshot.revision));
+
+        (self.fetcher.progress)("merging the changes".to_owned());
+        let (shared, compacted) = (rows.clone(), if revision > 1 { revision } else { rows.metadata().compacted });
+        let layout = blocking(move || Layout::of(&shared, revision, compacted)).await?;
+        let metadata = rows.metadata();
+        let mut ttls: BTreeMap<_, _> = metadata.leases.iter().map(|(id, lease)| (id, lease.ttl_seconds())).collect();
+        for LeaseTtl { id, seconds } in looked_up {
+            ttls.entry(id).and_modify(|known| *known = if seconds > 0 { seconds } else { *known }).or_insert(seconds);
+        }
+        for chunk in span.chunks[chunks..].iter().take(if revision < snapshot.revision { 0 } else { LOOKAHEAD_CHUNKS })
+        {
+            if layout.leases.iter().all(|id| ttls.contains_key(id)) {
+                break;
+            }
+            // The state does not depend on these chunks.
+            let Ok(chunk) = self.fetcher.chunk(span.timeline, chunk).await else { break };
+            for LeaseTtl { id, seconds } in chunk.header.leases {
+                ttls.entry(id).or_insert(seconds);
+            }
+        }
+
+        let fallback_seconds = fallback_ttl.as_secs().max(1) as i64;
+        match layout.leases.iter().filter(|id| ttls.get(id).is_none_or(|seconds| *seconds <= 0)).count() {
+            0 => {}
+            count => point.warnings.push(format!(
+                "the TTLs of {count} of the leases are unknown, and were set to {fallback_seconds} s (--fallback-ttl)"
+            )),
+        }
+        let restored = AuthState { revision: metadata.auth.revision(), is_enabled: metadata.auth.is_enabled() };
+        let has_users = restored.revision > 1;
+        if auth.is_some_and(|auth| auth > restored) {
+            let time = snapshot.time.floor();
+            point.warnings.push(format!("users and roles are those of {time}, and have changed since"));
+        } else if revision < snapshot.revision && has_users {
+            let (later, time) = (snapshot.revision, snapshot.time.floor());
+            point.warnings.push(format!("users and roles are those of the later revision {later}, at {time}"));
+        }
+
+        let leases = layout.leases(&ttls, &metadata.leases, fallback_seconds);
+        let (counts, path, progress) =
+            ((layout.keys, leases.len() as u64), path.to_owned(), self.fetcher.progress.clone());
+        let progress = move |percent| progress(format!("writing the snapshot: {percent} %"));
+        blocking(move || layout.write(&rows, leases, (&file, &path), true, &progress)).await?;
+        Ok(counts)
+    }
+}

@@ -1,0 +1,189 @@
+//! Finds the snapshot and the chunks for a revision or a time, and refuses if timelines disagree about it.
+
+use std::time::Duration;
+
+use super::fetch::Fetcher;
+use crate::catalog::{Catalog, Span, Timeline};
+use crate::{Error, Time};
+
+/// A change that arrived this long after the last confirmation has no exact time.
+pub const LATE: Duration = Duration::from_secs(3);
+/// A timeline that ends this close to the newest one may still be written. Idle ones are confirmed less often.
+const CONCURRENT: Duration = Duration::from_secs(15 * 60);
+/// The clocks of two archivers may differ by this much.
+const CLOCK_SKEW: Duration = Duration::from_secs(1);
+
+/// The state to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// The last one.
+    Newest,
+    /// That after a revision.
+    Revision(i64),
+    /// That after the last revision that had arrived by a time.
+    Time(Time),
+}
+
+/// The state that a target names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Point {
+    /// Its revision.
+    pub revision: i64,
+    /// A time at which the cluster had it, if one is known.
+    pub time: Option<Time>,
+    /// The id of the cluster and the timeline. A snapshot file has neither.
+    pub origin: Option<(u64, String)>,
+    /// What the user should know about the result.
+    pub warnings: Vec<String>,
+}
+
+/// The way to a target, or `None` if no timeline has it.
+pub async fn select<'a>(
+    catalog: &'a Catalog,
+    fetcher: &Fetcher,
+    target: Target,
+) -> Result<Option<(Span<'a>, Point)>, Error> {
+    let mut found = Vec::new();
+    for span in candidates(catalog, target) {
+        let origin = Some((span.timeline.id.cluster, span.timeline.id.name.clone()));
+        let point = match target {
+            Target::Newest => Point { revision: span.last_revision(), time: Some(span.end()), ..Point::default() },
+            Target::Revision(revision) => Point { revision, ..Point::default() },
+            Target::Time(time) => at_time(fetcher, span, time).await?,
+        };
+        found.push((span, Point { origin, ..point }));
+    }
+    // Of equal states, the one with the later snapshot has the newer users.
+    found.sort_by_key(|(span, point)| (point.revision, span.snapshot().time));
+    let Some((best, point)) = found.pop() else { return Ok(None) };
+    let mut others = Vec::new();
+    for (span, other) in found {
+        let is_consistent = match target {
+            _ if span.timeline.id.cluster != best.timeline.id.cluster => false,
+            Target::Newest if span.end().since(best.end()) > CLOCK_SKEW && other.revision < point.revision => false,
+            Target::Newest if span.end() < best.timeline.start() || best.end().since(span.end()) > CONCURRENT => true,
+            _ => agree(fetcher, [span.timeline, best.timeline], [other.revision, point.revision]).await?,
+        };
+        others.extend(Some(span).filter(|_| !is_consistent));
+    }
+    if others.is_empty() {
+        return Ok(Some((best, point)));
+    }
+    // The last timeline of a cluster stands for its earlier ones.
+    others.sort_by_key(|span| (span.timeline.id.cluster, std::cmp::Reverse(span.end())));
+    others.dedup_by(|next, last| {
+        next.timeline.id.cluster == last.timeline.id.cluster && next.timeline.id.cluster != best.timeline.id.cluster
+    });
+    let line = |span: &Span<'_>| {
+        let (id, revision, end) = (&span.timeline.id, span.timeline.last_revision(), span.timeline.end().floor());
+        format!("\n  --timeline {}  (cluster {:x}, up to revision {revision} at {end})", id.name, id.cluster)
+    };
+    Err(Error::Unavailable(format!(
+        "the archive has several histories, of different clusters or from before and after a restore. Choose one:{}",
+        [&best].into_iter().chain(&others).map(line).collect::<String>()
+    )))
+}
+
+/// For each timeline, the latest span that has the target.
+fn candidates(catalog: &Catalog, target: Target) -> Vec<Span<'_>> {
+    let has_target = |span: &Span<'_>| match target {
+        Target::Newest => true,
+        Target::Revision(revision) => span.reaches(revision),
+        Target::Time(time) => (span.snapshot().time..=span.end()).contains(&time),
+    };
+    let mut found: Vec<_> = catalog.timelines.values().filter_map(|it| it.spans().rfind(has_target)).collect();
+    if let (Target::Revision(revision), true) = (target, found.is_empty()) {
+        // A snapshot has the history since the last compaction. The earliest is closest to the revision.
+        found.extend(catalog.spans().filter(|it| (it.snapshot().oldest..it.snapshot().revision).contains(&revision)));
+        found.sort_by_key(|span| (span.timeline.id.cluster, span.snapshot().time));
+        found.dedup_by_key(|span| span.timeline.id.cluster);
+    }
+    found
+}
+
+async fn at_time(fetcher: &Fetcher, span: Span<'_>, time: Time) -> Result<Point, Error> {
+    let mut point = Point { revision: span.snapshot().revision, time: Some(time), ..Point::default() };
+    let at = span.chunks.partition_point(|chunk| chunk.label.arrived <= time && chunk.label.confirmed < time);
+    let Some(chunk) = span.chunks.get(at) else { return Ok(point) };
+    let header = fetcher.chunk(span.timeline, chunk).await?.header;
+    let (before, after) = header.marks.split_at(header.marks.partition_point(|mark| mark.arrived <= time.0));
+    point.revision = point.revision.max(before.last().map_or(header.after, |mark| mark.revision));
+    if let Some(next) = after.first()
+        && let confirmed = Time(next.confirmed).max(span.snapshot().time)
+        && time.since(confirmed) > LATE
+    {
+        point.warnings.push(format!(
+            "the changes between {} and {} were archived late, and have no exact times. Revision {} has no write after \
+             {time}, but may lack earlier ones",
+            confirmed.floor(),
+            Time(next.arrived).ceil(),
+            point.revision
+        ));
+    }
+    Ok(point)
+}
+
+/// Whether two timelines have the same changes at one of the revisions. It is false if they have neither in common.
+async fn agree(fetcher: &Fetcher, timelines: [&Timeline; 2], revisions: [i64; 2]) -> Result<bool, Error> {
+    for revision in revisions {
+        if let [Some(one), Some(other)] = timelines.map(|it| it.spans().find(|span| span.reaches(revision))) {
+            let (one, other) = (fetcher.fingerprint(one, revision).await?, fetcher.fingerprint(other, revision).await?);
+            // A compaction can leave a snapshot without the changes of its revision.
+            return Ok(one == other || one.changes == 0 || other.changes == 0);
+        }
+    }
+    Ok(false)
+}
+
+/// A sentence with the closest states before and after the target, as flags.
+pub fn nearest(catalog: &Catalog, target: Target) -> String {
+    let (mut before, mut after) = (Vec::new(), Vec::new());
+    for span in catalog.spans() {
+        let (snapshot, end, last) = (span.snapshot(), span.end(), span.last_revision());
+        // Whole seconds, unless they have another state.
+        let last_write = span.chunks.last().map_or(snapshot.time, |chunk| chunk.label.arrived).max(snapshot.time);
+        let end = Some(end.floor()).filter(|time| *time >= last_write).or(Some(end).filter(|time| *time >= last_write));
+        let flags = |time: Option<Time>, revision| match time {
+            Some(time) => format!("--time '{time}' (--rev {revision})"),
+            None => format!("--rev {revision} (at {})", last_write.floor()),
+        };
+        match target {
+            Target::Time(time) if snapshot.time > time => {
+                after.push((snapshot.time.0, flags(Some(snapshot.time), snapshot.revision)));
+            }
+            Target::Time(_) => before.push((span.end().0, flags(end, last))),
+            Target::Revision(revision) if snapshot.oldest > revision => {
+                after.push((snapshot.oldest, format!("--rev {}", snapshot.oldest)));
+            }
+            _ => before.push((last, flags(end, last))),
+        }
+    }
+    match (before.into_iter().max(), after.into_iter().min()) {
+        (Some((_, before)), Some((_, after))) => format!("The nearest restorable points: {before} and {after}"),
+        (Some((_, only)), None) | (None, Some((_, only))) => format!("The nearest restorable point: {only}"),
+        (None, None) => "Nothing can be restored".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::examples::{HOUR, catalog, timeline};
+
+    #[test]
+    fn a_revision_comes_from_the_last_snapshot_before_it_or_from_the_history_of_the_next() {
+        let catalog = catalog(&[timeline(1, "a", 0..4, &[0, 2]), timeline(1, "b", 6..8, &[6])].concat());
+        for (revision, snapshots) in
+            [(4, vec![]), (5, vec![10]), (29, vec![10]), (50, vec![30]), (51, vec![]), (65, vec![70])]
+        {
+            let found = candidates(&catalog, Target::Revision(revision));
+            assert_eq!(found.iter().map(|span| span.snapshot().revision).collect::<Vec<_>>(), snapshots, "{revision}");
+        }
+        let [end, start] = [4, 6].map(|hours| Time(hours * HOUR));
+        assert_eq!(
+            nearest(&catalog, Target::Time(Time(5 * HOUR))),
+            format!("The nearest restorable points: --time '{end}' (--rev 50) and --time '{start}' (--rev 70)")
+        );
+        assert!(nearest(&catalog, Target::Revision(55)).ends_with("(--rev 50) and --rev 65"));
+    }
+}

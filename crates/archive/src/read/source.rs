@@ -1,0 +1,103 @@
+//! Old keys and versions, from an archive or from a snapshot file.
+
+use std::fs::File;
+use std::path::Path;
+use std::sync::Arc;
+
+use offline::Backup;
+use proto::mvccpb::KeyValue;
+
+use super::archive::{Archive, Options};
+use super::rows::{KeyRange, Rows};
+use super::select::{Point, Target};
+use super::versions::{Collector, Versions};
+use crate::catalog::Span;
+use crate::scratch::blocking;
+use crate::{Credentials, Error, Location};
+
+/// An archive or a snapshot file.
+pub struct Source(Kind);
+
+enum Kind {
+    Archive(Archive),
+    File(Arc<Rows>),
+}
+
+impl Source {
+    /// Opens a location, or a snapshot file, whose hash is checked.
+    pub async fn open(text: &str, credentials: Credentials, options: Options) -> Result<Source, Error> {
+        let path = Path::new(text).to_owned();
+        if !path.is_file() {
+            return Ok(Source(Kind::Archive(Archive::open(Location::open(text, credentials)?, options).await?)));
+        }
+        (options.progress)("reading the snapshot".to_owned());
+        let rows = blocking(move || {
+            let backup = Backup::new(File::open(&path).map_err(Error::file("open", &path))?, &path)?;
+            backup.check_hash(&path)?;
+            Rows::new(backup, None, None, &path)
+        });
+        let rows = rows.await.map_err(|error| match error {
+            Error::Data(why) => Error::Data(format!("{text} is not an intact snapshot file: {why}")),
+            other => other,
+        })?;
+        Ok(Source(Kind::File(Arc::new(rows))))
+    }
+
+    /// Whether it is a snapshot file.
+    pub fn is_file(&self) -> bool {
+        matches!(self.0, Kind::File(_))
+    }
+
+    /// The keys of a range, which is given as in a `RangeRequest`. All are held in memory.
+    pub async fn keys(&mut self, range: &KeyRange, target: Target) -> Result<(Vec<KeyValue>, Point), Error> {
+        let read = async |rows: Arc<Rows>, revision| {
+            let range = range.clone();
+            blocking(move || rows.keys(&range, revision)).await
+        };
+        match &mut self.0 {
+            Kind::File(rows) => {
+                let point = point_in(rows, target)?;
+                Ok((read(rows.clone(), point.revision).await?, point))
+            }
+            Kind::Archive(archive) => {
+                let fetch = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
+                    let rows = archive.fetcher.rows(span, span.chunks_until(point.revision), drop).await?;
+                    (archive.fetcher.progress)(format!("reading revision {}", point.revision));
+                    read(Arc::new(rows), point.revision).await
+                };
+                archive.with(target, fetch).await
+            }
+        }
+    }
+
+    /// The newest `limit` versions of a range, up to the target.
+    pub async fn versions(&mut self, range: &KeyRange, to: Target, limit: usize) -> Result<(Versions, Point), Error> {
+        match &mut self.0 {
+            Kind::File(rows) => {
+                let (rows, point) = (rows.clone(), point_in(rows, to)?);
+                let mut collector = Collector::new(range.clone(), point.revision, limit);
+                Ok((blocking(move || collector.add_snapshot(&rows).map(|()| collector.finish())).await?, point))
+            }
+            Kind::Archive(archive) => {
+                let collect = async |archive: &Archive, span: Span<'_>, point: &mut Point| {
+                    let collector = Collector::new(range.clone(), point.revision, limit);
+                    archive.versions(span, point, collector).await
+                };
+                archive.with(to, collect).await
+            }
+        }
+    }
+}
+
+fn point_in(file: &Rows, target: Target) -> Result<Point, Error> {
+    let (oldest, newest) = (file.metadata().compacted.max(1), file.revision);
+    let problem = match target {
+        Target::Newest => return Ok(Point { revision: newest, ..Point::default() }),
+        Target::Revision(revision) if (oldest..=newest).contains(&revision) => {
+            return Ok(Point { revision, ..Point::default() });
+        }
+        Target::Revision(revision) => format!("the snapshot file does not have revision {revision}"),
+        Target::Time(_) => "a snapshot file has no times".to_owned(),
+    };
+    Err(Error::Unavailable(format!("{problem}: give a revision from {oldest} to {newest}")))
+}

@@ -1,0 +1,127 @@
+//! Reads every object, rebuilds the data as a restore does, and compares it with the hashes of the cluster.
+
+use std::path::Path;
+
+use futures_util::StreamExt;
+use offline::Backup;
+use store::Leases;
+
+use super::archive::Archive;
+use super::merge::Layout;
+use super::rows::Rows;
+use crate::Error;
+use crate::catalog::{Span, Timeline};
+use crate::messages::{Header, KvHash};
+use crate::scratch::{self, blocking};
+
+/// The result of [`Archive::verify`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verified {
+    /// The snapshots that were rebuilt with their changes.
+    pub snapshots: u64,
+    /// Their objects.
+    pub objects: u64,
+    /// The hashes that were compared and are equal: at most one for each snapshot.
+    pub hashes: u64,
+    /// The revision of the last of them, or 0.
+    pub hashed_revision: i64,
+    /// The last revision that was rebuilt.
+    pub last_revision: i64,
+    /// Missing and damaged objects, and hashes that differ.
+    pub problems: Vec<String>,
+}
+
+impl Archive {
+    /// Checks all timelines.
+    ///
+    /// # Errors
+    /// If the store or a temporary file fails. Faults of the archive are in the result.
+    pub async fn verify(&self) -> Result<Verified, Error> {
+        let mut verified = Verified { problems: self.list().problems, ..Verified::default() };
+        let mut timelines: Vec<&Timeline> = self.catalog.timelines.values().collect();
+        timelines.sort_by_key(|timeline| timeline.end());
+        for timeline in timelines {
+            let spans: Vec<Span<'_>> = timeline.spans().collect();
+            for (at, span) in spans.iter().enumerate() {
+                // The chunks up to the next snapshot, which then takes over.
+                let chunks = spans.get(at + 1).map_or(span.chunks.len(), |next| {
+                    let before = span.chunks.partition_point(|chunk| chunk.label.sequence < next.snapshot().sequence);
+                    before.max(span.chunks_until(next.snapshot().revision))
+                });
+                let span = Span { chunks: &span.chunks[..chunks], ..*span };
+                match self.verify_span(span, &mut verified).await {
+                    Ok(()) => {}
+                    Err(Error::Key(why)) => {
+                        verified.problems.push(format!("{}: {why}", timeline.id));
+                        break;
+                    }
+                    Err(error @ Error::Data(_)) => verified.problems.push(format!("{}: {error}", timeline.id)),
+                    Err(error @ Error::Object { .. }) => {
+                        verified.problems.push(error.to_string());
+                        self.find_damage(span, &mut verified.problems).await;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        if verified.snapshots == 0 && verified.problems.is_empty() {
+            verified.problems.push("the archive has no complete snapshot".to_owned());
+        }
+        let mut seen = std::collections::BTreeSet::new();
+        verified.problems.retain(|problem| seen.insert(problem.clone()));
+        Ok(verified)
+    }
+
+    async fn verify_span(&self, span: Span<'_>, verified: &mut Verified) -> Result<(), Error> {
+        let (snapshot, last_revision, mut hash) = (span.snapshot(), span.last_revision(), None);
+        // A hash from before the snapshot's compaction covers rows that are gone.
+        let is_usable = |hash: &KvHash| hash.compacted.max(1) >= snapshot.oldest && hash.revision >= snapshot.oldest;
+        let each = |header: Header| hash = header.hashes.into_iter().rfind(is_usable).or(hash);
+        let rows = self.fetcher.rows(span, span.chunks.len(), each).await?;
+        (self.fetcher.progress)(format!("rebuilding revision {last_revision}"));
+        let dir = self.fetcher.temp_dir.clone();
+        let rebuilt = blocking(move || {
+            rows.until(last_revision)?.try_for_each(|row| row.map(drop))?;
+            hash.map_or(Ok(None), |hash| rebuild(&rows, hash, &dir))
+        });
+        if let Some((rebuilt, recorded)) = rebuilt.await?.zip(hash) {
+            if rebuilt != recorded.hash {
+                let KvHash { revision, hash, .. } = recorded;
+                return Err(Error::Data(format!(
+                    "revision {revision} has the hash {rebuilt}, but the cluster had {hash}"
+                )));
+            }
+            (verified.hashes, verified.hashed_revision) = (verified.hashes + 1, recorded.revision);
+        }
+        verified.snapshots += 1;
+        verified.objects += (1 + span.parts.len() + span.chunks.len()) as u64;
+        verified.last_revision = last_revision;
+        Ok(())
+    }
+
+    /// Reads all chunks of a span that has a damaged object.
+    async fn find_damage(&self, span: Span<'_>, problems: &mut Vec<String>) {
+        let mut chunks = self.fetcher.chunks(span.timeline, span.chunks.iter());
+        while let Some(chunk) = chunks.next().await {
+            match chunk {
+                Ok(_) => {}
+                Err(error @ Error::Object { .. }) => problems.push(error.to_string()),
+                Err(_) => return,
+            }
+        }
+    }
+}
+
+/// The HashKV of a snapshot file with the revision and the compaction of `hash`. Without keys there is none: etcd's
+/// hash then depends on the progress of its compaction.
+fn rebuild(rows: &Rows, hash: KvHash, dir: &Path) -> Result<Option<u32>, Error> {
+    let layout = Layout::of(rows, hash.revision, hash.compacted)?;
+    if layout.keys == 0 {
+        return Ok(None);
+    }
+    let file = scratch::file(dir)?;
+    layout.write(rows, Leases::default(), (&file, dir), false, &|_| ())?;
+    drop(layout);
+    let hashed = store::snapshot::hash_kv(Backup::new(file, dir)?, 0);
+    Ok(Some(hashed.map_err(|error| Error::Data(error.to_string()))?.hash))
+}

@@ -1,0 +1,148 @@
+//! The archiver.
+//!
+//! ```text
+//!   member ── watch, reads ──▶ follow ── chunks ──▶ spool ──▶ upload ──▶ Location ◀── expire
+//!          ── snapshot ──────▶ download ── temporary file ──────┘
+//! ```
+//!
+//! The side of the cluster never waits for the store. If the spool is full, the timeline ends.
+
+mod context;
+mod download;
+mod endpoint;
+mod expire;
+mod follow;
+mod leases;
+mod metrics;
+mod recorder;
+mod recording;
+mod schedule;
+mod spool;
+mod upload;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::Client;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, sleep};
+
+use self::context::Context;
+pub use self::context::{Event, Settings};
+use self::follow::End;
+use self::upload::Job;
+use crate::{Error, Location, scratch};
+
+/// How long the archiver may take to store its last changes.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause after all endpoints have failed, unless the interval is shorter.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
+/// Each timeline costs a snapshot. While timelines are shorter than this, the pause between them doubles.
+const TIMELINE_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// Archives the cluster of `client` until `stop` completes. `listener` serves `/metrics` and `/health`.
+///
+/// # Errors
+/// If the location, the temporary directory or the user cannot be used at the start, or if the last changes cannot be
+/// stored. All other failures are reported and retried.
+pub async fn run(
+    client: &Client,
+    location: Location,
+    settings: Settings,
+    listener: Option<TcpListener>,
+    report: impl Fn(Event) + Send + Sync + 'static,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    scratch::file(&settings.temp_dir)?;
+    let pinned = client.endpoints().iter().map(|endpoint| Ok(client.at(endpoint)?.with_require_leader()));
+    let members = pinned.collect::<client::Result<Vec<_>>>().map_err(|error| Error::Argument(error.to_string()))?;
+    let context = Arc::new(Context::new(location, settings, Box::new(report)));
+    let mut members = Members { errors: vec![Some(String::new()); members.len()], members, current: 0 };
+    let stopped = async {
+        stop.await;
+        context.stop();
+        sleep(STOP_TIMEOUT).await;
+    };
+    let result = tokio::select! {
+        result = Box::pin(timelines(&context, &mut members)) => result,
+        () = stopped => match context.pending_bytes() {
+            0 => Ok(()),
+            _ => Err(Error::Store(format!("the last changes could not be stored in {}", context.location))),
+        },
+        never = Box::pin(expire::repeatedly(&context)) => never,
+        never = endpoint::serve(listener, &context) => never,
+    };
+    context.report(Event::Stopped { revision: context.metrics.restorable_revision.get() });
+    result
+}
+
+/// The endpoints, of which one is followed at a time.
+struct Members {
+    members: Vec<Client>,
+    /// The last failure of each. Repetitions are not reported.
+    errors: Vec<Option<String>>,
+    current: usize,
+}
+
+async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), Error> {
+    let Some(checked) = context.unless_stopped(context.location.check()).await else { return Ok(()) };
+    checked?;
+    let (mut reason, mut pause) = ("the archiver has started".to_owned(), Duration::ZERO);
+    loop {
+        let (began, (jobs, queue)) = (Instant::now(), unbounded_channel());
+        let (ended, ()) = tokio::join!(record(context, members, jobs, &reason), upload::all(context, queue));
+        let Some(why) = ended? else { return Ok(()) };
+        reason = why;
+        pause = match began.elapsed() < TIMELINE_PAUSE_MAX {
+            true => (pause * 2).clamp(context.settings.interval.min(RECONNECT_PAUSE), TIMELINE_PAUSE_MAX),
+            false => Duration::ZERO,
+        };
+        if context.unless_stopped(sleep(pause)).await.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// Records one timeline. Returns why it cannot be continued, or `None` if the archiver stops.
+async fn record(
+    context: &Arc<Context>,
+    Members { members, errors, current }: &mut Members,
+    jobs: UnboundedSender<Job>,
+    reason: &str,
+) -> Result<Option<String>, Error> {
+    let mut recording = None;
+    loop {
+        let (client, last_error) = (&members[*current], &mut errors[*current]);
+        let endpoint = &client.endpoints()[0];
+        let confirmed = &mut || {
+            if last_error.take().is_some() {
+                context.report(Event::Following { endpoint: endpoint.clone() });
+            }
+        };
+        let member = follow::Member { client, has_others: members.len() > 1, confirmed };
+        let end = follow::follow(context, member, &mut recording, &jobs, reason).await;
+        let cut = recording.as_mut().map_or(Ok(()), recording::Recording::cut);
+        let error = match (end, cut) {
+            (End::Stopped, Ok(())) => return Ok(None),
+            (End::Stopped, Err(why)) => return Err(Error::Store(format!("the last changes were not stored: {why}"))),
+            (End::Broken(why), _) | (_, Err(why)) => {
+                context.report(Event::Ended { reason: why.clone() });
+                return Ok(Some(why));
+            }
+            (End::Refused(error), _) if context.metrics.snapshots.get() == 0 && context.pending_bytes() == 0 => {
+                return Err(Error::Cluster(format!("{error}: the archiver needs a user with the role root")));
+            }
+            (End::Refused(error) | End::Lost(error), _) => error,
+        };
+        context.metrics.failed("cluster");
+        if last_error.replace(error.clone()).as_ref() != Some(&error) {
+            context.report(Event::MemberFailed { endpoint: endpoint.clone(), error });
+        }
+        *current = (*current + 1) % members.len();
+        let pause = context.settings.interval.min(RECONNECT_PAUSE) / members.len() as u32;
+        if context.unless_stopped(sleep(pause)).await.is_none() {
+            return Ok(None);
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Serves `/metrics` and `/health`.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use hyper::header::CONTENT_TYPE;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpListener;
+use tokio::time::{sleep, timeout};
+
+use super::context::Context;
+
+/// The archive is healthy while its age exceeds the interval by no more than this.
+const AGE_MAX: Duration = Duration::from_secs(60);
+const CONNECTIONS_MAX: usize = 64;
+/// A connection has one request, which must arrive in this time.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Never returns.
+pub async fn serve<T>(listener: Option<TcpListener>, context: &Context) -> T {
+    let Some(listener) = listener else { return pending().await };
+    let mut connections = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                Ok((socket, _)) => {
+                    let service = service_fn(async |request| Ok::<_, Infallible>(page(request.uri().path(), context)));
+                    let served = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(socket), service);
+                    connections.push(timeout(REQUEST_TIMEOUT, served));
+                }
+                Err(_) => sleep(ACCEPT_PAUSE).await,
+            },
+            Some(_) = connections.next() => {}
+        }
+    }
+}
+
+fn page(path: &str, context: &Context) -> Response<String> {
+    let health = |status: StatusCode, reason: &str| {
+        (status, "application/json", format!(r#"{{"health":"{}","reason":"{reason}"}}"#, status.is_success()))
+    };
+    let (status, kind, body) = match (path, context.metrics.age()) {
+        ("/metrics", _) => (StatusCode::OK, prometheus::TEXT_FORMAT, context.metrics.text()),
+        ("/health", None) => health(StatusCode::SERVICE_UNAVAILABLE, "no snapshot is stored yet"),
+        ("/health", Some(age)) if age > AGE_MAX + context.settings.interval => {
+            health(StatusCode::SERVICE_UNAVAILABLE, &format!("the archive is {} s old", age.as_secs()))
+        }
+        ("/health", _) => health(StatusCode::OK, ""),
+        _ => (StatusCode::NOT_FOUND, "text/plain", "This port serves /metrics and /health.\n".to_owned()),
+    };
+    Response::builder().status(status).header(CONTENT_TYPE, kind).body(body).expect("the header is valid")
+}

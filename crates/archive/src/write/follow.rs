@@ -1,0 +1,373 @@
+//! Follows one member: its watch, and the requests that accompany it.
+//!
+//! A snapshot or a hash counts only once the same watch has reached its revision. Otherwise it could be of a history
+//! that a restore has replaced before the next connection.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Client, ErrorKind, Watcher};
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use proto::etcdserverpb::{HashKvResponse, LeaseTimeToLiveRequest, RangeRequest, WatchCreateRequest, WatchResponse};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use super::context::{Context, Event};
+use super::download::{Failed, Image, download};
+use super::recorder::{Broken, Probe};
+use super::recording::Recording;
+use super::schedule::Request;
+use super::upload::Job;
+use crate::Time;
+use crate::messages::{AuthState, KvHash, LeaseTtl};
+
+/// The longest time between linearizable reads. It bounds the uncertainty of a recorded time.
+const PROBE_PERIOD_MAX: Duration = Duration::from_secs(1);
+/// The time limit of such a read if there are other members to ask.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// A download can delay reads, so this many may fail in a row.
+const PROBE_FAILURES_WHILE_DOWNLOADING: u32 = 5;
+/// How many intervals pass between requests for the auth revision. Each is an entry in the log.
+const AUTH_INTERVALS: u32 = 3;
+/// How long a watch may be silent while it has revisions to deliver.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+const HASH_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+/// How long a stop waits for the last changes, TTLs and hash.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why a member is no longer followed.
+pub enum End {
+    Stopped,
+    /// Another member, or a new connection, may continue the timeline.
+    Lost(String),
+    /// The user lacks a permission, or cannot log in.
+    Refused(String),
+    Broken(Broken),
+}
+
+impl From<client::Error> for End {
+    fn from(error: client::Error) -> End {
+        match (&error, error.kind()) {
+            (client::Error::Deadline { troubles }, _) => End::Lost(match troubles.first() {
+                Some(trouble) => trouble.reason.clone(),
+                None => "it did not respond in time, so it may be cut off or without a quorum".to_owned(),
+            }),
+            (_, ErrorKind::AuthFailed | ErrorKind::Unauthenticated | ErrorKind::PermissionDenied) => {
+                End::Refused(error.to_string())
+            }
+            _ => End::Lost(error.to_string()),
+        }
+    }
+}
+
+pub struct Member<'a> {
+    pub client: &'a Client,
+    pub has_others: bool,
+    /// Called whenever the member has confirmed the position.
+    pub confirmed: &'a mut (dyn FnMut() + Send),
+}
+
+/// The result of a request.
+enum Done {
+    /// With the number of watch responses when it was sent.
+    Probe(u64, client::Result<Probe>),
+    Auth(client::Result<AuthState>),
+    Lease(i64, client::Result<i64>),
+    Hash(Instant, client::Result<HashKvResponse>),
+    Snapshot(Request, i64, Result<Image, Failed>),
+}
+
+/// The progress of a kind of request.
+#[derive(Default)]
+enum Step<T> {
+    #[default]
+    Idle,
+    Asked,
+    /// The result waits until the watch has reached its revision.
+    Ahead(T),
+}
+
+impl<T> Step<T> {
+    fn is_idle(&self) -> bool {
+        matches!(self, Step::Idle)
+    }
+
+    fn take_if(&mut self, is_reached: impl FnOnce(&T) -> bool) -> Option<T> {
+        match std::mem::take(self) {
+            Step::Ahead(result) if is_reached(&result) => return Some(result),
+            other => *self = other,
+        }
+        None
+    }
+}
+
+struct Follower<'a> {
+    context: &'a Context,
+    member: Member<'a>,
+    recording: &'a mut Recording,
+    calls: FuturesUnordered<BoxFuture<'a, Done>>,
+    /// The number of watch responses.
+    responses: u64,
+    /// When the watch last responded or had nothing to deliver.
+    active: Instant,
+    is_probing: bool,
+    failed_probes: u32,
+    /// `None` while a request is open.
+    next_auth: Option<Instant>,
+    hash: Step<KvHash>,
+    snapshot: Step<(Request, i64, Image)>,
+    snapshot_began: Instant,
+    /// Whether the hash before a stop was requested.
+    has_last_hash: bool,
+    /// When the archiver was told to stop.
+    closing: Option<(Instant, Time)>,
+}
+
+/// Follows a member for as long as possible. Begins the timeline if there is none.
+pub async fn follow(
+    context: &Arc<Context>,
+    member: Member<'_>,
+    recording: &mut Option<Recording>,
+    jobs: &UnboundedSender<Job>,
+    reason: &str,
+) -> End {
+    let client = member.client.clone().with_timeout(Some(context.settings.request_timeout));
+    let opened = context.unless_stopped(async {
+        let first = probe(client.clone()).await?;
+        let recording = match recording {
+            Some(recording) => recording.recorder.resume(first).map(|()| recording).map_err(End::Broken)?,
+            none => none.insert(Recording::begin(context, jobs, first, reason)),
+        };
+        recording.leases.ask_again();
+        let ((key, range_end), start_revision) = (client::range::range_of(b"", true), recording.recorder.watch_from());
+        let create = WatchCreateRequest { key, range_end, start_revision, fragment: true, ..Default::default() };
+        let stream = timeout(context.settings.request_timeout, client.watch_stream(create)).await;
+        Ok((stream.map_err(|_| client::Error::Deadline { troubles: client.troubles() })??, recording))
+    });
+    let (mut stream, recording) = match opened.await.unwrap_or(Err(End::Stopped)) {
+        Ok(opened) => opened,
+        Err(end) => return end,
+    };
+    let mut follower = Follower {
+        context,
+        member: Member { client: &client, confirmed: &mut *member.confirmed, ..member },
+        recording,
+        calls: FuturesUnordered::new(),
+        responses: 0,
+        active: Instant::now(),
+        is_probing: false,
+        failed_probes: 0,
+        next_auth: Some(Instant::now()),
+        hash: Step::Idle,
+        snapshot: Step::Idle,
+        snapshot_began: Instant::now(),
+        has_last_hash: false,
+        closing: None,
+    };
+    let mut cuts = interval(context.settings.interval);
+    let mut ticks = interval(PROBE_PERIOD_MAX.min(context.settings.interval / 3));
+    [&mut cuts, &mut ticks].into_iter().for_each(|timer| timer.set_missed_tick_behavior(MissedTickBehavior::Skip));
+    let mut stopping = std::pin::pin!(context.stopping());
+    loop {
+        let handled = tokio::select! {
+            response = stream.next() => response.map_err(End::from).and_then(|response| follower.receive(response)),
+            Some(done) = follower.calls.next() => follower.finish(done),
+            _ = ticks.tick() => follower.tick(),
+            _ = cuts.tick() => follower.recording.cut().map_err(End::Broken),
+            () = &mut stopping, if follower.closing.is_none() => {
+                follower.closing = Some((Instant::now(), Time::now()));
+                follower.tick()
+            }
+        };
+        if let Err(end) = handled.and_then(|()| follower.advance()) {
+            return follower.abandon(end);
+        }
+    }
+}
+
+impl<'a> Follower<'a> {
+    fn receive(&mut self, response: Option<WatchResponse>) -> Result<(), End> {
+        let response = response.ok_or_else(|| End::Lost("it has closed the watch".to_owned()))?;
+        if response.compact_revision > 0 {
+            let (compacted, last) = (response.compact_revision, self.recording.recorder.position().revision);
+            return Err(End::Broken(format!("revision {compacted} was compacted while the archiver was at {last}")));
+        }
+        match Watcher::cancellation(&response) {
+            Some(error) if response.cancel_reason.contains("permission denied") => Err(End::Refused(error.to_string())),
+            Some(error) => Err(error.into()),
+            None => {
+                self.responses += u64::from(!response.events.is_empty());
+                self.recording.add(&response).map_err(End::Broken)
+            }
+        }
+    }
+
+    /// Sends the periodic requests.
+    fn tick(&mut self) -> Result<(), End> {
+        let (context, client, now) = (self.context, self.member.client, Instant::now());
+        if !std::mem::replace(&mut self.is_probing, true) {
+            let limit = Some(PROBE_TIMEOUT).filter(|_| self.member.has_others);
+            let client = limit.map_or_else(|| client.clone(), |limit| client.clone().with_timeout(Some(limit)));
+            let responses = self.responses;
+            self.calls.push(probe(client).map(move |probe| Done::Probe(responses, probe)).boxed());
+        }
+        if self.next_auth.take_if(|next| now >= *next).is_some() {
+            let auth = |status: proto::etcdserverpb::AuthStatusResponse| AuthState {
+                revision: status.auth_revision,
+                is_enabled: status.enabled,
+            };
+            self.calls.push(client.auth_status().map(move |status| Done::Auth(status.map(auth))).boxed());
+        }
+        if self.closing.is_some() || self.recording.recorder.is_unchecked() {
+            return Ok(());
+        }
+        if let Some(request) = self.recording.snapshot_request(now).filter(|_| self.snapshot.is_idle()) {
+            let sequence = self.recording.recorder.position().sequence;
+            let image = async move {
+                // The member may have sent events that its snapshot does not have yet.
+                probe(client.clone()).await.map_err(Failed::Cluster)?;
+                download(context, client).await
+            };
+            (self.snapshot, self.snapshot_began) = (Step::Asked, now);
+            self.calls.push(image.map(move |image| Done::Snapshot(request, sequence, image)).boxed());
+        }
+        if self.hash.is_idle() && self.recording.schedule.is_hash_due(now, self.recording.recorder.position().revision)
+        {
+            self.ask_for_hash();
+        }
+        Ok(())
+    }
+
+    fn ask_for_hash(&mut self) {
+        let (client, began) = (self.member.client.clone().with_timeout(Some(HASH_TIMEOUT)), Instant::now());
+        // Also if this fails, or the connection ends first.
+        self.recording.schedule.pause_hashes(began, Duration::ZERO, &self.context.settings);
+        self.recording.schedule.last_hash.0 = self.recording.recorder.position().revision;
+        self.hash = Step::Asked;
+        self.calls.push(async move { Done::Hash(began, client.hash_kv(0).await) }.boxed());
+    }
+
+    fn finish(&mut self, done: Done) -> Result<(), End> {
+        let (Recording { recorder, leases, schedule, .. }, now) = (&mut *self.recording, Instant::now());
+        let settings = &self.context.settings;
+        match done {
+            Done::Probe(responses, result) => {
+                self.is_probing = false;
+                if self.responses > responses {
+                    (self.active, self.failed_probes) = (now, 0);
+                }
+                match result {
+                    Ok(probe) => self.confirm(probe)?,
+                    // A member that is cut off has no new events.
+                    Err(_) if self.responses > responses => {}
+                    Err(_) if !self.snapshot.is_idle() && self.failed_probes < PROBE_FAILURES_WHILE_DOWNLOADING => {
+                        self.failed_probes += 1;
+                    }
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            Done::Auth(result) => {
+                self.next_auth = Some(now + settings.interval * AUTH_INTERVALS);
+                recorder.header.auth = result.ok().or(recorder.header.auth);
+            }
+            Done::Lease(id, result) => {
+                leases.done(id, result.is_err());
+                recorder.header.leases.extend(result.map(|seconds| LeaseTtl { id, seconds }));
+            }
+            Done::Hash(began, result) => {
+                schedule.pause_hashes(now, now - began, settings);
+                // Before 3.6, etcd does not name the revision, and some releases hash other rows.
+                self.hash = result.ok().filter(|it| it.hash_revision > 0).map_or(Step::Idle, |it| {
+                    Step::Ahead(KvHash { revision: it.hash_revision, compacted: it.compact_revision, hash: it.hash })
+                });
+            }
+            Done::Snapshot(request, sequence, result) => {
+                schedule.pause_snapshots(request.at, now, result.is_err(), settings);
+                self.snapshot = Step::Idle;
+                let error = match result {
+                    Ok(image) if image.revision >= request.revision => {
+                        self.snapshot = Step::Ahead((request, sequence, image));
+                        return Ok(());
+                    }
+                    Ok(image) => format!("it has revision {}, but the watch had {}", image.revision, request.revision),
+                    Err(Failed::Local(error)) => error.to_string(),
+                    Err(Failed::Cluster(error)) => match error.into() {
+                        End::Lost(error) => error,
+                        refused => return Err(refused),
+                    },
+                };
+                self.context.metrics.failed("snapshot");
+                self.context.report(Event::SnapshotFailed { error });
+            }
+        }
+        Ok(())
+    }
+
+    fn confirm(&mut self, probe: Probe) -> Result<(), End> {
+        let recorder = &mut self.recording.recorder;
+        recorder.probe(probe).map_err(End::Broken)?;
+        self.failed_probes = 0;
+        if !recorder.is_unchecked() {
+            (self.member.confirmed)();
+        }
+        if !recorder.is_behind() {
+            self.active = Instant::now();
+        } else if self.active.elapsed() > SILENCE_MAX {
+            let revision = recorder.watch_from();
+            return Err(match recorder.is_unchecked() {
+                true => End::Broken(format!("the cluster's revision {revision} is not the recorded one")),
+                false => End::Lost(format!("its watch has stopped after revision {revision}")),
+            });
+        }
+        self.recording.confirm_idle();
+        Ok(())
+    }
+
+    /// Does what the last step has made possible.
+    fn advance(&mut self) -> Result<(), End> {
+        let (client, position) = (self.member.client, self.recording.recorder.position());
+        if let Some((request, sequence, image)) = self.snapshot.take_if(|it| it.2.revision <= position.revision) {
+            self.recording.add_snapshot(request, sequence, image).map_err(End::Broken)?;
+        }
+        self.recording.recorder.header.hashes.extend(self.hash.take_if(|hash| hash.revision <= position.revision));
+        while !self.recording.leases.is_idle()
+            && let Some(id) = self.recording.leases.next(Instant::now())
+        {
+            let lookup = client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false });
+            self.calls.push(lookup.map(move |lease| Done::Lease(id, lease.map(|it| it.granted_ttl.max(0)))).boxed());
+        }
+        let Some((since, time)) = self.closing else { return Ok(()) };
+        let is_current = position.confirmed >= time;
+        if !is_current && !self.is_probing && !self.recording.recorder.is_behind() {
+            self.tick()?;
+        }
+        let Recording { leases, schedule, .. } = &*self.recording;
+        let (hashed, took) = schedule.last_hash;
+        let can_hash = schedule.has_snapshot() && took < CLOSE_TIMEOUT / 3 && !self.has_last_hash;
+        let is_done = is_current && self.hash.is_idle() && leases.is_idle();
+        if is_done && can_hash && hashed < position.revision {
+            self.has_last_hash = true;
+            self.ask_for_hash();
+        } else if is_done || since.elapsed() >= CLOSE_TIMEOUT {
+            return Err(End::Stopped);
+        }
+        Ok(())
+    }
+
+    /// Ends the connection. A download that this interrupts also delays the next one.
+    fn abandon(self, end: End) -> End {
+        if !self.snapshot.is_idle() {
+            self.recording.schedule.pause_snapshots(self.snapshot_began, Instant::now(), true, &self.context.settings);
+        }
+        end
+    }
+}
+
+async fn probe(client: Client) -> client::Result<Probe> {
+    let sent = Time::now();
+    let request = RangeRequest { key: "health".into(), count_only: true, ..RangeRequest::default() };
+    let header = client.range(request).await?.header.unwrap_or_default();
+    Ok(Probe { sent, revision: header.revision, cluster: header.cluster_id, term: header.raft_term })
+}

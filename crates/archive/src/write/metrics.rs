@@ -1,0 +1,87 @@
+//! The metrics of an archiver.
+
+use std::time::Duration;
+
+use prometheus::core::Collector;
+use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder};
+
+use crate::Time;
+
+/// The values of the label `source`.
+const SOURCES: [&str; 4] = ["cluster", "snapshot", "store", "retention"];
+
+pub struct Metrics {
+    registry: Registry,
+    started: Time,
+    age: Gauge,
+    restorable_time: Gauge,
+    failures: IntCounterVec,
+    pub restorable_revision: IntGauge,
+    pub snapshot_time: Gauge,
+    pub snapshots: IntCounter,
+    pub timelines: IntCounter,
+    pub uploads: IntCounter,
+    pub uploaded_bytes: IntCounter,
+    pub pending_bytes: IntGauge,
+    pub pending_snapshot_bytes: IntGauge,
+}
+
+impl Metrics {
+    pub fn new() -> Metrics {
+        fn register<M: Collector + Clone + 'static>(registry: &Registry, metric: prometheus::Result<M>) -> M {
+            let metric = metric.expect("the name is valid");
+            registry.register(Box::new(metric.clone())).expect("the name is unique");
+            metric
+        }
+        let registry = Registry::new();
+        let opts = |name: &str, help: &str| Opts::new(format!("quorate_archive_{name}"), help);
+        let seconds = |name, help| register(&registry, Gauge::with_opts(opts(name, help)));
+        let gauge = |name, help| register(&registry, IntGauge::with_opts(opts(name, help)));
+        let counter = |name, help| register(&registry, IntCounter::with_opts(opts(name, help)));
+        let failures = opts("failures_total", "The number of failed attempts, by what has failed.");
+        let failures = register(&registry, IntCounterVec::new(failures, &["source"]));
+        for source in SOURCES {
+            failures.with_label_values(&[source]);
+        }
+        Metrics {
+            started: Time::now(),
+            age: seconds("age_seconds", "The time since the restorable timestamp, or since the start if that is 0."),
+            restorable_time: seconds(
+                "restorable_timestamp_seconds",
+                "All writes before this time can be restored. It is 0 before the first snapshot.",
+            ),
+            failures,
+            restorable_revision: gauge("restorable_revision", "The newest revision that can be restored."),
+            snapshot_time: seconds("snapshot_timestamp_seconds", "The time of the newest stored snapshot."),
+            snapshots: counter("snapshots_total", "The number of stored snapshots."),
+            timelines: counter("timelines_total", "The number of timelines that were begun."),
+            uploads: counter("uploads_total", "The number of stored objects."),
+            uploaded_bytes: counter("uploaded_bytes_total", "The size of the stored objects."),
+            pending_bytes: gauge("pending_bytes", "The size of the changes that wait for their upload."),
+            pending_snapshot_bytes: gauge("pending_snapshot_bytes", "The size of a snapshot that is being uploaded."),
+            registry,
+        }
+    }
+
+    pub fn failed(&self, source: &str) {
+        assert!(SOURCES.contains(&source));
+        self.failures.with_label_values(&[source]).inc();
+    }
+
+    pub fn restorable(&self, revision: i64, time: Time) {
+        self.restorable_revision.set(revision);
+        self.restorable_time.set(time.0 as f64 / 1000.0);
+    }
+
+    /// The time since the last moment that can be restored, if there is one.
+    pub fn age(&self) -> Option<Duration> {
+        let time = Time((self.restorable_time.get() * 1000.0).round() as i64);
+        (time.0 > 0).then(|| Time::now().since(time))
+    }
+
+    /// In Prometheus' text format.
+    pub fn text(&self) -> String {
+        self.age.set(self.age().unwrap_or_else(|| Time::now().since(self.started)).as_secs_f64());
+        TextEncoder::new().encode_to_string(&self.registry.gather()).expect("the metrics are valid")
+    }
+}
