@@ -5,6 +5,7 @@
 //! (`fuzz/` holds the programs); `tests/fuzz` runs all of them in every
 //! check, over the stored corpus, the seeds, and mutations of both.
 
+mod archives;
 mod certificates;
 mod config_file;
 mod framing;
@@ -36,7 +37,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 17] = [
+pub const ALL: [Target; 18] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
     Target { name: "revisions_file", run: store_log::file, seeds: store_log::file_seeds },
@@ -54,6 +55,7 @@ pub const ALL: [Target; 17] = [
     Target { name: "json_gateway", run: json_gateway::request, seeds: json_gateway::seeds },
     Target { name: "v2_requests", run: v2_requests::run, seeds: v2_requests::seeds },
     Target { name: "http2", run: http2_frames::run, seeds: http2_frames::seeds },
+    Target { name: "archive", run: archives::read, seeds: archives::seeds },
 ];
 
 /// Looks up a target by name.

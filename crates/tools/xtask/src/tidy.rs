@@ -54,7 +54,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
-    ("fuzz", "etcd config peer gateway auth fair net member store raft disk bolt proto http2 syntax tls testkit"),
+    ("fuzz", "archive etcd config peer gateway auth fair net member store raft disk bolt proto http2 syntax tls testkit"),
     ("packager", "config etcdctl"),
     ("xtask", ""),
 ];

@@ -7,9 +7,11 @@ use std::path::Path;
 const MUTATIONS: u64 = 3_000;
 /// Fewer for the targets whose inputs are many calls of a running member.
 const SERVICE_MUTATIONS: u64 = 1_000;
+/// Fewer still if each input is written to files.
+const FILE_MUTATIONS: u64 = 200;
 /// The targets that may have seeds alone.
-const WITHOUT_CORPUS: [&str; 7] =
-    ["revisions_index", "tokens", "config_file", "certificates", "json_gateway", "v2_requests", "http2"];
+const WITHOUT_CORPUS: [&str; 8] =
+    ["revisions_index", "tokens", "config_file", "certificates", "json_gateway", "v2_requests", "http2", "archive"];
 
 /// The stored corpus: inputs that libFuzzer found useful, and all that ever caused a failure.
 fn corpus(target: Target) -> Vec<Vec<u8>> {
@@ -32,7 +34,11 @@ fn run(name: &str) {
         (target.run)(input);
     }
     let mut rng = fastrand::Rng::with_seed(name.len() as u64);
-    let usual = if matches!(name, "services" | "v2_requests") { SERVICE_MUTATIONS } else { MUTATIONS };
+    let usual = match name {
+        "services" | "v2_requests" => SERVICE_MUTATIONS,
+        "archive" => FILE_MUTATIONS,
+        _ => MUTATIONS,
+    };
     let given = std::env::var("QUORATE_FUZZ_MUTATIONS");
     for number in 0..given.map_or(usual, |count| count.parse().expect("QUORATE_FUZZ_MUTATIONS is a number")) {
         let from = rng.usize(..inputs.len());
@@ -55,5 +61,5 @@ macro_rules! each {
 
 each! {
     wal_file wal_frames revisions_file revisions_frames revisions_index snapshot peer_stream entries services peer_requests flags tokens
-    config_file certificates json_gateway v2_requests http2
+    config_file certificates json_gateway v2_requests http2 archive
 }
