@@ -113,7 +113,7 @@ pub struct Summary {
     /// The size of the snapshot, with its trailing SHA-256.
     #[prost(uint64, tag = "1")]
     pub bytes: u64,
-    /// That of the snapshot's revision.
+    /// The fingerprint of the snapshot's revision.
     #[prost(message, required, tag = "2")]
     pub fingerprint: Fingerprint,
     #[prost(message, required, tag = "3")]

@@ -70,9 +70,8 @@ pub struct Manifest {
 /// A part of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// That of the manifest.
+    /// The sequence number and the time are those of the manifest.
     pub sequence: i64,
-    /// That of the manifest.
     pub time: Time,
     pub index: i64,
 }

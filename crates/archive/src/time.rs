@@ -80,7 +80,11 @@ fn parse(text: &str, now: Time, local: &TimeZone) -> Result<Time, Error> {
     };
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ").to_uppercase();
     if let Some(period) = words.strip_suffix(" AGO") {
-        return parse_period(period).map(|period| now.minus(period).floor()).ok_or_else(invalid);
+        return parse_period(period)
+            .map(|period| now.minus(period))
+            .filter(|time| time.0 > 0)
+            .map(Time::floor)
+            .ok_or_else(invalid);
     }
     let words = words.replace(" UTC", "Z").replace(" GMT", "Z").replace(" +", "+").replace(" -", "-");
     // Other parsers would read a number, which may be a revision, as a date or a time of day.
@@ -140,7 +144,9 @@ mod tests {
 
     #[test]
     fn doubtful_times_are_refused() {
-        for text in ["", "20261228", "1405", "10m", "-10m ago", "1 month ago", "28.12.2026", "é:", "14:05 PST"] {
+        for text in
+            ["", "20261228", "1405", "10m", "-10m ago", "7000000d ago", "1 month ago", "28.12.2026", "é:", "14:05 PST"]
+        {
             assert!(parsed(text).unwrap_err().to_string().contains("is not a time"), "{text}");
         }
         for text in ["2026-10-25 02:30", "2026-03-29 02:30"] {

@@ -66,9 +66,9 @@ pub async fn run(
     };
     let result = tokio::select! {
         result = Box::pin(timelines(&context, &mut members)) => result,
-        () = stopped => match context.pending_bytes() {
-            0 => Ok(()),
-            _ => Err(Error::Store(format!("the last changes could not be stored in {}", context.location))),
+        () = stopped => match context.has_unstored_changes() {
+            true => Err(Error::Store(format!("the last changes could not be stored in {}", context.location))),
+            false => Ok(()),
         },
         never = Box::pin(expire::repeatedly(&context)) => never,
         never = endpoint::serve(listener, &context) => never,
@@ -91,9 +91,12 @@ async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), 
     let (mut reason, mut pause) = ("the archiver has started".to_owned(), Duration::ZERO);
     loop {
         let (began, (jobs, queue)) = (Instant::now(), unbounded_channel());
-        let (ended, ()) = tokio::join!(record(context, members, jobs, &reason), upload::all(context, queue));
-        let Some(why) = ended? else { return Ok(()) };
-        reason = why;
+        let (ended, is_stored) = tokio::join!(record(context, members, jobs, &reason), upload::all(context, queue));
+        reason = match ended? {
+            Some(why) => why,
+            None if is_stored => return Ok(()),
+            None => return Err(unstored("the first snapshot was not complete")),
+        };
         pause = match began.elapsed() < TIMELINE_PAUSE_MAX {
             true => (pause * 2).clamp(context.settings.interval.min(RECONNECT_PAUSE), TIMELINE_PAUSE_MAX),
             false => Duration::ZERO,
@@ -122,15 +125,20 @@ async fn record(
         };
         let member = follow::Member { client, has_others: members.len() > 1, confirmed };
         let end = follow::follow(context, member, &mut recording, &jobs, reason).await;
-        let cut = recording.as_mut().map_or(Ok(()), recording::Recording::cut);
+        let cut = recording.as_mut().map_or(Ok(()), recording::Recording::flush);
         let error = match (end, cut) {
-            (End::Stopped, Ok(())) => return Ok(None),
-            (End::Stopped, Err(why)) => return Err(Error::Store(format!("the last changes were not stored: {why}"))),
+            (End::Stopped(None), Ok(())) => return Ok(None),
+            (End::Stopped(Some(last)), _) => {
+                return Err(unstored(&format!("the watch had reached only revision {last}")));
+            }
+            (End::Stopped(_), Err(why)) => return Err(unstored(&why)),
             (End::Broken(why), _) | (_, Err(why)) => {
                 context.report(Event::Ended { reason: why.clone() });
                 return Ok(Some(why));
             }
-            (End::Refused(error), _) if context.metrics.snapshots.get() == 0 && context.pending_bytes() == 0 => {
+            (End::Refused(error), _)
+                if context.metrics.snapshots.get() == 0 && !context.position().is_uploading_snapshot =>
+            {
                 return Err(Error::Cluster(format!("{error}: the archiver needs a user with the role root")));
             }
             (End::Refused(error) | End::Lost(error), _) => error,
@@ -145,4 +153,8 @@ async fn record(
             return Ok(None);
         }
     }
+}
+
+fn unstored(why: &str) -> Error {
+    Error::Store(format!("the last changes were not stored: {why}"))
 }

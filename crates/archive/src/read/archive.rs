@@ -1,4 +1,4 @@
-//! An opened archive, and the search for a readable way to a state.
+//! An opened archive, and the retries after an object that cannot be read.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use futures_util::TryStreamExt;
 
 use super::fetch::Fetcher;
 use super::select::{Point, Target, nearest, select};
-use crate::catalog::{Catalog, Span};
+use crate::catalog::{Catalog, Span, Timeline};
 use crate::location::Entry;
-use crate::name::Name;
-use crate::{Error, Identities, Location};
+use crate::name::{Name, TimelineId};
+use crate::{Error, Identities, Location, Time};
 
 /// The most damaged objects that one command works around.
 const DAMAGED_MAX: usize = 20;
@@ -71,45 +71,44 @@ impl Archive {
         Ok(Archive { catalog, fetcher, highest_revision, problems, has_other_version })
     }
 
-    /// Calls `read` with a way to the target. After a damaged object, it tries the other ways.
+    /// Calls `read` with a span that has the target. After a damaged object, it tries the other such spans.
     pub(super) async fn with<T>(
         &mut self,
-        mut target: Target,
+        target: Target,
         read: impl AsyncFn(&Archive, Span<'_>, &mut Point) -> Result<T, Error>,
     ) -> Result<(T, Point), Error> {
+        let end = |timeline: &Timeline| (timeline.id.clone(), timeline.end(), timeline.last_revision());
+        let ends: Vec<_> = self.catalog.timelines.values().map(end).collect();
         let mut causes: Vec<String> = Vec::new();
         while causes.len() < DAMAGED_MAX {
-            let mut newest = None;
             let attempt = async {
                 let Some((span, mut point)) = select(&self.catalog, &self.fetcher, target).await? else {
                     return Ok(None);
                 };
-                if target == Target::Newest {
-                    // An older state is never taken for the newest.
-                    let cluster = span.timeline.id.cluster;
-                    let unreachable =
-                        self.catalog.timelines.values().filter(|it| it.end() >= span.end() || it.id.cluster == cluster);
-                    let highest = unreachable.map(|timeline| timeline.last_revision()).max().unwrap_or_default();
-                    newest = Some(highest);
-                    if highest > point.revision {
-                        return Ok(None);
-                    }
+                // An older state is never taken for the newest because objects are missing or unreadable.
+                let is_newer = |(id, end, revision): &(TimelineId, Time, i64)| {
+                    let last = self.catalog.timelines.get(id).and_then(|timeline| timeline.spans().next_back());
+                    let is_whole = last.is_some_and(|last| last.end() >= *end && last.last_revision() >= *revision);
+                    let is_higher = id.cluster == span.timeline.id.cluster && *revision > point.revision;
+                    !is_whole && (is_higher || (*id != span.timeline.id && *end > span.end()))
+                };
+                if target == Target::Newest && ends.iter().any(is_newer) {
+                    return Ok(None);
                 }
                 Ok(Some((read(self, span, &mut point).await?, point)))
             };
-            let result = attempt.await;
-            let pinned = newest.map_or(target, Target::Revision);
-            match result {
+            match attempt.await {
                 Ok(Some((result, mut point))) => {
                     point.warnings.extend(causes.iter().map(|cause| format!("{cause}; other objects were used")));
+                    point.warnings.extend(
+                        self.problems.first().map(|first| format!("the archive is incomplete elsewhere: {first}")),
+                    );
                     point.warnings.extend(self.other_version());
                     return Ok((result, point));
                 }
-                Ok(None) if pinned == target => break,
-                Ok(None) => {}
+                Ok(None) => break,
                 Err(error) => causes.push(self.forget(error).await?),
             }
-            target = pinned;
         }
         Err(self.unavailable(target, causes))
     }
@@ -147,7 +146,8 @@ impl Archive {
         let reason = match (target, first.zip(last)) {
             _ if !causes.is_empty() => None,
             (_, None) => Some("the archive has no complete snapshot"),
-            (Target::Time(time), _) if time > crate::Time::now() => Some("it is in the future"),
+            (Target::Newest, _) => None,
+            (Target::Time(time), _) if time > Time::now() => Some("it is in the future"),
             (Target::Time(time), Some((first, _))) if time < first.time => Some("it is before the first snapshot"),
             (Target::Time(time), _) if timelines().all(|timeline| time > timeline.end()) => Some(
                 "the archive ends before it. While a cluster is idle, the end advances only every few minutes; without \

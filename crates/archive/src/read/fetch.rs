@@ -114,8 +114,12 @@ impl Fetcher {
         Rows::new(image, Some(span.snapshot().revision), Some((changes, sizes)), dir)
     }
 
-    /// That of a revision that the span reaches.
+    /// The fingerprint of a revision that the span reaches, or that is in the history of its snapshot.
     pub async fn fingerprint(&self, span: Span<'_>, revision: i64) -> Result<Fingerprint, Error> {
+        if revision < span.snapshot().revision {
+            let rows = self.rows(span, 0, drop).await?;
+            return blocking(move || rows.fingerprint(revision)).await;
+        }
         let mut chunks = Vec::new();
         for chunk in span.chunks[..span.chunks_until(revision)].iter().rev() {
             let chunk = self.chunk(span.timeline, chunk).await?;

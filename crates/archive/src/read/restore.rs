@@ -7,6 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
+
 use super::archive::Archive;
 use super::merge::Layout;
 use super::select::{Point, Target};
@@ -78,6 +80,15 @@ impl Archive {
             arrived = header.marks.iter().find(|mark| mark.revision >= revision).map(|mark| Time(mark.arrived));
         };
         let rows = Arc::new(self.fetcher.rows(span, chunks, each).await?);
+        if let Some(time) = point.time {
+            // Users may have changed between the last write and the time.
+            let at = span.chunks.partition_point(|chunk| chunk.label.confirmed < time);
+            let chunk = span.chunks.get(at).filter(|_| at >= chunks && time > snapshot.time);
+            let chunk = if time == span.end() { span.chunks[chunks..].last() } else { chunk };
+            if let Some(Ok(chunk)) = OptionFuture::from(chunk.map(|it| self.fetcher.chunk(span.timeline, it))).await {
+                auth = chunk.header.auth;
+            }
+        }
         point.time = point.time.or(arrived).or(Some(snapshot.time).filter(|_| revision == snapshot.revision));
 
         (self.fetcher.progress)("merging the changes".to_owned());

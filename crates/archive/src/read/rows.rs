@@ -16,7 +16,7 @@ use store::reply::key_value::KeyValueRef;
 use store::snapshot::{Metadata, Reader};
 use store::{Record, Revision};
 
-use crate::messages::{Events, RawEvent};
+use crate::messages::{Events, Fingerprint, RawEvent};
 use crate::name::Name;
 use crate::{Error, scratch};
 
@@ -25,7 +25,7 @@ pub type KeyRange = (Bytes, Bytes);
 
 pub struct Rows {
     image: Reader<Backup>,
-    /// That of the snapshot.
+    /// The revision of the snapshot.
     pub revision: i64,
     /// The contents of the chunks, one after the other, with their sizes.
     changes: Option<(File, Vec<(Name, usize)>)>,
@@ -50,7 +50,7 @@ impl Rows {
         Ok(Rows { image, revision, changes, dir: dir.to_owned() })
     }
 
-    /// That of the snapshot.
+    /// The metadata of the snapshot.
     pub fn metadata(&self) -> &Metadata {
         self.image.metadata()
     }
@@ -63,6 +63,18 @@ impl Rows {
         let mut changes = Changes { rows: self, chunks: 0, offset: 0, events: Vec::new().into_iter(), last, revision };
         let changes = std::iter::from_fn(move || changes.next().transpose());
         Ok(stored.chain(changes.take(if revision > self.revision { usize::MAX } else { 0 })))
+    }
+
+    /// The fingerprint of a revision. A watch does not report the row without a key that `--bump-revision` adds.
+    pub fn fingerprint(&self, revision: i64) -> Result<Fingerprint, Error> {
+        let mut fingerprint = Fingerprint::default();
+        for row in self.until(revision)? {
+            let row = row?;
+            if row.revision.main == revision && !row.key.is_empty() {
+                fingerprint.add(row.tombstone, &fields(&row));
+            }
+        }
+        Ok(fingerprint)
     }
 
     /// The keys of a range at a revision, in order.

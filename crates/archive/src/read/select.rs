@@ -37,7 +37,7 @@ pub struct Point {
     pub warnings: Vec<String>,
 }
 
-/// The way to a target, or `None` if no timeline has it.
+/// The span that has a target, or `None` if there is none.
 pub async fn select<'a>(
     catalog: &'a Catalog,
     fetcher: &Fetcher,
@@ -62,9 +62,23 @@ pub async fn select<'a>(
             _ if span.timeline.id.cluster != best.timeline.id.cluster => false,
             Target::Newest if span.end().since(best.end()) > CLOCK_SKEW && other.revision < point.revision => false,
             Target::Newest if span.end() < best.timeline.start() || best.end().since(span.end()) > CONCURRENT => true,
+            _ if is_undone(span.timeline, best.timeline, point.revision) => false,
+            _ if is_undone(best.timeline, span.timeline, point.revision) => false,
             _ => agree(fetcher, [span.timeline, best.timeline], [other.revision, point.revision]).await?,
         };
         others.extend(Some(span).filter(|_| !is_consistent));
+    }
+    if let (Target::Revision(revision), true) = (target, others.is_empty()) {
+        // After a restore, a later timeline can have another revision of this number in its snapshot.
+        let is_rival = |span: &Span<'_>| {
+            let has_revision = span.snapshot().oldest < revision && revision < span.snapshot().revision;
+            has_revision
+                && span.timeline.id != best.timeline.id
+                && !span.timeline.spans().any(|it| it.reaches(revision))
+        };
+        if let Some(rival) = catalog.spans().filter(is_rival).max_by_key(|span| span.snapshot().time) {
+            others.extend((!is_same(fetcher, [rival, best], revision).await?).then_some(rival));
+        }
     }
     if others.is_empty() {
         return Ok(Some((best, point)));
@@ -123,16 +137,28 @@ async fn at_time(fetcher: &Fetcher, span: Span<'_>, time: Time) -> Result<Point,
     Ok(point)
 }
 
+/// Whether the cluster had gone back to before `revision` when the later timeline began.
+fn is_undone(earlier: &Timeline, later: &Timeline, revision: i64) -> bool {
+    let last_write = earlier.chunks.last().map(|chunk| chunk.label.arrived).unwrap_or_default().max(earlier.end());
+    let began_below = later.manifests.first().is_some_and(|first| first.label.revision < revision);
+    began_below && revision <= earlier.last_revision() && later.start().since(last_write) > CLOCK_SKEW
+}
+
 /// Whether two timelines have the same changes at one of the revisions. It is false if they have neither in common.
 async fn agree(fetcher: &Fetcher, timelines: [&Timeline; 2], revisions: [i64; 2]) -> Result<bool, Error> {
     for revision in revisions {
         if let [Some(one), Some(other)] = timelines.map(|it| it.spans().find(|span| span.reaches(revision))) {
-            let (one, other) = (fetcher.fingerprint(one, revision).await?, fetcher.fingerprint(other, revision).await?);
-            // A compaction can leave a snapshot without the changes of its revision.
-            return Ok(one == other || one.changes == 0 || other.changes == 0);
+            return is_same(fetcher, [one, other], revision).await;
         }
     }
     Ok(false)
+}
+
+/// Whether two spans have the same changes at a revision.
+pub async fn is_same(fetcher: &Fetcher, [one, other]: [Span<'_>; 2], revision: i64) -> Result<bool, Error> {
+    let (one, other) = (fetcher.fingerprint(one, revision).await?, fetcher.fingerprint(other, revision).await?);
+    // A compaction can leave a snapshot without the changes of its revision.
+    Ok(one == other || one.changes == 0 || other.changes == 0)
 }
 
 /// A sentence with the closest states before and after the target, as flags.

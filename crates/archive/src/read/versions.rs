@@ -9,7 +9,7 @@ use store::reply::key_value::KeyValueRef;
 
 use super::archive::Archive;
 use super::rows::{KeyRange, Rows, contains, fields, owned};
-use super::select::{LATE, Point};
+use super::select::{LATE, Point, is_same};
 use crate::catalog::Span;
 use crate::messages::Mark;
 use crate::scratch::blocking;
@@ -37,7 +37,7 @@ pub struct Versions {
     pub oldest_revision: i64,
 }
 
-/// Collects versions from sources of decreasing age.
+/// Collects versions from sources of increasing age.
 pub struct Collector {
     range: KeyRange,
     limit: usize,
@@ -94,7 +94,7 @@ impl Collector {
 }
 
 impl Archive {
-    /// The versions up to a point of `span`, in its range and in the earlier ranges of its cluster.
+    /// The versions up to a point of `span`, in its range and in the earlier ranges that provably lead to it.
     pub(super) async fn versions(
         &self,
         span: Span<'_>,
@@ -108,10 +108,16 @@ impl Archive {
             self.catalog.ranges().iter().map(|range| range[0]).filter(is_earlier).collect();
         // The point's own range comes first.
         earlier.sort_by_key(|first| (first.timeline.id == span.timeline.id, first.snapshot().time));
-        for (at, first) in earlier.into_iter().rev().enumerate() {
+        let (mut later, mut unconnected) = (None::<Span<'_>>, None);
+        for first in earlier.into_iter().rev() {
             let (snapshot, last) = (first.snapshot(), first.last_revision());
-            if at > 0 && snapshot.revision > point.revision {
-                continue;
+            if let Some(later) = later.filter(|later| later.timeline.id != first.timeline.id) {
+                let common = last.min(later.last_revision());
+                let is_comparable = common >= later.snapshot().oldest.max(snapshot.revision);
+                if !is_comparable || !is_same(&self.fetcher, [first, later], common).await? {
+                    unconnected = unconnected.or(Some(first));
+                    continue;
+                }
             }
             if last < collector.floor && !collector.is_full_above(collector.floor) {
                 let (from, to) = (last + 1, collector.floor);
@@ -130,10 +136,17 @@ impl Archive {
                     return Ok(collector.finish());
                 }
             }
-            if at == 0 || snapshot.oldest < collector.floor {
+            if later.replace(first).is_none() || snapshot.oldest < collector.floor {
                 let rows = self.fetcher.rows(first, 0, drop).await?;
                 collector = blocking(move || collector.add_snapshot(&rows).map(|()| collector)).await?;
             }
+        }
+        if let Some(other) = unconnected.filter(|_| !collector.is_full_above(collector.floor)) {
+            point.warnings.push(format!(
+                "an earlier timeline is not shown, because a gap or a restore separates it from this one. To read it, add \
+                 --timeline {}",
+                other.timeline.id.name
+            ));
         }
         Ok(collector.finish())
     }

@@ -115,17 +115,14 @@ impl Context {
         }
     }
 
-    /// The size of the chunks and of the snapshot that wait for their upload.
-    pub fn pending_bytes(&self) -> u64 {
-        (self.metrics.pending_bytes.get() + self.metrics.pending_snapshot_bytes.get()) as u64
+    /// Whether a change, or a snapshot without which nothing can be restored, waits for its upload.
+    pub fn has_unstored_changes(&self) -> bool {
+        let position = self.position();
+        self.metrics.pending_bytes.get() > 0 || (position.is_uploading_snapshot && position.manifest.is_none())
     }
 
     pub fn stop(&self) {
         self.is_stopping.send_replace(true);
-    }
-
-    pub fn is_stopping(&self) -> bool {
-        *self.is_stopping.borrow()
     }
 
     pub async fn stopping(&self) {

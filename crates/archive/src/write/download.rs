@@ -30,7 +30,7 @@ pub struct Image {
     pub time: Time,
     /// The compacted revision, or 1.
     pub oldest: i64,
-    /// That of the data. The headers of the responses may have a later one.
+    /// The revision of the data. The headers of the responses may have a later one.
     pub revision: i64,
     pub summary: Summary,
 }

@@ -18,7 +18,7 @@ use super::context::{Context, Event};
 use super::download::{Failed, Image, download};
 use super::recorder::{Broken, Probe};
 use super::recording::Recording;
-use super::schedule::Request;
+use super::schedule::{QUICK_HASH, Request};
 use super::upload::Job;
 use crate::Time;
 use crate::messages::{AuthState, KvHash, LeaseTtl};
@@ -34,12 +34,13 @@ const AUTH_INTERVALS: u32 = 3;
 /// How long a watch may be silent while it has revisions to deliver.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const HASH_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// How long a stop waits for the last changes, TTLs and hash.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a stop waits for the last changes, TTLs, users and hash.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a member is no longer followed.
 pub enum End {
-    Stopped,
+    /// With the last recorded revision, if later ones are known to exist.
+    Stopped(Option<i64>),
     /// Another member, or a new connection, may continue the timeline.
     Lost(String),
     /// The user lacks a permission, or cannot log in.
@@ -142,11 +143,13 @@ pub async fn follow(
         };
         recording.leases.ask_again();
         let ((key, range_end), start_revision) = (client::range::range_of(b"", true), recording.recorder.watch_from());
-        let create = WatchCreateRequest { key, range_end, start_revision, fragment: true, ..Default::default() };
+        // etcd takes quadratic time to cut a response into fragments: a minute for a deletion of 100,000 keys.
+        let fragment = recording.needs_fragments || client.is_quorate().await.unwrap_or(false);
+        let create = WatchCreateRequest { key, range_end, start_revision, fragment, ..Default::default() };
         let stream = timeout(context.settings.request_timeout, client.watch_stream(create)).await;
         Ok((stream.map_err(|_| client::Error::Deadline { troubles: client.troubles() })??, recording))
     });
-    let (mut stream, recording) = match opened.await.unwrap_or(Err(End::Stopped)) {
+    let (mut stream, recording) = match opened.await.unwrap_or(Err(End::Stopped(None))) {
         Ok(opened) => opened,
         Err(end) => return end,
     };
@@ -172,12 +175,13 @@ pub async fn follow(
     let mut stopping = std::pin::pin!(context.stopping());
     loop {
         let handled = tokio::select! {
-            response = stream.next() => response.map_err(End::from).and_then(|response| follower.receive(response)),
+            response = stream.next() => follower.receive(response),
             Some(done) = follower.calls.next() => follower.finish(done),
             _ = ticks.tick() => follower.tick(),
             _ = cuts.tick() => follower.recording.cut().map_err(End::Broken),
             () = &mut stopping, if follower.closing.is_none() => {
                 follower.closing = Some((Instant::now(), Time::now()));
+                follower.next_auth = follower.next_auth.map(|_| Instant::now());
                 follower.tick()
             }
         };
@@ -188,8 +192,9 @@ pub async fn follow(
 }
 
 impl<'a> Follower<'a> {
-    fn receive(&mut self, response: Option<WatchResponse>) -> Result<(), End> {
-        let response = response.ok_or_else(|| End::Lost("it has closed the watch".to_owned()))?;
+    fn receive(&mut self, response: client::Result<Option<WatchResponse>>) -> Result<(), End> {
+        self.recording.needs_fragments |= response.as_ref().is_err_and(|it| it.kind() == ErrorKind::MessageTooLarge);
+        let response = response?.ok_or_else(|| End::Lost("it has closed the watch".to_owned()))?;
         if response.compact_revision > 0 {
             let (compacted, last) = (response.compact_revision, self.recording.recorder.position().revision);
             return Err(End::Broken(format!("revision {compacted} was compacted while the archiver was at {last}")));
@@ -198,7 +203,9 @@ impl<'a> Follower<'a> {
             Some(error) if response.cancel_reason.contains("permission denied") => Err(End::Refused(error.to_string())),
             Some(error) => Err(error.into()),
             None => {
-                self.responses += u64::from(!response.events.is_empty());
+                if !response.events.is_empty() {
+                    (self.responses, self.active, self.failed_probes) = (self.responses + 1, Instant::now(), 0);
+                }
                 self.recording.add(&response).map_err(End::Broken)
             }
         }
@@ -206,7 +213,7 @@ impl<'a> Follower<'a> {
 
     /// Sends the periodic requests.
     fn tick(&mut self) -> Result<(), End> {
-        let (context, client, now) = (self.context, self.member.client, Instant::now());
+        let (client, now) = (self.member.client, Instant::now());
         if !std::mem::replace(&mut self.is_probing, true) {
             let limit = Some(PROBE_TIMEOUT).filter(|_| self.member.has_others);
             let client = limit.map_or_else(|| client.clone(), |limit| client.clone().with_timeout(Some(limit)));
@@ -223,21 +230,26 @@ impl<'a> Follower<'a> {
         if self.closing.is_some() || self.recording.recorder.is_unchecked() {
             return Ok(());
         }
-        if let Some(request) = self.recording.snapshot_request(now).filter(|_| self.snapshot.is_idle()) {
-            let sequence = self.recording.recorder.position().sequence;
-            let image = async move {
-                // The member may have sent events that its snapshot does not have yet.
-                probe(client.clone()).await.map_err(Failed::Cluster)?;
-                download(context, client).await
-            };
-            (self.snapshot, self.snapshot_began) = (Step::Asked, now);
-            self.calls.push(image.map(move |image| Done::Snapshot(request, sequence, image)).boxed());
+        if self.snapshot.is_idle() && self.recording.is_snapshot_due(now) {
+            self.ask_for_snapshot();
         }
         if self.hash.is_idle() && self.recording.schedule.is_hash_due(now, self.recording.recorder.position().revision)
         {
             self.ask_for_hash();
         }
         Ok(())
+    }
+
+    fn ask_for_snapshot(&mut self) {
+        let (context, client, request) = (self.context, self.member.client, self.recording.request(Instant::now()));
+        let sequence = self.recording.recorder.position().sequence;
+        let image = async move {
+            // The member may have sent events that its snapshot does not have yet.
+            probe(client.clone()).await.map_err(Failed::Cluster)?;
+            download(context, client).await
+        };
+        (self.snapshot, self.snapshot_began) = (Step::Asked, request.at);
+        self.calls.push(image.map(move |image| Done::Snapshot(request, sequence, image)).boxed());
     }
 
     fn ask_for_hash(&mut self) {
@@ -255,9 +267,6 @@ impl<'a> Follower<'a> {
         match done {
             Done::Probe(responses, result) => {
                 self.is_probing = false;
-                if self.responses > responses {
-                    (self.active, self.failed_probes) = (now, 0);
-                }
                 match result {
                     Ok(probe) => self.confirm(probe)?,
                     // A member that is cut off has no new events.
@@ -278,10 +287,15 @@ impl<'a> Follower<'a> {
             }
             Done::Hash(began, result) => {
                 schedule.pause_hashes(now, now - began, settings);
-                // Before 3.6, etcd does not name the revision, and some releases hash other rows.
-                self.hash = result.ok().filter(|it| it.hash_revision > 0).map_or(Step::Idle, |it| {
-                    Step::Ahead(KvHash { revision: it.hash_revision, compacted: it.compact_revision, hash: it.hash })
-                });
+                self.hash = Step::Idle;
+                match result {
+                    // Before 3.6, etcd does not name the revision, and some releases hash other rows.
+                    Ok(HashKvResponse { hash_revision: 0, .. }) => schedule.end_hashes(),
+                    Ok(HashKvResponse { hash_revision: revision, compact_revision: compacted, hash, .. }) => {
+                        self.hash = Step::Ahead(KvHash { revision, compacted, hash });
+                    }
+                    Err(_) => {}
+                }
             }
             Done::Snapshot(request, sequence, result) => {
                 schedule.pause_snapshots(request.at, now, result.is_err(), settings);
@@ -317,7 +331,7 @@ impl<'a> Follower<'a> {
         } else if self.active.elapsed() > SILENCE_MAX {
             let revision = recorder.watch_from();
             return Err(match recorder.is_unchecked() {
-                true => End::Broken(format!("the cluster's revision {revision} is not the recorded one")),
+                true => End::Broken(format!("the watch has not repeated the recorded revision {revision}")),
                 false => End::Lost(format!("its watch has stopped after revision {revision}")),
             });
         }
@@ -338,20 +352,29 @@ impl<'a> Follower<'a> {
             let lookup = client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false });
             self.calls.push(lookup.map(move |lease| Done::Lease(id, lease.map(|it| it.granted_ttl.max(0)))).boxed());
         }
-        let Some((since, time)) = self.closing else { return Ok(()) };
-        let is_current = position.confirmed >= time;
-        if !is_current && !self.is_probing && !self.recording.recorder.is_behind() {
-            self.tick()?;
+        self.closing.map_or(Ok(()), |(since, time)| self.close(since, time))
+    }
+
+    /// Records the last changes, then changed users, then a hash, as far as the time allows.
+    fn close(&mut self, since: Instant, time: Time) -> Result<(), End> {
+        let Recording { recorder, leases, schedule, .. } = &*self.recording;
+        let (position, (hashed, took)) = (recorder.position(), schedule.last_hash);
+        if since.elapsed() >= CLOSE_TIMEOUT {
+            return Err(End::Stopped(
+                Some(position.revision).filter(|_| position.confirmed < time && recorder.is_behind()),
+            ));
+        } else if position.confirmed < time {
+            return if self.is_probing || recorder.is_behind() { Ok(()) } else { self.tick() };
+        } else if self.next_auth.is_none() || !self.snapshot.is_idle() || !self.hash.is_idle() || !leases.is_idle() {
+            return Ok(());
         }
-        let Recording { leases, schedule, .. } = &*self.recording;
-        let (hashed, took) = schedule.last_hash;
-        let can_hash = schedule.has_snapshot() && took < CLOSE_TIMEOUT / 3 && !self.has_last_hash;
-        let is_done = is_current && self.hash.is_idle() && leases.is_idle();
-        if is_done && can_hash && hashed < position.revision {
+        if self.snapshot_began < since && self.recording.lacks_users() {
+            self.ask_for_snapshot();
+        } else if schedule.has_snapshot() && took <= QUICK_HASH && hashed < position.revision && !self.has_last_hash {
             self.has_last_hash = true;
             self.ask_for_hash();
-        } else if is_done || since.elapsed() >= CLOSE_TIMEOUT {
-            return Err(End::Stopped);
+        } else {
+            return Err(End::Stopped(None));
         }
         Ok(())
     }

@@ -55,12 +55,15 @@ impl Leases {
         Some(id)
     }
 
-    /// Ends a lookup. One that has failed is repeated.
+    /// Ends a lookup. One that has failed is repeated, and pauses all until the next second.
     pub fn done(&mut self, id: i64, has_failed: bool) {
         if let Some(at) = self.asked.iter().position(|asked| *asked == id) {
             self.asked.swap_remove(at);
         }
-        self.waiting.extend(has_failed.then_some(id));
+        if has_failed {
+            self.waiting.push_back(id);
+            self.rate.1 = LOOKUPS_PER_SECOND_MAX;
+        }
     }
 
     /// Repeats the lookups of a connection that has ended.

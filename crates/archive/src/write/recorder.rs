@@ -12,7 +12,7 @@ use proto::mvccpb::{Event, KeyValue};
 use store::reply::key_value::KeyValueRef;
 
 use crate::Time;
-use crate::messages::{EVENTS_FIELD, Fingerprint, Header, Mark};
+use crate::messages::{AuthState, EVENTS_FIELD, Fingerprint, Header, Mark, Summary};
 use crate::name::Chunk;
 
 /// Revisions that arrive in the same period of this many milliseconds share a mark.
@@ -44,13 +44,15 @@ pub struct Recorder {
     probes: VecDeque<Probe>,
     /// The revision of the last event.
     revision: i64,
-    /// That of the events of `revision` so far. It is unknown for the revision after which the timeline began.
+    /// The fingerprint of the events of `revision` so far. It is unknown for the revision after which the timeline began.
     fingerprint: Option<Fingerprint>,
     /// The events of `revision` that a new watch has repeated, until they match.
     repeated: Option<Fingerprint>,
     /// The next chunk, and the last one.
     chunk: Chunk,
     last_chunk: Chunk,
+    /// The auth state in the last chunk or snapshot.
+    last_auth: Option<AuthState>,
     events: Vec<u8>,
     pub header: Header,
 }
@@ -68,6 +70,7 @@ impl Recorder {
             repeated: None,
             chunk,
             last_chunk: chunk,
+            last_auth: None,
             events: Vec::new(),
             header: Header { after: probe.revision, ..Header::default() },
         }
@@ -109,11 +112,12 @@ impl Recorder {
         self.revision
     }
 
-    /// Takes the fingerprint of the first revision from a snapshot.
-    pub fn learn(&mut self, revision: i64, fingerprint: Fingerprint) {
+    /// Takes the fingerprint of the first revision, and the first auth state, from a snapshot.
+    pub fn learn(&mut self, revision: i64, snapshot: Summary) {
         if revision == self.revision && self.fingerprint.is_none() {
-            self.fingerprint = Some(fingerprint);
+            self.fingerprint = Some(snapshot.fingerprint);
         }
+        self.last_auth.get_or_insert(snapshot.auth);
     }
 
     /// Adds a probe that was sent after the previous one had returned.
@@ -195,11 +199,12 @@ impl Recorder {
     }
 
     /// Whether a chunk would add anything. An idle cluster gets one per `heartbeat`, so that its times are restorable.
-    pub fn has_news(&self, heartbeat: Duration) -> bool {
+    pub fn needs_chunk(&self, heartbeat: Duration) -> bool {
         let (Header { marks, leases, hashes, .. }, last) = (&self.header, self.last_chunk);
         let has_content = !self.events.is_empty() || !marks.is_empty() || !leases.is_empty() || !hashes.is_empty();
         let confirms_last_write = last.confirmed < last.arrived.ceil() && self.chunk.confirmed >= last.arrived.ceil();
         has_content
+            || self.header.auth.zip(self.last_auth).is_some_and(|(now, last)| now != last)
             || (confirms_last_write && last.revision > self.first_revision)
             || (self.chunk.confirmed > last.confirmed && self.chunk.confirmed.since(last.confirmed) >= heartbeat)
     }
@@ -210,7 +215,7 @@ impl Recorder {
         let next = Header { after, is_continued: self.revision > after, auth, ..Header::default() };
         let mut content = std::mem::take(&mut self.events);
         content.extend(std::mem::replace(&mut self.header, next).encode_to_vec());
-        self.last_chunk = self.chunk;
+        (self.last_chunk, self.last_auth) = (self.chunk, auth.or(self.last_auth));
         self.chunk.sequence += 1;
         (self.last_chunk, content)
     }
@@ -290,7 +295,7 @@ mod tests {
     fn an_idle_cluster_gets_one_more_chunk_and_then_only_heartbeats() {
         let (mut recorder, mut cuts) = (recorder(), Vec::new());
         for second in 1..700 {
-            if recorder.has_news(Duration::from_secs(300)) {
+            if recorder.needs_chunk(Duration::from_secs(300)) {
                 cuts.push(recorder.cut().0.confirmed.0 / 1000);
             }
             recorder.probe(probe((second + 1) * 1000, 6)).unwrap();

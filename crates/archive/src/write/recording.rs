@@ -1,6 +1,7 @@
 //! The timeline that is being recorded. It outlasts the connections to members.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use proto::etcdserverpb::WatchResponse;
 use tokio::sync::mpsc::UnboundedSender;
@@ -32,6 +33,8 @@ pub struct Recording {
     change_bytes: u64,
     /// Why a chunk was dropped. No later one may follow it.
     broken: Option<Broken>,
+    /// A response has exceeded the size limit of gRPC.
+    pub needs_fragments: bool,
     pub recorder: Recorder,
     pub leases: Leases,
     pub schedule: Schedule,
@@ -49,6 +52,7 @@ impl Recording {
             spool: Spool::default(),
             change_bytes: 0,
             broken: None,
+            needs_fragments: false,
             recorder: Recorder::new(probe),
             leases: Leases::new(now),
             schedule: Schedule::new(now),
@@ -73,10 +77,18 @@ impl Recording {
 
     /// Passes a chunk to the uploader, if there is anything to record.
     pub fn cut(&mut self) -> Result<(), Broken> {
+        self.cut_after(self.context.settings.interval * HEARTBEAT_INTERVALS)
+    }
+
+    /// Also records the last confirmed time of an idle cluster, because there may be no later one.
+    pub fn flush(&mut self) -> Result<(), Broken> {
+        self.cut_after(Duration::ZERO)
+    }
+
+    fn cut_after(&mut self, heartbeat: Duration) -> Result<(), Broken> {
         let context = &self.context;
         self.broken.clone().map_or(Ok(()), Err)?;
-        let heartbeat = context.settings.interval * if context.is_stopping() { 0 } else { HEARTBEAT_INTERVALS };
-        if !self.recorder.has_news(heartbeat) {
+        if !self.recorder.needs_chunk(heartbeat) {
             return Ok(());
         }
         let (label, content) = self.recorder.cut();
@@ -104,21 +116,34 @@ impl Recording {
         }
     }
 
-    /// The current state, if a snapshot is due.
-    pub fn snapshot_request(&self, at: Instant) -> Option<Request> {
+    /// The current state, for a snapshot that is requested now.
+    pub fn request(&self, at: Instant) -> Request {
         let (revision, auth) = (self.recorder.position().revision, self.recorder.header.auth);
-        let request = Request { at, revision, auth, change_bytes: self.change_bytes };
+        Request { at, revision, auth, change_bytes: self.change_bytes }
+    }
+
+    pub fn is_snapshot_due(&self, now: Instant) -> bool {
         let stored = self.context.position();
-        let is_due = self.schedule.is_snapshot_due(request, stored.manifest.is_some(), &self.context.settings);
-        (is_due && !stored.is_uploading_snapshot).then_some(request)
+        let is_due =
+            self.schedule.is_snapshot_due(self.request(now), stored.manifest.is_some(), &self.context.settings);
+        is_due && !stored.is_uploading_snapshot
+    }
+
+    /// Whether users or roles have changed since the last snapshot, and another can be uploaded.
+    pub fn lacks_users(&self) -> bool {
+        self.schedule.has_new_users(self.recorder.header.auth) && !self.context.position().is_uploading_snapshot
     }
 
     /// Passes a snapshot to the uploader, once the watch has reached it. `sequence` is that of the chunk that was open
     /// when it was requested.
     pub fn add_snapshot(&mut self, request: Request, sequence: i64, image: Image) -> Result<(), Broken> {
         self.cut()?;
-        self.recorder.learn(image.revision, image.summary.fingerprint);
-        self.schedule.took_snapshot(Request { revision: image.revision, ..request }, image.summary);
+        self.recorder.learn(image.revision, image.summary);
+        self.schedule.took_snapshot(
+            Request { revision: image.revision, ..request },
+            image.summary,
+            &self.context.settings,
+        );
         self.context.position().is_uploading_snapshot = true;
         self.context.metrics.pending_snapshot_bytes.set(image.summary.bytes as i64);
         self.send(Job::Snapshot(self.id.clone(), sequence, image));

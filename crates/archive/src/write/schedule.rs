@@ -12,6 +12,10 @@ const CHANGE_BYTES_MIN: u64 = 256 << 20;
 /// After a snapshot or a hash, the next waits this many times as long as it took.
 const SNAPSHOT_PAUSE: u32 = 20;
 const HASH_PAUSE: u32 = 1000;
+/// etcd applies no write during a part of a hash. One that takes longer than this is repeated only twice per snapshot.
+pub const QUICK_HASH: Duration = Duration::from_millis(250);
+/// The limit of a pause that doubles, in intervals.
+const BACKOFF_INTERVALS_MAX: u32 = 100;
 /// The shortest time between hashes, in intervals.
 const HASH_INTERVALS: u32 = 10;
 
@@ -28,6 +32,9 @@ pub struct Request {
 pub struct Schedule {
     last_snapshot: Option<(Request, Summary)>,
     next_snapshot: Instant,
+    /// These pauses double while snapshots fail, and while users keep changing.
+    retry_pause: Duration,
+    auth_pause: Duration,
     next_hash: Instant,
     /// The revision of the last hash, and how long it took.
     pub last_hash: (i64, Duration),
@@ -35,7 +42,8 @@ pub struct Schedule {
 
 impl Schedule {
     pub fn new(now: Instant) -> Schedule {
-        Schedule { last_snapshot: None, next_snapshot: now, next_hash: now, last_hash: (0, Duration::ZERO) }
+        let (retry_pause, auth_pause, last_hash) = Default::default();
+        Schedule { last_snapshot: None, next_snapshot: now, retry_pause, auth_pause, next_hash: now, last_hash }
     }
 
     pub fn has_snapshot(&self) -> bool {
@@ -49,19 +57,37 @@ impl Schedule {
             // Without new snapshots, the heartbeats of an idle cluster would never expire.
             let is_outdated = now.revision > last.revision || settings.retain.is_some_and(|retain| age >= retain);
             (age >= settings.snapshot_interval && is_outdated)
-                || (now.auth != last.auth && now.auth.is_some_and(|auth| auth > summary.auth))
+                || (age >= self.auth_pause && self.has_new_users(now.auth))
                 || now.change_bytes - last.change_bytes > summary.bytes.max(CHANGE_BYTES_MIN)
         });
         is_needed && now.at >= self.next_snapshot
     }
 
-    /// Ends a download. Most of the time of a failed one may have been a timeout, so its pause is shorter.
-    pub fn pause_snapshots(&mut self, began: Instant, now: Instant, has_failed: bool, settings: &Settings) {
-        let pause = (now - began) * if has_failed { 1 } else { SNAPSHOT_PAUSE };
-        self.next_snapshot = now + pause.max(settings.interval);
+    /// Whether users or roles have changed since the last snapshot. Each state causes only one.
+    pub fn has_new_users(&self, auth: Option<AuthState>) -> bool {
+        self.last_snapshot.is_some_and(|(last, summary)| auth != last.auth && auth > Some(summary.auth))
     }
 
-    pub fn took_snapshot(&mut self, request: Request, summary: Summary) {
+    /// Ends a download. Most of the time of a failed one may have been a timeout, so its pause begins shorter.
+    pub fn pause_snapshots(&mut self, began: Instant, now: Instant, has_failed: bool, settings: &Settings) {
+        let (took, usual) = (now - began, (now - began) * SNAPSHOT_PAUSE);
+        let longest = usual.max(settings.interval * BACKOFF_INTERVALS_MAX);
+        self.retry_pause = if has_failed {
+            (self.retry_pause * 2).max(took).max(settings.interval).min(longest)
+        } else {
+            Duration::ZERO
+        };
+        self.next_snapshot = now + if has_failed { self.retry_pause } else { usual.max(settings.interval) };
+    }
+
+    pub fn took_snapshot(&mut self, request: Request, summary: Summary, settings: &Settings) {
+        let longest = settings.interval * BACKOFF_INTERVALS_MAX;
+        let is_repeated =
+            |(last, old): (Request, Summary)| summary.auth != old.auth && request.at - last.at < longest * 2;
+        self.auth_pause = match self.last_snapshot.is_some_and(is_repeated) {
+            true => (self.auth_pause * 2).clamp(settings.interval, longest),
+            false => Duration::ZERO,
+        };
         self.last_snapshot = Some((request, summary));
     }
 
@@ -69,10 +95,14 @@ impl Schedule {
         self.has_snapshot() && revision > self.last_hash.0 && now >= self.next_hash
     }
 
+    /// Asks for no more hashes in this timeline.
+    pub fn end_hashes(&mut self) {
+        self.last_hash.0 = i64::MAX;
+    }
+
     /// Ends a hash, with or without success.
     pub fn pause_hashes(&mut self, now: Instant, took: Duration, settings: &Settings) {
-        // A slow hash is followed by another before the next snapshot at the latest.
-        let pause = (took * HASH_PAUSE).min((took * SNAPSHOT_PAUSE).max(settings.snapshot_interval / 2));
+        let pause = (took * HASH_PAUSE).max(if took > QUICK_HASH { settings.snapshot_interval / 2 } else { took });
         (self.last_hash.1, self.next_hash) = (took, now + pause.max(settings.interval * HASH_INTERVALS));
     }
 }
@@ -83,22 +113,47 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3600);
 
-    #[test]
-    fn a_snapshot_needs_a_reason() {
-        let settings = Settings {
+    fn settings() -> Settings {
+        Settings {
             interval: Duration::from_secs(3),
             snapshot_interval: HOUR * 6,
             retain: Some(HOUR * 48),
             recipients: crate::Recipients::default(),
             temp_dir: Default::default(),
             request_timeout: HOUR,
-        };
+        }
+    }
+
+    #[test]
+    fn snapshots_become_rare_while_they_fail_or_users_keep_changing() {
+        for (has_failed, expected) in [(true, 18), (false, 19)] {
+            let (settings, start, mut snapshots) = (settings(), Instant::now(), 0);
+            let mut schedule = Schedule::new(start);
+            for second in 0..3600 {
+                let (at, auth) =
+                    (start + Duration::from_secs(second), AuthState { revision: second, is_enabled: true });
+                let request = Request { at, revision: 5, auth: Some(auth), change_bytes: 0 };
+                if schedule.is_snapshot_due(request, true, &settings) {
+                    snapshots += 1;
+                    schedule.pause_snapshots(at, at, has_failed, &settings);
+                    if !has_failed {
+                        schedule.took_snapshot(request, Summary { auth, ..Summary::default() }, &settings);
+                    }
+                }
+            }
+            assert_eq!(snapshots, expected);
+        }
+    }
+
+    #[test]
+    fn a_snapshot_needs_a_reason() {
+        let settings = settings();
         let first = Request { at: Instant::now(), revision: 5, auth: None, change_bytes: 0 };
         let mut schedule = Schedule::new(first.at);
         assert!(schedule.is_snapshot_due(first, false, &settings));
         let auth = AuthState { revision: 3, is_enabled: false };
         schedule.pause_snapshots(first.at, first.at + Duration::from_secs(10), false, &settings);
-        schedule.took_snapshot(first, Summary { bytes: 1 << 30, auth, ..Summary::default() });
+        schedule.took_snapshot(first, Summary { bytes: 1 << 30, auth, ..Summary::default() }, &settings);
 
         let after = |hours: u32| Request { at: first.at + HOUR * hours, auth: Some(auth), ..first };
         let enabled = Some(AuthState { is_enabled: true, ..auth });

@@ -50,8 +50,9 @@ struct Uploader<'a> {
     checked: Instant,
 }
 
-/// Returns when the queue is closed, and everything useful in it is stored.
-pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) {
+/// Returns when the queue is closed and its objects are stored. The result is false if chunks were dropped, because no
+/// snapshot has come.
+pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) -> bool {
     *context.position() = Position::default();
     let mut uploader =
         Uploader { context, chunks: VecDeque::new(), snapshot: None, has_snapshot: false, checked: Instant::now() };
@@ -59,9 +60,6 @@ pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) {
     loop {
         while let Ok(job) = queue.try_recv() {
             uploader.add(job);
-        }
-        if context.is_stopping() && context.position().manifest.is_some() {
-            uploader.end_snapshot();
         }
         let result = if uploader.has_snapshot && !uploader.chunks.is_empty() {
             uploader.store_chunk().await
@@ -71,7 +69,8 @@ pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) {
             uploader.add(job);
             continue;
         } else {
-            return context.metrics.pending_bytes.set(0);
+            context.metrics.pending_bytes.set(0);
+            return uploader.chunks.is_empty();
         };
         match result {
             Ok(()) => reported.take().into_iter().for_each(|_| context.report(Event::StoreRecovered)),
@@ -136,23 +135,17 @@ impl Uploader<'_> {
             context.report(Event::Progress(Some(("uploading", stored, bytes))));
             return Ok(());
         }
-        self.has_snapshot = true;
-        self.end_snapshot();
+        (self.has_snapshot, self.snapshot) = (true, None);
         context.position().manifest = Some(name);
+        context.position().is_uploading_snapshot = false;
+        context.metrics.pending_snapshot_bytes.set(0);
+        context.report(Event::Progress(None));
         context.advance(revision, time);
         context.metrics.snapshots.inc();
         context.metrics.snapshot_time.set(time.0 as f64 / 1000.0);
         context.report(Event::SnapshotStored { revision, bytes });
         context.retention.notify_one();
         Ok(())
-    }
-
-    fn end_snapshot(&mut self) {
-        if self.snapshot.take().is_some() {
-            self.context.position().is_uploading_snapshot = false;
-            self.context.metrics.pending_snapshot_bytes.set(0);
-            self.context.report(Event::Progress(None));
-        }
     }
 }
 

@@ -71,10 +71,13 @@ pub fn target(flag: &Flag, matches: &ArgMatches) -> Result<Option<Target>> {
         _ if !flag.is_given(matches) => Ok(None),
         Ok(revision) => Ok(Some(Target::Revision(revision))),
         Err(_) if ARCHIVE.is_given(matches) => Ok(Some(Target::Time(Time::parse(&text)?))),
-        Err(_) => Err(Failure::new(
-            Exit::Error,
-            format!("--{} {text:?} is not a revision. A cluster records no times: they need --archive", flag.name),
-        )),
+        Err(_) if Time::parse(&text).is_ok() => {
+            Err(Failure::arguments(format!("a time in --{} needs --archive: a cluster records no times", flag.name)))
+        }
+        Err(error) => {
+            let text = go::quote(text.as_bytes());
+            Err(Failure::new(Exit::Error, format!("invalid argument {text} for \"--{}\" flag: {error}", flag.name)))
+        }
     }
 }
 

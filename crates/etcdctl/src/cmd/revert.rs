@@ -128,7 +128,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     if !is_dry && !plan.changes.is_empty() {
         result = if YES.is_on(matches) { Ok(()) } else { confirm(is_json, plan.changes.len()) };
         if result.is_ok() {
-            result = apply(&session.timed(), &plan, &mut applied).await;
+            result = apply(&session.timed(), &plan, TIME.is_given(matches), &mut applied).await;
         }
     }
     if is_json {
@@ -294,8 +294,9 @@ fn confirm(is_json: bool, keys: usize) -> Result<()> {
 }
 
 /// Makes the changes in as few txns as possible, and counts them in `applied`.
-async fn apply(client: &Client, plan: &Plan, applied: &mut usize) -> Result<()> {
+async fn apply(client: &Client, plan: &Plan, is_timed: bool, applied: &mut usize) -> Result<()> {
     let progress = Progress::new("reverting");
+    let instead = if is_timed { " in place of --time" } else { "" };
     let mut keys_max = TXN_KEYS_MAX;
     while *applied < plan.changes.len() {
         let mut bytes = 0;
@@ -309,7 +310,8 @@ async fn apply(client: &Client, plan: &Plan, applied: &mut usize) -> Result<()> 
         let is_too_large = |error: &client::Error| {
             ["too many operations", "too large", "larger than max"].iter().any(|it| error.to_string().contains(it))
         };
-        let again = format!("Run the command again with --rev {}, and check the new preview", plan.point.revision);
+        let again =
+            format!("Run the command again with --rev {}{instead}, and check the new preview", plan.point.revision);
         match client.txn(txn(&plan.changes[*applied..][..keys])).await {
             Ok(response) if response.succeeded => *applied += keys,
             Ok(_) => {

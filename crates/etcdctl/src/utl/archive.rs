@@ -122,11 +122,11 @@ fn list(Listing { ranges, gaps, problems }: &Listing, format: Format) -> Result<
         None => "Nothing can be restored: the archive has no complete snapshot.\n".to_owned(),
         Some(end) => {
             let table = keys::listing(format, Table { titles, rows: ranges.iter().map(row).collect() }, false);
-            format!("{table}The archive ends {} ago.\n", duration(Time::now().since(end).as_secs_f64()))
+            format!("{table}The last restorable time was {} ago.\n", duration(Time::now().since(end).as_secs_f64()))
         }
     };
     for (from, to) in gaps {
-        text += &format!("Gap: no time between {} and {} can be restored.\n", from.floor(), to.ceil());
+        text += &format!("Gap: no time between {from} and {to} can be restored.\n");
     }
     out::write((text + &lines(problems)).as_bytes())
 }
