@@ -1,10 +1,11 @@
 # Alerting rules for Prometheus. See docs/guides/monitoring.md.
 # Each job whose name contains "etcd" is one cluster, and its targets are the members.
+# The exception is a job whose name contains "etcd-archive". Its targets are the archivers of one cluster.
 groups:
   - name: quorate
     rules:
       - alert: EtcdMemberDown
-        expr: up{job=~".*etcd.*"} == 0
+        expr: up{job=~".*etcd.*", job!~".*etcd-archive.*"} == 0
         for: 3m
         labels: { severity: warning }
         annotations:
@@ -14,7 +15,9 @@ groups:
 
       # Counting the targets that are up would miss a network partition, and would count learners as voters.
       - alert: EtcdQuorumLost
-        expr: count by (job) (up{job=~".*etcd.*"}) unless on (job) etcd_server_has_leader{job=~".*etcd.*"} == 1
+        expr: >-
+          count by (job) (up{job=~".*etcd.*", job!~".*etcd-archive.*"})
+          unless on (job) etcd_server_has_leader{job=~".*etcd.*"} == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -123,3 +126,35 @@ groups:
             Connections that need an expired certificate are refused. Replace {{ $labels.subject }} in
             {{ $labels.file }}. No restart is needed.
           manual: docs/guides/certificates.md#replace-certificates
+
+      # One working archiver is enough. The age begins at 0 in each process, so it would miss one that restarts again
+      # and again before its first snapshot.
+      - alert: EtcdArchiveStale
+        expr: >-
+          min by (job) (quorate_archive_age_seconds{job=~".*etcd-archive.*"}) > 300
+          or max by (job) (
+            max_over_time(quorate_archive_restorable_timestamp_seconds{job=~".*etcd-archive.*"}[5m])
+          ) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The archive of {{ $labels.job }} is not up to date.
+          description: >-
+            Recent writes cannot be restored. The archiver's log says whether the store, the cluster or a snapshot
+            fails. Do not restart it while the store is down, because it holds the changes that wait for their upload.
+          manual: docs/guides/backup.md#alert-on-the-age
+
+      # The second operand covers a target that service discovery has dropped, such as a deleted pod.
+      - alert: EtcdArchiverMissing
+        expr: >-
+          count by (job) (
+            up{job=~".*etcd-archive.*"} or last_over_time(quorate_archive_age_seconds{job=~".*etcd-archive.*"}[1d])
+          ) unless on (job) quorate_archive_age_seconds{job=~".*etcd-archive.*"}
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: No archiver of {{ $labels.job }} responds to Prometheus.
+          description: >-
+            Writes are probably not backed up. Check its log, and start it. If you have removed the archiver and its
+            target, this alert ends after 24 hours.
+          manual: docs/guides/backup.md#alert-on-the-age

@@ -2,7 +2,7 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
-  - name: No alert fires for a short outage, one election, one failed write, or values below the limits
+  - name: No alert fires for a short outage, one election, one failed write, values below the limits, or no archiver
     interval: 1m
     input_series:
       - { series: 'up{job="etcd", instance="a"}', values: 1x9 0 1x19 }
@@ -105,3 +105,59 @@ tests:
       - expr: ALERTS
         eval_time: 24h5m
         exp_samples: []
+
+  - name: No alert fires for an archiver that starts and restarts, or for failed ones beside one that works
+    interval: 1m
+    input_series:
+      - { series: 'up{job="etcd-archive", instance="a"}', values: 1x14 0x2 1x12 }
+      - { series: 'quorate_archive_age_seconds{job="etcd-archive", instance="a"}', values: 0+60x3 2x10 stale _x2 2x12 }
+      - series: 'quorate_archive_restorable_timestamp_seconds{job="etcd-archive", instance="a"}'
+        values: 0x3 238+60x10 stale _x2 0 1138+60x11
+      - { series: 'up{job="events-etcd-archive", instance="b"}', values: 1x30 }
+      - { series: 'quorate_archive_age_seconds{job="events-etcd-archive", instance="b"}', values: 2x30 }
+      - series: 'quorate_archive_restorable_timestamp_seconds{job="events-etcd-archive", instance="b"}'
+        values: 1+60x30
+      - { series: 'up{job="events-etcd-archive", instance="c"}', values: 1x30 }
+      - { series: 'quorate_archive_age_seconds{job="events-etcd-archive", instance="c"}', values: 0+60x30 }
+      - series: 'quorate_archive_restorable_timestamp_seconds{job="events-etcd-archive", instance="c"}'
+        values: 0x30
+      - { series: 'up{job="events-etcd-archive", instance="d"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
+        eval_time: 30m
+        exp_samples: []
+
+  - name: An archive is stale if its age grows, and if its archiver restarts without ever storing a snapshot
+    interval: 1m
+    input_series:
+      - { series: 'up{job="etcd-archive", instance="a"}', values: 1x15 }
+      - { series: 'quorate_archive_age_seconds{job="etcd-archive", instance="a"}', values: 0+60x15 }
+      - { series: 'quorate_archive_restorable_timestamp_seconds{job="etcd-archive", instance="a"}', values: 1x15 }
+      - { series: 'up{job="events-etcd-archive", instance="b"}', values: 1x3 0 1x3 0 1x3 0 1 }
+      - series: 'quorate_archive_age_seconds{job="events-etcd-archive", instance="b"}'
+        values: 0+60x3 stale 0+60x3 stale 0+60x3 stale 0
+      - series: 'quorate_archive_restorable_timestamp_seconds{job="events-etcd-archive", instance="b"}'
+        values: 0x3 stale 0x3 stale 0x3 stale 0
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="EtcdArchiveStale", job="etcd-archive"}', value: 1 }
+          - { labels: '{alertname="EtcdArchiveStale", job="events-etcd-archive"}', value: 1 }
+
+  - name: An archiver that is down fires no alert on members, and one whose target has vanished fires for a day
+    interval: 1m
+    input_series:
+      - { series: 'up{job="etcd-archive", instance="a"}', values: 0x1455 }
+      - { series: 'up{job="events-etcd-archive", instance="b"}', values: 1x4 stale }
+      - { series: 'quorate_archive_age_seconds{job="events-etcd-archive", instance="b"}', values: 2x4 stale }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="EtcdArchiverMissing", job="etcd-archive"}', value: 1 }
+          - { labels: '{alertname="EtcdArchiverMissing", job="events-etcd-archive"}', value: 1 }
+      - expr: count by (alertname, job) (ALERTS)
+        eval_time: 24h10m
+        exp_samples:
+          - { labels: '{alertname="EtcdArchiverMissing", job="etcd-archive"}', value: 1 }

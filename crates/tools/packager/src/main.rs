@@ -58,13 +58,15 @@ fn tarball(release: &Release, folder: &str, licenses: &str) -> Result<Vec<u8>> {
     let mut archive = Archive::new(release.time);
     archive.directory(folder, 0o755)?;
     archive.programs(folder, &release.program()?)?;
-    for (name, content) in [
-        ("LICENSE", licenses::OWN),
-        ("THIRD-PARTY-LICENSES", licenses),
-        ("etcd.default", include_str!("../../../../deploy/systemd/etcd.default")),
-        ("etcd.service", include_str!("../../../../deploy/systemd/etcd.service")),
+    for (name, mode, content) in [
+        ("LICENSE", 0o644, licenses::OWN),
+        ("THIRD-PARTY-LICENSES", 0o644, licenses),
+        ("etcd.default", 0o644, include_str!("../../../../deploy/systemd/etcd.default")),
+        ("etcd.service", 0o644, include_str!("../../../../deploy/systemd/etcd.service")),
+        ("etcd-archive.default", 0o600, include_str!("../../../../deploy/systemd/etcd-archive.default")),
+        ("etcd-archive.service", 0o644, include_str!("../../../../deploy/systemd/etcd-archive.service")),
     ] {
-        archive.file(&format!("{folder}/{name}"), 0o644, content.as_bytes())?;
+        archive.file(&format!("{folder}/{name}"), mode, content.as_bytes())?;
     }
     archive::gzip(&archive.finish()?)
 }

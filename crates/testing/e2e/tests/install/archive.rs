@@ -62,6 +62,16 @@ fn the_programs_are_static_and_small() {
 }
 
 #[test]
+fn the_units_and_their_settings_are_included() {
+    let archive = Unpacked::new();
+    for name in ["etcd.service", "etcd.default", "etcd-archive.service", "etcd-archive.default"] {
+        let source = release::deployment("systemd").join(name);
+        assert_eq!(fs::read_to_string(archive.path(name)).unwrap(), fs::read_to_string(source).unwrap());
+    }
+    assert_eq!(fs::metadata(archive.path("etcd-archive.default")).unwrap().mode() & 0o777, 0o600);
+}
+
+#[test]
 fn etcdctl_can_be_extracted_alone_and_renamed() {
     let directory = TempDir::new().unwrap();
     let mut tar = command("tar");

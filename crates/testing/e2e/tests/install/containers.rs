@@ -11,6 +11,7 @@ mod members;
 mod pod;
 mod runtime;
 
+mod archive;
 mod compose;
 mod default_command;
 mod kubeadm;

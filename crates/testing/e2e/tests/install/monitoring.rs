@@ -12,14 +12,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use syntax::go::query::escape_value;
 use testkit::certificates::{self, Certificates};
-use testkit::{Cluster, Member, Process, command, http1, in_time, manual, our_program, project_root, until};
+use testkit::{Cluster, Member, Process, command, http1, in_time, manual, our_program, ours, project_root, until};
 use tokio::task::JoinSet;
 
 /// The name of the scrape job. The rules accept any name that contains `etcd`.
 const JOB: &str = "main-etcd";
+/// The name of the archiver's scrape job. It contains `etcd` too.
+const ARCHIVE_JOB: &str = "main-etcd-archive";
 /// The numbers of further ports in the block of a cluster of three.
 const PROMETHEUS_PORT: u16 = 6;
 const TLS_PORT: u16 = 7;
+const ARCHIVE_PORT: u16 = 8;
 
 #[test]
 fn promtool_accepts_the_rules_and_their_tests() {
@@ -51,7 +54,7 @@ fn every_alert_is_tested_and_names_a_page_of_the_manual() {
 #[tokio::test]
 async fn every_query_of_the_dashboard_returns_data() {
     let cluster = start("dashboard", vec![our_program(); 3]).await;
-    let prometheus = Prometheus::start(&cluster).await;
+    let prometheus = Prometheus::start(&cluster, &[]).await;
     let load = Load::start(&cluster).await;
 
     expect_data_in_dashboard(&prometheus).await;
@@ -62,7 +65,8 @@ async fn every_query_of_the_dashboard_returns_data() {
 #[tokio::test]
 async fn alerts_follow_the_state_of_a_cluster() {
     let mut cluster = start("alerts", vec![our_program(); 3]).await;
-    let prometheus = Prometheus::start(&cluster).await;
+    let archiver = start_archiver(&cluster);
+    let prometheus = Prometheus::start(&cluster, &[archiver_address(&cluster)]).await;
     let load = Load::start(&cluster).await;
 
     // A healthy cluster has no alert, although the rules have data. Only a raised alarm has a series.
@@ -85,16 +89,19 @@ async fn alerts_follow_the_state_of_a_cluster() {
     cluster.client().alarm(alarm(AlarmAction::Deactivate)).await.expect("the alarm is disarmed");
     prometheus.expect_alerts(&[]).await;
 
+    drop(archiver);
+    prometheus.expect_alerts(&["EtcdArchiverMissing"]).await;
+
     let leader = cluster.leader().await;
     let followers = cluster.others(leader);
     cluster.members[followers[0]].kill();
-    prometheus.expect_alerts(&["EtcdMemberDown"]).await;
+    prometheus.expect_alerts(&["EtcdArchiverMissing", "EtcdMemberDown"]).await;
 
     cluster.members[followers[1]].kill();
-    prometheus.expect_alerts(&["EtcdMemberDown", "EtcdNoLeader", "EtcdQuorumLost"]).await;
+    prometheus.expect_alerts(&["EtcdArchiverMissing", "EtcdMemberDown", "EtcdNoLeader", "EtcdQuorumLost"]).await;
 
     cluster.members[leader].kill();
-    prometheus.expect_alerts(&["EtcdMemberDown", "EtcdQuorumLost"]).await;
+    prometheus.expect_alerts(&["EtcdArchiverMissing", "EtcdMemberDown", "EtcdQuorumLost"]).await;
 }
 
 mod with_etcd {
@@ -104,7 +111,7 @@ mod with_etcd {
     async fn the_dashboard_and_the_rules_work_in_a_mixed_cluster() {
         let programs = vec![our_program(), testkit::etcd_3_6("etcd"), testkit::etcd_3_7("etcd")];
         let cluster = start("mixed-dashboard", programs).await;
-        let prometheus = Prometheus::start(&cluster).await;
+        let prometheus = Prometheus::start(&cluster, &[]).await;
         let load = Load::start(&cluster).await;
 
         expect_data_in_dashboard(&prometheus).await;
@@ -127,6 +134,18 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> Cluster {
     cluster.start_all();
     cluster.leader().await;
     cluster
+}
+
+fn archiver_address(cluster: &Cluster) -> String {
+    format!("127.0.0.1:{}", cluster.ports.port(ARCHIVE_PORT))
+}
+
+fn start_archiver(cluster: &Cluster) -> Process {
+    let mut archiver = command::new(ours("etcdctl"));
+    archiver.args(["--endpoints", &cluster.members[0].endpoint(), "archive", "run", "archive", "--temp-dir", "."]);
+    // With this interval no proposal is in flight at a kill, where it could count as failed.
+    archiver.args(["--interval", "1h", "--listen-metrics", &archiver_address(cluster)]).current_dir(&cluster.directory);
+    Process::spawn_logged(&mut archiver, &cluster.directory.join("archiver.log")).expect("the archiver starts")
 }
 
 /// Requests of several kinds to every member.
@@ -238,21 +257,24 @@ fn text(value: &Value) -> &str {
     value.as_str().expect("a string")
 }
 
-/// A Prometheus that scrapes a cluster and evaluates the rules every second.
+/// A Prometheus that scrapes a cluster and its archivers, and evaluates the rules every second.
 struct Prometheus {
     port: u16,
     _process: Process,
 }
 
 impl Prometheus {
-    async fn start(cluster: &Cluster) -> Prometheus {
+    async fn start(cluster: &Cluster, archivers: &[String]) -> Prometheus {
         manual::require("prometheus", "prometheus");
         let targets: Vec<String> = cluster.members.iter().map(Member::endpoint).collect();
         // JSON is YAML.
         let config = json!({
             "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
             "rule_files": [deployment("monitoring/rules.yaml")],
-            "scrape_configs": [{ "job_name": JOB, "static_configs": [{ "targets": targets }] }],
+            "scrape_configs": [
+                { "job_name": JOB, "static_configs": [{ "targets": targets }] },
+                { "job_name": ARCHIVE_JOB, "static_configs": [{ "targets": archivers }] },
+            ],
         });
         std::fs::write(cluster.directory.join("prometheus.yaml"), config.to_string()).expect("the file is written");
         let port = cluster.ports.port(PROMETHEUS_PORT);

@@ -11,11 +11,19 @@ use testkit::etcd_3_5;
 /// Keeps a changed `/etc/default/etcd`. Without the option, dpkg asks.
 const INSTALL: &str = "apt-get install -y -o Dpkg::Options::=--force-confold";
 
+/// Installs the same files as a newer version.
+const UPGRADE: &str = "dpkg-deb -R quorate.deb next; sed -i '/^Version:/s/$/+1/' next/DEBIAN/control
+    dpkg-deb -Znone -b next next.deb; apt-get install -y ./next.deb";
+
 /// The name, owner, mode and content of everything in the data directory.
 const LIST_DATA: &str = "cd /var/lib/etcd; find . -printf '%p %u %m\\n' | sort; find . -type f | sort | xargs cksum";
 
 fn state(system: &System) -> String {
-    system.run("systemctl show etcd --value -p ActiveState -p UnitFileState | xargs").trim().to_owned()
+    state_of(system, "etcd")
+}
+
+fn state_of(system: &System, unit: &str) -> String {
+    system.run(&format!("systemctl show {unit} --value -p ActiveState -p UnitFileState | xargs")).trim().to_owned()
 }
 
 #[test]
@@ -102,6 +110,7 @@ fn man_pages_and_completions_are_installed() {
         ("etcd", "--initial-cluster-state"),
         ("etcdctl", "--endpoints"),
         ("etcdctl-txn", "\"created-key1\"\n"),
+        ("etcdctl-archive-run", "--retain"),
         ("etcdctl-member-add", "--peer-urls"),
         ("etcdutl-snapshot-restore", "--bump-revision"),
     ] {
@@ -120,10 +129,7 @@ fn an_upgrade_does_not_restart_the_member_and_a_purge_keeps_its_data() {
     system.run(&format!("{INSTALL} ./quorate.deb; systemctl enable --now etcd; etcdctl put name joe"));
     let process = || system.run("systemctl show etcd -p MainPID");
     let before = process();
-    system.run(
-        "dpkg-deb -R quorate.deb next; sed -i '/^Version:/s/$/+1/' next/DEBIAN/control
-         dpkg-deb -Znone -b next next.deb; apt-get install -y ./next.deb | grep 'keeps its old version'",
-    );
+    system.run(&format!("{UPGRADE} | grep 'member keeps its old version'"));
     assert_eq!((process(), state(&system).as_str()), (before, "active enabled"));
 
     system.run("apt-get remove -y quorate; ! systemctl is-active etcd");
@@ -132,6 +138,77 @@ fn an_upgrade_does_not_restart_the_member_and_a_purge_keeps_its_data() {
     assert_eq!(system.run(LIST_DATA), data);
     system.run(&format!("{INSTALL} ./quorate.deb"));
     assert_eq!(state(&system), "inactive disabled");
+    assert_eq!(system.run("systemctl start etcd; etcdctl get name"), "name\njoe\n");
+}
+
+/// Starts a member, and the archiver with the example in its settings. Waits for the first snapshot.
+fn with_archiver(host: &Host) -> System {
+    let system = System::boot("one", host);
+    system.run(&format!("{INSTALL} ./quorate.deb; systemctl start etcd"));
+    assert_eq!(state_of(&system, "etcd-archive"), "inactive disabled");
+    system.run(
+        "sed -i 's/^#ARCHIVE_/ARCHIVE_/; s/10.0.0.1:2382/127.0.0.1:2382/' /etc/default/etcd-archive
+         install -d -o etcd /mnt/backup/etcd; systemctl enable --now etcd-archive",
+    );
+    system.retry("journalctl -u etcd-archive | grep -q 'stored a snapshot'");
+    system
+}
+
+/// Waits until the archive has this value of the key `name`.
+fn await_archived(system: &System, value: &str) {
+    system.retry(&format!("etcdctl history name --archive /mnt/backup/etcd | grep -q {value}"));
+}
+
+#[test]
+fn the_archiver_runs_in_its_sandbox_and_is_restarted() {
+    let host = Host::isolated();
+    let system = with_archiver(&host);
+    assert_eq!(system.run("stat -c '%a %U' /etc/default/etcd-archive"), "600 root\n");
+    assert_eq!(system.run("systemd-analyze verify etcd-archive.service 2>&1"), "");
+    system.run("systemd-analyze security --offline=true --threshold=20 /usr/lib/systemd/system/etcd-archive.service");
+    let process = system.run("cd /proc/$(systemctl show etcd-archive --value -p MainPID); cat status mounts");
+    for line in ["NoNewPrivs:\t1", "Seccomp:\t2", "CapBnd:\t0000000000000000"] {
+        assert!(process.contains(line), "{line}: {process}");
+    }
+    assert!(process.lines().any(|line| line.contains(" /var/lib/etcd ") && line.contains(" ro,")), "{process}");
+    assert_eq!(host.status("http://127.0.0.1:2382/health", 30), 200);
+    system.run("etcdctl put name joe");
+    await_archived(&system, "joe");
+
+    system.run("systemctl kill --signal KILL etcd-archive; etcdctl put name kim");
+    system.retry("test $(systemctl show etcd-archive --value -p NRestarts) = 1");
+    await_archived(&system, "kim");
+    system.run("systemctl stop etcd-archive; etcdutl archive verify /mnt/backup/etcd");
+    assert_eq!(state_of(&system, "etcd-archive"), "inactive enabled");
+}
+
+#[test]
+fn an_archiver_without_a_location_is_not_restarted() {
+    let host = Host::isolated();
+    let system = System::boot("one", &host);
+    // The start succeeds unless the process has already exited.
+    system.run(&format!("{INSTALL} ./quorate.deb; systemctl start etcd-archive || true"));
+    system.retry("test $(systemctl show etcd-archive --value -p SubState) = failed");
+    assert_eq!(system.run("systemctl show etcd-archive --value -p ExecMainStatus"), "128\n");
+}
+
+#[test]
+fn an_upgrade_does_not_restart_the_archiver_and_a_purge_keeps_its_archive() {
+    let host = Host::isolated();
+    let system = with_archiver(&host);
+    let process = || system.run("systemctl show etcd-archive -p MainPID; cat /etc/default/etcd-archive");
+    let before = process();
+    system.run(&format!("{UPGRADE} | grep 'archiver keeps its old version'"));
+    assert_eq!((process(), state_of(&system, "etcd-archive").as_str()), (before, "active enabled"));
+
+    system.run("etcdctl put name joe; apt-get remove -y quorate; ! systemctl is-active etcd-archive");
+    system.run("apt-get purge -y quorate; test ! -e /etc/default/etcd-archive");
+    system.run(&format!("{INSTALL} ./quorate.deb"));
+    assert_eq!(state_of(&system, "etcd-archive"), "inactive disabled");
+    system.run(
+        "etcdutl archive restore /mnt/backup/etcd --output restored.db; rm -r /var/lib/etcd
+         etcdutl snapshot restore restored.db --data-dir /var/lib/etcd/default; chown -R etcd: /var/lib/etcd",
+    );
     assert_eq!(system.run("systemctl start etcd; etcdctl get name"), "name\njoe\n");
 }
 

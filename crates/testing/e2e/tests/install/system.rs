@@ -90,7 +90,7 @@ impl System {
 impl Drop for System {
     fn drop(&mut self) {
         if std::thread::panicking()
-            && let Ok(journal) = self.shell("journalctl --lines 20 --unit etcd").output()
+            && let Ok(journal) = self.shell("journalctl --lines 20 --unit etcd --unit etcd-archive").output()
         {
             eprintln!("{}", String::from_utf8_lossy(&journal.stdout));
         }

@@ -82,11 +82,11 @@ impl<'a> Node<'a> {
         server
     }
 
-    /// Runs the controllers that create a StatefulSet's pods and count them for a disruption budget.
+    /// Runs the controllers that create the pods of a StatefulSet or a Deployment, and count them for a disruption budget.
     pub fn start_controllers(&self) -> Daemon {
         let mut manager = self.host.command(cached("kube-controller-manager"));
         manager.args([
-            "--controllers=serviceaccount,statefulset,disruption",
+            "--controllers=serviceaccount,statefulset,deployment,replicaset,disruption",
             "--leader-elect=false",
             "--secure-port=0",
         ]);
@@ -101,7 +101,12 @@ impl<'a> Node<'a> {
         for mode in ["enforce", "warn"] {
             self.kubectl(&["label", "namespace", NAMESPACE, &format!("pod-security.kubernetes.io/{mode}=restricted")]);
         }
-        let file = release::deployment("kubernetes/statefulset.yaml");
+        self.apply("statefulset.yaml");
+    }
+
+    /// Applies a file of `deploy/kubernetes` in [`NAMESPACE`].
+    pub fn apply(&self, name: &str) {
+        let file = release::deployment("kubernetes").join(name);
         self.kubectl(&["apply", "--validate=strict", "--filename", file.to_str().unwrap()]);
     }
 

@@ -1,4 +1,4 @@
-//! A running pod of a StatefulSet, with its network namespace and its volumes.
+//! A running pod, with its network namespace and its volumes.
 
 use super::control_plane::NAMESPACE;
 use super::dns::{DOMAIN, resolv_conf};
@@ -19,7 +19,7 @@ pub struct Pod<'a> {
 }
 
 impl<'a> Pod<'a> {
-    /// Starts a pod and waits for its startup probe.
+    /// Starts a pod and waits for its startup probe, if it has one.
     ///
     /// `number` is the last byte of the address. The container has no /etc/hosts, so only DNS resolves names.
     pub fn start(image: &'a Image, definition: &'a Value, node: &Host, number: u8) -> Pod<'a> {
@@ -32,7 +32,9 @@ impl<'a> Pod<'a> {
         let mut options = kubelet::options(definition, claim);
         options.mounts.push((resolver, "/etc/resolv.conf".to_owned()));
         let container = image.start(&options, &host);
-        poll(|| kubelet::probe(definition, "startupProbe", node, &host), |status| *status == 200);
+        if kubelet::container(definition)["startupProbe"].is_object() {
+            poll(|| kubelet::probe(definition, "startupProbe", node, &host), |status| *status == 200);
+        }
         Pod { definition, container, host }
     }
 
@@ -55,7 +57,9 @@ impl<'a> Pod<'a> {
 }
 
 fn directory(image: &Image, volume: &Value) -> PathBuf {
-    image.path(text(&volume["persistentVolumeClaim"]["claimName"]))
+    let name =
+        if volume["emptyDir"].is_object() { &volume["name"] } else { &volume["persistentVolumeClaim"]["claimName"] };
+    image.path(text(name))
 }
 
 /// Creates a volume unless it exists. It looks like a new ext4 file system to which a kubelet has applied `fsGroup`.

@@ -75,7 +75,7 @@ fn a_pod_that_has_lost_its_volume_is_replaced() {
     poll(members, |members| members.lines().filter(|line| line.ends_with("false")).count() == 3);
 }
 
-fn start<'a>(image: &'a Image, definitions: &'a [Value], node: &Host) -> Vec<Pod<'a>> {
+pub fn start<'a>(image: &'a Image, definitions: &'a [Value], node: &Host) -> Vec<Pod<'a>> {
     definitions.iter().zip(10..).map(|(definition, number)| Pod::start(image, definition, node, number)).collect()
 }
 
