@@ -3,6 +3,7 @@
 //! Only addresses and timeouts are changed: `10.0.0.N:2379` to `:2381` become the ports of member N on this machine,
 //! and `/var/lib/etcd` its data directory.
 
+mod archive;
 mod repairs;
 pub mod secured;
 mod terminal;
@@ -17,6 +18,7 @@ mod with_etcd {
 
 mod with_tools {
     mod advice;
+    mod archive;
     mod backup;
     mod certificates;
 }
@@ -57,17 +59,23 @@ fn configure(member: &mut Member, output: &str) {
 async fn a_backup_is_restored_on_all_machines() {
     let cluster = Cluster::start("guide-backup", 3, &[]).await;
     let page = Page::read(&cluster);
-    back_up_and_restore(cluster, &page, "Back up and restore").await;
+    let blocks = ["Save a snapshot", "Restore a snapshot"].map(|section| page.commands(section));
+    back_up_and_restore(cluster, &page, &blocks.concat()).await;
 }
 
-async fn back_up_and_restore(mut cluster: Cluster, page: &Page, section: &str) -> Cluster {
+async fn back_up_and_restore(mut cluster: Cluster, page: &Page, blocks: &[String]) -> Cluster {
     let client = cluster.client();
     put(&client, "before").await;
-    let [save, restore] = &page.commands(section)[..] else { panic!("two blocks of commands") };
+    let [save, restore] = blocks else { panic!("two blocks of commands") };
     let output = page.run(save).await;
     assert!(output.contains("Snapshot saved at backup.db") && !output.contains("warn"), "{output}");
     let last = put(&client, "after").await;
+    restore_all(&mut cluster, page, restore, last).await;
+    cluster
+}
 
+/// Restores `backup.db`, which has the key `before` and lacks `after`. `last` is the last revision of the old cluster.
+async fn restore_all(cluster: &mut Cluster, page: &Page, restore: &str, last: i64) {
     cluster.kill_all();
     for (number, member) in cluster.members.iter().enumerate() {
         std::fs::remove_dir_all(&member.data).expect("the old data is removed");
@@ -84,7 +92,6 @@ async fn back_up_and_restore(mut cluster: Cluster, page: &Page, section: &str) -
     assert!(has(&client, "before").await && !has(&client, "after").await);
     assert!(put(&client, "new").await > last + 1_000_000, "clients that have seen the old cluster see newer revisions");
     cluster.wait_until_consistent().await;
-    cluster
 }
 
 #[tokio::test]

@@ -1,0 +1,61 @@
+//! The continuous backup of backup.md with encryption, in S3, and with TLS and users.
+
+use crate::guide::archive::{run, start, stored};
+use crate::guide::{put, secured};
+use testkit::manual::{self, Page};
+use testkit::{Cluster, Member, project_root, until};
+
+#[tokio::test]
+async fn an_archive_is_encrypted() {
+    manual::require("age-keygen", "age");
+    let cluster = Cluster::start("guide-encrypted", 3, &[]).await;
+    let page = Page::read(&cluster);
+    let [encrypt, verify] = &page.commands("Encrypt the archive")[..] else { panic!("two blocks") };
+    let _archiver = start(&cluster, &page, encrypt).await;
+    stored(&page, "archive", put(&cluster.client(), "key").await).await;
+    run(&page, verify).await;
+    let refusal = page.try_run("etcdutl archive verify archive").await.expect_err("the key is needed");
+    assert!(refusal.contains("--identity"), "{refusal}");
+}
+
+#[tokio::test]
+async fn an_archive_is_stored_in_s3() {
+    testkit::tier::require("with_tools");
+    let cluster = Cluster::start("guide-s3", 3, &[]).await;
+    let mut page = Page::read(&cluster);
+    let (program, port) = (project_root().join(".cache/minio/bin/minio"), cluster.ports.port(7));
+    assert!(program.is_file(), "{} is missing: `cargo x check --only with-tools` installs it", program.display());
+    let mut minio = Member::new("minio", program, &cluster.directory, port, 0);
+    std::fs::create_dir_all(minio.data.join("backups")).expect("the bucket is created");
+    minio.working_directory = Some(cluster.directory.clone());
+    minio.flags(&["server", "minio", "--address", &minio.endpoint(), "--certs-dir", "."]);
+    // With the first three, the server contacts no other host.
+    let settings = "UPDATE=off BROWSER=off CALLHOME_ENABLE=off ROOT_USER=KEY-ID ROOT_PASSWORD=SECRET-KEY".split(' ');
+    let settings = settings.filter_map(|setting| setting.split_once('='));
+    minio.environment.extend(settings.map(|(name, value)| (format!("MINIO_{name}"), value.to_owned())));
+    minio.environment.push(("HOME".to_owned(), cluster.directory.display().to_string()));
+    minio.start();
+    until("MinIO has started", async || minio.output().contains("API: ").then_some(())).await;
+
+    let endpoint = format!("AWS_ENDPOINT_URL=http://{}", minio.endpoint());
+    let block = page.commands("In S3")[0].replace("AWS_ENDPOINT_URL=https://s3.example.com", &endpoint);
+    assert!(block.contains(&endpoint), "the store must be on this machine: {block}");
+    let _archiver = start(&cluster, &page, &block).await;
+    let exported = block.split_whitespace().filter_map(|word| word.split_once('='));
+    page.environment.extend(exported.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    stored(&page, "s3://backups/etcd", put(&cluster.client(), "key").await).await;
+    page.run(&page.commands("Check the archive")[0].replace("/mnt/backup/etcd", "s3://backups/etcd")).await;
+}
+
+#[tokio::test]
+async fn the_archiver_uses_the_variables_of_a_snapshot() {
+    let (cluster, mut page) = secured::start(Cluster::plan("secured-archive", 3, &[])).await;
+    page.environment.clear();
+    let save = &page.commands("With TLS and users")[0];
+    let exports: String = save.split_inclusive('\n').filter(|line| line.starts_with("export ")).collect();
+    let run = (1..=3).fold(page.commands("Start the archiver")[0].clone(), |block, number| {
+        block.replace(&format!("10.0.0.{number}:2379"), &format!("https://10.0.0.{number}:2379"))
+    });
+    let _archiver = start(&cluster, &page, &(exports + &run)).await;
+    stored(&page, "archive", put(&cluster.client(), "key").await).await;
+}
