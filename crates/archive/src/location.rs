@@ -64,6 +64,9 @@ impl Location {
                      in AWS_ENDPOINT_URL"
                 )));
             }
+            None if text.starts_with("s3:") => {
+                return Err(Error::Argument(format!("{text} is not a location: give a bucket as s3://bucket/prefix")));
+            }
             None => {
                 fs::read_dir(text).map_err(Error::file("open the directory", Path::new(text)))?;
                 let files = LocalFileSystem::new_with_prefix(text).map_err(|error| Error::Store(error.to_string()))?;
@@ -75,10 +78,7 @@ impl Location {
 
     /// Like [`Location::open`], but creates a directory whose parent exists.
     pub fn create(text: &str, credentials: Credentials) -> Result<Location, Error> {
-        if text.starts_with("s3:") && !text.starts_with("s3://") {
-            return Err(Error::Argument(format!("{text} is not a location: a bucket is given as s3://bucket/prefix")));
-        }
-        if !text.contains("://") {
+        if !text.contains("://") && !text.starts_with("s3:") {
             create_private(Path::new(text))?;
             create_private(&Path::new(text).join(ROOT))?;
         }

@@ -13,6 +13,7 @@
 
 mod advice;
 mod archive_flags;
+mod cancellation;
 mod cli;
 mod cmd;
 pub mod commands;

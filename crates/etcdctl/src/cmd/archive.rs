@@ -10,8 +10,8 @@ use archive::{Location, Recipients};
 use clap::ArgMatches;
 use tokio::net::TcpListener;
 
-use super::cancellation::Cancellation;
 use crate::archive_flags::{self, CLOUD_CREDENTIALS, TEMP_DIR, given};
+use crate::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;

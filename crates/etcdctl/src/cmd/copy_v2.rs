@@ -12,7 +12,7 @@ use v2keys::{DEPTH_MAX, Path};
 
 use self::destination::Destination;
 use self::source::{Contents, name};
-use super::cancellation::{Cancellation, Cancelled};
+use crate::cancellation::{Cancellation, Cancelled};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;

@@ -6,7 +6,6 @@
 pub mod alarm;
 mod archive;
 pub mod auth;
-pub mod cancellation;
 pub mod check;
 pub mod compaction;
 pub mod completion;

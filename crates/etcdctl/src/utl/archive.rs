@@ -10,7 +10,7 @@ use inspect::words::{count, duration};
 use serde_json::{Value, json};
 
 use crate::archive_flags::{self, CLOUD_CREDENTIALS, IDENTITY, READING, TEMP_DIR, TIMELINE, describe, given};
-use crate::cmd::cancellation::Cancellation;
+use crate::cancellation::Cancellation;
 use crate::dispatch::block_on;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;

@@ -10,7 +10,7 @@ use tokio::time::interval;
 
 use super::load::{self, Outcome, random_put};
 use super::steps::{AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, compact, defragment, delete, load_of, must_be_empty};
-use crate::cmd::cancellation::Cancellation;
+use crate::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;

@@ -26,7 +26,7 @@ use self::plan::{Lookup, Step, describe};
 use self::waiting::{WaitReporter, Waiting};
 use super::peer_urls::split;
 use super::promotion::{self, Failed, NEEDS_LEADER, NOT_LEADER};
-use crate::cmd::cancellation::{Cancellation, Cancelled};
+use crate::cancellation::{Cancellation, Cancelled};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;

@@ -16,7 +16,7 @@ use proto::status::CODE_NAMES;
 
 use self::part::Part;
 use super::checksum::{Checksum, Mismatch};
-use crate::cmd::cancellation::Cancellation;
+use crate::cancellation::Cancellation;
 use crate::fail::{Exit, Failure, Result};
 use crate::global::Session;
 use crate::go::{self, size::si};

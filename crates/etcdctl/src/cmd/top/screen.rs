@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::Interval;
 
 use super::sample::Sample;
-use crate::cmd::cancellation::Cancellation;
+use crate::cancellation::Cancellation;
 use crate::fail::Result;
 use crate::print::keys::name;
 use crate::print::{Table, survey};
