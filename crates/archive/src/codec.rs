@@ -31,6 +31,7 @@ impl Recipients {
                 (Ok(key), _) => return Ok(Arc::new(key)),
                 (_, Ok(key)) => return Ok(Arc::new(key)),
                 _ if key.to_uppercase().starts_with(SECRET_PREFIX) => "is a secret key",
+                _ if Path::new(key).is_file() => "is a file, which needs --recipients-file",
                 _ => "is not a public key of age, which begins with age1",
             };
             Err(Error::Argument(format!("recipient {} {problem}: `age-keygen -y FILE` prints the public key", at + 1)))
@@ -40,6 +41,11 @@ impl Recipients {
             recipients.encryptor().map_err(|error| Error::Argument(format!("cannot encrypt: {error}")))?;
         }
         Ok(recipients)
+    }
+
+    /// Whether objects stay unencrypted.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     fn encryptor(&self) -> Result<age::Encryptor, age::EncryptError> {
@@ -80,6 +86,12 @@ impl Identities {
             Err(Error::Argument(format!("{path} {problem}: give a file with a line that begins with {SECRET_PREFIX}")))
         };
         Ok(Identities(key_lines(path)?.iter().map(parse).collect::<Result<_, _>>()?))
+    }
+
+    /// Adds the keys of another file.
+    pub fn and(mut self, other: Identities) -> Identities {
+        self.0.extend(other.0);
+        self
     }
 
     /// The content of an object. The hash is checked first, so damage is never mistaken for a wrong key.

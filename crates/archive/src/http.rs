@@ -59,7 +59,9 @@ impl Http {
         }
         let connector = Connector::new(&endpoint, Some(&self.tls), CONNECT_TIMEOUT);
         let connector = connector.map_err(|error| HttpError::new(HttpErrorKind::InvalidRequest, error))?;
-        let stream = connector.connect().await.map_err(|error| HttpError::new(HttpErrorKind::Connect, error))?;
+        let stream = connector.connect().await.map_err(|error| {
+            HttpError::new(HttpErrorKind::Connect, io::Error::other(format!("{endpoint}: {error}")))
+        })?;
         let (requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
         // The task exits when the requests are dropped. They report its errors.
         tokio::spawn(connection);

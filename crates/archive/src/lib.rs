@@ -26,7 +26,7 @@ pub mod write;
 
 pub use codec::{Identities, Recipients};
 pub use error::Error;
-pub use location::{Credentials, Location};
+pub use location::{Credentials, Location, is_location};
 pub use scratch::default_temp_dir;
 pub use time::Time;
 

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{StreamExt, future};
+use futures_util::{StreamExt, TryStreamExt, future};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::client::HttpError;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::prefix::PrefixStore;
@@ -24,6 +25,8 @@ use crate::scratch::blocking;
 /// Retries of one request. The archiver repeats an upload without a limit.
 const RETRIES_MAX: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// One page of a listing in S3.
+const CHECKED_OBJECTS_MAX: usize = 1000;
 /// The length to which the error page of a server is cut.
 const ERROR_CHARACTERS_MAX: usize = 700;
 
@@ -85,9 +88,14 @@ impl Location {
         Location::open(text, credentials)
     }
 
-    /// Checks that the location can be listed. No cluster has the id 0, so the listing is short.
-    pub(crate) async fn check(&self) -> Result<(), Error> {
-        self.list(Some(0)).next().await.transpose().map(drop)
+    /// Checks that the location can be listed. Returns whether one of its first objects is encrypted.
+    pub(crate) async fn check(&self) -> Result<bool, Error> {
+        let is_encrypted = |entry| future::ready(matches!(entry, Entry::Object(name, _) if name.suffix.is_encrypted));
+        self.list(None).take(CHECKED_OBJECTS_MAX).try_any(is_encrypted).await
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.directory.is_some()
     }
 
     pub(crate) async fn put(&self, name: &Name, object: Bytes) -> Result<(), Error> {
@@ -163,8 +171,13 @@ impl Location {
     fn failed(&self, what: &str, error: &object_store::Error) -> Error {
         let text = error.to_string();
         let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-        let cause = match (element("Code"), element("Message")) {
-            (Some(code), message) => format!("{code}: {}", message.unwrap_or_default()),
+        let mut sources = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+        let cause = match (element("Code"), sources.find_map(|error| error.downcast_ref::<HttpError>())) {
+            (Some(code @ ("SignatureDoesNotMatch" | "InvalidAccessKeyId")), _) => {
+                format!("{code}: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+            }
+            (Some(code), _) => format!("{code}: {}", element("Message").unwrap_or_default()),
+            (None, Some(error)) => error.to_string().replace("HTTP error: ", ""),
             _ => text.split_once(" error: ").filter(|_| text.starts_with("Generic")).map_or(&*text, |it| it.1).into(),
         };
         let cause: String = cause.chars().take(ERROR_CHARACTERS_MAX).collect();
@@ -176,6 +189,11 @@ impl std::fmt::Display for Location {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str(&self.text)
     }
+}
+
+/// Whether a path is evidently the location of an archive, and nothing else.
+pub fn is_location(path: &Path) -> bool {
+    (path.starts_with("s3://") && !path.exists()) || (path.join(ROOT).is_dir() && !path.join("member").exists())
 }
 
 fn key(name: &Name) -> Key {

@@ -20,7 +20,15 @@ impl Time {
 
     /// Parses RFC 3339, a date and a time of day with an optional zone, one of the two alone, or `10m ago`.
     pub fn parse(text: &str) -> Result<Time, Error> {
-        parse(text, Time::now(), &TimeZone::system())
+        let time = parse(text, Time::now(), &TimeZone::system())?;
+        // An unknown zone counts as UTC. That is harmless only if the result is the same in any zone.
+        let other = || parse(text, time, &TimeZone::fixed(Offset::constant(1))).ok();
+        match std::env::var("TZ") {
+            Ok(zone) if TimeZone::try_system().is_err() && !is_relative(text) && other() != Some(time) => Err(
+                Error::Argument(format!("the zone {zone:?} in TZ is unknown: correct it, or add one such as +01:00")),
+            ),
+            _ => Ok(time),
+        }
     }
 
     /// RFC 3339 in UTC.
@@ -72,10 +80,14 @@ pub fn parse_period(text: &str) -> Option<Duration> {
     Duration::try_from(period).ok().filter(|period| !period.is_zero())
 }
 
+fn is_relative(text: &str) -> bool {
+    text.trim_end().to_uppercase().ends_with("AGO")
+}
+
 fn parse(text: &str, now: Time, local: &TimeZone) -> Result<Time, Error> {
     let invalid = || {
         Error::Argument(format!(
-            "{text:?} is not a time: give one such as '2026-12-28 14:05', 2026-12-28T14:05:30Z or '10m ago'"
+            "{text:?} is not a time: give one such as '2026-12-28 14:05', '14:05:30 +01:00' or '10m ago'. A zone is UTC or an offset"
         ))
     };
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ").to_uppercase();

@@ -73,7 +73,9 @@ pub async fn run(
         never = Box::pin(expire::repeatedly(&context)) => never,
         never = endpoint::serve(listener, &context) => never,
     };
-    context.report(Event::Stopped { revision: context.metrics.restorable_revision.get() });
+    if context.metrics.timelines.get() > 0 || result.is_ok() {
+        context.report(Event::Stopped { revision: context.metrics.restorable_revision.get() });
+    }
     result
 }
 
@@ -87,7 +89,13 @@ struct Members {
 
 async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), Error> {
     let Some(checked) = context.unless_stopped(context.location.check()).await else { return Ok(()) };
-    checked?;
+    if checked? && context.settings.recipients.is_empty() && !context.settings.may_stop_encrypting {
+        return Err(Error::Argument(format!(
+            "{} has encrypted objects: give --recipient or --recipients-file, or --unencrypted to go on without",
+            context.location
+        )));
+    }
+    context.report(Event::Started);
     let (mut reason, mut pause) = ("the archiver has started".to_owned(), Duration::ZERO);
     loop {
         let (began, (jobs, queue)) = (Instant::now(), unbounded_channel());
@@ -95,7 +103,7 @@ async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), 
         reason = match ended? {
             Some(why) => why,
             None if is_stored => return Ok(()),
-            None => return Err(unstored("the first snapshot was not complete")),
+            None => return Err(unstored("their snapshot was not complete, or has vanished")),
         };
         pause = match began.elapsed() < TIMELINE_PAUSE_MAX {
             true => (pause * 2).clamp(context.settings.interval.min(RECONNECT_PAUSE), TIMELINE_PAUSE_MAX),

@@ -15,7 +15,8 @@ use crate::spec::arguments;
 
 pub const ARCHIVE: Flag =
     Flag::text("archive", "", "Read from this archive (a directory or s3://bucket/prefix) or snapshot file");
-pub const IDENTITY: Flag = Flag::text("identity", "", "The file with the secret age key of an encrypted archive");
+pub const IDENTITY: Flag =
+    Flag::new("identity", Kind::Texts, "", "The files with the secret age keys of an encrypted archive");
 pub const TIMELINE: Flag = Flag::text("timeline", "", "Use only the timeline or the cluster whose id begins with this");
 pub const TEMP_DIR: Flag =
     Flag::text("temp-dir", "", "The directory for a temporary copy of a snapshot (default: $TMPDIR, or /var/tmp)");
@@ -32,7 +33,9 @@ static RECORDED: OnceLock<String> = OnceLock::new();
 pub fn location(command: &str, matches: &ArgMatches) -> Result<String> {
     let only = <[Vec<u8>; 1]>::try_from(arguments(matches)).ok().and_then(|[text]| String::from_utf8(text).ok());
     only.filter(|text| !text.is_empty()).ok_or_else(|| {
-        Failure::arguments(format!("archive {command} needs 1 argument: a directory, or s3://bucket/prefix"))
+        Failure::arguments(format!(
+            "archive {command} needs 1 argument: a directory, or s3://bucket/prefix. Quote a value that has spaces"
+        ))
     })
 }
 
@@ -45,9 +48,9 @@ pub fn temp_dir(matches: &ArgMatches) -> PathBuf {
 }
 
 pub fn options(matches: &ArgMatches, progress: &Progress) -> Result<Options> {
-    let identities = given(&IDENTITY, matches).map(|file| Identities::read(file.as_ref())).transpose()?;
+    let add = |all: Identities, file: &String| Identities::read(file.as_ref()).map(|keys| all.and(keys));
     Ok(Options {
-        identities: identities.unwrap_or_default(),
+        identities: IDENTITY.list(matches).iter().try_fold(Identities::default(), add)?,
         timeline: given(&TIMELINE, matches),
         temp_dir: temp_dir(matches),
         progress: progress.setter(),
@@ -63,6 +66,7 @@ pub fn given(flag: &Flag, matches: &ArgMatches) -> Option<String> {
 pub fn record(matches: &ArgMatches) {
     let word = |flag: &Flag| match flag.kind {
         Kind::Bool => format!(" --{}={}", flag.name, flag.is_on(matches)),
+        Kind::Texts => format!(" --{}={}", flag.name, shell_word(&flag.list(matches).join(","))),
         _ => format!(" --{}={}", flag.name, shell_word(&flag.value(matches))),
     };
     RECORDED.get_or_init(|| [ARCHIVE].iter().chain(&READING).filter(|flag| flag.is_given(matches)).map(word).collect());

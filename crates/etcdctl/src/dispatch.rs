@@ -44,6 +44,11 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &Ar
     let line: Vec<OsString> = std::env::args_os().skip(1).collect();
     match cli::parse(program, &line) {
         Parsed::Help(path) => out::write(help::help(program, &path).as_bytes()),
+        // A scheduled job must not pass because it names the wrong program. etcd's groups exit with 0.
+        Parsed::UnknownSubcommand(path, word) if path[0].name() == "archive" => Err(Failure::arguments(format!(
+            "{} is not a subcommand here. There are `etcdctl archive run`, and `etcdutl archive list`, `verify` and `restore`",
+            crate::go::quote(&word)
+        ))),
         Parsed::UnknownSubcommand(path, word) => {
             out::write(help::help(program, &path).as_bytes())?;
             let word = crate::go::quote(&word);

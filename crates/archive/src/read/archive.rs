@@ -9,7 +9,7 @@ use super::fetch::Fetcher;
 use super::select::{Point, Target, nearest, select};
 use crate::catalog::{Catalog, Span, Timeline};
 use crate::location::Entry;
-use crate::name::{Name, TimelineId};
+use crate::name::{Name, ROOT, TimelineId};
 use crate::{Error, Identities, Location, Time};
 
 /// The most damaged objects that one command works around.
@@ -61,7 +61,10 @@ impl Archive {
         let highest_revision = highest.ok_or_else(|| {
             Error::Unavailable(match has_other_version {
                 true => format!("the archive in {location} has a newer format: use the release that has written it"),
-                false => format!("{location} has no archive: give the location of `etcdctl archive run`"),
+                false => match location.to_string().split_once(&format!("/{ROOT}")) {
+                    Some((parent, _)) => format!("{location} is inside an archive: give {parent}"),
+                    None => format!("{location} has no archive: give the location of `etcdctl archive run`"),
+                },
             })
         })?;
         if let Some(id) = timeline {

@@ -88,13 +88,15 @@ pub async fn select<'a>(
     others.dedup_by(|next, last| {
         next.timeline.id.cluster == last.timeline.id.cluster && next.timeline.id.cluster != best.timeline.id.cluster
     });
+    others.push(best);
+    others.sort_by_key(|span| std::cmp::Reverse(span.timeline.end()));
     let line = |span: &Span<'_>| {
         let (id, revision, end) = (&span.timeline.id, span.timeline.last_revision(), span.timeline.end().floor());
         format!("\n  --timeline {}  (cluster {:x}, up to revision {revision} at {end})", id.name, id.cluster)
     };
     Err(Error::Unavailable(format!(
-        "the archive has several histories, of different clusters or from before and after a restore. Choose one:{}",
-        [&best].into_iter().chain(&others).map(line).collect::<String>()
+        "the archive has several histories, of different clusters or from before and after a restore. Choose one; the most recent is first:{}",
+        others.iter().map(line).collect::<String>()
     )))
 }
 
@@ -139,9 +141,11 @@ async fn at_time(fetcher: &Fetcher, span: Span<'_>, time: Time) -> Result<Point,
 
 /// Whether the cluster had gone back to before `revision` when the later timeline began.
 fn is_undone(earlier: &Timeline, later: &Timeline, revision: i64) -> bool {
-    let last_write = earlier.chunks.last().map(|chunk| chunk.label.arrived).unwrap_or_default().max(earlier.end());
+    let chunk = earlier.chunks.get(earlier.chunks.partition_point(|chunk| chunk.label.revision < revision));
+    let snapshot = earlier.manifests.iter().find(|manifest| manifest.label.revision >= revision);
+    let passed = chunk.map(|it| it.label.arrived).into_iter().chain(snapshot.map(|it| it.label.time)).min();
     let began_below = later.manifests.first().is_some_and(|first| first.label.revision < revision);
-    began_below && revision <= earlier.last_revision() && later.start().since(last_write) > CLOCK_SKEW
+    began_below && passed.is_some_and(|passed| later.start().since(passed) > CLOCK_SKEW)
 }
 
 /// Whether two timelines have the same changes at one of the revisions. It is false if they have neither in common.

@@ -35,11 +35,12 @@ impl Archive {
     /// Checks all timelines.
     ///
     /// # Errors
-    /// If the store or a temporary file fails. Faults of the archive are in the result.
+    /// If the store or a temporary file fails, or no snapshot can be decrypted. Faults of the archive are in the result.
     pub async fn verify(&self) -> Result<Verified, Error> {
         let mut verified = Verified { problems: self.list().problems, ..Verified::default() };
         let mut timelines: Vec<&Timeline> = self.catalog.timelines.values().collect();
         timelines.sort_by_key(|timeline| timeline.end());
+        let mut locked = None;
         for timeline in timelines {
             let spans: Vec<Span<'_>> = timeline.spans().collect();
             for (at, span) in spans.iter().enumerate() {
@@ -52,6 +53,7 @@ impl Archive {
                 match self.verify_span(span, &mut verified).await {
                     Ok(()) => {}
                     Err(Error::Key(why)) => {
+                        locked = Some(why);
                         verified.problems.push(format!("{}: {why}", timeline.id));
                         break;
                     }
@@ -64,7 +66,9 @@ impl Archive {
                 }
             }
         }
-        if verified.snapshots == 0 && verified.problems.is_empty() {
+        if let Some(why) = locked.filter(|_| verified.snapshots == 0) {
+            return Err(Error::Key(why));
+        } else if verified.snapshots == 0 && verified.problems.is_empty() {
             verified.problems.push("the archive has no complete snapshot".to_owned());
         }
         let mut seen = std::collections::BTreeSet::new();

@@ -101,9 +101,7 @@ impl Archive {
         point: &mut Point,
         mut collector: Collector,
     ) -> Result<Versions, Error> {
-        let is_earlier = |first: &Span<'_>| {
-            first.timeline.id.cluster == span.timeline.id.cluster && first.snapshot().time <= span.snapshot().time
-        };
+        let is_earlier = |first: &Span<'_>| first.snapshot().time <= span.snapshot().time;
         let mut earlier: Vec<Span<'_>> =
             self.catalog.ranges().iter().map(|range| range[0]).filter(is_earlier).collect();
         // The point's own range comes first.
@@ -114,6 +112,7 @@ impl Archive {
             if let Some(later) = later.filter(|later| later.timeline.id != first.timeline.id) {
                 let common = last.min(later.last_revision());
                 let is_comparable = common >= later.snapshot().oldest.max(snapshot.revision);
+                let is_comparable = is_comparable && first.timeline.id.cluster == later.timeline.id.cluster;
                 if !is_comparable || !is_same(&self.fetcher, [first, later], common).await? {
                     unconnected = unconnected.or(Some(first));
                     continue;
@@ -143,8 +142,8 @@ impl Archive {
         }
         if let Some(other) = unconnected.filter(|_| !collector.is_full_above(collector.floor)) {
             point.warnings.push(format!(
-                "an earlier timeline is not shown, because a gap or a restore separates it from this one. To read it, add \
-                 --timeline {}",
+                "an earlier timeline is not shown, because a gap, a restore or its cluster id separates it from this \
+                 one. To read it, add --timeline {}",
                 other.timeline.id.name
             ));
         }

@@ -21,6 +21,8 @@ pub struct Settings {
     pub retain: Option<Duration>,
     /// The keys for which objects are encrypted.
     pub recipients: Recipients,
+    /// Whether unencrypted objects may be added to encrypted ones.
+    pub may_stop_encrypting: bool,
     /// Where a snapshot waits for its upload, and changes do while the store is down.
     pub temp_dir: PathBuf,
     /// The time limit of a short request to the cluster.
@@ -31,6 +33,8 @@ pub struct Settings {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are those of the log")]
 pub enum Event {
+    /// The location was checked.
+    Started,
     /// A timeline has begun after this revision.
     Began { timeline: String, revision: i64, reason: String },
     /// A timeline cannot be continued. The next begins when its objects are stored.
@@ -110,6 +114,7 @@ impl Context {
     /// Records that this manifest, or an object that belongs to it, no longer exists.
     pub fn lose(&self, manifest: &Name) {
         if self.position().manifest.take_if(|newest| newest == manifest).is_some() {
+            self.metrics.restorable(0, Time(0));
             self.metrics.failed("store");
             self.report(Event::Vanished);
         }

@@ -48,7 +48,7 @@ fn page(path: &str, context: &Context) -> Response<String> {
     };
     let (status, kind, body) = match (path, context.metrics.age()) {
         ("/metrics", _) => (StatusCode::OK, prometheus::TEXT_FORMAT, context.metrics.text()),
-        ("/health", None) => health(StatusCode::SERVICE_UNAVAILABLE, "no snapshot is stored yet"),
+        ("/health", None) => health(StatusCode::SERVICE_UNAVAILABLE, "no snapshot is stored"),
         ("/health", Some(age)) if age > AGE_MAX + context.settings.interval => {
             health(StatusCode::SERVICE_UNAVAILABLE, &format!("the archive is {} s old", age.as_secs()))
         }

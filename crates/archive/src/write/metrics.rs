@@ -48,7 +48,7 @@ impl Metrics {
             age: seconds("age_seconds", "The time since the restorable timestamp, or since the start if that is 0."),
             restorable_time: seconds(
                 "restorable_timestamp_seconds",
-                "All writes of keys before this time can be restored. It is 0 before the first snapshot.",
+                "All writes of keys before this time can be restored. It is 0 while no snapshot is stored.",
             ),
             failures,
             restorable_revision: gauge("restorable_revision", "The newest revision that can be restored."),

@@ -119,6 +119,7 @@ mod tests {
             snapshot_interval: HOUR * 6,
             retain: Some(HOUR * 48),
             recipients: crate::Recipients::default(),
+            may_stop_encrypting: false,
             temp_dir: Default::default(),
             request_timeout: HOUR,
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::context::{Context, Event, Position};
 use super::download::Image;
@@ -47,15 +47,15 @@ struct Uploader<'a> {
     chunks: VecDeque<(Name, Spooled)>,
     snapshot: Option<Snapshot>,
     has_snapshot: bool,
-    checked: Instant,
+    next_check: Instant,
 }
 
-/// Returns when the queue is closed and its objects are stored. The result is false if chunks were dropped, because no
-/// snapshot has come.
+/// Returns when the queue is closed and its objects are stored. The result is false if chunks are useless, because
+/// their snapshot has not come or has vanished.
 pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) -> bool {
     *context.position() = Position::default();
     let mut uploader =
-        Uploader { context, chunks: VecDeque::new(), snapshot: None, has_snapshot: false, checked: Instant::now() };
+        Uploader { context, chunks: VecDeque::new(), snapshot: None, has_snapshot: false, next_check: Instant::now() };
     let mut reported: Option<Instant> = None;
     loop {
         while let Ok(job) = queue.try_recv() {
@@ -65,17 +65,24 @@ pub async fn all(context: &Context, mut queue: UnboundedReceiver<Job>) -> bool {
             uploader.store_chunk().await
         } else if uploader.snapshot.is_some() {
             uploader.store_part().await
-        } else if let Some(job) = queue.recv().await {
+        } else {
+            let job = timeout_at(uploader.next_check, queue.recv()).await;
+            let Ok(Some(job)) = job else {
+                uploader.check().await;
+                if job.is_err() {
+                    continue;
+                }
+                context.metrics.pending_bytes.set(0);
+                return uploader.chunks.is_empty() && uploader.has_snapshot == context.position().manifest.is_some();
+            };
             uploader.add(job);
             continue;
-        } else {
-            context.metrics.pending_bytes.set(0);
-            return uploader.chunks.is_empty();
         };
         match result {
             Ok(()) => reported.take().into_iter().for_each(|_| context.report(Event::StoreRecovered)),
             Err(error) => {
                 context.metrics.failed("store");
+                uploader.next_check = Instant::now();
                 if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                     reported = Some(Instant::now());
                     context.report(Event::StoreFailed { error: error.to_string() });
@@ -107,17 +114,22 @@ impl Uploader<'_> {
         context.metrics.pending_bytes.sub(object.len() as i64);
         self.chunks.pop_front();
         context.position().chunks = chunk.sequence + 1;
-        context.advance(chunk.revision, chunk.confirmed);
-        let manifest = context.position().manifest.clone();
-        if let Some(manifest) =
-            manifest.filter(|_| self.checked.elapsed() >= context.settings.interval * CHECK_INTERVALS)
-        {
-            self.checked = Instant::now();
-            if context.location.lacks(&manifest).await {
-                context.lose(&manifest);
-            }
+        if context.location.is_directory() || Instant::now() >= self.next_check {
+            self.check().await;
         }
+        context.advance(chunk.revision, chunk.confirmed);
         Ok(())
+    }
+
+    /// Checks that the newest manifest still exists. The store may have been emptied or replaced.
+    async fn check(&mut self) {
+        let manifest = self.context.position().manifest.clone();
+        if let Some(manifest) = manifest
+            && self.context.location.lacks(&manifest).await
+        {
+            self.context.lose(&manifest);
+        }
+        self.next_check = Instant::now() + self.context.settings.interval * CHECK_INTERVALS;
     }
 
     /// Stores the next part, or the manifest.

@@ -8,6 +8,8 @@ use archive::time::parse_period;
 use archive::write::{Event, Settings};
 use archive::{Location, Recipients};
 use clap::ArgMatches;
+use inspect::words::duration;
+use serde_json::Value;
 use tokio::net::TcpListener;
 
 use crate::archive_flags::{self, CLOUD_CREDENTIALS, TEMP_DIR, given};
@@ -26,6 +28,8 @@ const SNAPSHOT_INTERVAL: Flag =
 const RETAIN: Flag = Flag::text("retain", "7d", "How far back every state stays restorable, or `forever`");
 const RECIPIENT: Flag = Flag::new("recipient", Kind::Texts, "", "Encrypt for these public keys of age (age1...)");
 const RECIPIENTS_FILE: Flag = Flag::text("recipients-file", "", "Encrypt for the public keys in this file");
+const UNENCRYPTED: Flag =
+    Flag::switch("unencrypted", "Go on without encryption at a location that has encrypted objects");
 const LISTEN_METRICS: Flag = Flag::text("listen-metrics", "", "Serve /metrics and /health at this HOST:PORT");
 
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -49,6 +53,7 @@ Examples:
         RETAIN,
         RECIPIENT,
         RECIPIENTS_FILE,
+        UNENCRYPTED,
         LISTEN_METRICS,
         TEMP_DIR,
         CLOUD_CREDENTIALS,
@@ -78,7 +83,14 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let recipients = Recipients::new(keys, given(&RECIPIENTS_FILE, matches).as_deref().map(Path::new))?;
     let session = Session::without_login(matches, &[]).await?;
     let (temp_dir, request_timeout) = (archive_flags::temp_dir(matches), session.command_timeout);
-    let settings = Settings { interval, snapshot_interval, retain, recipients, temp_dir, request_timeout };
+    let (may_stop_encrypting, kept) = (UNENCRYPTED.is_on(matches), retain.map(|it| duration(it.as_secs_f64())));
+    let started = [
+        ("location", Value::from(&*location)),
+        ("retain", kept.as_deref().unwrap_or("forever").into()),
+        ("encrypted", (!recipients.is_empty()).into()),
+    ];
+    let settings =
+        Settings { interval, snapshot_interval, retain, recipients, may_stop_encrypting, temp_dir, request_timeout };
     let listener = match given(&LISTEN_METRICS, matches).filter(|address| !address.is_empty()) {
         Some(address) => Some(listen(&address).await?),
         None => None,
@@ -87,7 +99,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut cancellation = Cancellation::new(None)?;
     let stop = futures_util::FutureExt::map(cancellation.or(std::future::pending::<()>()), |_signal| ());
     let progress = Mutex::new(None);
-    let report = move |event| report(event, &mut progress.lock().unwrap_or_else(PoisonError::into_inner));
+    let report = move |event| report(event, &started, &mut progress.lock().unwrap_or_else(PoisonError::into_inner));
     Ok(archive::write::run(&session.client, location, settings, listener, report, stop).await?)
 }
 
@@ -101,12 +113,15 @@ fn period(flag: &Flag, matches: &ArgMatches) -> Result<Duration> {
 async fn listen(given: &str) -> Result<TcpListener> {
     let address = given.strip_prefix("http://").unwrap_or(given);
     let address = if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
-    let failed = |error| Failure::new(Exit::Error, format!("cannot listen at --listen-metrics {given}: {error}"));
+    let failed = |error| {
+        Failure::new(Exit::Error, format!("cannot listen at --listen-metrics {given}: {error}. Give a free HOST:PORT"))
+    };
     TcpListener::bind(address).await.map_err(failed)
 }
 
-fn report(event: Event, progress: &mut Option<Progress>) {
+fn report(event: Event, started: &[(&str, Value)], progress: &mut Option<Progress>) {
     match event {
+        Event::Started => log::info("archiving", started.iter().cloned()),
         Event::Progress(None) => *progress = None,
         Event::Progress(Some((step, done, total))) => {
             let text = format!("{step} a snapshot: {} of {}", si(done), si(total));

@@ -53,7 +53,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         record_connection(matches);
         crate::archive_flags::record(matches);
         let history = history_command(&prefix, true);
-        return Err(Failure::arguments(format!("give --from a revision, 1 or more; {history} lists them")));
+        let or_time = if ARCHIVE.is_given(matches) { ", or a time" } else { "" };
+        return Err(Failure::arguments(format!("give --from a revision, 1 or more{or_time}; {history} lists them")));
     }
     let needs_cluster = to.is_none() || !ARCHIVE.is_given(matches);
     let session =

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use archive::Time;
-use archive::read::{Source, Target};
+use archive::read::{Point, Source, Target};
 use bytes::Bytes;
 use clap::ArgMatches;
 use client::range::range_of;
@@ -17,7 +17,7 @@ use syntax::Version;
 use tokio::time::timeout;
 
 use super::past;
-use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
@@ -70,6 +70,8 @@ pub struct History {
     omitted: u64,
     /// From an archive: when each version arrived, and whether that was long after it was written.
     times: Option<Vec<(Option<Time>, bool)>>,
+    /// The newest state of an archive, if it was read up to there. The cluster may have later versions.
+    end: Option<Point>,
     /// The revision at which it was read.
     revision: i64,
     /// The revision of the last compaction, or 0.
@@ -111,7 +113,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let all = json!({ "revision": revision, "compacted": compacted, "versions": versions, "omitted": omitted });
         return out::line(&all.to_string());
     }
-    out::write(text(&history, session.style, PREFIX.is_on(matches)).as_bytes())
+    let end = history.end.as_ref().map(|end| format!("The archive ends at revision {}.\n", describe(end)));
+    out::write((text(&history, session.style, PREFIX.is_on(matches)) + &end.unwrap_or_default()).as_bytes())
 }
 
 /// The last column has the keys of a prefix, or the values of a key.
@@ -167,7 +170,8 @@ pub async fn read_archive(source: &mut Source, range: &(Bytes, Bytes), to: Targe
     point.warnings.iter().for_each(|warning| out::warning(warning));
     let (versions, times) = found.versions.into_iter().map(|it| (it.kv, (it.time, it.is_late))).unzip();
     let compacted = if found.oldest_revision > 1 && !found.has_more { found.oldest_revision } else { 0 };
-    Ok(History { versions, omitted: found.has_more.into(), times: Some(times), revision: point.revision, compacted })
+    let (revision, end) = (point.revision, Some(point).filter(|_| to == Target::Newest && !source.is_file()));
+    Ok(History { versions, omitted: found.has_more.into(), times: Some(times), end, revision, compacted })
 }
 
 /// Reads the newest `limit` versions of a key or a range.
@@ -186,7 +190,7 @@ pub async fn read(session: &Session, (key, range_end): (Bytes, Bytes), limit: us
     // The last change of a key that exists is known. That of a deleted key or a range is not.
     let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision);
     let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
-    let mut history = History { versions: VecDeque::new(), omitted: 0, times: None, revision, compacted: 0 };
+    let mut history = History { versions: VecDeque::new(), omitted: 0, times: None, end: None, revision, compacted: 0 };
     let watch = async |start_revision| {
         let create =
             WatchCreateRequest { key: key.clone(), range_end: range_end.clone(), start_revision, ..Default::default() };

@@ -113,7 +113,10 @@ pub async fn readable(client: &Client, key: &[u8], is_prefix: bool, flag: &Flag,
             if usable == revision {
                 return Ok(oldest);
             }
-            format!("has been compacted. The oldest usable one is --{} {usable}; backups may have others", flag.name)
+            format!(
+                "has been compacted. The oldest usable one is --{} {usable}; --archive reads older ones from a backup",
+                flag.name
+            )
         }
         Err(error) => return Err(error.into()),
     };

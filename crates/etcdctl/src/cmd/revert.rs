@@ -32,7 +32,7 @@ use crate::spec::{CommandSpec, arguments};
 
 const REV: Flag = Flag::int("rev", "The revision to return to (default for a key: the one before its last change)");
 const TIME: Flag = Flag::text("time", "", "With --archive: the time to return to, in place of --rev");
-const PREFIX: Flag = Flag::switch("prefix", "Revert all keys with this prefix; needs --rev");
+const PREFIX: Flag = Flag::switch("prefix", "Revert all keys with this prefix; needs --rev or --time");
 const DELETE_NEW: Flag = Flag::switch("delete-new", "Also delete the keys that did not exist at that revision");
 const DRY_RUN: Flag = Flag::switch("dry-run", "Show all changes, and make none");
 const YES: Flag = Flag::switch("yes", "Do not ask for confirmation").short('y');
@@ -105,8 +105,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         record_connection(matches);
         crate::archive_flags::record(matches);
         let history = history_command(&key, is_prefix);
+        let or_time = if ARCHIVE.is_given(matches) { ", or give --time" } else { "" };
         return Err(Failure::arguments(format!(
-            "--rev needs a revision, which is 1 or more; {history} lists revisions"
+            "--rev needs a revision, which is 1 or more{or_time}; {history} lists revisions"
         )));
     }
     let session = Session::open(matches).await?;

@@ -6,7 +6,7 @@ use clap::ArgMatches;
 use offline::{LockTimeout, Restore, Restored, Status};
 use serde_json::Value;
 
-use crate::fail::{Failure, Result};
+use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::log;
 use crate::spec::CommandSpec;
@@ -106,6 +106,11 @@ pub fn restore_with(
         return Err(Failure::arguments("snapshot restore requires exactly one argument"));
     };
     let bump_revision = bump_revision(matches)?;
+    if archive::is_location(snapshot) {
+        let location = syntax::shell_word(&snapshot.to_string_lossy());
+        let text = format!("this is an archive: first run `etcdutl archive restore {location} --output FILE`");
+        return Err(Failure::new(Exit::Error, text));
+    }
     let name = NAME.value(matches);
     let given = |flag: &Flag| Some(flag.value(matches)).filter(|value| !value.is_empty());
     let data_dir = PathBuf::from(given(&DATA_DIR).unwrap_or_else(|| format!("{name}.etcd")));
