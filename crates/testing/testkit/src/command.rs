@@ -15,7 +15,7 @@ use std::sync::mpsc::{self, Receiver};
 pub fn new(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
-        if ["ETCD_", "ETCDCTL_", "ETCDUTL_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+        if ["ETCD_", "ETCDCTL_", "ETCDUTL_", "AWS_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             command.env_remove(name);
         }
     }

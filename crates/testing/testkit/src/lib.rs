@@ -3,6 +3,7 @@
 //! Functions for tests panic on failure. Those that `bench`, `chaos` and `compat` use return errors. No shipped program
 //! depends on this crate.
 
+pub mod archiver;
 pub mod certificates;
 pub mod clock;
 mod cluster;

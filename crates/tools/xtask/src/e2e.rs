@@ -32,6 +32,7 @@ pub fn with_etcd() -> Result<()> {
 
 /// The tests that use further programs.
 pub fn with_tools() -> Result<()> {
+    tools::minio()?;
     module(WITH_TOOLS)
 }
 

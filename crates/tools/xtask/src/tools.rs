@@ -1,4 +1,4 @@
-//! Installs the tools for packaging, and for its tests, into `.cache` on first use.
+//! Installs the tools for packaging and for tests into `.cache` on first use.
 
 use crate::shell;
 use anyhow::Result;
@@ -14,6 +14,8 @@ pub const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.22.3");
 /// The packages of conda-forge that the tests of `deploy` run.
 const KUBERNETES: [&str; 4] =
     ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-node=1.34.3", "docker-compose"];
+/// The S3 server for the tests of the archive.
+const MINIO: &str = "minio-server=2025.01.20.14.49.07";
 
 /// Installs a program from crates.io. Returns `PATH` with its directory first.
 pub fn path_with((name, version): (&str, &str)) -> Result<OsString> {
@@ -30,11 +32,20 @@ pub fn path_with((name, version): (&str, &str)) -> Result<OsString> {
 
 /// Installs kubeadm, kube-apiserver, kubectl and Compose.
 pub fn kubernetes() -> Result<()> {
-    create_once(&cache("kubernetes"), |directory| {
+    conda_forge("kubernetes", &KUBERNETES)
+}
+
+/// Installs MinIO.
+pub fn minio() -> Result<()> {
+    conda_forge("minio", &[MINIO])
+}
+
+fn conda_forge(name: &str, packages: &[&str]) -> Result<()> {
+    create_once(&cache(name), |directory| {
         shell::require("micromamba", "micromamba (if Debian lacks it, take conda-forge's)")?;
         let mut create = Command::new("micromamba");
         create.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
-        create.args(KUBERNETES).arg("--prefix").arg(directory);
+        create.args(packages).arg("--prefix").arg(directory);
         shell::run(create)
     })
 }

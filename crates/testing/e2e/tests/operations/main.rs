@@ -1,5 +1,6 @@
 //! What operators do: inspection, repairs, backups, and the migration from etcd. Also lease checkpoints and etcd's peer protocol.
 
+mod archive;
 mod guide;
 mod import;
 mod inspect;

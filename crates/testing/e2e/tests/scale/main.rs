@@ -10,6 +10,7 @@ mod bulk_load;
 mod memory;
 mod slow;
 
+mod archive;
 mod catch_up;
 mod full_range;
 mod healing;

@@ -1,0 +1,18 @@
+//! `etcdctl archive run`, and the commands that read an archive. Expected states come from range requests to the cluster.
+
+mod changes;
+mod damage;
+mod encryption;
+mod histories;
+mod keys;
+mod outages;
+mod retention;
+mod support;
+mod timelines;
+mod times;
+mod users;
+
+mod with_tools {
+    mod proxy;
+    mod s3;
+}
