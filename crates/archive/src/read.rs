@@ -11,6 +11,7 @@ mod archive;
 mod fetch;
 mod listing;
 mod merge;
+mod read_ahead;
 mod restore;
 mod rows;
 mod select;

@@ -55,7 +55,8 @@ pub async fn run(
     stop: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     scratch::file(&settings.temp_dir)?;
-    let pinned = client.endpoints().iter().map(|endpoint| Ok(client.at(endpoint)?.with_require_leader()));
+    let pinned =
+        client.endpoints().iter().map(|endpoint| Ok(client.at(endpoint)?.with_require_leader().with_watch_batches()));
     let members = pinned.collect::<client::Result<Vec<_>>>().map_err(|error| Error::Argument(error.to_string()))?;
     let context = Arc::new(Context::new(location, settings, Box::new(report)));
     let mut members = Members { errors: vec![Some(String::new()); members.len()], members, current: 0 };

@@ -54,6 +54,7 @@ pub struct Client {
     shared: Arc<Shared>,
     timeout: Option<Duration>,
     require_leader: bool,
+    allows_batches: bool,
 }
 
 #[derive(Debug)]
@@ -86,6 +87,7 @@ impl Client {
         Ok(Self {
             timeout: config.timeout,
             require_leader: config.require_leader,
+            allows_batches: false,
             shared: Arc::new(Shared { config, endpoints, login }),
         })
     }
@@ -145,6 +147,13 @@ impl Client {
     /// Makes members refuse calls while they have no leader. Connections stay shared.
     pub fn with_require_leader(mut self) -> Self {
         self.require_leader = true;
+        self
+    }
+
+    /// Lets members of Quorate delay events by up to 25 ms, and send several revisions in one response. That costs them
+    /// less for a busy watch. etcd ignores it.
+    pub fn with_watch_batches(mut self) -> Self {
+        self.allows_batches = true;
         self
     }
 
@@ -292,6 +301,9 @@ impl Client {
         metadata.insert("client-api-version", MetadataValue::from_static(API_VERSION));
         if self.require_leader {
             metadata.insert("hasleader", MetadataValue::from_static("true"));
+        }
+        if self.allows_batches {
+            metadata.insert("quorate-watch-batches", MetadataValue::from_static("true"));
         }
         if let Some(token) = token {
             metadata.insert("token", token.clone());

@@ -16,6 +16,7 @@ use store::reply::key_value::KeyValueRef;
 use store::snapshot::{Metadata, Reader};
 use store::{Record, Revision};
 
+use super::read_ahead::ReadAhead;
 use crate::messages::{Events, Fingerprint, RawEvent};
 use crate::name::Name;
 use crate::{Error, scratch};
@@ -24,7 +25,7 @@ use crate::{Error, scratch};
 pub type KeyRange = (Bytes, Bytes);
 
 pub struct Rows {
-    image: Reader<Backup>,
+    image: Reader<ReadAhead>,
     /// The revision of the snapshot.
     pub revision: i64,
     /// The contents of the chunks, one after the other, with their sizes.
@@ -40,7 +41,7 @@ impl Rows {
         changes: Option<(File, Vec<(Name, usize)>)>,
         dir: &Path,
     ) -> Result<Rows, Error> {
-        let image = Reader::open_backup(image)?;
+        let image = Reader::open_backup(ReadAhead::new(image))?;
         let revision = match revision {
             Some(revision) => revision,
             None => image

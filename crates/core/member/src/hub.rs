@@ -136,6 +136,8 @@ pub struct Hub<D: Disk> {
     /// Watchers by the time of their next progress notification.
     progress_timers: BTreeSet<(Millis, WatcherId)>,
     out: Vec<(StreamId, Response)>,
+    /// The position and the size of a batched stream's last response in `out`, if more events may be added to it.
+    open_batches: BTreeMap<StreamId, (usize, usize)>,
     /// The Views of the long responses in `out`.
     sources: Vec<Source<D>>,
     /// Event bytes in flight to all streams.
@@ -171,6 +173,8 @@ struct Stream {
     watchers: usize,
     watcher_bytes: usize,
     turn: Turn,
+    /// See [`Hub::batch`].
+    is_batched: bool,
 }
 
 /// The state of one stream in the rotation.
@@ -212,6 +216,7 @@ impl<D: Disk> Hub<D> {
             ahead: BTreeSet::new(),
             progress_timers: BTreeSet::new(),
             out: Vec::new(),
+            open_batches: BTreeMap::new(),
             sources: Vec::new(),
             in_flight_bytes: 0,
             watcher_bytes: 0,
@@ -226,6 +231,12 @@ impl<D: Disk> Hub<D> {
         assert!(known.is_none(), "stream {stream} was opened twice");
     }
 
+    /// Lets consecutive revisions of a watch share a response, until it is taken. A watch of all keys then needs less
+    /// work, and does not fall behind for its number of responses. etcd does this only for a watch that catches up.
+    pub fn batch(&mut self, stream: StreamId) {
+        self.streams.get_mut(&stream).expect("the stream is open").is_batched = true;
+    }
+
     /// Closes a stream. Nothing more is sent to it.
     pub fn close(&mut self, stream: StreamId) {
         self.in_flight_bytes -= self.streams.remove(&stream).map_or(0, |state| state.in_flight_bytes);
@@ -234,6 +245,7 @@ impl<D: Disk> Hub<D> {
             self.remove_watcher(id);
         }
         self.out.retain(|(to, _)| *to != stream);
+        self.open_batches.clear();
         self.sources.retain(|source| source.stream != stream);
     }
 
@@ -465,6 +477,7 @@ impl<D: Disk> Hub<D> {
     /// Moves the ready responses to `out`, in order per stream.
     pub fn take(&mut self, out: &mut Vec<(StreamId, Response)>) {
         out.append(&mut self.out);
+        self.open_batches.clear();
     }
 
     /// Takes the sources of the ready long responses, one for each and in the same order.
@@ -500,10 +513,23 @@ impl<D: Disk> Hub<D> {
 
     fn send(&mut self, to: StreamId, response: Response) {
         let Some(stream) = self.streams.get_mut(&to) else { return };
-        stream.in_flight += 1;
         let bytes = response.size_bytes();
         stream.in_flight_bytes += bytes;
         self.in_flight_bytes += bytes;
+        if stream.is_batched {
+            let bytes_max = self.settings.fragment_bytes.min(limits::WATCH_BATCH_BYTES_MAX);
+            let ends_revision = !response.events.is_empty() && !response.fragment;
+            match self.open_batches.get_mut(&to) {
+                _ if !ends_revision => _ = self.open_batches.remove(&to),
+                Some((at, size)) if self.out[*at].1.watch_id == response.watch_id && *size + bytes < bytes_max => {
+                    let batch = &mut self.out[*at].1;
+                    (batch.revision, *size) = (response.revision, *size + bytes);
+                    return batch.events.extend(response.events);
+                }
+                _ => _ = self.open_batches.insert(to, (self.out.len(), bytes)),
+            }
+        }
+        stream.in_flight += 1;
         if let Some(long) = &response.long {
             stream.until_last_long = stream.in_flight;
             self.sources.push(Source { stream: to, revision: long.revision(), view: self.view.clone() });

@@ -23,6 +23,7 @@ pub(super) struct Headers<'a> {
     authorization: Option<&'a [u8]>,
     gateway_accept: Option<&'a [u8]>,
     has_leader: Option<&'a [u8]>,
+    watch_batches: Option<&'a [u8]>,
     client_api_version: Option<&'a [u8]>,
     traceparent: Option<&'a [u8]>,
     tracestate: Option<&'a [u8]>,
@@ -43,6 +44,7 @@ impl<'a> Headers<'a> {
                 b"authorization" => &mut headers.authorization,
                 b"grpcgateway-accept" => &mut headers.gateway_accept,
                 b"hasleader" => &mut headers.has_leader,
+                b"quorate-watch-batches" => &mut headers.watch_batches,
                 b"client-api-version" => &mut headers.client_api_version,
                 b"traceparent" => &mut headers.traceparent,
                 b"tracestate" => &mut headers.tracestate,
@@ -100,6 +102,8 @@ pub struct Metadata {
     pub is_from_gateway: bool,
     /// `hasleader: true`: the call fails instead of waiting for a leader.
     pub require_leader: bool,
+    /// `quorate-watch-batches: true`: events may wait a few milliseconds, and revisions may share a response.
+    pub allows_batches: bool,
     /// `client-api-version`, not yet known to be UTF-8.
     pub client_api_version: Option<Bytes>,
     /// When the client stops waiting, on this machine's clock.
@@ -147,6 +151,7 @@ impl Metadata {
             token: headers.token(),
             is_from_gateway: headers.gateway_accept.is_some(),
             require_leader: headers.has_leader == Some(b"true"),
+            allows_batches: headers.watch_batches == Some(b"true"),
             client_api_version: headers.client_api_version.map(Bytes::copy_from_slice),
             deadline,
             trace_context: None,

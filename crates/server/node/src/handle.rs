@@ -22,7 +22,7 @@ pub use retry_buffer::RetryBuffer;
 use crate::metrics;
 use crate::run::fail::Fatal;
 use crate::run::hub_loop::WatchStream;
-use crate::run::hub_queue::HubQueue;
+use crate::run::hub_queue::{Delivery, HubQueue};
 use crate::run::inbox::{Full, Inbox};
 use crate::run::keeper_loop::KeeperInput;
 use crate::run::store_executor::StoreExecutor;
@@ -370,7 +370,12 @@ impl Handle {
 
     /// A new watch stream.
     pub fn watch(&self) -> WatchStream {
-        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids)
+        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids, Delivery::Immediate)
+    }
+
+    /// A new watch stream whose events may wait a few milliseconds, and whose revisions may share responses.
+    pub fn batched_watch(&self) -> WatchStream {
+        WatchStream::open(self.0.hub.clone(), &self.0.stream_ids, Delivery::Batched)
     }
 
     fn timed_out(&self, started: Instant) -> Unavailable {

@@ -40,7 +40,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("api", "inspect v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto"),
     ("client", "os proto syntax tls socket"),
     ("proxy", "client grpc fair net telemetry os tls socket proto"),
-    ("archive", "client offline store proto"),
+    ("archive", "client offline store bolt proto"),
     ("etcdctl", "archive inspect client offline v2keys syntax proto tls srv"),
     (
         "etcd",
@@ -54,7 +54,10 @@ const LAYERS: &[(&str, &str)] = &[
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
-    ("fuzz", "archive etcd config peer gateway auth fair net member store raft disk bolt proto http2 syntax tls testkit"),
+    (
+        "fuzz",
+        "archive etcd config peer gateway auth fair net member store raft disk bolt proto http2 syntax tls testkit",
+    ),
     ("packager", "config etcdctl"),
     ("xtask", ""),
 ];

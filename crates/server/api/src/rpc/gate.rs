@@ -27,11 +27,17 @@ pub(super) type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> 
 pub(super) struct Gate<'a> {
     access: Access<'a>,
     client: &'a Client,
+    allows_batches: bool,
 }
 
 impl<'a> Gate<'a> {
     pub(super) fn new(access: Access<'a>, client: &'a Client) -> Gate<'a> {
-        Gate { access, client }
+        Gate { access, client, allows_batches: false }
+    }
+
+    /// Records whether the caller accepts a batched watch stream.
+    pub(super) fn with_batches(self, allows_batches: bool) -> Gate<'a> {
+        Gate { allows_batches, ..self }
     }
 
     /// Serves a call with one request and one response.
@@ -251,6 +257,10 @@ pub(super) struct Guarded<'a, M> {
 }
 
 impl<'a, M: Message + Default> Guarded<'a, M> {
+    pub(super) fn allows_batches(&self) -> bool {
+        self.gate.allows_batches
+    }
+
     /// The member and the credentials of the stream.
     pub(super) fn access(&self) -> Access<'a> {
         self.gate.access

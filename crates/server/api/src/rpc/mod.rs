@@ -185,7 +185,7 @@ impl Router {
         self.admission.check(metadata, path == path::SNAPSHOT)?;
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
-        let mut served = start(self.gate(metadata), messages);
+        let mut served = start(self.gate(metadata).with_batches(metadata.allows_batches), messages);
         if let Some(traced) = traced {
             served = traced.scope(served);
         }

@@ -1,7 +1,7 @@
 //! The hub thread, and the watch streams that it feeds.
 
 use super::fail::Fatal;
-use super::hub_queue::{HubInput, HubQueue, HubReceiver};
+use super::hub_queue::{Delivery, HubInput, HubQueue, HubReceiver};
 use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
 use member::hub::{Hub, Response, Settings, StreamId};
@@ -34,25 +34,39 @@ pub(super) struct HubWorker {
     /// The published View. Store queues no updates while no stream is open.
     published: Arc<ArcSwap<View>>,
     out: Vec<(StreamId, Response)>,
+    /// False if no stream is batched. The queue has the exact numbers, behind its lock.
+    has_batched: bool,
 }
 
 impl HubWorker {
     pub fn new(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiver) -> HubWorker {
         let hub = Hub::new(settings, View::clone(&published.load()));
-        HubWorker { hub, queue, streams: HashMap::new(), holding: HashMap::new(), published, out: Vec::new() }
+        HubWorker {
+            hub,
+            queue,
+            streams: HashMap::new(),
+            holding: HashMap::new(),
+            published,
+            out: Vec::new(),
+            has_batched: false,
+        }
     }
 
     /// Processes one input.
     pub fn process(&mut self, input: HubInput) -> Result<(), member::Fault> {
         let hub = &mut self.hub;
         match input {
-            HubInput::Open(stream, sender, views) => {
+            HubInput::Open(stream, sender, views, delivery) => {
                 // If other streams are open, every published View has also been queued.
                 if self.streams.is_empty() {
                     hub.refresh(View::clone(&self.published.load()));
                 }
                 self.streams.insert(stream, (sender, views));
                 hub.open(stream);
+                if delivery == Delivery::Batched {
+                    self.has_batched = true;
+                    hub.batch(stream);
+                }
             }
             HubInput::Create(stream, request, caller) => hub.create_as(stream, &request, caller),
             HubInput::Cancel(stream, watch_id) => hub.cancel(stream, watch_id),
@@ -67,6 +81,7 @@ impl HubWorker {
             HubInput::Close(stream) => {
                 self.streams.remove(&stream);
                 self.holding.remove(&stream);
+                self.has_batched &= !self.streams.is_empty();
                 hub.close(stream);
             }
             HubInput::Publish(view, changes) => {
@@ -131,8 +146,9 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
             Err(true) => return,
             Err(false) => None,
         };
-        let mut taken = 0;
+        let (mut taken, mut has_updates) = (0, false);
         while let Some(one) = input.take() {
+            has_updates |= matches!(one, HubInput::Publish(..));
             if let Err(fault) = worker.process(one) {
                 return fatal.stop(fault);
             }
@@ -158,6 +174,9 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
             next_advance = now + ADVANCE_INTERVAL;
             worker.advance_views(now);
         }
+        if worker.has_batched && has_updates && taken < INPUTS_PER_ROUND && !worker.hub.has_work() {
+            worker.queue.pause();
+        }
     }
 }
 
@@ -168,6 +187,7 @@ pub fn drive(settings: Settings, published: Arc<ArcSwap<View>>, queue: HubReceiv
 pub struct WatchStream {
     id: StreamId,
     hub: HubQueue,
+    delivery: Delivery,
     batches: mpsc::UnboundedReceiver<Vec<Response>>,
     /// The responses that were taken from `batches`.
     responses: VecDeque<Response>,
@@ -181,15 +201,15 @@ pub struct WatchStream {
 const CREDIT_EVERY: usize = member::limits::WATCH_RESPONSES_MAX / 2;
 
 impl WatchStream {
-    pub(crate) fn open(hub: HubQueue, ids: &AtomicU64) -> WatchStream {
+    pub(crate) fn open(hub: HubQueue, ids: &AtomicU64, delivery: Delivery) -> WatchStream {
         // Register before sending `Open`: later updates are then queued for Hub, and earlier ones are in the published
         // View.
-        hub.register_stream();
+        hub.register_stream(delivery);
         let id = ids.fetch_add(1, Ordering::Relaxed);
         let (sender, batches) = mpsc::unbounded_channel();
         let views = StreamViews::default();
-        hub.send(HubInput::Open(id, sender, views.clone()));
-        WatchStream { id, hub, batches, responses: VecDeque::new(), views, taken: 0, taken_bytes: 0 }
+        hub.send(HubInput::Open(id, sender, views.clone(), delivery));
+        WatchStream { id, hub, delivery, batches, responses: VecDeque::new(), views, taken: 0, taken_bytes: 0 }
     }
 
     /// Creates a watch that lasts while `caller` may read its keys. The response arrives through [`WatchStream::next`].
@@ -260,6 +280,6 @@ impl WatchStream {
 impl Drop for WatchStream {
     fn drop(&mut self) {
         self.hub.send(HubInput::Close(self.id));
-        self.hub.unregister_stream();
+        self.hub.unregister_stream(self.delivery);
     }
 }

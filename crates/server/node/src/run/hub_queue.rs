@@ -12,6 +12,8 @@
 //! Store ──▶ │ Publish │ Publish │ … │ Overflow │ ──▶ Hub
 //!                                       ╰─ stands for the latest View at the time Hub dequeues it
 //! ```
+//!
+//! While all streams are batched, the hub thread pauses between rounds, so that it is not woken for each update.
 
 use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
@@ -22,7 +24,8 @@ use member::store_driver::{Publisher, publish};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::convert::Infallible;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use store::auth::Caller;
 use store::{Event, Events, Refusal};
 use tokio::sync::mpsc::UnboundedSender;
@@ -30,9 +33,21 @@ use tokio::sync::oneshot;
 
 type View = store::View<OsDisk>;
 
+/// The longest time for which the events of a batched stream wait in the queue.
+const BATCH_PAUSE: Duration = Duration::from_millis(25);
+
+/// When a watch stream gets its events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// At once, with one response for each revision.
+    Immediate,
+    /// A few milliseconds later at most, with several revisions in one response.
+    Batched,
+}
+
 /// An input for Hub.
 pub enum HubInput {
-    Open(StreamId, UnboundedSender<Vec<Response>>, StreamViews),
+    Open(StreamId, UnboundedSender<Vec<Response>>, StreamViews, Delivery),
     Create(StreamId, Box<WatchCreateRequest>, Result<Caller, Refusal>),
     Cancel(StreamId, i64),
     Progress(StreamId),
@@ -60,12 +75,19 @@ pub struct HubReceiver {
 }
 
 #[derive(Default)]
-struct Backlog(Mutex<Counts>);
+struct Backlog {
+    counts: Mutex<Counts>,
+    /// Ends a pause of the hub thread.
+    resume: Condvar,
+}
 
 #[derive(Default)]
 struct Counts {
     /// Open watch streams. A stream is counted before Hub receives its `Open`.
     streams: usize,
+    /// Those of them that are batched.
+    batched: usize,
+    is_paused: bool,
     /// Queued `Publish` updates.
     updates: usize,
     /// Total size of their events.
@@ -74,9 +96,25 @@ struct Counts {
     overflow: Option<View>,
 }
 
+impl Counts {
+    /// Whether updates may wait. They must not overflow: a compaction could then cancel the watches.
+    fn may_pause(&self) -> bool {
+        let is_short =
+            self.updates < limits::WATCH_QUEUED_VIEWS_MAX / 4 && self.bytes < limits::WATCH_QUEUED_BYTES_MAX / 8;
+        self.batched > 0 && self.batched == self.streams && is_short && self.overflow.is_none()
+    }
+}
+
 impl Backlog {
+    fn resume_if_needed(&self, counts: &mut Counts) {
+        if counts.is_paused && !counts.may_pause() {
+            counts.is_paused = false;
+            self.resume.notify_one();
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -89,13 +127,18 @@ pub fn new() -> (HubQueue, HubReceiver) {
 
 impl HubQueue {
     /// Registers a stream. From now on, updates are queued for Hub.
-    pub fn register_stream(&self) {
-        self.backlog.lock().streams += 1;
+    pub fn register_stream(&self, delivery: Delivery) {
+        let mut counts = self.backlog.lock();
+        counts.streams += 1;
+        counts.batched += usize::from(delivery == Delivery::Batched);
+        self.backlog.resume_if_needed(&mut counts);
     }
 
     /// Unregisters a stream after its `Close` has been queued.
-    pub fn unregister_stream(&self) {
-        self.backlog.lock().streams -= 1;
+    pub fn unregister_stream(&self, delivery: Delivery) {
+        let mut counts = self.backlog.lock();
+        counts.streams -= 1;
+        counts.batched -= usize::from(delivery == Delivery::Batched);
     }
 
     /// Queues an input for Hub.
@@ -155,6 +198,7 @@ impl Publisher<OsDisk> for LockedQueue<'_> {
                 counts.bytes += bytes;
                 queue.send(HubInput::Publish(view.clone(), changes));
             }
+            queue.backlog.resume_if_needed(counts);
         }
         Ok(())
     }
@@ -165,6 +209,14 @@ impl Publisher<OsDisk> for LockedQueue<'_> {
 }
 
 impl HubReceiver {
+    /// Waits a moment for more updates, as long as only batched streams are open and the queue is short.
+    pub fn pause(&self) {
+        let mut counts = self.backlog.lock();
+        counts.is_paused = counts.may_pause();
+        let waited = self.backlog.resume.wait_timeout_while(counts, BATCH_PAUSE, |counts| counts.is_paused);
+        waited.unwrap_or_else(PoisonError::into_inner).0.is_paused = false;
+    }
+
     /// Removes a dequeued update from the counts.
     pub fn dequeued(&self, changes: &[Events]) {
         let mut counts = self.backlog.lock();

@@ -19,6 +19,30 @@ fn one_revision_is_one_response_with_its_events_in_order() {
 }
 
 #[test]
+fn a_batched_stream_gets_whole_revisions_in_few_responses() {
+    let mut fixture = Fixture::new();
+    fixture.hub.batch(STREAM);
+    fixture.watch(pb::WatchCreateRequest { fragment: true, ..watch("", "\0", 0) });
+    fixture.publish(vec![puts_at_once(&["a", "b"], "x"), delete("a", "")]);
+    fixture.put("c", "x");
+    assert_eq!(
+        fixture.received(),
+        ["1: watch 0 created at 1", "1: watch 0 at 3: PUT a=x@2, PUT b=x@2, DELETE a@3", "1: watch 0 at 4: PUT c=x@4"]
+    );
+
+    let large = puts_at_once(&["d", "e"], &"x".repeat(FRAGMENT_BYTES * 2 / 3));
+    fixture.publish(vec![put("a", "x"), large, put("a", "y")]);
+    let shapes = fixture.responses.drain(..).map(|(_, it)| (it.revisions().unwrap(), it.fragment));
+    assert_eq!(shapes.collect::<Vec<_>>(), [(5..=5, false), (6..=6, true), (6..=7, false)]);
+
+    // With one response for each, the watch would fall behind, and the compaction would cancel it.
+    let puts = 2 * limits::WATCH_RESPONSES_MAX;
+    fixture.publish((0..puts).map(|_| put("a", "x")).chain([compact(7 + puts as i64)]).collect());
+    assert_eq!(fixture.hub.stats().behind, 0);
+    assert_eq!(fixture.events()[&0].len(), puts);
+}
+
+#[test]
 fn filters_apply_to_live_events_and_to_history() {
     let mut fixture = Fixture::after_puts(&["a"]);
     fixture.delete("a");

@@ -63,7 +63,7 @@ impl Fixture {
     }
 
     fn stream(&self) -> Client {
-        let stream = WatchStream::open(self.queue.clone(), &self.ids);
+        let stream = WatchStream::open(self.queue.clone(), &self.ids, Delivery::Immediate);
         Client { stream, created: BTreeMap::new(), revisions: BTreeMap::new(), ended: BTreeMap::new() }
     }
 
