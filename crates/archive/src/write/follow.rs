@@ -18,7 +18,7 @@ use super::context::{Context, Event};
 use super::download::{Failed, Image, download};
 use super::recorder::{Broken, Probe};
 use super::recording::Recording;
-use super::schedule::{QUICK_HASH, Request};
+use super::schedule::Request;
 use super::upload::Job;
 use crate::Time;
 use crate::messages::{AuthState, KvHash, LeaseTtl};
@@ -144,7 +144,8 @@ pub async fn follow(
         recording.leases.ask_again();
         let ((key, range_end), start_revision) = (client::range::range_of(b"", true), recording.recorder.watch_from());
         // etcd takes quadratic time to cut a response into fragments: a minute for a deletion of 100,000 keys.
-        let fragment = recording.needs_fragments || client.is_quorate().await.unwrap_or(false);
+        recording.is_etcd = !client.is_quorate().await.unwrap_or(false);
+        let fragment = recording.needs_fragments || !recording.is_etcd;
         let create = WatchCreateRequest { key, range_end, start_revision, fragment, ..Default::default() };
         let stream = timeout(context.settings.request_timeout, client.watch_stream(create)).await;
         Ok((stream.map_err(|_| client::Error::Deadline { troubles: client.troubles() })??, recording))
@@ -255,14 +256,14 @@ impl<'a> Follower<'a> {
     fn ask_for_hash(&mut self) {
         let (client, began) = (self.member.client.clone().with_timeout(Some(HASH_TIMEOUT)), Instant::now());
         // Also if this fails, or the connection ends first.
-        self.recording.schedule.pause_hashes(began, Duration::ZERO, &self.context.settings);
+        self.recording.schedule.pause_hashes(began, Duration::ZERO, false, &self.context.settings);
         self.recording.schedule.last_hash.0 = self.recording.recorder.position().revision;
         self.hash = Step::Asked;
         self.calls.push(async move { Done::Hash(began, client.hash_kv(0).await) }.boxed());
     }
 
     fn finish(&mut self, done: Done) -> Result<(), End> {
-        let (Recording { recorder, leases, schedule, .. }, now) = (&mut *self.recording, Instant::now());
+        let (Recording { recorder, leases, schedule, is_etcd, .. }, now) = (&mut *self.recording, Instant::now());
         let settings = &self.context.settings;
         match done {
             Done::Probe(responses, result) => {
@@ -286,7 +287,7 @@ impl<'a> Follower<'a> {
                 recorder.header.leases.extend(result.map(|seconds| LeaseTtl { id, seconds }));
             }
             Done::Hash(began, result) => {
-                schedule.pause_hashes(now, now - began, settings);
+                schedule.pause_hashes(now, now - began, *is_etcd, settings);
                 self.hash = Step::Idle;
                 match result {
                     // Before 3.6, etcd does not name the revision, and some releases hash other rows.
@@ -357,8 +358,8 @@ impl<'a> Follower<'a> {
 
     /// Records the last changes, then changed users, then a hash, as far as the time allows.
     fn close(&mut self, since: Instant, time: Time) -> Result<(), End> {
-        let Recording { recorder, leases, schedule, .. } = &*self.recording;
-        let (position, (hashed, took)) = (recorder.position(), schedule.last_hash);
+        let Recording { recorder, leases, schedule, is_etcd, .. } = &*self.recording;
+        let position = recorder.position();
         if since.elapsed() >= CLOSE_TIMEOUT {
             return Err(End::Stopped(
                 Some(position.revision).filter(|_| position.confirmed < time && recorder.is_behind()),
@@ -370,7 +371,7 @@ impl<'a> Follower<'a> {
         }
         if self.snapshot_began < since && self.recording.lacks_users() {
             self.ask_for_snapshot();
-        } else if schedule.has_snapshot() && took <= QUICK_HASH && hashed < position.revision && !self.has_last_hash {
+        } else if schedule.is_last_hash_due(position.revision, *is_etcd) && !self.has_last_hash {
             self.has_last_hash = true;
             self.ask_for_hash();
         } else {

@@ -33,6 +33,8 @@ pub struct Recording {
     change_bytes: u64,
     /// Why a chunk was dropped. No later one may follow it.
     broken: Option<Broken>,
+    /// The current member does not run Quorate.
+    pub is_etcd: bool,
     /// A response has exceeded the size limit of gRPC.
     pub needs_fragments: bool,
     pub recorder: Recorder,
@@ -52,6 +54,7 @@ impl Recording {
             spool: Spool::default(),
             change_bytes: 0,
             broken: None,
+            is_etcd: true,
             needs_fragments: false,
             recorder: Recorder::new(probe),
             leases: Leases::new(now),

@@ -13,7 +13,9 @@ const CHANGE_BYTES_MIN: u64 = 256 << 20;
 const SNAPSHOT_PAUSE: u32 = 20;
 const HASH_PAUSE: u32 = 1000;
 /// etcd applies no write during a part of a hash. One that takes longer than this is repeated only twice per snapshot.
-pub const QUICK_HASH: Duration = Duration::from_millis(250);
+const QUICK_HASH: Duration = Duration::from_millis(250);
+/// A stop waits for a hash that is expected to take at most this long.
+const LAST_HASH_MAX: Duration = Duration::from_secs(2);
 /// The limit of a pause that doubles, in intervals.
 const BACKOFF_INTERVALS_MAX: u32 = 100;
 /// The shortest time between hashes, in intervals.
@@ -46,7 +48,7 @@ impl Schedule {
         Schedule { last_snapshot: None, next_snapshot: now, retry_pause, auth_pause, next_hash: now, last_hash }
     }
 
-    pub fn has_snapshot(&self) -> bool {
+    fn has_snapshot(&self) -> bool {
         self.last_snapshot.is_some()
     }
 
@@ -100,9 +102,16 @@ impl Schedule {
         self.last_hash.0 = i64::MAX;
     }
 
+    /// Whether a stop may wait for one more hash.
+    pub fn is_last_hash_due(&self, revision: i64, is_etcd: bool) -> bool {
+        let (hashed, took) = self.last_hash;
+        self.has_snapshot() && hashed < revision && took <= if is_etcd { QUICK_HASH } else { LAST_HASH_MAX }
+    }
+
     /// Ends a hash, with or without success.
-    pub fn pause_hashes(&mut self, now: Instant, took: Duration, settings: &Settings) {
-        let pause = (took * HASH_PAUSE).max(if took > QUICK_HASH { settings.snapshot_interval / 2 } else { took });
+    pub fn pause_hashes(&mut self, now: Instant, took: Duration, is_etcd: bool, settings: &Settings) {
+        let pause =
+            (took * HASH_PAUSE).max(if is_etcd && took > QUICK_HASH { settings.snapshot_interval / 2 } else { took });
         (self.last_hash.1, self.next_hash) = (took, now + pause.max(settings.interval * HASH_INTERVALS));
     }
 }

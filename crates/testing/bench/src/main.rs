@@ -11,9 +11,11 @@
 //! ```
 //!
 //! `bench load` sends one kind of load to a running server. `bench compare` starts clusters of two programs alternately
-//! and compares them. `bench paired` compares two builds side by side. Every reply is decoded and checked. The load
-//! generator must never be the bottleneck, so it uses the crate `http2` directly, on one thread.
+//! and compares them. `bench paired` compares two builds side by side, and `bench archive` measures continuous backup.
+//! Every reply is decoded and checked. The load generator must never be the bottleneck, so it uses the crate `http2`
+//! directly, on one thread.
 
+mod archive;
 mod auth;
 mod backup;
 mod chart;
@@ -64,6 +66,7 @@ fn main() -> ExitCode {
         Some(("load", matches)) => run_load(matches),
         Some(("compare", matches)) => run_compare(matches),
         Some(("paired", matches)) => run_paired(matches),
+        Some(("archive", matches)) => run_archive(matches),
         _ => unreachable!("clap requires a subcommand"),
     };
     started::end_all();
@@ -159,6 +162,14 @@ fn command() -> Command {
                 .arg(dir.clone())
                 .arg(file("chart", "Draw the main rates into this SVG file"))
                 .arg(json.value_parser(value_parser!(PathBuf))),
+        )
+        .subcommand(
+            Command::new("archive")
+                .about("Measures the cost of continuous backup, and the time of a restore")
+                .arg(path(option("ours", "PATH", "Quorate's etcd program")))
+                .arg(count("turns", "9", "How many times each load is run with and without the archiver"))
+                .arg(count("backup-mib", "1024", "MiB of values that are restored"))
+                .args([seconds.clone(), dir.clone()]),
         )
         .subcommand(
             Command::new("paired")
@@ -266,6 +277,19 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
         json: matches.get_one::<PathBuf>("json").cloned(),
         chart: matches.get_one::<PathBuf>("chart").cloned(),
     })
+}
+
+fn run_archive(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    let parent = matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory);
+    archive::run(&archive::Settings {
+        program: std::path::absolute(get::<PathBuf>(matches, "ours"))?,
+        turns: number(matches, "turns"),
+        measured: Duration::from_secs(number(matches, "seconds") as u64),
+        mib: number(matches, "backup-mib"),
+        directory: parent.join(format!("bench-{}-archive", std::process::id())),
+    })?;
+    Ok(true)
 }
 
 fn run_paired(matches: &ArgMatches) -> Result<bool> {

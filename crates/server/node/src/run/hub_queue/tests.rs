@@ -308,3 +308,25 @@ fn an_unread_long_response_holds_an_old_view_only_after_a_compaction_and_not_for
     fixture.worker.advance_views(Instant::now() + STALL_TIMEOUT);
     assert_eq!(held(), None);
 }
+
+#[test]
+fn hub_pauses_only_for_batched_streams_and_long_before_an_overflow() {
+    let mut fixture = Fixture::new();
+    let may_pause = |fixture: &Fixture| fixture.queue.backlog.lock().may_pause();
+    let is_paused = |fixture: &Fixture| fixture.queue.backlog.lock().is_paused;
+    assert!(!may_pause(&fixture));
+    let _batched = WatchStream::open(fixture.queue.clone(), &fixture.ids, Delivery::Batched);
+    assert!(may_pause(&fixture));
+
+    fixture.queue.backlog.lock().is_paused = true;
+    let bystander = fixture.stream();
+    assert!(!is_paused(&fixture) && !may_pause(&fixture));
+    drop(bystander);
+
+    fixture.queue.backlog.lock().is_paused = true;
+    let puts = (1..=limits::WATCH_QUEUED_VIEWS_MAX).find(|_| {
+        fixture.put(b"value");
+        !is_paused(&fixture)
+    });
+    assert_eq!(puts, Some(limits::WATCH_QUEUED_VIEWS_MAX / 4));
+}
