@@ -101,11 +101,6 @@ impl Timeline {
         snapshots.chain(self.chunks.last().map(|chunk| chunk.label.revision)).max().unwrap_or(0)
     }
 
-    /// The time of the first snapshot.
-    pub fn start(&self) -> Time {
-        self.manifests.first().map(|manifest| manifest.label.time).unwrap_or_default()
-    }
-
     /// The latest time of any chunk or manifest.
     pub fn end(&self) -> Time {
         let snapshots = self.manifests.iter().map(|manifest| manifest.label.time);

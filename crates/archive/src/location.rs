@@ -25,8 +25,6 @@ use crate::scratch::blocking;
 /// Retries of one request. The archiver repeats an upload without a limit.
 const RETRIES_MAX: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// One page of a listing in S3.
-const CHECKED_OBJECTS_MAX: usize = 1000;
 /// The length to which the error page of a server is cut.
 const ERROR_CHARACTERS_MAX: usize = 700;
 
@@ -88,10 +86,15 @@ impl Location {
         Location::open(text, credentials)
     }
 
-    /// Checks that the location can be listed. Returns whether one of its first objects is encrypted.
-    pub(crate) async fn check(&self) -> Result<bool, Error> {
+    /// Checks that the location can be listed.
+    pub(crate) async fn check(&self) -> Result<(), Error> {
+        self.list(None).try_next().await.map(drop)
+    }
+
+    /// Whether any object is encrypted. If none is, this lists all.
+    pub(crate) async fn has_encrypted(&self) -> Result<bool, Error> {
         let is_encrypted = |entry| future::ready(matches!(entry, Entry::Object(name, _) if name.suffix.is_encrypted));
-        self.list(None).take(CHECKED_OBJECTS_MAX).try_any(is_encrypted).await
+        self.list(None).try_any(is_encrypted).await
     }
 
     pub(crate) fn is_directory(&self) -> bool {

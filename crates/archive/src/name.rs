@@ -29,6 +29,13 @@ impl TimelineId {
         TimelineId { cluster, name }
     }
 
+    /// The whole second in which it began. Every state of the timeline is later.
+    pub fn began(&self) -> Time {
+        let civil = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%S", self.name.get(..15).unwrap_or_default());
+        let time = civil.and_then(|civil| jiff::tz::Offset::UTC.to_timestamp(civil));
+        Time(time.map_or(0, |time| time.as_millisecond()))
+    }
+
     /// The path of the directory that has the timelines of a cluster.
     pub fn parent(cluster: u64) -> String {
         format!("{ROOT}/{VERSION}/{cluster:x}")
@@ -168,6 +175,7 @@ mod tests {
     #[test]
     fn only_names_that_the_archiver_writes_are_recognised() {
         let timeline = TimelineId::new(0xabc, Time(1_798_552_800_000));
+        assert_eq!(timeline.began(), Time(1_798_552_800_000));
         for label in [
             Label::Chunk(Chunk { sequence: 7, revision: 9, arrived: Time(1), confirmed: Time(2) }),
             Label::Manifest(Manifest { sequence: 7, time: Time(3), oldest: 1, revision: 9, parts: 2 }),

@@ -89,30 +89,41 @@ struct Members {
 }
 
 async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), Error> {
-    let Some(checked) = context.unless_stopped(context.location.check()).await else { return Ok(()) };
-    if checked? && context.settings.recipients.is_empty() && !context.settings.may_stop_encrypting {
-        return Err(Error::Argument(format!(
-            "{} has encrypted objects: give --recipient or --recipients-file, or --unencrypted to go on without",
-            context.location
-        )));
-    }
+    let Some(checked) = context.unless_stopped(check(context)).await else { return Ok(()) };
+    checked?;
     context.report(Event::Started);
-    let (mut reason, mut pause) = ("the archiver has started".to_owned(), Duration::ZERO);
+    // Why the previous timeline has ended. Its last changes are restorable only with the next snapshot.
+    let (mut ended_by, mut pause) = (None::<String>, Duration::ZERO);
     loop {
         let (began, (jobs, queue)) = (Instant::now(), unbounded_channel());
-        let (ended, is_stored) = tokio::join!(record(context, members, jobs, &reason), upload::all(context, queue));
-        reason = match ended? {
-            Some(why) => why,
-            None if is_stored => return Ok(()),
-            None => return Err(unstored("their snapshot was not complete, or has vanished")),
+        let reason = ended_by.as_deref().unwrap_or("the archiver has started");
+        let (ended, is_stored) = tokio::join!(record(context, members, jobs, reason), upload::all(context, queue));
+        let reason = match ended? {
+            Some(why) => ended_by.insert(why),
+            None if !is_stored => return Err(unstored("their snapshot was not complete, or has vanished")),
+            None if ended_by.is_some() && context.position().manifest.is_none() => return Err(unstored(reason)),
+            None => return Ok(()),
         };
         pause = match began.elapsed() < TIMELINE_PAUSE_MAX {
             true => (pause * 2).clamp(context.settings.interval.min(RECONNECT_PAUSE), TIMELINE_PAUSE_MAX),
             false => Duration::ZERO,
         };
         if context.unless_stopped(sleep(pause)).await.is_none() {
-            return Ok(());
+            return Err(unstored(reason));
         }
+    }
+}
+
+/// Checks that the location can be used, and that a forgotten flag does not end its encryption.
+async fn check(Context { location, settings, .. }: &Context) -> Result<(), Error> {
+    if !settings.recipients.is_empty() || settings.may_stop_encrypting {
+        return location.check().await;
+    }
+    match location.has_encrypted().await? {
+        false => Ok(()),
+        true => Err(Error::Argument(format!(
+            "{location} has encrypted objects: give --recipient or --recipients-file, or --unencrypted to go on without"
+        ))),
     }
 }
 
@@ -137,9 +148,7 @@ async fn record(
         let cut = recording.as_mut().map_or(Ok(()), recording::Recording::flush);
         let error = match (end, cut) {
             (End::Stopped(None), Ok(())) => return Ok(None),
-            (End::Stopped(Some(last)), _) => {
-                return Err(unstored(&format!("the watch had reached only revision {last}")));
-            }
+            (End::Stopped(Some(last)), _) => return Err(behind(last)),
             (End::Stopped(_), Err(why)) => return Err(unstored(&why)),
             (End::Broken(why), _) | (_, Err(why)) => {
                 context.report(Event::Ended { reason: why.clone() });
@@ -159,11 +168,15 @@ async fn record(
         *current = (*current + 1) % members.len();
         let pause = context.settings.interval.min(RECONNECT_PAUSE) / members.len() as u32;
         if context.unless_stopped(sleep(pause)).await.is_none() {
-            return Ok(None);
+            return recording.and_then(|it| it.behind_at()).map_or(Ok(None), |last| Err(behind(last)));
         }
     }
 }
 
 fn unstored(why: &str) -> Error {
     Error::Store(format!("the last changes were not stored: {why}"))
+}
+
+fn behind(revision: i64) -> Error {
+    unstored(&format!("the watch had reached only revision {revision}"))
 }

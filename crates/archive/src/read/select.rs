@@ -56,12 +56,13 @@ pub async fn select<'a>(
     // Of equal states, the one with the later snapshot has the newer users.
     found.sort_by_key(|(span, point)| (point.revision, span.snapshot().time));
     let Some((best, point)) = found.pop() else { return Ok(None) };
+    let last_seen = best.chunks.last().map(|chunk| chunk.label.arrived).unwrap_or_default().max(best.end());
     let mut others = Vec::new();
     for (span, other) in found {
         let is_consistent = match target {
             _ if span.timeline.id.cluster != best.timeline.id.cluster => false,
-            Target::Newest if span.end().since(best.end()) > CLOCK_SKEW && other.revision < point.revision => false,
-            Target::Newest if span.end() < best.timeline.start() || best.end().since(span.end()) > CONCURRENT => true,
+            Target::Newest if span.end().since(last_seen) > CLOCK_SKEW && other.revision < point.revision => false,
+            Target::Newest if precedes(span, best.timeline) || best.end().since(span.end()) > CONCURRENT => true,
             _ if is_undone(span.timeline, best.timeline, point.revision) => false,
             _ if is_undone(best.timeline, span.timeline, point.revision) => false,
             _ => agree(fetcher, [span.timeline, best.timeline], [other.revision, point.revision]).await?,
@@ -139,13 +140,21 @@ async fn at_time(fetcher: &Fetcher, span: Span<'_>, time: Time) -> Result<Point,
     Ok(point)
 }
 
+/// Whether a span ends before the first snapshot of a timeline. If the clocks leave a doubt, the revisions decide.
+fn precedes(span: Span<'_>, later: &Timeline) -> bool {
+    later.manifests.first().is_some_and(|first| {
+        let is_close = span.end().since(first.label.time) <= CLOCK_SKEW;
+        span.end() < first.label.time || (is_close && span.last_revision() < first.label.revision)
+    })
+}
+
 /// Whether the cluster had gone back to before `revision` when the later timeline began.
 fn is_undone(earlier: &Timeline, later: &Timeline, revision: i64) -> bool {
     let chunk = earlier.chunks.get(earlier.chunks.partition_point(|chunk| chunk.label.revision < revision));
     let snapshot = earlier.manifests.iter().find(|manifest| manifest.label.revision >= revision);
     let passed = chunk.map(|it| it.label.arrived).into_iter().chain(snapshot.map(|it| it.label.time)).min();
     let began_below = later.manifests.first().is_some_and(|first| first.label.revision < revision);
-    began_below && passed.is_some_and(|passed| later.start().since(passed) > CLOCK_SKEW)
+    began_below && passed.is_some_and(|passed| later.id.began().since(passed) > CLOCK_SKEW)
 }
 
 /// Whether two timelines have the same changes at one of the revisions. It is false if they have neither in common.

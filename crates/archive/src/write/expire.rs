@@ -25,9 +25,8 @@ pub async fn repeatedly<T>(context: &Context) -> T {
     let Context { settings, .. } = context;
     let period = settings.retain.map_or(PERIOD_MAX, |retain| PERIOD_MAX.min(retain / 4)).max(settings.interval);
     loop {
-        // Either event starts a pass.
-        let _ = timeout(period, context.retention.notified()).await;
-        match pass(context).await {
+        let follows_upload = timeout(period, context.retention.notified()).await.is_ok();
+        match pass(context, follows_upload).await {
             Ok(0) => {}
             Ok(objects) => context.report(Event::Expired { objects }),
             Err(error) => {
@@ -39,14 +38,17 @@ pub async fn repeatedly<T>(context: &Context) -> T {
 }
 
 /// Returns the number of deleted objects. Nothing is deleted unless the archiver's newest state is restorable.
-async fn pass(context: &Context) -> Result<u64, Error> {
+async fn pass(context: &Context, follows_upload: bool) -> Result<u64, Error> {
     let Position { manifest: Some(newest), chunks, .. } = context.position().clone() else { return Ok(0) };
     let Label::Manifest(snapshot) = newest.label else { unreachable!("the name is that of a manifest") };
     let (own, now) = (&newest.timeline, Time::now());
     let catalog = outline(context, own, snapshot.sequence).await?;
     let span = catalog.spans().find(|span| span.timeline.id == *own && span.snapshot() == snapshot);
     if span.is_none_or(|span| snapshot.sequence + (span.chunks.len() as i64) < chunks) {
-        context.lose(&newest);
+        // A listing may lag behind uploads. Each snapshot would then cause the next.
+        if !follows_upload {
+            context.lose(&newest);
+        }
         return Ok(0);
     }
     let Some(retain) = context.settings.retain else { return Ok(0) };

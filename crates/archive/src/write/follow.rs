@@ -117,6 +117,7 @@ struct Follower<'a> {
     failed_probes: u32,
     /// `None` while a request is open.
     next_auth: Option<Instant>,
+    auth_asked: Instant,
     hash: Step<KvHash>,
     snapshot: Step<(Request, i64, Image)>,
     snapshot_began: Instant,
@@ -135,6 +136,7 @@ pub async fn follow(
     reason: &str,
 ) -> End {
     let client = member.client.clone().with_timeout(Some(context.settings.request_timeout));
+    let behind_at = recording.as_ref().and_then(Recording::behind_at);
     let opened = context.unless_stopped(async {
         let first = probe(client.clone()).await?;
         let recording = match recording {
@@ -150,7 +152,7 @@ pub async fn follow(
         let stream = timeout(context.settings.request_timeout, client.watch_stream(create)).await;
         Ok((stream.map_err(|_| client::Error::Deadline { troubles: client.troubles() })??, recording))
     });
-    let (mut stream, recording) = match opened.await.unwrap_or(Err(End::Stopped(None))) {
+    let (mut stream, recording) = match opened.await.unwrap_or(Err(End::Stopped(behind_at))) {
         Ok(opened) => opened,
         Err(end) => return end,
     };
@@ -164,6 +166,7 @@ pub async fn follow(
         is_probing: false,
         failed_probes: 0,
         next_auth: Some(Instant::now()),
+        auth_asked: Instant::now(),
         hash: Step::Idle,
         snapshot: Step::Idle,
         snapshot_began: Instant::now(),
@@ -182,7 +185,6 @@ pub async fn follow(
             _ = cuts.tick() => follower.recording.cut().map_err(End::Broken),
             () = &mut stopping, if follower.closing.is_none() => {
                 follower.closing = Some((Instant::now(), Time::now()));
-                follower.next_auth = follower.next_auth.map(|_| Instant::now());
                 follower.tick()
             }
         };
@@ -222,6 +224,7 @@ impl<'a> Follower<'a> {
             self.calls.push(probe(client).map(move |probe| Done::Probe(responses, probe)).boxed());
         }
         if self.next_auth.take_if(|next| now >= *next).is_some() {
+            self.auth_asked = now;
             let auth = |status: proto::etcdserverpb::AuthStatusResponse| AuthState {
                 revision: status.auth_revision,
                 is_enabled: status.enabled,
@@ -361,16 +364,19 @@ impl<'a> Follower<'a> {
         let Recording { recorder, leases, schedule, is_etcd, .. } = &*self.recording;
         let position = recorder.position();
         if since.elapsed() >= CLOSE_TIMEOUT {
-            return Err(End::Stopped(
-                Some(position.revision).filter(|_| position.confirmed < time && recorder.is_behind()),
-            ));
+            return Err(End::Stopped(self.recording.behind_at().filter(|_| position.confirmed < time)));
         } else if position.confirmed < time {
             return if self.is_probing || recorder.is_behind() { Ok(()) } else { self.tick() };
         } else if self.next_auth.is_none() || !self.snapshot.is_idle() || !self.hash.is_idle() || !leases.is_idle() {
             return Ok(());
         }
-        if self.snapshot_began < since && self.recording.lacks_users() {
-            self.ask_for_snapshot();
+        if self.auth_asked < since {
+            self.next_auth = Some(since);
+            return self.tick();
+        } else if self.snapshot_began < since && schedule.has_new_users(recorder.header.auth) {
+            if !self.context.position().is_uploading_snapshot {
+                self.ask_for_snapshot();
+            }
         } else if schedule.is_last_hash_due(position.revision, *is_etcd) && !self.has_last_hash {
             self.has_last_hash = true;
             self.ask_for_hash();

@@ -81,6 +81,11 @@ impl Recorder {
         self.chunk
     }
 
+    /// The revision of the last probe.
+    pub fn newest_revision(&self) -> i64 {
+        self.last_probe.revision
+    }
+
     pub fn event_bytes(&self) -> usize {
         self.events.len()
     }

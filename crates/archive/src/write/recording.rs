@@ -119,6 +119,11 @@ impl Recording {
         }
     }
 
+    /// The last recorded revision, if later ones are known to exist.
+    pub fn behind_at(&self) -> Option<i64> {
+        Some(self.recorder.position().revision).filter(|revision| self.recorder.newest_revision() > *revision)
+    }
+
     /// The current state, for a snapshot that is requested now.
     pub fn request(&self, at: Instant) -> Request {
         let (revision, auth) = (self.recorder.position().revision, self.recorder.header.auth);
@@ -130,11 +135,6 @@ impl Recording {
         let is_due =
             self.schedule.is_snapshot_due(self.request(now), stored.manifest.is_some(), &self.context.settings);
         is_due && !stored.is_uploading_snapshot
-    }
-
-    /// Whether users or roles have changed since the last snapshot, and another can be uploaded.
-    pub fn lacks_users(&self) -> bool {
-        self.schedule.has_new_users(self.recorder.header.auth) && !self.context.position().is_uploading_snapshot
     }
 
     /// Passes a snapshot to the uploader, once the watch has reached it. `sequence` is that of the chunk that was open

@@ -14,6 +14,8 @@ async fn keys_keep_leases_that_ended_before_the_restore() {
     let (new, kv) = (grant(&client, 3_000).await, client.kv());
     kv.put_with_lease("old", "", old).await.expect("a put");
     archiver.stored(kv.put_with_lease("new", "", new).await.expect("a put")).await;
+    let has_ttl = async || (archive.restore("").await.ttl(new) == Some(3_000)).then_some(());
+    testkit::until("the TTL is archived", has_ttl).await;
     let expire = async {
         let brief = client.session(std::time::Duration::from_secs(2)).await.expect("a lease");
         let txn = kv.txn().then(Op::put_with_lease("brief", "", brief.lease())).then(Op::put("plain", ""));

@@ -23,8 +23,6 @@ struct History {
     names: BTreeMap<u64, Vec<String>>,
     ttls: BTreeMap<i64, i64>,
     live_leases: Vec<i64>,
-    /// For each lease, the last revision that was archived during its life.
-    archived_with: BTreeMap<i64, i64>,
 }
 
 impl History {
@@ -100,8 +98,8 @@ impl History {
     fn check(&self, revision: i64, restored: &Restored) {
         assert_eq!((restored.metadata.revision, &restored.keys), (revision, &self.keys[&revision]));
         for lease in restored.keys.iter().map(|kv| kv.lease).filter(|lease| *lease != 0) {
-            let may_be_unknown = self.archived_with.get(&lease).is_none_or(|archived| *archived < revision);
-            if !may_be_unknown || restored.ttl(lease) != Some(FALLBACK_TTL) {
+            // A lease can end, or the archiver be killed, before the lookup of its TTL.
+            if restored.ttl(lease) != Some(FALLBACK_TTL) {
                 assert_eq!(restored.ttl(lease), Some(self.ttls[&lease]), "lease {lease:x}: {}", restored.report);
             }
         }
@@ -153,7 +151,12 @@ async fn write(cluster: &mut Cluster, archive: &Archive, random: &mut Rng, revis
             }
             _ => {
                 archiver.stored(newest).await;
-                history.archived_with.extend(history.live_leases.iter().map(|lease| (*lease, newest)));
+                let has_ttls = async || {
+                    let restored = archive.restore(&format!("--rev {newest}")).await;
+                    let mut leases = restored.keys.iter().map(|kv| kv.lease).filter(|id| *id != 0);
+                    leases.all(|id| restored.ttl(id) == Some(history.ttls[&id])).then_some(())
+                };
+                testkit::until("the TTLs of the live leases are archived", has_ttls).await;
             }
         }
     }

@@ -12,7 +12,12 @@ async fn two_archivers_share_a_location() {
     let mut second = archive.start(&endpoints(&cluster), &flags).await;
     for number in 0..12 {
         if number == 6 {
+            // The first timeline must reach into the second.
+            first.stored(put_stored(&client, &second, "k0", "v").await).await;
+            let overlaps = async || (archive.list().await["gaps"] == serde_json::json!([])).then_some(());
+            testkit::until("the timelines overlap", overlaps).await;
             first.process.kill();
+            continue;
         }
         put_stored(&client, &second, &format!("k{}", number % 5), "v").await;
     }
@@ -133,8 +138,8 @@ async fn an_equal_change_does_not_hide_that_two_histories_differ() {
         put(&client, "k", value).await;
         assert_eq!(put_stored(&client, &archiver, "heartbeat", "equal").await, 3);
         if value == "old" {
-            // The clocks of two archivers may differ by a second.
-            archiver.reaches("restorable_timestamp_seconds", now() + 1.1).await;
+            // The clocks of two archivers may differ by a second, and the id of a timeline has whole seconds.
+            archiver.reaches("restorable_timestamp_seconds", now() + 2.1).await;
         }
         archiver.stop().await;
         cluster.kill_all();

@@ -115,9 +115,10 @@ fn misuse_of_the_command_line() {
     ] {
         let [ours, theirs] = pair.both(line);
         // Ignore the usage text, which differs intentionally.
-        // etcd has no command `du` to suggest.
-        let refusal =
-            |outcome: &Outcome| outcome.stderr.split("\nUsage:\n").next().map(|text| text.replace("\tdu\n", ""));
+        // etcd has no commands `archive` and `du` to suggest.
+        let refusal = |outcome: &Outcome| {
+            outcome.stderr.split("\nUsage:\n").next().map(|text| text.replace("\tarchive\n", "").replace("\tdu\n", ""))
+        };
         assert_eq!(refusal(&ours), refusal(&theirs), "{line}");
         assert_eq!((ours.stdout, ours.exit), (theirs.stdout, Some(1)), "{line}");
     }

@@ -10,7 +10,9 @@ fn same(files: &Files, line: &str) -> Outcome {
         [ours("etcdutl"), etcd_3_7("etcdutl")].map(|program| files.run(&directory(), &program, line));
     // etcd's etcdutl lacks these commands.
     let is_ours = |line: &str| {
-        ["compare", "du", "export", "import", "salvage"].iter().any(|name| line.starts_with(&format!("  {name}  ")))
+        ["archive", "compare", "du", "export", "import", "salvage"]
+            .iter()
+            .any(|name| line.starts_with(&format!("  {name}  ")))
     };
     ours.0 = ours.0.split_inclusive('\n').filter(|line| !is_ours(line)).collect();
     assert_eq!(ours, theirs, "etcdutl {line}");
