@@ -169,8 +169,8 @@ impl<D: Disk> StoreDriver<D> {
         self.store.is_cheap(entries) && !self.syncs_after(entries.len() as u64, bytes_of(entries))
     }
 
-    /// Applies entries. Calls `observe` with the result before any effect is queued. A request of this member gets a
-    /// response only if it `is_awaited`. Its effect is the same either way.
+    /// Applies entries. Calls `observe` with the result before any effect is queued. Each request of this member gets
+    /// an outcome, which has keys and values only if it `is_awaited`. Its effect is the same either way.
     ///
     /// # Errors
     /// As [`Store::apply`]: the store must not be used any more.
@@ -183,7 +183,12 @@ impl<D: Disk> StoreDriver<D> {
         self.bytes += bytes_of(entries);
         let lagged = self.is_replaying();
         let own = self.own_ids;
-        let applied = self.store.apply(entries, &|id| id >> 48 == own && is_awaited(id))?;
+        let interest = |id| match id >> 48 == own {
+            false => store::Interest::None,
+            true if is_awaited(id) => store::Interest::Response,
+            true => store::Interest::Outcome,
+        };
+        let applied = self.store.apply_for(entries, &interest)?;
         observe(&applied, &self.store);
         let caught_up = lagged && applied.index >= self.committed_at_start;
         let notifies = !applied.roster.is_empty() || applied.alarms_changed || applied.has_first_v2_key || caught_up;

@@ -46,6 +46,17 @@ use crate::store::Store;
 use crate::txn::{Plan, check_put};
 use crate::write::Write;
 
+/// What the caller of [`Store::apply_for`] needs to know about a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Interest {
+    /// Nothing.
+    None,
+    /// The refusal, or a reply without keys and values.
+    Outcome,
+    /// The whole response.
+    Response,
+}
+
 impl<D: Disk> Store<D> {
     /// Applies committed entries, which must directly follow the applied index. They become one frame of the revision
     /// log, or several if they change much data. The frame is staged until the staging limit is exceeded, or until
@@ -55,6 +66,11 @@ impl<D: Disk> Store<D> {
     ///
     /// After a fault the store must not be used any more: its memory may be ahead of its disk.
     pub fn apply(&mut self, entries: &[Entry], wanted: &dyn Fn(RequestId) -> bool) -> Result<Applied, Fault> {
+        self.apply_for(entries, &|id| if wanted(id) { Interest::Response } else { Interest::None })
+    }
+
+    /// Like [`Store::apply`], and can report the outcome of a request without building its response.
+    pub fn apply_for(&mut self, entries: &[Entry], wanted: &dyn Fn(RequestId) -> Interest) -> Result<Applied, Fault> {
         let mut applied = Applied::default();
         let mut left = entries;
         while !left.is_empty() {
@@ -69,7 +85,7 @@ impl<D: Disk> Store<D> {
 fn apply_batch<'a, D: Disk>(
     store: &mut Store<D>,
     mut entries: &'a [Entry],
-    wanted: &dyn Fn(RequestId) -> bool,
+    wanted: &dyn Fn(RequestId) -> Interest,
     applied: &mut Applied,
 ) -> Result<&'a [Entry], Fault> {
     let Store { settings, writer, state, stats, .. } = store;
@@ -160,15 +176,16 @@ struct Applier<'a, F> {
 type Outcome = Result<Result<Reply, Refusal>, Fault>;
 
 impl<F: DiskFile> Applier<'_, F> {
-    fn entry(&mut self, entry: &Entry, wanted: &dyn Fn(RequestId) -> bool) -> Result<(), Fault> {
+    fn entry(&mut self, entry: &Entry, wanted: &dyn Fn(RequestId) -> Interest) -> Result<(), Fault> {
+        let interest_in = |id| if id == 0 { Interest::None } else { wanted(id) };
         let unknown = |what: String| Fault::Unknown { index: entry.index, what };
         let malformed = |error: roster::Malformed| unknown(error.to_string());
-        let (id, outcome) = match entry.kind {
+        let (id, interest, outcome) = match entry.kind {
             // A leader starts its term with an empty entry.
             EntryKind::Normal if entry.data.is_empty() => return Ok(()),
             EntryKind::Normal => {
                 let (id, caller, command) = command::decode(&entry.data).map_err(unknown)?;
-                let wants_response = id != 0 && wanted(id);
+                let interest = interest_in(id);
                 // As in etcd, alarms come before permissions, and the quota comes last.
                 let admitted = admit(&self.state.alarms, &command)
                     .and_then(|()| auth::may(&self.state.auth, &self.state.leases, caller, command.operation()));
@@ -176,23 +193,23 @@ impl<F: DiskFile> Applier<'_, F> {
                     Err(refusal) => Err(refusal),
                     Ok(()) => {
                         command.check_supported().map_err(unknown)?;
-                        self.command(entry, command, wants_response)?
+                        self.command(entry, command, interest == Interest::Response)?
                     }
                 };
-                (id, outcome)
+                (id, interest, outcome)
             }
             EntryKind::ConfChange => {
                 let command = roster::Command::decode(&entry.data).map_err(malformed)?;
-                (command.request, self.configuration(entry, &command))
+                (command.request, interest_in(command.request), self.configuration(entry, &command))
             }
             EntryKind::ConfChangeV2 => {
                 let command = roster::Command::decode_v2(&entry.data).map_err(malformed)?;
-                (command.request, self.configuration(entry, &command))
+                (command.request, interest_in(command.request), self.configuration(entry, &command))
             }
         };
         self.stats.refusals += u64::from(outcome.is_err());
         self.applied.refused.extend(outcome.is_err().then_some(entry.index));
-        if id != 0 && wanted(id) {
+        if interest != Interest::None {
             self.applied.outcomes.push((id, outcome));
         }
         Ok(())

@@ -69,7 +69,7 @@ mod write;
 
 pub use admit::request_cost_bytes;
 pub use alarm::{Alarm, AlarmKind, Alarms};
-pub use apply::{Undecodable, check_decodable};
+pub use apply::{Interest, Undecodable, check_decodable};
 pub use command::{ChangedLeases, leases_changed_by, may_restrict_access};
 pub use compact::FinishedCompaction;
 pub use entry::{Entry, EntryKind};
