@@ -16,6 +16,7 @@ mod leases;
 mod metrics;
 mod recorder;
 mod recording;
+mod reporter;
 mod schedule;
 mod spool;
 mod upload;
@@ -72,6 +73,7 @@ pub async fn run(
             false => Ok(()),
         },
         never = Box::pin(expire::repeatedly(&context)) => never,
+        never = Box::pin(reporter::repeatedly(client, &context)) => never,
         never = endpoint::serve(listener, &context) => never,
     };
     if context.metrics.timelines.get() > 0 || result.is_ok() {

@@ -1,4 +1,4 @@
-//! Exiting by a signal.
+//! Exiting by a signal, or with the parent process.
 
 use signal_hook::low_level;
 use tokio::signal::unix::SignalKind;
@@ -18,4 +18,12 @@ pub fn exit_by_signal(kind: SignalKind) -> i32 {
 /// Whether this process has pid 1, as in a container.
 pub fn is_pid_1() -> bool {
     std::process::id() == 1
+}
+
+/// If `variable` is set, to the pid of the `parent`, this process gets SIGTERM when that one exits.
+pub(crate) fn with_parent(variable: &str, parent: &str) -> Result<(), String> {
+    let Ok(expected) = std::env::var(variable) else { return Ok(()) };
+    os::terminate_with_parent().map_err(|error| format!("cannot set the parent-death signal: {error}"))?;
+    let actual = rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get());
+    if actual.to_string() == expected { Ok(()) } else { Err(format!("{parent}, pid {expected}, has exited")) }
 }

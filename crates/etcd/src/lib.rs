@@ -31,6 +31,7 @@ mod secure;
 mod seed;
 pub mod serve;
 mod server;
+mod setup;
 mod signals;
 
 pub use config::Config;
@@ -40,6 +41,8 @@ pub use flags::parse_flags;
 pub use local_cluster::LocalCluster;
 pub use member::Fault;
 pub use server::Server;
+#[doc(hidden)]
+pub use server::archiver::exit_with_member;
 
 /// Compiles the code in the guide.
 #[cfg(doctest)]

@@ -17,7 +17,7 @@ const COMMIT: &str = match option_env!("QUORATE_GIT_SHA") {
 
 fn main() -> ExitCode {
     if etcdctl::is_called() {
-        if let Err(reason) = playground::add_endpoints() {
+        if let Err(reason) = playground::add_endpoints().and_then(|()| etcd::exit_with_member()) {
             let _ = writeln!(std::io::stderr(), "Error: {reason}");
             return ExitCode::FAILURE;
         }

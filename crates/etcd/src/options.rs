@@ -15,6 +15,8 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         cluster_id,
         name: config.name.clone(),
         repairs: Vec::new(),
+        audit: None,
+        setup: crate::setup::of(config),
         max_request_bytes: config.max_request_bytes,
         max_txn_ops: config.max_txn_ops,
         max_concurrent_streams: config.max_concurrent_streams,

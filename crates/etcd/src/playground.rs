@@ -68,14 +68,7 @@ struct Arguments {
 /// Makes a playground member receive SIGTERM when the playground exits for any reason. Every `etcd` process calls this
 /// at startup. Fails if the playground has already exited.
 pub fn exit_with_parent() -> Result<(), String> {
-    let Ok(playground) = std::env::var(PARENT_PID_VARIABLE) else { return Ok(()) };
-    os::terminate_with_parent().map_err(|error| format!("cannot set the parent-death signal: {error}"))?;
-    let parent = rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get());
-    if parent.to_string() == playground {
-        Ok(())
-    } else {
-        Err(format!("the playground that started this member, pid {playground}, has exited"))
-    }
+    crate::exit::with_parent(PARENT_PID_VARIABLE, "the playground that started this member")
 }
 
 /// Runs the playground; returns the exit code.

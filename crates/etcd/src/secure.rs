@@ -2,6 +2,7 @@
 //! connections.
 
 pub mod expiry;
+pub mod renewal;
 
 use crate::StartError;
 use config::{Config, Security, Side};
@@ -150,9 +151,8 @@ pub(crate) fn pair(
 }
 
 fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -> Result<Arc<Server>, StartError> {
-    // As in etcd, a CA file alone makes client certificates mandatory, unless the server certificate is generated.
     let is_requested = side.needs_certificate || side.authorities.is_some();
-    let needs_certificate = is_requested && !side.generates();
+    let needs_certificate = side.requires_certificates();
     if is_requested && !needs_certificate {
         tracing::warn!(
             "client certificates are not required, because --{}auto-tls generates the member's certificate",

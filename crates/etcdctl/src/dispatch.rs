@@ -49,6 +49,10 @@ pub fn dispatch(program: &Program, run: impl FnOnce(&[&'static CommandSpec], &Ar
             "{} is not a subcommand here. There are `etcdctl archive run`, and `etcdutl archive list`, `verify` and `restore`",
             crate::go::quote(&word)
         ))),
+        Parsed::UnknownSubcommand(path, word) if path[0].name() == "cluster" => Err(Failure::arguments(format!(
+            "{} is not a subcommand. `etcdutl cluster --help` lists them",
+            crate::go::quote(&word)
+        ))),
         Parsed::UnknownSubcommand(path, word) => {
             out::write(help::help(program, &path).as_bytes())?;
             let word = crate::go::quote(&word);

@@ -179,6 +179,15 @@ impl Surveyor {
         }
     }
 
+    /// Whether authentication is enabled, if that can be learned. etcd needs a quorum for it, in one step.
+    pub async fn is_auth_enabled(&self) -> Option<bool> {
+        let observed = self.members.iter().filter_map(|member| member.observation.as_ref());
+        match observed.filter(|it| it.setup.is_some()).max_by_key(|it| it.applied) {
+            Some(newest) => newest.setup.as_ref().map(|setup| setup.is_auth_enabled),
+            None => self.client.auth_status().await.ok().map(|status| status.enabled),
+        }
+    }
+
     /// The client of a member that runs Quorate and has just answered.
     pub fn quorate(&self) -> Option<&Client> {
         let is_quorate =

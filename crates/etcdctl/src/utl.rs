@@ -5,6 +5,7 @@
 
 mod archive;
 mod args;
+mod cluster;
 mod compare;
 mod completion;
 pub(crate) mod defrag;
@@ -49,6 +50,7 @@ pub(crate) static ETCDUTL: Program = Program {
             export::COMMAND,
             salvage::COMMAND,
             archive::COMMAND,
+            cluster::COMMAND,
             HELP,
         ],
     }],
@@ -73,8 +75,10 @@ pub fn main() -> ExitCode {
 
 fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let names: Vec<&str> = path.iter().map(|spec| spec.name()).collect();
-    if let ["archive", command] = names[..] {
-        return archive::run(command, matches);
+    match names[..] {
+        ["archive", command] => return archive::run(command, matches),
+        ["cluster", command] => return cluster::run(command, matches),
+        _ => {}
     }
     let _progress = Progress::new(format!("etcdutl {} is running", names.join(" ")));
     match names.as_slice() {

@@ -6,6 +6,7 @@ mod availability;
 mod cluster;
 mod divergence;
 mod machines;
+mod production;
 mod repairs;
 mod space;
 
@@ -13,6 +14,7 @@ pub use availability::client_tls_advice;
 pub(crate) use availability::{is_stuck, transfers};
 pub(crate) use cluster::{Cluster, is_new};
 pub use cluster::{rejection, tls_error};
+pub use production::production;
 use proto::quoratepb::Finding;
 
 /// Applies every rule.

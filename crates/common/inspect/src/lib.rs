@@ -19,7 +19,7 @@ pub mod words;
 use std::time::SystemTime;
 
 pub use diagnosis::{diagnose, members_of};
-pub use findings::{client_tls_advice, rejection, tls_error};
+pub use findings::{client_tls_advice, production, rejection, tls_error};
 pub use metrics::{measure_clock, observe};
 pub use usage::{Usage, prefix_of};
 

@@ -13,9 +13,16 @@ const DISK_FULL: &str = "no space left on device";
 pub fn observe(metrics: &str, status: Option<&StatusResponse>, time: f64) -> Observation {
     let mut observation = Observation { program: crate::ETCD.to_owned(), ..Observation::default() };
     let mut counters = Counters { time, ..Counters::default() };
+    let mut renewals = Vec::new();
     for sample in metrics.lines().filter_map(Sample::parse) {
         read_state(&mut observation, &sample);
         read_counter(&mut counters, &sample);
+        if sample.name == "quorate_tls_certificate_renewal_due_seconds" {
+            renewals.push((sample.label("file"), sample.value as i64));
+        }
+    }
+    for certificate in &mut observation.certificates {
+        certificate.renewal_due = renewals.iter().find(|(file, _)| *file == certificate.source).map_or(0, |it| it.1);
     }
     if let Some(status) = status {
         read_status(&mut observation, status);
@@ -96,10 +103,12 @@ fn read_state(observation: &mut Observation, sample: &Sample<'_>) {
         "quorate_last_repair_timestamp_seconds" if value > 0.0 => {
             observation.repairs.push(Repair { kind: sample.label("kind"), time: value, files: sample.label("files") });
         }
+        "quorate_tls_rotation_in_progress" => observation.is_rotating |= value > 0.0,
         "quorate_tls_certificate_not_after_seconds" => observation.certificates.push(Certificate {
             source: sample.label("file"),
             subject: sample.label("subject"),
             not_after: value as i64,
+            renewal_due: 0,
         }),
         _ => {}
     }
@@ -199,7 +208,7 @@ etcd_debugging_mvcc_keys_total NaN
         let found = observe(text, None, 1.0);
         assert_eq!((found.id, found.quota_bytes, found.keys), (10, 1 << 31, 0));
         assert_eq!(found.links, [(11, true), (12, false)].into());
-        let Certificate { source, subject, not_after } = &found.certificates[0];
+        let Certificate { source, subject, not_after, .. } = &found.certificates[0];
         assert_eq!((source.as_str(), subject.as_str(), *not_after), ("a \"b\",subject=", "CN=c,O=d", 7));
         assert_eq!(found.counters.unwrap().requests.unwrap().counts, [5.0]);
     }

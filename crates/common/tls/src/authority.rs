@@ -1,19 +1,18 @@
 //! A certificate authority for the playground and for tests.
 
 use crate::identity::{Pair, identity};
-use crate::self_signed::{alternative_names, write};
+use crate::issuer::{authority_parameters, leaf_parameters};
+use crate::replace::{replace_files, write_pair};
 use crate::setup_error::SetupError;
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
-    ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber,
+    CertificateRevocationListParams, CertifiedIssuer, ExtendedKeyUsagePurpose, KeyIdMethod, KeyPair, RevokedCertParams,
+    SerialNumber,
 };
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// The validity period of certificates and revocation lists.
 const VALIDITY: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-/// The tolerated clock skew.
-const SKEW: Duration = Duration::from_secs(60 * 60);
 
 /// Signs certificates. Its key is never written to disk.
 pub struct Authority {
@@ -33,13 +32,11 @@ impl Authority {
     /// # Errors
     /// If the certificate cannot be generated or written.
     pub fn new(directory: &Path, name: &str) -> Result<Authority, SetupError> {
-        let mut parameters = parameters(name, &[])?;
-        parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let parameters = authority_parameters(name, SystemTime::now(), VALIDITY);
         let key = KeyPair::generate().map_err(SetupError::generate)?;
         let issuer = CertifiedIssuer::self_signed(parameters, key).map_err(SetupError::generate)?;
         let authority = Authority { issuer, directory: directory.to_owned() };
-        write(&authority.certificate(), &authority.issuer.pem(), 0o644)?;
+        replace_files(&[(&authority.certificate(), &authority.issuer.pem(), 0o644)])?;
         Ok(authority)
     }
 
@@ -53,17 +50,13 @@ impl Authority {
     /// # Errors
     /// If the certificate cannot be generated or written.
     pub fn sign(&self, name: &str, hosts: &[String]) -> Result<Pair, SetupError> {
-        let mut parameters = parameters(name, hosts)?;
-        // RFC 5280, section 4.2.1.1, requires it, and Python 3.13 enforces that.
-        parameters.use_authority_key_identifier_extension = true;
-        parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        let mut parameters = leaf_parameters(name, hosts, SystemTime::now(), VALIDITY)?;
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let key = KeyPair::generate().map_err(SetupError::generate)?;
         let certificate = parameters.signed_by(&key, &self.issuer).map_err(SetupError::generate)?;
         let path = |end: &str| self.directory.join(format!("{name}{end}"));
         let pair = Pair { certificate: path(".pem"), key: path("-key.pem") };
-        write(&pair.certificate, &certificate.pem(), 0o644)?;
-        write(&pair.key, &key.serialize_pem(), 0o600)?;
+        write_pair(&pair, &certificate.pem(), &key)?;
         Ok(pair)
     }
 
@@ -95,18 +88,7 @@ impl Authority {
         };
         let list = parameters.signed_by(&self.issuer).map_err(SetupError::generate)?;
         let path = self.directory.join("crl.pem");
-        write(&path, &list.pem().map_err(SetupError::generate)?, 0o644)?;
+        replace_files(&[(&path, &list.pem().map_err(SetupError::generate)?, 0o644)])?;
         Ok(path)
     }
-}
-
-fn parameters(name: &str, hosts: &[String]) -> Result<CertificateParams, SetupError> {
-    let mut parameters = CertificateParams::default();
-    parameters.subject_alt_names = alternative_names(hosts)?;
-    parameters.distinguished_name = rcgen::DistinguishedName::new();
-    parameters.distinguished_name.push(DnType::CommonName, name);
-    let now = SystemTime::now();
-    parameters.not_before = (now - SKEW).into();
-    parameters.not_after = (now + VALIDITY).into();
-    Ok(parameters)
 }

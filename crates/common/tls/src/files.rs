@@ -129,7 +129,7 @@ fn contents(paths: &[PathBuf], bytes_max: u64) -> Result<Vec<Vec<u8>>, SetupErro
     paths.iter().map(|path| read(path, bytes_max)).collect()
 }
 
-fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, SetupError> {
+pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, SetupError> {
     let unreadable = |error| SetupError::io("read", path, error);
     let file = File::open(path).map_err(unreadable)?;
     let mut content = Vec::new();

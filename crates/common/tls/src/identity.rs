@@ -32,7 +32,7 @@ pub(crate) fn identity(pair: &Pair) -> Result<Identity, SetupError> {
     })
 }
 
-fn certified(pair: &Pair, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, SetupError> {
+pub(crate) fn certified(pair: &Pair, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, SetupError> {
     let chain = pem::certificates(certificate, &["CERTIFICATE"])
         .map_err(|error| SetupError::invalid(&pair.certificate, error))?;
     let chain: Vec<CertificateDer<'static>> = chain.into_iter().map(CertificateDer::from).collect();
@@ -53,7 +53,7 @@ fn certified(pair: &Pair, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey
 }
 
 /// The first private key of a PEM file.
-fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+pub(crate) fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     let text = &pem::narrow(text)[..];
     let has = |marker: &str| text.windows(marker.len()).any(|part| part == marker.as_bytes());
     if has("BEGIN ENCRYPTED PRIVATE KEY") || has("Proc-Type: 4,ENCRYPTED") {

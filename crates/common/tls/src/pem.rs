@@ -1,4 +1,4 @@
-//! A lenient PEM parser.
+//! A lenient PEM parser, and a writer for certificates.
 
 use crate::unreadable::Unreadable;
 use base64::Engine;
@@ -75,6 +75,13 @@ fn warn_once(error: String) {
     if LOGGED.lock().is_ok_and(|mut logged| logged.insert(error.clone())) {
         tracing::warn!(error, "skipped a malformed certificate in a PEM file");
     }
+}
+
+/// A certificate as a PEM block.
+pub(crate) fn encode(certificate: &[u8]) -> String {
+    // 48 bytes make a line of 64 characters.
+    let lines: String = certificate.chunks(48).map(|part| STANDARD.encode(part) + "\n").collect();
+    format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
 }
 
 fn decode(text: &[u8]) -> Result<Vec<u8>, Unreadable> {

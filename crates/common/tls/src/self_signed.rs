@@ -1,16 +1,16 @@
 //! Self-signed certificates, for encryption without authentication.
 
 use crate::identity::{Pair, identity};
+use crate::replace::write_pair;
 use crate::setup_error::SetupError;
 use crate::verify::CertificateInfo;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose, SanType, string::Ia5String,
 };
-use std::fs::{self, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::fs;
 use std::net::IpAddr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
@@ -31,8 +31,7 @@ pub fn self_signed(directory: &Path, hosts: &[String], years: u64) -> Result<Pai
         .mode(0o700)
         .create(directory)
         .map_err(|error| SetupError::io("create", directory, error))?;
-    write(&pair.certificate, &certificate.pem(), 0o644)?;
-    write(&pair.key, &key.serialize_pem(), 0o600)?;
+    write_pair(&pair, &certificate.pem(), &key)?;
     Ok(pair)
 }
 
@@ -74,21 +73,4 @@ fn parameters(hosts: &[String], years: u64) -> Result<CertificateParams, SetupEr
         vec![KeyUsagePurpose::KeyEncipherment, KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::CrlSign];
     parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     Ok(parameters)
-}
-
-/// Replaces the file atomically. It is created with `mode`, so a key is never readable by other users.
-pub(crate) fn write(path: &Path, text: &str, mode: u32) -> Result<(), SetupError> {
-    let temporary = path.with_extension("pem.new");
-    let replace = || {
-        // A leftover temporary file may have wider permissions.
-        match fs::remove_file(&temporary) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    };
-    replace().map_err(|error| SetupError::io("write", path, error))
 }

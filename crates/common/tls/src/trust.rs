@@ -1,6 +1,6 @@
 //! Trust settings and the rustls verifier, for clients and servers.
 
-use crate::files::{CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
+use crate::files::{self, CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
 use crate::identity::Expiry;
 use crate::pem;
 use crate::setup_error::SetupError;
@@ -10,6 +10,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -32,6 +33,15 @@ impl Default for Trust {
     fn default() -> Trust {
         Trust { authorities: None, revoked: None, allowed: Allowed::Any }
     }
+}
+
+/// Whether two PEM files have a certificate in common. An unreadable file has none.
+pub fn share_certificate(one: &Path, other: &Path) -> bool {
+    let [one, other] = [one, other].map(|path| {
+        let blocks = pem::blocks(&files::read(path, PEM_BYTES_MAX).unwrap_or_default(), &["CERTIFICATE"]);
+        blocks.into_iter().flatten().collect::<BTreeSet<_>>()
+    });
+    !one.is_disjoint(&other)
 }
 
 /// The files of a [`Trust`], reloaded when they change.

@@ -1,4 +1,4 @@
-//! The RPCs that a member serves, as constants: 52 of etcd, two for reflection and three of Quorate.
+//! The RPCs that a member serves, as constants: 52 of etcd, two for reflection and four of Quorate.
 //!
 //! [`path`] holds the HTTP/2 `:path` of each RPC, for match arms. [`METHODS`] is the same list for iteration. Gateway
 //! routes, metrics and handlers are defined elsewhere and refer to these constants. A test compares the list with the
@@ -165,6 +165,8 @@ pub mod path {
     pub const SURVEY: &str = "/quoratepb.Inspect/Survey";
     /// `quoratepb.Inspect.Activity`
     pub const ACTIVITY: &str = "/quoratepb.Inspect/Activity";
+    /// `quoratepb.Inspect.ReportBackup`
+    pub const REPORT_BACKUP: &str = "/quoratepb.Inspect/ReportBackup";
 }
 
 const KV: &str = "etcdserverpb.KV";
@@ -240,6 +242,7 @@ pub const METHODS: &[Method] = &[
     Method::unary(INSPECT, "Usage", path::USAGE),
     Method::unary(INSPECT, "Survey", path::SURVEY),
     Method::unary(INSPECT, "Activity", path::ACTIVITY),
+    Method::unary(INSPECT, "ReportBackup", path::REPORT_BACKUP),
 ];
 
 /// grpc-go's error message for a path that is not served.

@@ -3,6 +3,7 @@
 use super::TlsContext;
 use prometheus::IntGaugeVec;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};
 use telemetry::logging::timestamp::rfc3339;
@@ -21,8 +22,9 @@ static NOT_AFTER: LazyLock<IntGaugeVec> = LazyLock::new(|| {
     REGISTRY.gauges("quorate_tls_certificate_not_after_seconds", help, &["file", "subject"])
 });
 
-/// Periodically updates the metrics and warns about certificates that expire soon. Runs until shutdown.
-pub async fn watch(secure: TlsContext) {
+/// Periodically updates the metrics and warns about certificates that expire soon. Runs until shutdown. The
+/// `issued` files get no warning, because a failed renewal is reported.
+pub async fn watch(secure: TlsContext, issued: Vec<PathBuf>) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     let mut warned_at: Option<Instant> = None;
     let mut exported = BTreeMap::<[String; 2], i64>::new();
@@ -33,7 +35,8 @@ pub async fn watch(secure: TlsContext) {
         let Ok(found) = tokio::task::spawn_blocking(move || secure.expiries()).await else { return };
         if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
             warned_at = Some(Instant::now());
-            found.iter().for_each(|expiry| log_expiry(expiry, SystemTime::now()));
+            let given = found.iter().filter(|expiry| !issued.contains(&expiry.file));
+            given.for_each(|expiry| log_expiry(expiry, SystemTime::now()));
         }
         // If several certificates in a file have the same subject, the earliest expiry is reported.
         let labels = |expiry: &Expiry| [expiry.file.display().to_string(), expiry.subject.clone()];

@@ -9,6 +9,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use syntax::Url;
+use telemetry::audit;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 
 /// The length of the accept queue. The kernel may cap it.
@@ -26,14 +27,14 @@ pub(super) struct Bound {
 
 impl Bound {
     /// Converts this into a client endpoint. `secured` is the TLS configuration, used if a URL requires TLS.
-    pub fn endpoint(self, secured: Option<&TlsAcceptor>) -> Endpoint {
+    pub fn endpoint(self, secured: Option<&TlsAcceptor>, audit: Option<&audit::Log>) -> Endpoint {
         let secured = secured.filter(|_| self.is_secure).cloned();
         let transport = match secured {
             None => TlsMode::Plain,
             Some(secured) if self.is_plain => TlsMode::Both(secured),
             Some(secured) => TlsMode::Tls(secured),
         };
-        Endpoint { listener: self.listener, tls_mode: transport }
+        Endpoint { listener: self.listener, tls_mode: transport, audit: audit.cloned() }
     }
 }
 

@@ -1,11 +1,13 @@
 //! The main thread of a member: boot, run, publish, serve, stop. It also accepts connections and runs background tasks.
 
+use super::archiver::Archiver;
 use super::bind::{self, Bound};
 use super::host::{Event, Host, Started, State, Stop};
 use super::lifecycle_log;
 use super::opening::{self, Listeners};
 use crate::boot::{self, Booted, Discovered};
 use crate::options;
+use crate::secure::renewal::Renewals;
 use crate::secure::{TlsContext, expiry};
 use crate::{Failure, StartError};
 use api::Protocols;
@@ -21,6 +23,7 @@ use std::time::Duration;
 use std::{fs, io};
 use store::roster::Member;
 use syntax::{Url, url};
+use telemetry::audit;
 use tokio::sync::watch;
 
 /// How long in-flight requests may take to finish at shutdown.
@@ -76,11 +79,15 @@ async fn run_member(
         bind::each(config, &config.listen_peer_urls, "listen-peer-urls", &mut bind::Files::default()).await?;
     }
     let had_directory = config.data_dir.exists();
+    let renewals = Renewals::start(config)?;
+    let issued = renewals.files();
+    spawn(renewals.repeat());
     let (secure, discovered) = tokio::select! {
         discovered = discover(config) => discovered?,
         _ = requested(request) => return Ok(()),
     };
     let secure = &*held.secure.insert(secure);
+    let audit = open_audit_log(config)?;
     let plan = tokio::select! {
         biased;
         _ = requested(request) => Ok(None),
@@ -112,6 +119,7 @@ async fn run_member(
     let client_listeners = (grpc.into_iter().map(|bound| (bound, Protocols::All)))
         .chain(http.into_iter().map(|bound| (bound, http_protocols)))
         .collect();
+    settings.audit.clone_from(&audit);
     settings.shows_process = host.shows_process();
     settings.enable_pprof &= host.shows_process();
     if let Some((file, offset)) = &opened.torn_tail {
@@ -127,7 +135,8 @@ async fn run_member(
     (host.on_event)(Event::Opened);
     lifecycle_log::starting(config, &host.commit, &settings, is_initialized, discovered.as_ref());
     api::configure_metrics(config.metrics_extensive, &config.feature_gates);
-    let options = options::run_options(config, settings, secure.dialer.clone(), on_halt(config, host, state));
+    let options =
+        options::run_options(config, settings, secure.dialer.clone(), on_halt(config, host, state, audit.clone()));
     let running = node::start(disk.clone(), opened, options, &tokio::runtime::Handle::current());
     let running = running.map_err(|error| StartError::system("start the member's threads", error))?;
     let edge = Edge::start().map_err(|error| StartError::system("start the edge's threads", error))?;
@@ -155,7 +164,7 @@ async fn run_member(
         tracing::info!(address = url, "serving metrics");
     }
     for bound in metrics_listeners {
-        let endpoint = bound.endpoint(secure.metrics.as_ref());
+        let endpoint = bound.endpoint(secure.metrics.as_ref(), None);
         spawn(api::serve_http(endpoint, edge.clone(), handle.clone(), stopped.clone()));
     }
     lifecycle_log::serving(config, &handle);
@@ -165,13 +174,14 @@ async fn run_member(
         spawn_upkeep(config, &running);
     }
     spawn(api::serve_inspection(handle.clone()));
-    spawn(expiry::watch(secure.clone()));
+    spawn(expiry::watch(secure.clone(), issued));
     spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.
     let skips_timeout = is_first_start || handle.view().conf_state().voters.len() == 1;
     if skips_timeout && config.initial_election_tick_advance {
         running.campaign();
     }
+    let archiver = Archiver::start(config, host, &handle, state.subscribe());
     let started = Started { member_id: handle.settings().member_id, client_urls, peer_urls };
     state.send_modify(|state| state.started = Some(Ok(started)));
 
@@ -207,9 +217,19 @@ async fn run_member(
         how = requested(request) => how,
     };
     lifecycle_log::closing(config, "closing etcd server");
+    if let Some(archiver) = archiver {
+        archiver.stop(how == Stop::Gracefully).await;
+    }
     drop((handle, stopped));
     shut_down(how, running, edge, stop, state).await;
+    audit.iter().for_each(audit::Log::flush);
     Ok(())
+}
+
+fn open_audit_log(config: &Config) -> Result<Option<audit::Log>, StartError> {
+    let Some(path) = &config.audit_log else { return Ok(None) };
+    let opened = audit::Log::open(path, config.log_targets.rotation.as_ref());
+    opened.map(Some).map_err(|error| StartError::Config(format!("cannot open --audit-log {}: {error}", path.display())))
 }
 
 /// Every listener and connection holds a receiver of `stop` until it has closed.
@@ -253,10 +273,11 @@ async fn requested(request: &watch::Receiver<Option<Stop>>) -> Stop {
     request.clone().wait_for(Option::is_some).await.ok().and_then(|how| *how).unwrap_or(Stop::Now)
 }
 
-fn on_halt(config: &Config, host: &Host, state: &watch::Sender<State>) -> OnHalt {
+fn on_halt(config: &Config, host: &Host, state: &watch::Sender<State>, audit: Option<audit::Log>) -> OnHalt {
     let (config, on_event, state) = (config.clone(), host.on_event.clone(), state.clone());
     Arc::new(move |halt| {
         let failure = halt.map(|halt| Failure::of(&config, halt));
+        audit.iter().for_each(audit::Log::flush);
         on_event(Event::Halted(failure.as_ref()));
         if let Some(failure) = failure {
             state.send_modify(|state| state.fail(failure));
@@ -348,6 +369,9 @@ async fn serve_clients(
     let mut published = pin!(async {
         tasks::publish(handle, &config.name, advertised).await;
         tasks::await_version(handle).await;
+        if config.initial_auth {
+            tasks::enable_initial_auth(handle).await;
+        }
     });
     if running.has_unconfirmed_restriction {
         tracing::info!("the log ends with an unconfirmed change of permissions; clients must wait for a quorum");
@@ -361,7 +385,8 @@ async fn serve_clients(
     let (mut serving, mut announcements) = (tokio::task::JoinSet::new(), Vec::new());
     for (bound, protocols) in listeners {
         announcements.push(lifecycle_log::serving_clients(&bound, protocols));
-        let serve = api::serve(bound.endpoint(secured), protocols, edge.clone(), handle.clone(), stopped.clone());
+        let endpoint = bound.endpoint(secured, handle.settings().audit.as_ref());
+        let serve = api::serve(endpoint, protocols, edge.clone(), handle.clone(), stopped.clone());
         serving.spawn(guarded(serve));
     }
     if lacks_quorum {

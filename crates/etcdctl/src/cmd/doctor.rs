@@ -1,5 +1,6 @@
 //! `doctor`: finds what is wrong with a cluster. The rules are in the crate `inspect`.
 
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
@@ -9,13 +10,14 @@ use proto::quoratepb::{Diagnosis, MemberSurvey};
 
 use super::endpoint::USE_ENDPOINTS;
 use crate::fail::{Exit, Failure, Result};
+use crate::flag::Flag;
 use crate::global::Session;
-use crate::out;
 use crate::print::keys::listing;
 use crate::print::{Format, survey};
 use crate::progress::Progress;
 use crate::spec::CommandSpec;
 use crate::surveyor::Surveyor;
+use crate::{advice, out};
 
 /// Each of the four steps may take this share of `--command-timeout`.
 const TIMEOUT_SHARE: u32 = 5;
@@ -23,6 +25,8 @@ const TIMEOUT_SHARE: u32 = 5;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The number of further surveys while members that have just started compare their keys.
 const REPEATS_MAX: usize = 2;
+
+const PRODUCTION: Flag = Flag::switch("production", "Also check ports, authentication, backups and settings");
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -32,8 +36,11 @@ alarms, diverged keys, clocks, certificates and versions. Each finding has its e
 may run etcd or Quorate, and need no quorum. A member counts as unreachable after a fifth of --command-timeout.
 
 The exit code is 1 if a finding is critical, or no member answers.
+
+--production also reports plain or unauthenticated ports, a missing backup or compaction, unsafe flags, and settings that
+differ between members. The exit code is then 1 for a warning too.
 ",
-    ..CommandSpec::new("doctor", "Finds what is wrong with the cluster").reading(0, USE_ENDPOINTS)
+    ..CommandSpec::new("doctor", "Finds what is wrong with the cluster").flags(&[PRODUCTION]).reading(0, USE_ENDPOINTS)
 };
 
 /// Runs the command.
@@ -53,6 +60,13 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             diagnosis = surveyor.survey().await;
         }
     }
+    let is_production = PRODUCTION.is_on(matches);
+    if is_production {
+        let mut found = inspect::production(&surveyor.members, surveyor.is_auth_enabled().await);
+        found.iter_mut().for_each(|finding| finding.command = advice::command(&finding.command));
+        diagnosis.findings.extend(found);
+        diagnosis.findings.sort_by_key(|finding| Reverse(finding.severity));
+    }
     drop(progress);
 
     if format == Format::Json {
@@ -64,7 +78,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         let transfers: String = diagnosis.transfers.iter().map(|it| format!("\n{}.", it.escape_debug())).collect();
         out::write(format!("{}{transfers}\n\n{members}\n{findings}", survey::headline(&diagnosis)).as_bytes())?;
     }
-    let is_serious = diagnosis.findings.iter().any(|finding| finding.severity() == Severity::Critical);
+    let serious = if is_production { Severity::Warning } else { Severity::Critical };
+    let is_serious = diagnosis.findings.iter().any(|finding| finding.severity() >= serious);
     if is_serious { Err(Failure::silent(Exit::Error)) } else { Ok(()) }
 }
 

@@ -83,7 +83,8 @@ async fn with_etcds_api(
             // The counters keep the local time, because rates need more than whole seconds.
             measure_clock(&mut observation, page.date.map(seconds), [sent, received], 1.0);
             let source = client.endpoints().concat();
-            let presented = page.certificate.map(|(subject, not_after)| Certificate { source, subject, not_after });
+            let presented =
+                page.certificate.map(|(subject, not_after)| Certificate { source, subject, not_after, renewal_due: 0 });
             observation.certificates.extend(presented.filter(|_| observation.program == inspect::ETCD));
         }
         Err(error) => observation.metrics_error = error,

@@ -43,6 +43,18 @@ pub enum TokenKind {
     None,
 }
 
+/// The kind and the lifetime, without keys.
+impl std::fmt::Display for TokenKind {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            TokenKind::Simple { ttl } => write!(out, "simple for {ttl:?}"),
+            TokenKind::Jwt { ttl, .. } => write!(out, "jwt for {ttl:?}"),
+            TokenKind::UnsupportedKey => out.write_str("jwt with an unsupported key"),
+            TokenKind::None => out.write_str("none"),
+        }
+    }
+}
+
 impl Default for Settings {
     fn default() -> Settings {
         Settings { tokens: TokenKind::Simple { ttl: TOKEN_TTL_DEFAULT }, bcrypt_cost: BCRYPT_COST_DEFAULT }

@@ -119,6 +119,10 @@ pub struct Config {
     pub auto_rejoin: bool,
     /// The minimum time between two such replacements.
     pub auto_rejoin_interval: Duration,
+    /// The location of a continuous backup that the members run.
+    pub archive_location: Option<String>,
+    /// Further arguments of `etcdctl archive run`.
+    pub archive_args: Vec<String>,
     /// Import or join although etcd has keys of API version 2.
     pub discard_v2_keys: bool,
     /// Reject membership changes that risk a loss of quorum.
@@ -133,6 +137,10 @@ pub struct Config {
     pub security: Security,
     /// Tokens and passwords.
     pub auth: ::auth::Settings,
+    /// Create the user root and enable authentication in a cluster that has never had users.
+    pub initial_auth: bool,
+    /// The file of the audit log. It is rotated like `log_targets`.
+    pub audit_log: Option<PathBuf>,
     /// Allowed origins of cross-origin requests. Empty allows all.
     pub cors: Vec<String>,
     /// Allowed `Host` names of HTTP requests without TLS. Empty allows all.

@@ -59,6 +59,7 @@ pub(crate) const ROUTES: &[(&str, &str)] = &[
     ("/v3/inspect/usage", path::USAGE),
     ("/v3/inspect/survey", path::SURVEY),
     ("/v3/inspect/activity", path::ACTIVITY),
+    ("/v3/inspect/reportbackup", path::REPORT_BACKUP),
 ];
 
 /// The RPC of a path, which may be percent-encoded.

@@ -30,6 +30,8 @@ pub struct Endpoint {
     pub listener: socket::Listener,
     /// With TLS or without.
     pub tls_mode: TlsMode,
+    /// Records the connections that are refused because of TLS.
+    pub audit: Option<telemetry::audit::Log>,
 }
 
 /// Accepts until `stopped` is true or its sender is dropped. `handshake_timeout` bounds protocol detection.
@@ -45,9 +47,9 @@ pub async fn accept<F, S>(
     F: Future<Output = S> + Send,
     S: Send,
 {
-    let (listener, tls_mode) = (endpoint.listener, endpoint.tls_mode);
+    let Endpoint { listener, tls_mode, audit } = endpoint;
     let limit = if matches!(tls_mode, TlsMode::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
-    let shared = Arc::new((tls_mode, Rejections::for_clients()));
+    let shared = Arc::new((tls_mode, Rejections::for_clients(audit)));
     let mut throttle = Throttle::new(WARNING_INTERVAL);
     let mut end = pin!(shutdown_signal(stopped.clone()));
     loop {

@@ -7,6 +7,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use telemetry::audit::{self, Verdict};
 use telemetry::logging::throttle::Throttle;
 use tls::HandshakeError;
 
@@ -51,11 +52,12 @@ pub struct Rejections {
     throttle: Mutex<Throttle>,
     /// The latest rejection of each host, newest first.
     latest: Mutex<VecDeque<(IpAddr, Instant, String)>>,
+    audit: Option<audit::Log>,
 }
 
 impl Rejections {
-    pub(crate) fn for_clients() -> Rejections {
-        Rejections::new("rejected connection on client endpoint")
+    pub(crate) fn for_clients(audit: Option<audit::Log>) -> Rejections {
+        Rejections { audit, ..Rejections::new("rejected connection on client endpoint") }
     }
 
     /// For the peer port.
@@ -64,7 +66,12 @@ impl Rejections {
     }
 
     fn new(message: &'static str) -> Rejections {
-        Rejections { message, throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)), latest: Mutex::default() }
+        Rejections {
+            message,
+            throttle: Mutex::new(Throttle::new(WARNING_INTERVAL)),
+            latest: Mutex::default(),
+            audit: None,
+        }
     }
 
     /// The hosts that were rejected because of TLS after `time`, each with the latest reason. The newest comes first.
@@ -91,6 +98,10 @@ impl Rejections {
         };
         if let Some(address) = address.filter(|_| reason.is_about_tls()) {
             self.keep(address.ip().to_canonical(), reason.to_string());
+        }
+        if let Some(audit) = self.audit.as_ref().filter(|_| reason.is_about_tls()) {
+            let address = address.map(|address| address.ip().to_canonical());
+            audit.entry(address, "tls", ["", "", "Handshake"]).end(Verdict::Refused(reason.to_string()));
         }
         // Go's name for a client of a unix socket.
         let address = address.map_or_else(|| "@".to_owned(), |address| address.to_string());

@@ -122,6 +122,11 @@ impl Access<'_> {
         self.has_local_token() && self.decide(Operation::Authenticated).await.is_err()
     }
 
+    /// The user whom the credentials name. Empty if they are invalid, or authentication is off.
+    pub async fn user(self) -> String {
+        self.decide(Operation::Open).await.map(|(caller, _)| caller.user).unwrap_or_default()
+    }
+
     /// The token, if there is one and it is text.
     fn token(&self) -> Option<&str> {
         match self.credentials {

@@ -15,6 +15,10 @@ pub struct Settings {
     pub name: String,
     /// The repairs of its data up to this start, oldest first.
     pub repairs: Vec<Repair>,
+    /// `--audit-log`
+    pub audit: Option<telemetry::audit::Log>,
+    /// What `doctor --production` examines, without the state of authentication.
+    pub setup: proto::quoratepb::Setup,
     /// `--max-request-bytes`
     pub max_request_bytes: usize,
     /// `--max-txn-ops`

@@ -5,6 +5,7 @@ mod cluster;
 mod cluster_version;
 mod compactor;
 mod inherited_keys;
+mod initial_auth;
 mod leaderless;
 mod member_lists;
 mod replacements;
@@ -17,6 +18,7 @@ pub use cluster::{
 pub use cluster_version::maintain_version;
 pub use compactor::{Retention, auto_compact};
 pub use inherited_keys::compare_inherited_keys;
+pub use initial_auth::enable_initial_auth;
 pub use leaderless::report_missing_leader;
 pub use member_lists::compare_member_lists;
 pub use replacements::complete_replacements;

@@ -65,6 +65,10 @@ impl<'a> Credentials<'a> {
 
     async fn log_in(&self, view: View, header: &[u8]) -> Result<Identified, Error> {
         let (user, password) = basic(header).ok_or_else(Error::unauthorized)?;
+        if let Some(entry) = telemetry::audit::current() {
+            // An unknown name may be a password in the wrong field.
+            entry.identify(if view.auth().user(&user).is_some() { &user } else { "" });
+        }
         let passwords = self.handle.passwords();
         if stored_hash(&view, &user).is_some_and(|hash| passwords.recalls(self.flow, &user, &password, &hash)) {
             return Ok(Identified::new(view, &user));

@@ -14,6 +14,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod access;
+mod audited;
 mod change;
 mod compaction;
 mod counts;
@@ -64,15 +65,25 @@ pub async fn answer(handle: &Handle, flow: &Flow, common_name: Option<&str>, req
         return moved(&target, request.uri());
     }
     let credentials = Credentials::new(handle, flow, common_name, request.headers());
+    match &handle.settings().audit {
+        None => route(&credentials, &path, request).await,
+        Some(log) => {
+            let entry = audited::begin(log, flow, common_name, request.method(), &path);
+            Box::pin(audited::serve(entry, route(&credentials, &path, request))).await
+        }
+    }
+}
+
+async fn route(credentials: &Credentials<'_>, path: &[u8], request: Request<Body>) -> Response<Body> {
     let below = |prefix: &str| path.strip_prefix(prefix.as_bytes()).filter(|rest| matches!(rest, [] | [b'/', ..]));
     if let Some(rest) = below("/v2/keys") {
-        keys::answer(&credentials, rest, request).await
+        keys::answer(credentials, rest, request).await
     } else if let Some(rest) = below("/v2/members") {
-        members::answer(&credentials, rest, request).await
+        members::answer(credentials, rest, request).await
     } else if path == b"/v2/machines" {
-        members::machines(&credentials, request.method()).await
+        members::machines(credentials, request.method()).await
     } else if let Some(page) = below("/v2/stats").and_then(stats::page) {
-        stats::answer(&credentials, page, request.method()).await
+        stats::answer(credentials, page, request.method()).await
     } else if below("/v2/auth").is_some() {
         error::Failure::new(StatusCode::GONE, NO_AUTH).response()
     } else {

@@ -76,6 +76,9 @@ async fn change(credentials: &Credentials<'_>, name: &str, request: Request<Body
     } else {
         peer_urls(request).await?
     };
+    if let Some(entry) = telemetry::audit::current().filter(|_| !urls.is_empty()) {
+        entry.describe(|details| details.text("peer_urls", &urls.join(",")));
+    }
     // No later check would notice that this member lags.
     handle.linearizable().await.map_err(Error::from)?;
     credentials.permit(|who| who.may(Operation::Admin)).await?;

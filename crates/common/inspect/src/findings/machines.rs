@@ -22,6 +22,8 @@ const CLOCK_SECONDS_MAX: f64 = 1.0;
 /// The remaining validity at which a warning begins, and at which it becomes critical.
 const CERTIFICATE_WARNING_SECONDS: f64 = 30.0 * 86_400.0;
 const CERTIFICATE_CRITICAL_SECONDS: f64 = 7.0 * 86_400.0;
+/// A member's own renewal may be this late.
+const RENEWAL_DELAY_SECONDS_MAX: f64 = 10.0;
 
 pub(super) fn disks(cluster: &Cluster<'_>) -> Vec<Finding> {
     let evidence = |period: Period<'_>| {
@@ -91,7 +93,9 @@ pub(super) fn certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
         let now = observation.counters.as_ref()?.time;
         let left = certificate.not_after as f64 - now;
         let is_successor = |it: &Certificate| it.source == certificate.source && it.not_after as f64 > now;
+        let (is_issued, overdue) = (certificate.renewal_due > 0, now - certificate.renewal_due as f64);
         let (severity, verb, when) = match left {
+            _ if is_issued && overdue < RENEWAL_DELAY_SECONDS_MAX => return None,
             // A file of CAs often keeps the old one.
             ..0.0 if observation.certificates.iter().any(is_successor) => {
                 (Warning, "has expired", format!("expired {} ago; others in that file are valid", duration(-left)))
@@ -99,12 +103,16 @@ pub(super) fn certificates(cluster: &Cluster<'_>) -> Vec<Finding> {
             ..0.0 => (Critical, "has expired", format!("expired {} ago", duration(-left))),
             ..CERTIFICATE_CRITICAL_SECONDS => (Critical, "expires soon", format!("expires in {}", duration(left))),
             ..CERTIFICATE_WARNING_SECONDS => (Warning, "expires soon", format!("expires in {}", duration(left))),
+            _ if is_issued => (Warning, "is not renewed", format!("was due for renewal {} ago", duration(overdue))),
             _ => return None,
         };
         let evidence = format!("\"{}\" in {} {when}", certificate.subject, certificate.source);
         let file = if certificate.source.contains("://") { "FILE".to_owned() } else { shell_word(&certificate.source) };
         let command = format!("openssl x509 -noout -subject -enddate -in {file}");
-        let advice = "Replace it on its machine. This finding then ends within a minute. Check the new date";
+        let advice = match is_issued {
+            true => "The member's log says why it cannot renew it. Remove that cause, and check the new date",
+            false => "Replace it on its machine. This finding then ends within a minute. Check the new date",
+        };
         let summary = format!("a certificate of {} {verb}", member.name);
         Some(finding("certificate", severity, summary, evidence, (advice, &command)))
     };

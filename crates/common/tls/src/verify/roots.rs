@@ -3,6 +3,7 @@
 use std::fmt;
 
 use rustls::DistinguishedName;
+use rustls::pki_types::CertificateDer;
 
 use super::Unreadable;
 use super::certificate::Certificate;
@@ -37,6 +38,11 @@ impl Roots {
             certificates.push(certificate.map_err(|error| error.within(&format!("certificate {number}")))?);
         }
         Ok(Roots { certificates })
+    }
+
+    /// Trusts one certificate.
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Result<Roots, Unreadable> {
+        Ok(Roots { certificates: vec![Certificate::read(certificate)?] })
     }
 
     /// The system's roots. Malformed ones are skipped.

@@ -53,12 +53,17 @@ pub(super) fn owns(path: &str) -> bool {
     path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Answers a request for such a path.
-pub(super) async fn answer(gateway: &Gateway, mut head: Parts, body: HttpBody) -> Response<HttpBody> {
+/// Answers a request for such a path. A request of another site is passed to `refuse`.
+pub(super) async fn answer(
+    gateway: &Gateway,
+    mut head: Parts,
+    body: HttpBody,
+    refuse: impl FnOnce(Response<Bytes>) -> Response<HttpBody>,
+) -> Response<HttpBody> {
     let call = head.uri.path().strip_prefix(API).filter(|rest| rest.starts_with(gateway::PREFIX));
     let mut response = match call.and_then(|path| path.parse().ok()) {
         None => file(&head).map(full_body),
-        Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refusal().map(full_body),
+        Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refuse(refusal()),
         Some(uri) => {
             head.uri = uri;
             if PROXY_HEADERS.iter().any(|name| head.headers.contains_key(*name)) {

@@ -29,6 +29,7 @@ use node::Handle;
 use std::io::Write;
 use std::sync::Once;
 use syntax::version;
+use telemetry::audit::Verdict;
 
 /// The OpenAPI document of the gateway. etcd serves none.
 const OPENAPI: &str = "/openapi.json";
@@ -84,24 +85,24 @@ impl Site {
         if !self.is_tls
             && let Some(refusal) = hosts::refuse(&settings.host_whitelist, &head)
         {
-            return refusal.map(full_body);
+            return self.refuse(refusal);
         }
         let origin = cors::allowed(&settings.cors, &head.headers);
         if let Some(gateway) = &self.console {
             if console::owns(head.uri.path()) {
-                return Box::pin(console::answer(gateway, head, body)).await;
+                return Box::pin(console::answer(gateway, head, body, |refusal| self.refuse(refusal))).await;
             }
             // A certificate that was installed for the console would open every other path too.
             let is_listed = !settings.cors.is_empty() && origin.is_some();
             if self.client.has_certificate && !is_listed && console::is_from_another_site(&head) {
-                return console::refusal().map(full_body);
+                return self.refuse(console::refusal());
             }
         }
         paths::rewrite_beta(&mut head.uri);
         let is_for_gateway = self.gateway.is_some() && head.uri.path().starts_with(gateway::PREFIX);
         let common_name = self.client.common_name.as_deref().filter(|name| !name.is_empty());
         if is_for_gateway && common_name.is_some() && self.handle.is_auth_enabled() {
-            return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(full_body);
+            return self.refuse(error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED));
         }
         let mut response = match (&self.gateway, paths::cleaned(&head.uri)) {
             _ if head.method == Method::OPTIONS => Response::new(full_body(Bytes::new())),
@@ -120,6 +121,16 @@ impl Site {
             cors::add_headers(origin, response.headers_mut());
         }
         response
+    }
+
+    /// Records a refusal in the audit log, and returns it.
+    fn refuse(&self, refusal: Response<Bytes>) -> Response<HttpBody> {
+        if let Some(log) = &self.handle.settings().audit {
+            let reason = String::from_utf8_lossy(refusal.body()).trim().lines().next().unwrap_or_default().to_owned();
+            let entry = log.entry(self.client.flow.address(), "http", ["", "", "Request"]);
+            entry.with_certificate(self.client.common_name.as_deref()).end(Verdict::Refused(reason));
+        }
+        refusal.map(full_body)
     }
 }
 

@@ -3,6 +3,7 @@
 //! A member asks the others on their peer ports, so this needs no quorum and no credentials of a client.
 
 mod activity;
+pub(crate) mod backups;
 mod observation;
 pub(crate) mod samples;
 

@@ -1,8 +1,9 @@
 //! This member's observation of itself. It is derived from the status and the metrics, like that of an etcd member.
 
+use super::backups;
 use crate::{metrics, status};
 use node::Handle;
-use proto::quoratepb::{Counters, Observation};
+use proto::quoratepb::{Counters, Observation, Setup};
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -29,7 +30,9 @@ fn read(handle: &Handle) -> Observation {
     let (metrics, status) = (metrics::render(handle), status::status(handle));
     let now = inspect::observe(&String::from_utf8_lossy(&metrics), Some(&status), inspect::seconds(SystemTime::now()));
     let earlier = readings.front().filter(|_| readings.len() == READINGS_MAX).cloned();
-    Observation { earlier, has_auto_compaction: handle.settings().has_auto_compaction, ..now }
+    let setup = Some(Setup { is_auth_enabled: handle.is_auth_enabled(), ..handle.settings().setup.clone() });
+    let backups = Some(backups::known(handle));
+    Observation { earlier, has_auto_compaction: handle.settings().has_auto_compaction, setup, backups, ..now }
 }
 
 pub(super) fn keep_reading(handle: &Handle) {

@@ -4,6 +4,7 @@
 //! permit.
 
 use super::answer::{status_of, without_code};
+use super::audited;
 use super::need::{ErrorStyle, Need, Rule};
 use super::streams::{Messages, Requests, Responses};
 use crate::client::Client;
@@ -105,7 +106,7 @@ impl<'a> Gate<'a> {
         let Some(operation) = need.operation().filter(|_| !self.access.is_unrestricted(need.freshness)) else {
             return Ok(Permit { gate: self, caller: Caller::default(), user_flow: None });
         };
-        match Box::pin(self.access.authorize(operation, need.freshness)).await {
+        match Box::pin(self.authorize(operation, need.freshness)).await {
             Ok((caller, _)) => {
                 Ok(Permit { gate: self, user_flow: Some(self.client.identified_as(&caller.user)), caller })
             }
@@ -114,6 +115,23 @@ impl<'a> Gate<'a> {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// [`Access::authorize`], which also reports the caller or the refusal to the audit log.
+    async fn authorize(self, operation: Operation<'_>, freshness: Freshness) -> Result<(Caller, View), Error> {
+        let decided = self.access.authorize(operation, freshness).await;
+        if let Some(entry) = audited::current(self.access.handle) {
+            match &decided {
+                Ok((caller, _)) if caller.user.is_empty() => {}
+                Ok((caller, _)) => entry.identify(&caller.user),
+                Err(Error::Refused(refusal)) => {
+                    entry.identify(&Box::pin(self.access.user()).await);
+                    audited::refused(&entry, operation, refusal.message());
+                }
+                Err(_) => {}
+            }
+        }
+        decided
     }
 }
 
@@ -222,7 +240,7 @@ impl<'a> Permit<'a> {
             return Ok(view);
         }
         // Users or roles have changed since the permit was issued.
-        let (caller, view) = Box::pin(self.gate.access.authorize(operation, Freshness::Local)).await?;
+        let (caller, view) = Box::pin(self.gate.authorize(operation, Freshness::Local)).await?;
         self.caller = caller;
         Ok(view)
     }
@@ -239,7 +257,13 @@ impl<'a> Permit<'a> {
             // The token may be valid and this member behind. Only a read round shows the difference.
             let is_current = self.is_ahead_of(&self.handle().view()) && self.gate.access.catch_up().await;
             let view = self.view(operation).await?;
-            if is_current && self.is_ahead_of(&view) { Err(Refusal::AuthOldRevision.into()) } else { Ok(view) }
+            if !is_current || !self.is_ahead_of(&view) {
+                return Ok(view);
+            }
+            if let Some(entry) = audited::current(self.handle()) {
+                audited::refused(&entry, operation, Refusal::AuthOldRevision.message());
+            }
+            Err(Refusal::AuthOldRevision.into())
         })
         .await
     }

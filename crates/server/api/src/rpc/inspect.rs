@@ -1,6 +1,7 @@
 //! `quoratepb.Inspect`: sizes, health and activity.
 
 use super::answer::{encoded, linearizable, status_of, wire_header};
+use super::audited;
 use super::gate::Permit;
 use super::login::check_password;
 use crate::inspection;
@@ -10,8 +11,8 @@ use node::Handle;
 use prost::Message;
 use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{
-    ActivityRequest, ActivityResponse, Counters, MemberSurvey, Observation, SurveyRequest, SurveyResponse,
-    UsageRequest, UsageResponse,
+    ActivityRequest, ActivityResponse, Counters, MemberSurvey, Observation, ReportBackupRequest, ReportBackupResponse,
+    SurveyRequest, SurveyResponse, UsageRequest, UsageResponse,
 };
 use store::auth::Operation;
 use store::keys::KeyRange;
@@ -60,7 +61,12 @@ pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result
     let cursor = Some(cursor).filter(|cursor| cursor.len() <= CURSOR_BYTES_MAX).map(|cursor| cursor.to_vec());
     let user = match name.is_empty() {
         true => permit.caller().user.clone(),
-        false => check_password(&permit, name, password).await?,
+        // A survey is repeated every second, so only a failed login is recorded.
+        false => {
+            let entry = audited::current(handle).inspect(|entry| audited::identify_login(entry, handle, &name));
+            let checked = check_password(&permit, name, password).await;
+            checked.inspect_err(|_| entry.iter().for_each(|entry| entry.record(|_| {})))?
+        }
     };
     let mut members = inspection::survey(handle, local).await;
     let previous = cursor.and_then(|cursor| SurveyResponse::decode(&cursor[..]).ok()).unwrap_or_default();
@@ -83,6 +89,12 @@ pub(super) async fn activity(permit: Permit<'_>, request: ActivityRequest) -> Re
     let handle = permit.handle();
     let activity = inspection::activity(handle, request, &permit.caller().user).await;
     Ok(encoded(&ActivityResponse { header: header(handle, handle.view().revision()), ..activity }))
+}
+
+pub(super) async fn report_backup(permit: Permit<'_>, request: ReportBackupRequest) -> Result<Bytes, Status> {
+    let handle = permit.handle();
+    inspection::backups::record_report(handle, request);
+    Ok(encoded(&ReportBackupResponse { header: header(handle, handle.revision()) }))
 }
 
 fn header(handle: &Handle, revision: i64) -> Option<ResponseHeader> {

@@ -1,6 +1,7 @@
 //! `etcdserverpb.Lease`.
 
 use super::answer::{encoded, propose, status_of, wire_header};
+use super::audited;
 use super::budget::{reserve_temporary, with_reservation};
 use super::gate::{Guarded, Permit, Unchecked};
 use super::streams::Responses;
@@ -32,6 +33,9 @@ pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) ->
         request.id = handle.next_lease_id();
     }
     traced::lease_id(request.id);
+    if let Some(entry) = audited::current(handle) {
+        entry.describe(|details| audited::lease(details, request.id));
+    }
     propose(handle, permit.origin(), InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
 }
 

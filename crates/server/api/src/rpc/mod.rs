@@ -10,6 +10,7 @@
 mod actor;
 mod admission;
 mod answer;
+mod audited;
 mod auth;
 mod budget;
 mod cluster;
@@ -104,6 +105,23 @@ impl Router {
         Box::pin(self.failover.check(self.access(metadata), &self.client, path, metadata, message))
     }
 
+    /// As [`Router::start_traced`], with an entry in the audit log if there is one.
+    fn start_audited<'a>(
+        &'a self,
+        index: usize,
+        metadata: &'a Metadata,
+        message: Bytes,
+    ) -> Result<Started<'a>, Status> {
+        let method = &METHODS[index];
+        let Some(log) = &self.handle.settings().audit else { return self.start_traced(method.path, metadata, message) };
+        let pending = match self.start_traced(method.path, metadata, message.clone()) {
+            Ok(Started::Pending(pending)) => pending,
+            Err(status) => Box::pin(std::future::ready(Err(status))),
+            answered => return answered,
+        };
+        Ok(Started::Pending(audited::call(log, self.access(metadata), &self.client, method, message, pending)))
+    }
+
     /// As [`Router::start`], with spans if the call is sampled. They are boxed, so the future of every call is unchanged.
     fn start_traced<'a>(
         &'a self,
@@ -172,12 +190,12 @@ impl Router {
 
     async fn serve_stream(
         &self,
-        path: &'static str,
+        method: &'static proto::methods::Method,
         metadata: &Metadata,
         messages: Messages<'_>,
         traced: Option<&TracedCall>,
     ) -> Result<(), Status> {
-        let handle = &self.handle;
+        let (handle, path) = (&self.handle, method.path);
         if handle.outage().is_some() {
             self.check_outage(path, metadata, None).await?;
         }
@@ -186,6 +204,9 @@ impl Router {
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
         let mut served = start(self.gate(metadata).with_batches(metadata.allows_batches), messages);
+        if let Some(log) = &handle.settings().audit {
+            served = audited::call(log, self.access(metadata), &self.client, method, Bytes::new(), served);
+        }
         if let Some(traced) = traced {
             served = traced.scope(served);
         }
@@ -245,7 +266,7 @@ impl Service for Router {
             return Err(status);
         }
         let call = Timer::begin(&self.handle, &self.client, method.index, &message);
-        let answer = match self.start_traced(METHODS[method.index].path, metadata, message) {
+        let answer = match self.start_audited(method.index, metadata, message) {
             Ok(Started::Answered(message)) => Ok(Answer::Whole(message)),
             Ok(Started::Pending(pending)) => pending.await,
             Err(status) => Err(status),
@@ -269,7 +290,7 @@ impl Service for Router {
         let messages = Messages::new(inbound, outbound, &counted);
         let path = METHODS[method.index].path;
         let traced = TracedCall::begin(&self.handle, &self.client, path, &metadata, None);
-        let ended = self.serve_stream(path, &metadata, messages, traced.as_deref()).await;
+        let ended = self.serve_stream(&METHODS[method.index], &metadata, messages, traced.as_deref()).await;
         counted.end(Code::of(&ended) as u8);
         if let Some(traced) = traced {
             traced.end(ended.as_ref().err());

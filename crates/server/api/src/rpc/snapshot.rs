@@ -8,8 +8,10 @@
 //! meanwhile. Memory holds a few pieces, however large the state is.
 
 use super::answer::{encoded, failed, status_of};
+use super::audited;
 use super::gate::Permit;
 use super::streams::Responses;
+use crate::inspection::backups;
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use grpc::{Code, Status};
@@ -42,6 +44,9 @@ pub(super) async fn snapshot(
     let started = Instant::now();
     let view = permit.view(Operation::Admin).await.map_err(|error| status_of(&error))?;
     let version = storage_version(view.roster().cluster_version()).unwrap_or_default().to_owned();
+    if let Some(entry) = audited::current(permit.handle()) {
+        entry.describe(|details| details.number("revision", view.revision()));
+    }
     let _reading = node::metrics::InFlight::reading();
     // The blocking threads hold the slot, because they outlive a cancelled call.
     let (plan, slot) = net::blocking(move || (view.image(), slot)).await;
@@ -68,6 +73,7 @@ pub(super) async fn snapshot(
     }
     let written = writer.await.map_err(|error| Status::new(Code::Internal, error.to_string()))?;
     written.map_err(|error| Status::new(Code::Unknown, error.to_string()))??;
+    backups::record_snapshot(permit.handle());
     tracing::info!("total-bytes" = total, took = ?started.elapsed(), "successfully sent database snapshot to client");
     Ok(())
 }

@@ -99,6 +99,7 @@ pub(super) fn row(path: &str) -> Option<Row> {
         path::USAGE => Unary(|gate, body| gate.unary(decode(body), rules::usage, inspect::usage)),
         path::SURVEY => Unary(|gate, body| gate.unary(decode(body), rules::survey, inspect::survey)),
         path::ACTIVITY => Unary(|gate, body| gate.unary(decode(body), rules::local_user, inspect::activity)),
+        path::REPORT_BACKUP => Unary(|gate, body| gate.unary(decode(body), rules::local_admin, inspect::report_backup)),
         _ => return None,
     })
 }

@@ -5,6 +5,7 @@
 //! rejects are accepted: a duration with a unit, a quoted number, an unquoted string that looks like a number, a list
 //! of URLs.
 
+mod paths;
 mod read;
 mod scalar;
 mod spacing;
@@ -52,6 +53,7 @@ impl Settings {
             yaml::Error::Limit(line, reason) => at((line, reason)),
         })?;
         settings.fill(&document, &text).map_err(at)?;
+        paths::resolve(&mut settings.values, path).map_err(|reason| format!("{path}: {reason}"))?;
         Ok(settings)
     }
 

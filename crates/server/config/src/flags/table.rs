@@ -212,6 +212,7 @@ const fn ignored(
 /// Settings that only the configuration file has. Their names are internal.
 #[rustfmt::skip]
 pub const FILE_ONLY: &[Flag] = &[
+    works(Member, "paths-relative-to-file", Bool, "false", "Relative paths start at the folder of the configuration file."),
     works(Clustering, "discovery-max-request-bytes", Int, "0", "V3 discovery: the largest request.").key("discovery-config.client.max-request-bytes"),
     works(Clustering, "discovery-max-recv-bytes", Int, "0", "V3 discovery: the largest response.").key("discovery-config.client.max-recv-bytes"),
     works(Clustering, "discovery-server-name", Text, "", "V3 discovery: the name in the certificate of the service.").key("discovery-config.client.secure.server-name"),
@@ -302,6 +303,7 @@ pub const FLAGS: &[Flag] = &[
     works(Security, "client-cert-allowed-cn", List, "", "Comma-separated list of allowed CNs for client cert authentication. etcd has it only in its configuration file.").key("client-transport-security.allowed-cn"),
     works(Security, "client-cert-allowed-hostname", List, "", "Comma-separated list of SAN hostnames for client cert authentication.").key("client-transport-security.allowed-hostname"),
     works(Security, "trusted-ca-file", Text, "", "Path to the client server TLS trusted CA cert file.").key("client-transport-security.trusted-ca-file"),
+    works(Security, "issuer-file", Text, "", "Path to the certificate and key of an authority. The member issues and renews --cert-file and --key-file with it.").key("client-transport-security.issuer-file"),
     works(Security, "auto-tls", Bool, "false", "Client TLS using generated certificates.").key("client-transport-security.auto-tls"),
     works(Security, "skip-client-san-verification", Bool, "false", "Skip verification of SAN field in client certificate at --listen-metrics-urls. etcd has it only in its configuration file.").key("client-transport-security.skip-client-san-verification"),
     works(Security, "peer-cert-file", Text, "", "Path to the peer server TLS cert file.").key("peer-transport-security.cert-file"),
@@ -312,11 +314,13 @@ pub const FLAGS: &[Flag] = &[
     works(Security, "peer-trusted-ca-file", Text, "", "Path to the peer server TLS trusted CA file.").key("peer-transport-security.trusted-ca-file"),
     works(Security, "peer-cert-allowed-cn", List, "", "Comma-separated list of allowed CNs for inter-peer TLS authentication.").key("peer-transport-security.allowed-cn"),
     works(Security, "peer-cert-allowed-hostname", List, "", "Comma-separated list of allowed SAN hostnames for inter-peer TLS authentication.").key("peer-transport-security.allowed-hostname"),
+    works(Security, "peer-issuer-file", Text, "", "Path to the certificate and key of an authority. The member issues and renews --peer-cert-file and --peer-key-file with it.").key("peer-transport-security.issuer-file"),
     works(Security, "peer-auto-tls", Bool, "false", "Peer TLS using self-generated certificates if --peer-key-file and --peer-cert-file are not provided.").key("peer-transport-security.auto-tls"),
     works(Security, "peer-crl-file", Text, "", "Path to the peer certificate revocation list file."),
     works(Security, "peer-skip-client-san-verification", Bool, "false", "Skip verification of SAN field in client certificate for peer connections.")
         .alias(&["experimental-peer-skip-client-san-verification"]).key("peer-transport-security.skip-client-san-verification"),
     works(Security, "self-signed-cert-validity", Uint, "1", "The validity period (in years) of certificates generated for --auto-tls and --peer-auto-tls."),
+    works(Security, "issued-cert-lifetime", Duration, "8760h", "The validity period of certificates from --issuer-file and --peer-issuer-file. They are renewed after half of it."),
     works(Security, "cipher-suites", List, "", "Comma-separated list of supported TLS cipher suites between client/server and peers."),
     works(Security, "tls-min-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "TLS1.2", "Minimum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3."),
     works(Security, "tls-max-version", OneOf(&["", "TLS1.2", "TLS1.3"]), "", "Maximum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3 (empty: the newest)."),
@@ -324,6 +328,7 @@ pub const FLAGS: &[Flag] = &[
     works(Security, "host-whitelist", List, "*", "Acceptable hostnames from HTTP client requests, if server is not secure (empty or * means allow all)."),
 
     works(Auth, "auth-token", Text, "simple", "Specify a v3 authentication token type and its options ('simple' or 'jwt')."),
+    works(Auth, "initial-auth", Bool, "false", "In a cluster that has never had users, create the user root without a password and enable authentication. Needs --client-cert-auth."),
     works(Auth, "bcrypt-cost", Uint, "10", "Specify the cost / strength of the bcrypt algorithm for hashing auth passwords. Valid values are between 4 and 31."),
     works(Auth, "auth-token-ttl", Uint, "300", "Time (in seconds) of the auth-token-ttl."),
 
@@ -339,7 +344,8 @@ pub const FLAGS: &[Flag] = &[
     works(Logging, "log-outputs", List, "default", "Where the log goes: 'default' (stderr), 'stderr', 'stdout', 'systemd/journal' and names of files, with commas between them."),
     works(Logging, "log-level", Level, "info", "Configures log level. Only supports debug, info, warn, error, dpanic, panic, or fatal, in any letter case."),
     works(Logging, "log-format", OneOf(&["json", "console", ""]), "json", "Configures log format. Only supports json, console."),
-    works(Logging, "enable-log-rotation", Bool, "false", "Enable log rotation of a single log-outputs file target."),
+    works(Logging, "audit-log", Text, "", "Path to a file that gets a JSON line for each change, login, snapshot and refusal."),
+    works(Logging, "enable-log-rotation", Bool, "false", "Enable log rotation of a single log-outputs file target, and of --audit-log."),
     works(Logging, "log-rotation-config-json", Text, "{\"maxsize\": 100, \"maxage\": 0, \"maxbackups\": 0, \"localtime\": false, \"compress\": false}", "Configures log rotation if enabled with a JSON logger config."),
 
     works(Tracing, "enable-distributed-tracing", Bool, "false", "Enable distributed tracing.")
@@ -374,6 +380,8 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "auto-promote-learners", Bool, "false", "Promote learners that have caught up, without 'etcdctl member promote'."),
     works(Features, "auto-rejoin", Bool, "false", "Replace a member that has lost its data, without 'etcdctl member replace'. That member and the leader both need this flag."),
     works(Features, "auto-rejoin-interval", Duration, "10s", "Minimum time between two replacements by --auto-rejoin."),
+    works(Features, "archive-location", Text, "", "Back up continuously to this directory or s3://bucket/prefix. One member at a time runs 'etcdctl archive run'; give all the same value."),
+    works(Features, "archive-args", List, "", "Comma-separated list of further arguments of 'etcdctl archive run', such as --retain=30d."),
     works(Features, "discard-v2-keys", Bool, "false", "Import or join although etcd has keys of API version 2. Only keys copied with 'etcdctl copy-v2' are kept."),
     works(Features, "auto-disarm-nospace", Bool, "true", "Disarm the NOSPACE alarm of this member when space is available again. Set to false to disarm it with 'etcdctl alarm disarm'."),
     works(Features, "auto-repair", Bool, "true", "At the start, repair a damaged log from the other log or from a peer. Set to false to refuse the start instead."),

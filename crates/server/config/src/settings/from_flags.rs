@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::{
     ClusterState, Config, DEFAULT_NAME, Discovery, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, LEASE_CHECKPOINT_INTERVAL,
-    QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, start_record,
-    tracing, unused,
+    QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, security,
+    start_record, tracing, unused,
 };
 use crate::flags::{Read, Value, Values};
 use crate::gates::{self, Gates, HASH_CHECK};
@@ -83,6 +83,8 @@ impl Config {
                 Value::Duration(..0) => Err("--auto-rejoin-interval must not be negative".to_owned()),
                 _ => Ok(values.duration("auto-rejoin-interval")),
             }?,
+            archive_location: Some(values.text("archive-location")).filter(|location| !location.is_empty()),
+            archive_args: security::list(values, "archive-args"),
             discard_v2_keys: values.boolean("discard-v2-keys"),
             strict_reconfig_check: values.boolean("strict-reconfig-check"),
             max_concurrent_streams: u32::try_from(values.uint("max-concurrent-streams")).unwrap_or(u32::MAX),
@@ -90,6 +92,8 @@ impl Config {
             socket_reuse_port: values.boolean("socket-reuse-port"),
             security,
             auth: auth::settings(values, read, records)?,
+            initial_auth: values.boolean("initial-auth"),
+            audit_log: security::path(values, "audit-log"),
             cors: url::to_strings(&values.urls("cors")),
             host_whitelist: host_whitelist(values),
             enable_grpc_gateway: values.boolean("enable-grpc-gateway"),
@@ -175,6 +179,12 @@ impl Config {
         }
         if self.max_request_bytes == 0 {
             return Err("--max-request-bytes must be >0".to_owned());
+        }
+        if self.audit_log.as_ref().is_some_and(|path| self.log_targets.files.contains(path)) {
+            return Err("--audit-log needs a file of its own, but it is also in --log-outputs".to_owned());
+        }
+        if self.archive_location.is_none() && !self.archive_args.is_empty() {
+            return Err("--archive-args needs --archive-location".to_owned());
         }
         Ok(())
     }

@@ -12,7 +12,14 @@ pub(super) fn settings(values: &Values) -> Result<(logging::Settings, Targets), 
     }
     let Value::List(names) = values.get("log-outputs") else { return Err("log-outputs is not a list".to_owned()) };
     let rotation = values.boolean("enable-log-rotation").then(|| values.text("log-rotation-config-json"));
-    let (outputs, targets) = outputs::read(&names, rotation.as_deref()).map_err(|error| error.to_string())?;
+    let read = |rotation| outputs::read(&names, rotation).map_err(|error| error.to_string());
+    let (outputs, targets) = match (read(None), rotation.as_deref()) {
+        // The audit log may be the only file to rotate.
+        (Ok((outputs, targets)), Some(text)) if targets.files.is_empty() && !values.text("audit-log").is_empty() => {
+            (outputs, Targets { rotation: Some(logging::Rotation::read(text)?), ..targets })
+        }
+        (_, rotation) => read(rotation)?,
+    };
     let settings = logging::Settings {
         level: Level::parse(&values.text("log-level")).unwrap_or(Level::Info),
         format: match values.text("log-format").as_str() {

@@ -2,7 +2,12 @@
 
 use crate::flags::{Value, Values};
 use std::path::PathBuf;
+use std::time::Duration;
 use tls::Version;
+
+/// The bounds of `--issued-cert-lifetime`. Certificates have whole seconds.
+const LIFETIME_MIN: Duration = Duration::from_secs(2);
+const LIFETIME_MAX: Duration = Duration::from_secs(3650 * 24 * 60 * 60);
 
 /// TLS settings for all connections.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,6 +22,8 @@ pub struct Security {
     pub cipher_suites: Vec<String>,
     /// Years for which a generated certificate is valid.
     pub generated_years: u64,
+    /// How long a certificate from an issuer is valid.
+    pub issued_lifetime: Duration,
 }
 
 /// TLS settings for either client or peer connections.
@@ -34,6 +41,8 @@ pub struct Side {
     pub client_key: Option<PathBuf>,
     /// The trusted CA certificates.
     pub authorities: Option<PathBuf>,
+    /// The authority with which the member issues `certificate` and `key`.
+    pub issuer: Option<PathBuf>,
     /// Require a client certificate. Setting `authorities` implies this.
     pub needs_certificate: bool,
     /// The certificate revocation list.
@@ -52,6 +61,12 @@ impl Side {
     /// Whether the member generates its own certificate.
     pub fn generates(&self) -> bool {
         self.is_generated && self.is_empty()
+    }
+
+    /// Whether a port with TLS refuses a client without a certificate. As in etcd, a CA file alone has that effect,
+    /// unless the server certificate is generated.
+    pub fn requires_certificates(&self) -> bool {
+        (self.needs_certificate || self.authorities.is_some()) && !self.generates()
     }
 
     /// Whether neither a certificate nor a key is given.
@@ -88,6 +103,7 @@ impl Security {
                 client_certificate: path(values, "client-cert-file"),
                 client_key: path(values, "client-key-file"),
                 authorities: path(values, "trusted-ca-file"),
+                issuer: path(values, "issuer-file"),
                 needs_certificate: values.boolean("client-cert-auth"),
                 revoked: path(values, "client-crl-file"),
                 allowed_names: list(values, "client-cert-allowed-cn"),
@@ -102,6 +118,7 @@ impl Security {
                 client_certificate: path(values, "peer-client-cert-file"),
                 client_key: path(values, "peer-client-key-file"),
                 authorities: path(values, "peer-trusted-ca-file"),
+                issuer: path(values, "peer-issuer-file"),
                 needs_certificate: values.boolean("peer-client-cert-auth"),
                 revoked: path(values, "peer-crl-file"),
                 allowed_names: list(values, "peer-cert-allowed-cn"),
@@ -116,11 +133,46 @@ impl Security {
                 0 if values.is_from_file() => 1,
                 years => years,
             },
+            issued_lifetime: values.duration("issued-cert-lifetime"),
         };
         if security.generated_years == 0 && (security.clients.generates() || security.peers.generates()) {
             return Err("--self-signed-cert-validity must be >0 (set to 0)".to_owned());
         }
+        security.check_issuers()?;
+        if values.boolean("initial-auth") && (!security.clients.needs_certificate || security.clients.generates()) {
+            return Err("--initial-auth needs --client-cert-auth without --auto-tls, because the user root gets no \
+                        password"
+                .to_owned());
+        }
         Ok(security)
+    }
+
+    /// The member replaces the files that it issues, so they must have no other use.
+    fn check_issuers(&self) -> Result<(), String> {
+        if !(LIFETIME_MIN..=LIFETIME_MAX).contains(&self.issued_lifetime) {
+            return Err("--issued-cert-lifetime must be between 2s and 87600h".to_owned());
+        }
+        for (side, other) in [(&self.clients, &self.peers), (&self.peers, &self.clients)] {
+            let prefix = side.prefix;
+            let (certificate, key) = match (&side.issuer, &side.certificate, &side.key) {
+                (None, ..) => continue,
+                (_, Some(certificate), Some(key)) => (certificate, key),
+                _ => {
+                    return Err(format!(
+                        "--{prefix}issuer-file needs --{prefix}cert-file and --{prefix}key-file, which the member writes"
+                    ));
+                }
+            };
+            let inputs = [side, other].into_iter().flat_map(|side| [&side.issuer, &side.authorities, &side.revoked]);
+            let mut others = inputs.chain([&other.certificate, &other.key]).flatten();
+            if certificate == key || others.any(|path| path == certificate || path == key) {
+                return Err(format!(
+                    "--{prefix}cert-file and --{prefix}key-file must be two files without another use, because \
+                     --{prefix}issuer-file replaces them"
+                ));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -129,7 +181,7 @@ pub(super) fn path(values: &Values, name: &str) -> Option<PathBuf> {
     Some(values.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-fn list(values: &Values, name: &str) -> Vec<String> {
+pub(super) fn list(values: &Values, name: &str) -> Vec<String> {
     match values.get(name) {
         Value::List(items) => items.into_iter().filter(|item| !item.is_empty()).collect(),
         _ => Vec::new(),

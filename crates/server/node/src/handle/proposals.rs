@@ -13,6 +13,7 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 use store::auth::Caller;
 use store::{Alarm, AlarmKind, Refusal, Reply};
+use telemetry::audit;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout_at;
 
@@ -255,7 +256,9 @@ impl Handle {
         if self.is_stopping() {
             return Err(Unavailable::Stopped.into());
         }
-        let ticket = self.0.waiters.proposals.register(id, grant, Instant::now());
+        let entry = self.0.settings.audit.as_ref().and_then(|_| audit::current());
+        entry.iter().for_each(|entry| entry.set_outcome(None));
+        let ticket = self.0.waiters.proposals.register(id, grant, Instant::now(), entry);
         if self.0.inbox.request(input).is_err() {
             self.0.waiters.proposals.answer(id, Err(Rejection::TooMany));
         }
@@ -321,7 +324,7 @@ impl Handle {
             self.record_over_quota(cost);
             tracing::warn!(quota_size_bytes = quota, "message exceeded backend quota; raising alarm");
             // The client is refused even if raising the alarm fails.
-            match self.wait_for(self.prepare(raise)?, Turn::unscheduled()).await {
+            match audit::unrecorded(self.wait_for(self.prepare(raise)?, Turn::unscheduled())).await {
                 Ok(_) => tracing::warn!(
                     "quota-bytes" = quota,
                     "the database has reached its quota; raised the NOSPACE alarm"

@@ -17,7 +17,6 @@ use member::corruption::Adoption;
 use member::store_driver::{Effect, StoreDriver, Sync};
 use member::{Fault, boot, limits};
 use net::inline_poll;
-use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
@@ -161,12 +160,7 @@ impl Worker {
         let started = Instant::now();
         let slow_threshold = self.context.slow_threshold;
         let (catches_up, compacted) = (self.driver.is_replaying(), self.driver.store().compacted());
-        let (waiters, abandoned) = (&self.context.waiters.proposals, RefCell::new(Vec::new()));
-        let is_awaited = |id| {
-            let is_abandoned = waiters.is_abandoned(id);
-            abandoned.borrow_mut().extend(is_abandoned.then_some(id));
-            !is_abandoned
-        };
+        let is_awaited = |id| !self.context.waiters.proposals.is_abandoned(id);
         self.driver.apply(entries, is_awaited, |applied, store| {
             let took = started.elapsed();
             traces::proposal::applied(entries.iter().map(|entry| &entry.data[..]), started);
@@ -180,7 +174,6 @@ impl Worker {
                 telemetry::slow::applied(took, slow_threshold, entries, telemetry::slow::Keys::hidden_if(is_protected));
             }
         })?;
-        abandoned.take().into_iter().for_each(|id| waiters.forget(id));
         if self.driver.store().compacted() != compacted {
             self.reclaim.begin_compaction(self.driver.store());
         }

@@ -1,8 +1,8 @@
 //! The requests that are waiting for a result, by id.
 //!
 //! A waiter is registered before its request is submitted, and removed when its result arrives. A proposal cannot be
-//! withdrawn. If its client has gone, the waiter therefore stays: it keeps the proposal's grant, and tells Store that no
-//! response is needed.
+//! withdrawn. If its client has gone, the waiter therefore stays: it keeps the proposal's grant and its entry for
+//! the audit log, and tells Store that no response is needed.
 
 use super::read_groups::ReadGroups;
 use fair::Grant;
@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use store::Refusal;
 use store::reply::Reply;
+use telemetry::audit::{Applied, Entry};
 use tokio::sync::oneshot;
 
 /// The result of a proposal.
@@ -26,6 +27,7 @@ struct Waiter {
     sender: Option<oneshot::Sender<(ProposalAnswer, Option<Grant>)>>,
     grant: Option<Grant>,
     since: Instant,
+    audit: Option<Entry>,
 }
 
 /// The waiters for proposals.
@@ -38,16 +40,22 @@ pub struct Waiters {
 
 impl Waiters {
     /// Registers a waiter. Dropping the ticket abandons its proposal.
-    pub fn register(self: &Arc<Self>, id: u64, grant: Option<Grant>, since: Instant) -> Ticket {
+    pub fn register(self: &Arc<Self>, id: u64, grant: Option<Grant>, since: Instant, audit: Option<Entry>) -> Ticket {
         let (sender, receiver) = oneshot::channel();
-        self.shard(id).insert(id, Waiter { sender: Some(sender), grant, since });
+        self.shard(id).insert(id, Waiter { sender: Some(sender), grant, since, audit });
         Ticket { id, waiters: self.clone(), receiver }
     }
 
     /// Sends the result to a waiter. Returns false if nobody waits for this id.
     pub fn answer(&self, id: u64, answer: ProposalAnswer) -> bool {
         let waiter = self.shard(id).remove(&id);
-        let Some(Waiter { sender: Some(sender), grant, .. }) = waiter else { return false };
+        let Some(Waiter { sender, grant, audit, .. }) = waiter else { return false };
+        if let Some(entry) = audit
+            && let Ok(outcome) = &answer
+        {
+            entry.set_outcome(Some(outcome.as_ref().map(applied).map_err(|refusal| refusal.message())));
+        }
+        let Some(sender) = sender else { return false };
         // The client may have just disconnected.
         let _ = sender.send((answer, grant));
         true
@@ -57,11 +65,6 @@ impl Waiters {
     pub fn is_abandoned(&self, id: u64) -> bool {
         self.has_abandoned[id as usize % SHARDS].load(Ordering::Relaxed)
             && self.shard(id).get(&id).is_some_and(|waiter| waiter.sender.is_none())
-    }
-
-    /// Removes the waiter of an abandoned proposal that is applied.
-    pub fn forget(&self, id: u64) {
-        let _waiter = self.shard(id).remove(&id);
     }
 
     /// Releases the grants of proposals that are older than `lost_after`, and removes abandoned ones that are older than
@@ -89,6 +92,20 @@ impl Waiters {
     fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, Waiter>> {
         self.shards[id as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn applied(reply: &Reply) -> Applied {
+    let revision = match reply {
+        Reply::Put(reply) => Some(reply.revision),
+        Reply::DeleteRange(reply) => Some(reply.revision),
+        Reply::Txn(reply) => return Applied { revision: Some(reply.revision), succeeded: Some(reply.succeeded) },
+        Reply::Compact(reply) | Reply::LeaseRevoke(reply) => Some(reply.revision),
+        Reply::LeaseGrant(reply) => Some(reply.revision),
+        Reply::Auth(reply) => Some(reply.revision),
+        Reply::Login(reply) => Some(reply.revision),
+        _ => None,
+    };
+    Applied { revision, succeeded: None }
 }
 
 /// The receiving side of a registered waiter.
@@ -145,13 +162,13 @@ mod tests {
     fn a_grant_lasts_until_its_proposal_is_applied_or_presumed_lost() {
         let (waiters, start, second) = (Arc::<Waiters>::default(), Instant::now(), Duration::from_secs(1));
         let scheduler = Scheduler::new("test", Limits { shared: 3, ..Limits::default() });
-        let register = |id| waiters.register(id, scheduler.try_acquire(&Flow::default(), 1), start);
+        let register = |id| waiters.register(id, scheduler.try_acquire(&Flow::default(), 1), start, None);
         let state = || (scheduler.used(), [1, 2, 3].map(|id| waiters.is_abandoned(id)));
         let _awaited = register(1);
         drop((register(2), register(3)));
         waiters.expire(start + second, second, 2 * second);
         assert_eq!(state(), (3, [false, true, true]));
-        waiters.forget(2);
+        assert!(!waiters.answer(2, Ok(Ok(Reply::Done))));
         assert_eq!(state(), (2, [false, false, true]));
         waiters.expire(start + 2 * second, second, 2 * second);
         assert_eq!(state(), (0, [false, false, true]));

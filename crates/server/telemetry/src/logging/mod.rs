@@ -14,7 +14,7 @@ pub mod outputs;
 mod queue;
 pub mod recent;
 mod record;
-mod rotating;
+pub(crate) mod rotating;
 mod rotation;
 mod settings;
 pub mod throttle;
@@ -28,6 +28,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 pub use level::Level;
 pub use record::Record;
 use record::{Line, caller, line_of};
+pub use rotation::Rotation;
 use settings::SETTINGS;
 pub use settings::{Format, Outputs, Settings};
 

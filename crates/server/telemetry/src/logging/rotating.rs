@@ -11,7 +11,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 const NAMES_TRIED: i64 = 100;
 
 /// Writes to the current file at `path`.
-pub(super) struct Rotating {
+pub(crate) struct Rotating {
     path: PathBuf,
     max_bytes: u64,
     backups: Backups,
@@ -43,10 +43,10 @@ impl Rotating {
         Ok(rotating)
     }
 
-    /// Appends a line. A line is never split between two files.
+    /// Appends whole lines. They are never split between two files.
     ///
     /// # Errors
-    /// If the line is not written completely.
+    /// If they are not written completely. A written part is removed, so that it does not damage the next line.
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
         let length = line.len() as u64;
         let (mut file, mut size) = match self.current.take() {
@@ -58,7 +58,19 @@ impl Rotating {
             (file, size) = (self.rotate(Timestamp::now())?, 0);
             self.wake();
         }
-        file.write_all(line)?;
+        let mut rest = line;
+        while !rest.is_empty() {
+            match file.write(rest) {
+                Ok(written @ 1..) => rest = &rest[written..],
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                failed => {
+                    let written = (line.len() - rest.len()) as u64;
+                    // A pipe or a device cannot be truncated.
+                    let _ = file.metadata().and_then(|found| file.set_len(found.len().saturating_sub(written)));
+                    return Err(failed.err().unwrap_or(io::ErrorKind::WriteZero.into()));
+                }
+            }
+        }
         self.current = Some((file, size + length));
         Ok(())
     }

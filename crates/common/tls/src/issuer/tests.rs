@@ -1,0 +1,85 @@
+use super::*;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+fn subject() -> Subject {
+    Subject { name: "m1".to_owned(), hosts: vec!["0:0::1".to_owned(), "m1.test".to_owned()], lifetime: 100 * DAY }
+}
+
+fn pair(directory: &Path, name: &str) -> Pair {
+    Pair { certificate: directory.join(name).join("cert.pem"), key: directory.join(name).join("key.pem") }
+}
+
+/// An authority that has been written and read again.
+fn authority(predecessor: Option<&Issuer>) -> Issuer {
+    let path = Path::new("issuer.pem");
+    Issuer::parse(path, Issuer::generate(path, "test", predecessor).unwrap().to_pem().as_bytes()).unwrap()
+}
+
+fn is_trusted(pair: &Pair, trusted: &str) -> bool {
+    let (chain, roots) = (pair.read().unwrap().0, Roots::from_pem(trusted.as_bytes()).unwrap());
+    verify::chain(&chain[0], &chain[1..], &roots, Usage::Server, UnixTime::now()).is_ok()
+}
+
+#[test]
+fn a_certificate_is_renewed_only_for_a_reason() {
+    let directory = tempfile::tempdir().unwrap();
+    let (issuer, pair, now) = (authority(None), pair(directory.path(), "a"), SystemTime::now());
+    let renews = |issuer: &Issuer, subject: Subject, at| issuer.renew(&pair, &subject, at).unwrap().is_new;
+    assert!(renews(&issuer, subject(), now));
+    assert_eq!(fs::metadata(&pair.key).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(pair.lifetime(), Some(subject().lifetime));
+    assert!(!renews(&issuer, subject(), now + 49 * DAY));
+    assert!(renews(&issuer, subject(), now + 51 * DAY), "half of its life is over");
+    assert!(renews(&issuer, subject(), now + 500 * DAY), "it has expired");
+    assert!(renews(&issuer, subject(), now), "the clock was ahead");
+    assert!(renews(&issuer, Subject { lifetime: 60 * DAY, ..subject() }, now));
+    assert!(!renews(&issuer, subject(), now));
+    assert!(renews(&issuer, Subject { hosts: vec!["::1".to_owned()], ..subject() }, now));
+    assert!(renews(&issuer, subject(), now));
+    fs::write(&pair.key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    assert!(renews(&issuer, subject(), now), "only one of the files was replaced");
+    assert!(renews(&authority(None), subject(), now));
+}
+
+#[test]
+fn neighbouring_steps_of_a_rotation_trust_each_other() {
+    let directory = tempfile::tempdir().unwrap();
+    let issue = |issuer: &Issuer, name| {
+        let pair = pair(directory.path(), name);
+        issuer.issue(&pair, &subject(), SystemTime::now()).unwrap();
+        pair
+    };
+    let old = authority(None);
+    let (mut new, foreign) = (authority(Some(&old)), authority(None));
+    let before = (issue(&old, "before"), old.added_to(foreign.added_to(b"").as_bytes()));
+    let during = (issue(&new, "during"), new.added_to(before.1.as_bytes()));
+    let retired = new.retire_predecessor(during.1.as_bytes());
+    let after = (issue(&new, "after"), retired);
+
+    let steps = [&before, &during, &after];
+    let trust = steps.map(|(pair, _)| steps.map(|(_, trusted)| is_trusted(pair, trusted)));
+    assert_eq!(trust, [[true, true, false], [true, true, true], [false, true, true]]);
+    assert!(is_trusted(&issue(&foreign, "foreign"), &after.1), "other authorities stay");
+    assert!(new.renew(&during.0, &subject(), SystemTime::now()).unwrap().is_new, "the link is dropped");
+}
+
+#[test]
+fn an_unusable_authority_is_refused_with_the_cause() {
+    let directory = tempfile::tempdir().unwrap();
+    let (issuer, pair, now) = (authority(None), pair(directory.path(), "a"), SystemTime::now());
+    let expired = issuer.issue(&pair, &subject(), now + 2 * AUTHORITY_LIFETIME).unwrap_err().to_string();
+    assert!(expired.starts_with("issuer.pem: it cannot issue a valid certificate: "), "{expired}");
+    assert!(!pair.certificate.exists());
+
+    let refusal = |text: &[u8]| Issuer::parse(Path::new("f"), text).unwrap_err().to_string();
+    issuer.issue(&pair, &subject(), now).unwrap();
+    let leaf = [fs::read(&pair.certificate).unwrap(), fs::read(&pair.key).unwrap()].concat();
+    assert_eq!(refusal(&leaf), "f: its first certificate is not that of an authority (CA:TRUE)");
+    let whole = authority(Some(&issuer)).to_pem();
+    for length in 0..whole.trim_end().len() {
+        assert!(refusal(&whole.as_bytes()[..length]).starts_with("f: "));
+    }
+}

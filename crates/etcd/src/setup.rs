@@ -1,0 +1,82 @@
+//! The part of the configuration that a member shows to `etcdctl doctor --production`. It must have no secrets.
+
+use config::{Config, Retention, Side};
+use proto::quoratepb::Setup;
+use proto::quoratepb::setup::{Kind, Port};
+use std::collections::BTreeMap;
+use syntax::Url;
+
+/// Reads the files of trusted authorities.
+pub fn of(config: &Config) -> Setup {
+    let (clients, peers) = (&config.security.clients, &config.security.peers);
+    let listeners = [
+        (Kind::Client, &config.listen_client_urls, clients),
+        (Kind::Client, &config.listen_client_http_urls, clients),
+        (Kind::Peer, &config.listen_peer_urls, peers),
+        (Kind::Metrics, &config.listen_metrics_urls, clients),
+    ];
+    let ports = listeners.into_iter().flat_map(|(kind, urls, side)| {
+        let needs_certificate = move |url: &Url| url.is_secure() && side.requires_certificates();
+        urls.iter().map(move |url| Port {
+            kind: kind.into(),
+            url: url.to_string(),
+            needs_certificate: needs_certificate(url),
+        })
+    });
+    let unsafe_flags = [
+        ("--force-new-cluster", config.force_new_cluster),
+        ("--unsafe-no-fsync", config.unsafe_no_fsync),
+        ("--strict-reconfig-check=false", !config.strict_reconfig_check),
+        ("--pre-vote=false", !config.pre_vote),
+        ("--enable-pprof", config.enable_pprof),
+        ("--socket-reuse-port", config.socket_reuse_port),
+        ("--discard-v2-keys", config.discard_v2_keys),
+    ];
+    Setup {
+        ports: ports.collect(),
+        shared: shared(config),
+        unsafe_flags: unsafe_flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned()).collect(),
+        peers_trust_clients: peers_trust_clients(peers, clients),
+        is_auth_enabled: false,
+    }
+}
+
+fn peers_trust_clients(peers: &Side, clients: &Side) -> bool {
+    let is_restricted = !peers.allowed_names.is_empty() || !peers.allowed_hosts.is_empty();
+    match (&peers.authorities, &clients.authorities) {
+        (Some(peers), Some(clients)) if !is_restricted => tls::share_certificate(peers, clients),
+        _ => false,
+    }
+}
+
+/// The values are those in effect, so that two spellings of one value do not differ.
+fn shared(config: &Config) -> BTreeMap<String, String> {
+    let is_set = |is_set| if is_set { "set" } else { "not set" }.to_owned();
+    let retention = match config.retention {
+        Some(Retention::Period(period)) => format!("{period:?}"),
+        Some(Retention::Revisions(count)) => format!("{count} revisions"),
+        None => "0".to_owned(),
+    };
+    let settings = [
+        ("archive-location", is_set(config.archive_location.is_some())),
+        ("audit-log", is_set(config.audit_log.is_some())),
+        ("auth-token", config.auth.tokens.to_string()),
+        ("auto-compaction-retention", retention),
+        ("auto-promote-learners", config.auto_promote_learners.to_string()),
+        ("auto-rejoin", config.auto_rejoin.to_string()),
+        ("bcrypt-cost", config.auth.bcrypt_cost.to_string()),
+        ("client-cert-auth", config.security.clients.needs_certificate.to_string()),
+        ("client-crl-file", is_set(config.security.clients.revoked.is_some())),
+        ("election-timeout", config.election_timeout.as_millis().to_string()),
+        ("enable-grpc-gateway", config.enable_grpc_gateway.to_string()),
+        ("enable-v2", config.enable_v2.to_string()),
+        ("feature-gates=LeaseCheckpoint", config.lease_checkpoint_interval.is_some().to_string()),
+        ("heartbeat-interval", config.heartbeat_interval.as_millis().to_string()),
+        ("max-learners", config.max_learners.to_string()),
+        ("max-request-bytes", config.max_request_bytes.to_string()),
+        ("max-txn-ops", config.max_txn_ops.to_string()),
+        ("peer-crl-file", is_set(config.security.peers.revoked.is_some())),
+        ("quota-backend-bytes", config.quota_bytes.map_or("no limit".to_owned(), |bytes| bytes.to_string())),
+    ];
+    settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()
+}

@@ -1,0 +1,182 @@
+//! The admin folder, from which all other folders are written.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use clap::ArgMatches;
+use client::{Client, Config, Tls};
+use proto::etcdserverpb::{Member, MemberListRequest};
+use tls::{Issued, Issuer, Pair, Subject};
+
+use super::files::{self, PUBLIC, SECRET};
+use super::flags::{ADMIN, LIFETIME_DEFAULT, OUTPUT, non_empty};
+use super::host::Host;
+use super::texts;
+use crate::fail::{Exit, Failure, Result};
+
+pub const ROOT_USER: &str = "root";
+/// The two authorities. The state of the last decides whether a rotation is in progress.
+pub const SIDES: [&str; 2] = ["peer", "client"];
+/// The time limit of each request.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct Admin {
+    pub path: PathBuf,
+    /// Identifies the folders of this cluster.
+    token: String,
+    _lock: Option<File>,
+}
+
+/// What a folder of the cluster is for.
+pub enum Purpose {
+    Member,
+    /// The client with this user.
+    Client(String),
+}
+
+pub fn trusted_file(folder: &Path, side: &str) -> PathBuf {
+    folder.join(format!("authority/{side}-ca.pem"))
+}
+
+pub fn issuer_file(folder: &Path, side: &str) -> PathBuf {
+    folder.join(format!("authority/{side}-issuer.pem"))
+}
+
+pub fn authority_name(side: &str) -> String {
+    format!("etcd {side} authority")
+}
+
+fn pair(folder: &Path) -> Pair {
+    Pair { certificate: folder.join("cert.pem"), key: folder.join("key.pem") }
+}
+
+impl Admin {
+    /// Writes the folder of a new cluster.
+    pub fn create(path: PathBuf, token: String, common: &str, endpoints: &[String]) -> Result<Admin> {
+        let admin = Admin { path, token, _lock: None };
+        files::create_directory(&admin.path.join("authority"))?;
+        for side in SIDES {
+            let issuer = Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), None)?;
+            admin.set_authority(side, &issuer, &issuer.added_to(b""))?;
+        }
+        files::write(&admin.path.join("common.yaml"), common, PUBLIC)?;
+        admin.set_endpoints(endpoints)?;
+        admin.write_client(&admin.path, ROOT_USER, None)?;
+        Ok(admin)
+    }
+
+    /// Opens and locks the folder that `--admin` or the environment names.
+    pub fn open(matches: &ArgMatches) -> Result<Admin> {
+        let variable = || std::env::var_os("ETCDUTL_ADMIN").filter(|path| !path.is_empty()).map(PathBuf::from);
+        let path = non_empty(&ADMIN, matches)?.map(PathBuf::from).or_else(variable);
+        let path =
+            path.ok_or_else(|| Failure::arguments("give the admin folder with --admin, or load its file env"))?;
+        let path = fs::canonicalize(&path).map_err(files::failed("open the admin folder", &path))?;
+        let _lock = Some(files::lock(&path)?);
+        let env = if path.join("common.yaml").exists() { files::read(&path.join("env"))? } else { String::new() };
+        let (_, token) = texts::owner_of(&env).ok_or_else(|| {
+            Failure::arguments(format!("{} is not the folder `admin` from `etcdutl cluster init`", path.display()))
+        })?;
+        Ok(Admin { token: token.to_owned(), path, _lock })
+    }
+
+    /// `--output`, or else the folder `name` beside this one. It is checked.
+    pub fn new_folder(&self, matches: &ArgMatches, name: &str) -> Result<PathBuf> {
+        let folder = non_empty(&OUTPUT, matches)?.map_or_else(|| self.path.with_file_name(name), PathBuf::from);
+        files::check_new_folder(&folder).map(|()| folder)
+    }
+
+    pub fn issuer(&self, side: &str) -> Result<Issuer> {
+        Ok(Issuer::read(&issuer_file(&self.path, side))?)
+    }
+
+    pub fn trusted(&self, side: &str) -> Result<String> {
+        files::read(&trusted_file(&self.path, side))
+    }
+
+    /// The trusted authorities are replaced first. After an interruption, the old issuer shows the step as not taken.
+    pub fn set_authority(&self, side: &str, issuer: &Issuer, trusted: &str) -> Result<()> {
+        write_authority(&self.path, side, issuer, trusted)
+    }
+
+    pub fn set_endpoints(&self, endpoints: &[String]) -> Result<()> {
+        files::write(&self.path.join("endpoints"), &format!("{}\n", endpoints.join(",")), PUBLIC)
+    }
+
+    fn endpoints(&self) -> Result<Vec<String>> {
+        let text = files::read(&self.path.join("endpoints"))?;
+        let urls = text.trim_start_matches('\u{feff}').split([',', ' ', '\t', '\r', '\n']);
+        Ok(urls.filter(|url| !url.is_empty()).map(str::to_owned).collect())
+    }
+
+    /// The settings that all members share.
+    pub fn common(&self) -> Result<String> {
+        Ok(files::read(&self.path.join("common.yaml"))?.trim_start_matches('\u{feff}').to_owned())
+    }
+
+    pub fn write_member(&self, folder: &Path, host: &Host, configuration: &str) -> Result<()> {
+        self.copy_authorities(folder)?;
+        files::write(&folder.join("etcd.default"), &texts::unit_settings(&host.name), SECRET)?;
+        files::write(&folder.join("etcd.yaml"), configuration, PUBLIC)
+    }
+
+    pub fn copy_authorities(&self, folder: &Path) -> Result<()> {
+        files::create_directory(&folder.join("authority"))?;
+        SIDES.into_iter().try_for_each(|side| write_authority(folder, side, &self.issuer(side)?, &self.trusted(side)?))
+    }
+
+    pub fn write_client(&self, folder: &Path, user: &str, lifetime: Option<Duration>) -> Result<Issued> {
+        let issued = self.renew_client(folder, user, lifetime)?;
+        files::write(&folder.join("env"), &texts::env(user, &self.token, folder == self.path), PUBLIC)?;
+        Ok(issued)
+    }
+
+    /// Without a `lifetime`, the certificate gets that of its predecessor.
+    pub fn renew_client(&self, folder: &Path, user: &str, lifetime: Option<Duration>) -> Result<Issued> {
+        let issuer = self.issuer("client")?;
+        files::write(&folder.join("ca.pem"), &self.trusted("client")?, PUBLIC)?;
+        files::write(&folder.join("endpoints"), &format!("{}\n", self.endpoints()?.join(",")), PUBLIC)?;
+        Ok(issuer.issue(&pair(folder), &subject(folder, user, lifetime), SystemTime::now())?)
+    }
+
+    /// What a folder is for, if it belongs to this cluster.
+    pub fn purpose_of(&self, folder: &Path) -> Option<Purpose> {
+        if files::read(&folder.join("etcd.yaml")).is_ok_and(|text| text.contains(&self.token)) {
+            return issuer_file(folder, "peer").exists().then_some(Purpose::Member);
+        }
+        let env = files::read(&folder.join("env")).ok()?;
+        texts::owner_of(&env)
+            .filter(|(_, token)| *token == self.token)
+            .map(|(user, _)| Purpose::Client(user.to_owned()))
+    }
+
+    /// A client of the cluster as root, and the members. The certificate is renewed if that is due.
+    pub async fn connect(&self) -> Result<(Client, Vec<Member>)> {
+        self.issuer("client")?.renew(&pair(&self.path), &subject(&self.path, ROOT_USER, None), SystemTime::now())?;
+        let client = self.client(self.endpoints()?, trusted_file(&self.path, "client"))?;
+        let members = client.member_list(MemberListRequest { linearizable: true }).await.map_err(|error| {
+            let endpoints = self.path.join("endpoints");
+            Failure::from(error).because(&format!("the cluster must run at the URLs in {}", endpoints.display()))
+        })?;
+        Ok((client, members.members))
+    }
+
+    /// A client as root that trusts the `authorities` in a file.
+    pub fn client(&self, endpoints: Vec<String>, authorities: PathBuf) -> Result<Client> {
+        let mut config = Config::to(endpoints);
+        config.tls = Some(Tls { authorities: Some(authorities), pair: Some(pair(&self.path)), ..Tls::default() });
+        config.timeout = Some(TIMEOUT);
+        Client::new(config).map_err(|error| Failure::from(error).exiting(Exit::BadConnection))
+    }
+}
+
+fn write_authority(folder: &Path, side: &str, issuer: &Issuer, trusted: &str) -> Result<()> {
+    let (public, secret) = (trusted_file(folder, side), issuer_file(folder, side));
+    Ok(tls::replace_files(&[(&public, trusted, PUBLIC), (&secret, &issuer.to_pem(), SECRET)])?)
+}
+
+fn subject(folder: &Path, user: &str, lifetime: Option<Duration>) -> Subject {
+    let lifetime = lifetime.or_else(|| pair(folder).lifetime()).unwrap_or(LIFETIME_DEFAULT);
+    Subject { name: user.to_owned(), hosts: Vec::new(), lifetime }
+}

@@ -1,0 +1,86 @@
+//! Creates and reads the files of the folders.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use crate::fail::{Exit, Failure, Result};
+use crate::process::system_error;
+
+pub const SECRET: u32 = 0o600;
+pub const PUBLIC: u32 = 0o644;
+
+impl From<tls::SetupError> for Failure {
+    fn from(error: tls::SetupError) -> Failure {
+        Failure::new(Exit::Error, error)
+    }
+}
+
+pub fn failed<'a>(action: &'a str, path: &'a Path) -> impl Fn(io::Error) -> Failure + 'a {
+    move |error| Failure::new(Exit::Error, format!("cannot {action} {}: {}", path.display(), system_error(&error)))
+}
+
+pub fn read(path: &Path) -> Result<String> {
+    fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).map_err(failed("read", path))
+}
+
+pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
+    Ok(tls::replace_files(&[(path, text, mode)])?)
+}
+
+/// Creates a directory and its parents, for their owner only.
+pub fn create_directory(path: &Path) -> Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("create", path))
+}
+
+/// Creates a folder that is new or empty, and fills it. If that fails, nothing is left in it.
+pub fn create_folder(path: &Path, fill: impl FnOnce() -> Result<()>) -> Result<()> {
+    let existed = check_unused(path)?;
+    create_directory(path)?;
+    // Another command may have passed the check too.
+    let _lock = lock(path)?;
+    check_unused(path)?;
+    fill().inspect_err(|_| {
+        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+            let _ = fs::remove_dir_all(entry.path()).or_else(|_| fs::remove_file(entry.path()));
+        }
+        if !existed {
+            let _ = fs::remove_dir(path);
+        }
+    })
+}
+
+/// Checks that [`create_folder`] will work, before the cluster is changed. Leaves only the parents.
+pub fn check_new_folder(path: &Path) -> Result<()> {
+    let (existed, probe) = (check_unused(path)?, path.join("probe"));
+    create_directory(&probe)?;
+    fs::remove_dir(&probe)
+        .and_then(|()| if existed { Ok(()) } else { fs::remove_dir(path) })
+        .map_err(failed("use", path))
+}
+
+/// Returns whether the folder exists.
+fn check_unused(path: &Path) -> Result<bool> {
+    match fs::read_dir(path).map(|mut entries| entries.next()) {
+        Ok(None) => Ok(true),
+        Ok(Some(_)) => Err(Failure::new(
+            Exit::Error,
+            format!("{} exists and is not empty; nothing is overwritten, so give another --output", path.display()),
+        )),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(failed("use", path)(error)),
+    }
+}
+
+/// Keeps other commands out of a folder until the file is dropped.
+pub fn lock(folder: &Path) -> Result<fs::File> {
+    let file = fs::File::open(folder).map_err(failed("open", folder))?;
+    match file.try_lock() {
+        Err(fs::TryLockError::WouldBlock) => {
+            Err(Failure::new(Exit::Error, format!("another command is using {}; wait until it ends", folder.display())))
+        }
+        // Some network file systems cannot lock a directory.
+        Ok(()) | Err(fs::TryLockError::Error(_)) => Ok(file),
+    }
+}

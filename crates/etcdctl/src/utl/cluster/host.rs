@@ -1,0 +1,190 @@
+//! `NAME=HOST[:PORT]`, and the checks that members can reach each other there.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+
+use syntax::Url;
+
+const CLIENT_PORT: u16 = 2379;
+/// With the prefix of a member's certificate, this fits into a common name.
+const NAME_BYTES_MAX: usize = 57;
+const DNS_NAME_BYTES_MAX: usize = 253;
+const DNS_LABEL_BYTES_MAX: usize = 63;
+
+/// A member and its place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Host {
+    pub name: String,
+    pub address: Address,
+    /// The client port. The peer port is the next.
+    port: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Address {
+    Ip(IpAddr),
+    /// In lower case, without a final dot.
+    Name(String),
+}
+
+/// As in a URL.
+impl fmt::Display for Address {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Address::Ip(IpAddr::V6(address)) => write!(out, "[{address}]"),
+            Address::Ip(address) => address.fmt(out),
+            Address::Name(name) => name.fmt(out),
+        }
+    }
+}
+
+impl Address {
+    fn new(text: &str) -> Address {
+        let name = || Address::Name(text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase());
+        text.parse().map_or_else(|_| name(), |address: IpAddr| Address::Ip(address.to_canonical()))
+    }
+
+    /// The address, if it is known without a look-up.
+    fn ip(&self) -> Option<IpAddr> {
+        match self {
+            Address::Ip(address) => Some(*address),
+            Address::Name(name) => (name == "localhost").then_some(Ipv4Addr::LOCALHOST.into()),
+        }
+    }
+
+    pub fn is_loopback(&self) -> bool {
+        self.ip().is_some_and(|address| address.is_loopback())
+    }
+
+    /// Why other machines cannot use it.
+    fn problem(&self) -> Option<&'static str> {
+        let is_label = |label: &str| {
+            (1..=DNS_LABEL_BYTES_MAX).contains(&label.len())
+                && !label.starts_with('-')
+                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        };
+        match self {
+            Address::Ip(address) if address.is_unspecified() => {
+                Some("is a wildcard, to which no other host can connect")
+            }
+            Address::Ip(address) if address.is_multicast() || *address == Ipv4Addr::BROADCAST => {
+                Some("is a multicast or broadcast address")
+            }
+            Address::Ip(IpAddr::V6(address)) if address.is_unicast_link_local() => {
+                Some("is a link-local address, whose zone differs between hosts")
+            }
+            Address::Ip(_) => None,
+            Address::Name(name) => {
+                let is_number = name.rsplit('.').next().is_some_and(|last| last.bytes().all(|it| it.is_ascii_digit()));
+                let is_valid = name.len() <= DNS_NAME_BYTES_MAX && name.split('.').all(is_label) && !is_number;
+                (!is_valid).then_some("is neither an IP address nor a host name")
+            }
+        }
+    }
+}
+
+/// Checks the name of a member or a user. It also names a folder.
+pub fn check_name(name: &str) -> Result<(), String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    let begins_well = name.starts_with(|letter: char| letter.is_ascii_alphanumeric());
+    match begins_well && name.len() <= NAME_BYTES_MAX && name.bytes().all(is_allowed) {
+        true => Ok(()),
+        false => Err(format!(
+            "{name:?} cannot be a name: begin with a letter or digit, and use at most {NAME_BYTES_MAX} letters, digits and -_."
+        )),
+    }
+}
+
+impl Host {
+    pub fn parse(text: &str) -> Result<Host, String> {
+        let (name, place) =
+            text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=HOST, such as m1=10.0.0.1"))?;
+        check_name(name)?;
+        if name.eq_ignore_ascii_case("admin") {
+            return Err(format!("{name} is the name of the operator's folder; give the member another"));
+        } else if place.contains(['=', ',']) {
+            return Err(format!("{text:?} is not one NAME=HOST; separate the members with spaces"));
+        } else if place.contains('/') {
+            return Err(format!(
+                "{name}: {place:?} is not a host; give a name or an address, without https:// or a path"
+            ));
+        }
+        let (host, port) = match place.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            Some((host, "")) => (host, None),
+            Some((host, rest)) => (host, Some(rest.strip_prefix(':').unwrap_or("?"))),
+            None if place.matches(':').count() > 1 => (place, None),
+            None => place.split_once(':').map_or((place, None), |(host, port)| (host, Some(port))),
+        };
+        let address = Address::new(host);
+        if let Some(problem) = address.problem() {
+            return Err(format!("{name}: {host:?} {problem}; give the address at which the other members reach it"));
+        }
+        let port = port.map_or(Some(CLIENT_PORT), |port| port.parse().ok().filter(|port| (1..u16::MAX).contains(port)));
+        let port = port.ok_or_else(|| format!("{name}: the port in {place:?} must be a number from 1 to 65534"))?;
+        Ok(Host { name: name.to_owned(), address, port })
+    }
+
+    pub fn client_url(&self) -> String {
+        format!("https://{}:{}", self.address, self.port)
+    }
+
+    pub fn peer_url(&self) -> String {
+        format!("https://{}:{}", self.address, self.port + 1)
+    }
+
+    /// The same ports at the address to listen on. etcd binds no name but `localhost`.
+    pub fn listening(&self) -> Host {
+        let address = if self.address.ip().is_some() { self.address.clone() } else { Address::new("0.0.0.0") };
+        Host { address, ..self.clone() }
+    }
+
+    /// Checks that it can be in one cluster with the member `name` at `urls`.
+    pub fn check_beside<'a>(&self, name: &str, urls: impl IntoIterator<Item = &'a String>) -> Result<(), String> {
+        let own = &self.name;
+        if own.eq_ignore_ascii_case(name) {
+            return Err(format!("the name {own} is used twice; each member needs its own"));
+        }
+        for url in urls.into_iter().flat_map(|url| Url::parse(url)).filter(|url| !url.is_unix()) {
+            let address = Address::new(url.host());
+            let is_same = address == self.address || (address.ip().is_some() && address.ip() == self.address.ip());
+            if is_same && url.port().parse().is_ok_and(|port| (self.port..=self.port + 1).contains(&port)) {
+                return Err(format!(
+                    "{own} and {name} would both use {address}:{}; give another address, or a port that differs by 2 or more",
+                    url.port()
+                ));
+            } else if address.is_loopback() != self.address.is_loopback() {
+                return Err(format!(
+                    "of {own} at {} and {name} at {address}, only one has a loopback address, which other hosts cannot \
+                     reach; use such addresses for all members or for none",
+                    self.address
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_both_kinds_of_addresses_become_urls() {
+        for (text, peer, listen) in [
+            ("a=10.0.0.1", "https://10.0.0.1:2380", "https://10.0.0.1:2379"),
+            ("a=DB.test.:7000", "https://db.test:7001", "https://0.0.0.0:7000"),
+            ("a=localhost:7000", "https://localhost:7001", "https://localhost:7000"),
+            ("a=fd00:0::1", "https://[fd00::1]:2380", "https://[fd00::1]:2379"),
+            ("a=[::1]:7000", "https://[::1]:7001", "https://[::1]:7000"),
+            ("a=[::ffff:10.0.0.1]", "https://10.0.0.1:2380", "https://10.0.0.1:2379"),
+        ] {
+            let host = Host::parse(text).unwrap();
+            assert_eq!([host.peer_url(), host.listening().client_url()], [peer, listen]);
+        }
+        for text in
+            ["a=", "a=10.0.0.256", "a=10.1", "a=[::1]7", "a=[::1", "a=b:65535", "a=b:", "a=fe80::1%eth0", "..=b"]
+        {
+            assert!(Host::parse(text).is_err(), "{text}");
+        }
+    }
+}

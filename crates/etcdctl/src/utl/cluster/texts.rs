@@ -1,0 +1,189 @@
+//! The configuration files and scripts in the folders, and the steps that start a member.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use archive::Time;
+use serde_json::Value;
+use syntax::shell_word;
+
+use super::host::Host;
+
+/// The package's unit can write only here.
+const STATE_DIRECTORY: &str = "/var/lib/etcd";
+
+/// A path for a printed command.
+pub fn word(path: &Path) -> String {
+    shell_word(&path.to_string_lossy())
+}
+
+/// A time for a message.
+pub fn time(time: SystemTime) -> Time {
+    Time((inspect::seconds(time) * 1000.0) as i64)
+}
+
+/// The part of `etcd.yaml` that is the same for all members.
+pub fn common(token: &str, lifetime: Duration, archive: Option<&str>) -> String {
+    let lifetime = match lifetime.as_secs() {
+        seconds if seconds % 3600 == 0 => format!("{}h", seconds / 3600),
+        seconds => format!("{seconds}s"),
+    };
+    let archive = match archive {
+        Some(location) => format!("archive-location: {}", Value::from(location)),
+        None => "#archive-location: /mnt/backup/etcd".to_owned(),
+    };
+    format!(
+        "\
+# Keep the following settings the same on all members, and in admin/common.yaml for new ones.
+initial-cluster-token: {token}
+
+# Relative paths start at the folder of this file.
+paths-relative-to-file: true
+data-dir: data
+
+# The member writes the files in tls/, and renews them after half of their lifetime.
+issued-cert-lifetime: {lifetime}
+client-transport-security:
+  issuer-file: authority/client-issuer.pem
+  trusted-ca-file: authority/client-ca.pem
+  cert-file: tls/server.pem
+  key-file: tls/server-key.pem
+  client-cert-auth: true
+peer-transport-security:
+  issuer-file: authority/peer-issuer.pem
+  trusted-ca-file: authority/peer-ca.pem
+  cert-file: tls/peer.pem
+  key-file: tls/peer-key.pem
+  client-cert-auth: true
+  # Only members have certificates of this authority, so a peer may connect from any of its addresses.
+  skip-client-san-verification: true
+
+# Creates the user root and enables authentication, before the first client is served.
+initial-auth: true
+# Keeps one hour of history.
+auto-compaction-retention: 1h
+# A member that has lost its data joins again, and a new one gets its vote when it has caught up.
+auto-rejoin: true
+auto-promote-learners: true
+
+# Continuous backup, by one member at a time.
+{archive}
+#archive-args: [--retain=30d]
+
+#audit-log: audit.log
+#enable-log-rotation: true
+"
+    )
+}
+
+/// `etcd.yaml`. `state` is `new` or `existing`.
+pub fn configuration(host: &Host, initial_cluster: &str, state: &str, common: &str) -> String {
+    let (name, listening) = (Value::from(host.name.as_str()), host.listening());
+    format!(
+        "\
+# Start this member with: etcd --config-file etcd.yaml
+name: {name}
+listen-client-urls: {}
+advertise-client-urls: {}
+listen-peer-urls: {}
+initial-advertise-peer-urls: {}
+# Serves /metrics and /health without a certificate.
+#listen-metrics-urls: http://127.0.0.1:2381
+
+initial-cluster: {}
+initial-cluster-state: {state}
+
+{common}",
+        listening.client_url(),
+        host.client_url(),
+        listening.peer_url(),
+        host.peer_url(),
+        Value::from(initial_cluster),
+    )
+}
+
+/// `etcd.default`
+pub fn unit_settings(name: &str) -> String {
+    format!(
+        "\
+# For etcd.service: copy this file to /etc/default/etcd, and its folder to {STATE_DIRECTORY}/{name}.
+ETCD_CONFIG_FILE={STATE_DIRECTORY}/{name}/etcd.yaml
+# These clear the defaults of the unit, which the file replaces.
+ETCD_NAME=
+ETCD_DATA_DIR=
+
+# For an archive at s3://. Only root should then be able to read this file.
+#AWS_ENDPOINT_URL=https://s3.example.com
+#AWS_REGION=us-east-1
+#AWS_ACCESS_KEY_ID=
+#AWS_SECRET_ACCESS_KEY=
+"
+    )
+}
+
+/// The user and the cluster's token in an `env`.
+pub fn owner_of(env: &str) -> Option<(&str, &str)> {
+    env.lines().find_map(|line| line.trim_end().strip_prefix("# user ")?.split_once(" of cluster "))
+}
+
+/// `env`. It finds its own folder, so that the folder can be moved.
+pub fn env(user: &str, token: &str, is_admin: bool) -> String {
+    let owner = format!("# user {user} of cluster {token}");
+    let admin = if is_admin { "\n    export ETCDUTL_ADMIN=\"$etcd_folder\"" } else { "" };
+    format!(
+        r#"# Sets up etcdctl. Load it into a shell with: . ./env
+{owner}
+
+# bash and zsh know the path of this file. Other shells have it open.
+etcd_folder=
+for etcd_file in "${{BASH_SOURCE:-$0}}" /proc/$$/fd/12 /proc/$$/fd/11 /proc/$$/fd/10 ./env; do
+    if [ -f "$etcd_file" ] && grep -qsxF -- '{owner}' "$etcd_file"; then
+        etcd_folder=$(dirname -- "$(readlink -f -- "$etcd_file")")
+        break
+    fi
+done
+if [ -n "$etcd_folder" ]; then
+    export ETCDCTL_ENDPOINTS="$(tr -d '[:space:]' <"$etcd_folder/endpoints")"
+    export ETCDCTL_CACERT="$etcd_folder/ca.pem"
+    export ETCDCTL_CERT="$etcd_folder/cert.pem"
+    export ETCDCTL_KEY="$etcd_folder/key.pem"{admin}
+    unset etcd_file etcd_folder
+else
+    echo "env: this shell cannot find the file's folder; change to it, and run: . ./env" >&2
+    false
+fi
+"#
+    )
+}
+
+/// The numbered steps that start members from their folders.
+pub fn start_steps(members: &[(&Host, &Path)]) -> String {
+    let (first, folder) = members[0];
+    if first.address.is_loopback() {
+        let start =
+            |(_, folder): &(&Host, &Path)| format!("     etcd --config-file {}\n", word(&folder.join("etcd.yaml")));
+        return format!("1. Start each member:\n\n{}", members.iter().map(start).collect::<String>());
+    }
+    let copy = |(host, folder): &(&Host, &Path)| {
+        format!("     scp -rp {} {}\n", word(folder), shell_word(&format!("{}:", host.address)))
+    };
+    let (copies, name) = (members.iter().map(copy).collect::<String>(), &first.name);
+    let copied = word(folder.file_name().map_or(folder, Path::new));
+    let others = if members.len() > 1 { format!(" On the other hosts, replace {name}.") } else { String::new() };
+    format!(
+        "\
+1. Copy each folder to its host, and start the member there:
+
+{copies}
+   With the package's unit, as root.{others}
+
+     mkdir -p {STATE_DIRECTORY} && mv -T {copied} {STATE_DIRECTORY}/{name} && chown -R etcd: {STATE_DIRECTORY}
+     cp {STATE_DIRECTORY}/{name}/etcd.default /etc/default/etcd
+     systemctl enable --now --no-block etcd
+
+   Or without it:
+
+     etcd --config-file {copied}/etcd.yaml
+"
+    )
+}

@@ -1,0 +1,108 @@
+//! Connects gRPC calls to the audit log. Nothing here runs without `--audit-log`.
+//!
+//! Every call has an entry, which the gate, the handler and the proposal reach as the [`current`] one. A call that
+//! [changes something](describe::call) gets one line with its result. Any other call gets a line for each request that
+//! is [`refused`], and for each [`step`] that writes.
+
+mod describe;
+
+pub(super) use describe::{identify_login, lease};
+
+use crate::client::Client;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use grpc::{Code, Status};
+use node::access::{Access, Credentials};
+use node::{Error, Handle, Unavailable};
+use proto::etcdserverpb::InternalRaftRequest;
+use proto::methods::Method;
+use store::Reply;
+use store::auth::Operation;
+use telemetry::audit::{self, Entry, Log, Verdict};
+
+/// The entry of the call that is being served.
+pub(super) fn current(handle: &Handle) -> Option<Entry> {
+    handle.settings().audit.as_ref().and_then(|_| audit::current())
+}
+
+/// Serves a call with an entry. `message` is the request of a unary call.
+pub(super) fn call<'a, T: Send + 'a>(
+    log: &Log,
+    access: Access<'a>,
+    client: &Client,
+    method: &'static Method,
+    message: Bytes,
+    served: BoxFuture<'a, Result<T, Status>>,
+) -> BoxFuture<'a, Result<T, Status>> {
+    let via = match (client.is_console, client.uses_gateway) {
+        (true, _) => "console",
+        (false, true) => "gateway",
+        (false, false) => "grpc",
+    };
+    let service = method.service.rsplit('.').next().unwrap_or_default();
+    let entry = log.entry(client.flow.address(), via, [service, ".", method.name]);
+    let entry = entry.with_certificate(client.common_name.as_deref());
+    if !matches!(access.credentials, Credentials::CommonName(_)) {
+        entry.identify("");
+    }
+    describe::call(&entry, access.handle, method.path, message);
+    Box::pin(async move {
+        let result = entry.scope(served).await;
+        match &result {
+            Ok(_) => entry.end(Verdict::Ok),
+            Err(status) if entry.is_recorded() => {
+                // A malformed request is refused before its caller is checked.
+                if !entry.has_user() {
+                    entry.identify(&Box::pin(access.user()).await);
+                }
+                entry.end(verdict(status));
+            }
+            Err(_) => {}
+        }
+        result
+    })
+}
+
+fn verdict(status: &Status) -> Verdict {
+    let is = |reason: Unavailable| Error::from(reason).message() == status.message();
+    let may_take_effect = match status.code() {
+        Code::Unavailable => !is(Unavailable::Unhealthy),
+        Code::DeadlineExceeded | Code::Canceled => true,
+        _ => is(Unavailable::TransferTimeout),
+    };
+    if may_take_effect {
+        Verdict::Failed(status.message().to_owned())
+    } else {
+        Verdict::Refused(status.message().to_owned())
+    }
+}
+
+/// Records that the caller may not perform an operation, unless the call gets a line anyway.
+pub(super) fn refused(call: &Entry, operation: Operation<'_>, reason: &str) {
+    if !call.is_recorded() {
+        let request = call.step();
+        request.describe(|details| describe::operation(details, operation));
+        request.end(Verdict::Refused(reason.to_owned()));
+    }
+}
+
+/// The entry of a write that a lock or an election makes for its caller.
+pub(super) fn step(call: &Entry, handle: &Handle, command: &InternalRaftRequest) -> Entry {
+    let step = call.step();
+    step.record(|details| describe::command(details, handle, command));
+    step
+}
+
+/// Waits for the proposal of a [`step`].
+pub(super) async fn proposal(
+    step: Entry,
+    proposed: impl Future<Output = Result<Reply, Error>>,
+) -> Result<Reply, Error> {
+    let result = step.scope(proposed).await;
+    step.end(match &result {
+        Ok(_) => Verdict::Ok,
+        Err(Error::Refused(refusal)) => Verdict::Refused(refusal.message().to_owned()),
+        Err(error) => Verdict::Failed(error.message().into_owned()),
+    });
+    result
+}

@@ -1,0 +1,43 @@
+//! Connects requests to the audit log. It must never read a body or a query, because both can hold values.
+
+use fair::Flow;
+use http::{Method, Response, StatusCode};
+use net::page::Body;
+use telemetry::audit::{Entry, Log, Verdict};
+
+const APIS: [&str; 4] = ["/v2/keys", "/v2/members", "/v2/machines", "/v2/stats"];
+
+/// The entry of a request. One that may change keys or members always gets a line.
+pub(crate) fn begin(log: &Log, flow: &Flow, common_name: Option<&str>, method: &Method, path: &[u8]) -> Entry {
+    let (verb, operation) = match *method {
+        Method::PUT => ("PUT", "put"),
+        Method::POST => ("POST", "put"),
+        Method::DELETE => ("DELETE", "delete"),
+        Method::HEAD => ("HEAD", "read"),
+        _ => ("GET", "read"),
+    };
+    let found = APIS.into_iter().find_map(|api| Some((api, path.strip_prefix(api.as_bytes())?)));
+    let (api, rest) = found.unwrap_or(("/v2", path));
+    let entry = log.entry(flow.address(), "v2", [verb, " ", api]).with_certificate(common_name);
+    entry.describe(|details| match (api, rest) {
+        ("/v2/keys", _) => details.key(operation, if rest.is_empty() { b"/" } else { rest }, &[], None),
+        ("/v2/members", [b'/', id @ ..]) if !id.is_empty() => details.text("member", &String::from_utf8_lossy(id)),
+        _ => {}
+    });
+    if operation != "read" {
+        entry.record(|_| {});
+    }
+    entry
+}
+
+/// Waits for the response, and records its status. The message of an error can quote values.
+pub(crate) async fn serve(entry: Entry, served: impl Future<Output = Response<Body>>) -> Response<Body> {
+    let response = entry.scope(served).await;
+    match response.status() {
+        status if !entry.is_recorded() && status != StatusCode::UNAUTHORIZED => {}
+        status if status.is_success() => entry.end(Verdict::Ok),
+        status if status.is_server_error() => entry.end(Verdict::Failed(status.to_string())),
+        status => entry.end(Verdict::Refused(status.to_string())),
+    }
+    response
+}
