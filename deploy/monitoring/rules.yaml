@@ -117,15 +117,26 @@ groups:
           description: Near the limit, new clients wait. Look for a client that leaks connections, or raise the limit.
           manual: docs/reference/limits.md#open-files-and-threads
 
+      # A certificate that its member issues counts only if the renewal is overdue. The 5 minutes cover a scrape's age.
       - alert: EtcdCertificateExpiring
-        expr: quorate_tls_certificate_not_after_seconds{job=~".*etcd.*"} - time() < 14 * 86400
+        expr: >-
+          quorate_tls_certificate_not_after_seconds{job=~".*etcd.*"} - time() < 14 * 86400
+          unless ignoring (subject) quorate_tls_certificate_renewal_due_seconds{job=~".*etcd.*"} > time() - 300
         labels: { severity: warning }
         annotations:
           summary: A certificate of member {{ $labels.instance }} of {{ $labels.job }} has less than 14 days left.
           description: >-
             Connections that need an expired certificate are refused. Replace {{ $labels.subject }} in
-            {{ $labels.file }}. No restart is needed.
-          manual: docs/guides/certificates.md#replace-certificates
+            {{ $labels.file }}. No restart is needed. If the member issues it, its log says why the renewal fails.
+          manual: docs/guides/certificates.md
+
+      - alert: EtcdAuditLinesLost
+        expr: increase(quorate_audit_lines_lost_total{job=~".*etcd.*"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The audit log of member {{ $labels.instance }} of {{ $labels.job }} has lost lines.
+          description: Some calls were served but not recorded. Check the free space and the speed of the file's disk.
+          manual: docs/reference/audit-log.md#lost-lines
 
       # One working archiver is enough. The age begins at 0 in each process, so it would miss one that restarts again
       # and again before its first snapshot.

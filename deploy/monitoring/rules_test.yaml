@@ -21,6 +21,7 @@ tests:
       - { series: 'process_open_fds{job="etcd", instance="a"}', values: 590x30 }
       - { series: 'process_max_fds{job="etcd", instance="a"}', values: 1000x30 }
       - { series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a"}', values: 1296000x30 }
+      - { series: 'quorate_audit_lines_lost_total{job="etcd", instance="a"}', values: 7x30 }
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
         eval_time: 30m
@@ -44,6 +45,7 @@ tests:
       - { series: 'process_open_fds{job="etcd", instance="a"}', values: 610x30 }
       - { series: 'process_max_fds{job="etcd", instance="a"}', values: 1000x30 }
       - { series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a"}', values: 1209600x30 }
+      - { series: 'quorate_audit_lines_lost_total{job="etcd", instance="a"}', values: 0x9 1x20 }
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 15m
@@ -56,6 +58,31 @@ tests:
           - { labels: '{alertname="EtcdDiskFull", severity="critical"}', value: 1 }
           - { labels: '{alertname="EtcdFileDescriptorsNearlyUsed", severity="warning"}', value: 1 }
           - { labels: '{alertname="EtcdCertificateExpiring", severity="warning"}', value: 1 }
+          - { labels: '{alertname="EtcdAuditLinesLost", severity="warning"}', value: 1 }
+
+  - name: A short-lived certificate fires only when its renewal is overdue, and its authority fires regardless
+    interval: 1m
+    input_series:
+      - series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a", file="peer.pem", subject="m1"}'
+        values: 1200+60x30
+      - series: 'quorate_tls_certificate_renewal_due_seconds{job="etcd", instance="a", file="peer.pem"}'
+        values: 0+60x30
+      - series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="a", file="ca.pem", subject="ca"}'
+        values: 86400x30
+      - series: 'quorate_tls_certificate_not_after_seconds{job="etcd", instance="b", file="peer.pem", subject="m2"}'
+        values: 1200x30
+      - series: 'quorate_tls_certificate_renewal_due_seconds{job="etcd", instance="b", file="peer.pem"}'
+        values: 600x30
+    promql_expr_test:
+      - expr: count by (alertname, instance, file) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - { labels: '{alertname="EtcdCertificateExpiring", instance="a", file="ca.pem"}', value: 1 }
+      - expr: count by (alertname, instance, file) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="EtcdCertificateExpiring", instance="a", file="ca.pem"}', value: 1 }
+          - { labels: '{alertname="EtcdCertificateExpiring", instance="b", file="peer.pem"}', value: 1 }
 
   - name: Members fail one after the other, while another cluster has a leader and an unrelated job is down
     interval: 1m
