@@ -14,6 +14,8 @@ pub struct Client {
     pub server_address: Option<SocketAddr>,
     /// The common name of the verified certificate. It is set only with `--client-cert-auth`.
     pub common_name: Option<String>,
+    /// The same for the audit log, also where it names no user.
+    pub certificate_name: Option<String>,
     /// Whether it may list the members without a user. Patroni does that through the gateway before it logs in.
     pub may_list_members: bool,
     /// Whether it calls through the JSON gateway.
@@ -35,6 +37,7 @@ impl Client {
             flow: flow.with_user(common_name.as_deref().unwrap_or_default()),
             server_address: traces::is_enabled().then(|| stream.local()).flatten(),
             common_name,
+            certificate_name: handle.settings().audit.as_ref().and_then(|_| stream.common_name()),
             has_certificate: stream.peer_certificate().is_some(),
             ..Client::default()
         }

@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use telemetry::audit::{self, Verdict};
+use telemetry::audit::{self, Name, Verdict};
 use telemetry::logging::throttle::Throttle;
 use tls::HandshakeError;
 
@@ -101,7 +101,7 @@ impl Rejections {
         }
         if let Some(audit) = self.audit.as_ref().filter(|_| reason.is_about_tls()) {
             let address = address.map(|address| address.ip().to_canonical());
-            audit.entry(address, "tls", ["", "", "Handshake"]).end(Verdict::Refused(reason.to_string()));
+            audit.entry(address, "tls", Name::Step("Handshake")).end(Verdict::Refused(reason.to_string()));
         }
         // Go's name for a client of a unix socket.
         let address = address.map_or_else(|| "@".to_owned(), |address| address.to_string());

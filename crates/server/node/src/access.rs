@@ -11,6 +11,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use store::Refusal;
 use store::auth::{Caller, Operation, ROOT};
+use telemetry::audit::{self, Verdict};
 use telemetry::logging::throttle::Throttle;
 
 /// How a request identifies its caller.
@@ -172,13 +173,25 @@ pub fn lasting(user: &str) -> Caller {
     Caller { user: user.to_owned(), revision: u64::MAX }
 }
 
+/// The name in a login, if it may be logged. An unknown name may be a password in the wrong field.
+pub fn known_user<'a>(handle: &Handle, name: &'a str) -> Option<&'a str> {
+    handle.with_auth(|auth| auth.user(name).map(|_| name))
+}
+
+/// Records in the audit log that a password was right, in a call that gets no line of its own.
+pub fn audit_password_check() {
+    if let Some(login) = audit::current().filter(|call| !call.is_recorded()).map(|call| call.step()) {
+        login.record(|details| details.text("action", "login"));
+        login.end(Verdict::Ok);
+    }
+}
+
 /// Warns about a failed login, at most once a second.
 pub fn log_failed_login(handle: &Handle, address: Option<IpAddr>, name: &str, error: &Error) {
     static WARNINGS: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(Duration::from_secs(1))));
     let due = WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).due("login", Instant::now());
     let Some(suppressed) = due else { return };
-    // An unknown name may be a password in the wrong field.
-    let user = handle.with_auth(|auth| auth.user(name).map(|_| name));
+    let user = known_user(handle, name);
     let remote = address.map(|address| address.to_string());
     tracing::warn!(user, remote, %error, "suppressed-lines" = suppressed, "invalid authentication was requested");
 }

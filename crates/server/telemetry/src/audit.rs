@@ -15,5 +15,5 @@ mod entry;
 mod queue;
 
 pub use details::{Branch, Details};
-pub use entry::{Applied, Entry, Verdict, current, unrecorded};
+pub use entry::{Applied, Entry, Name, Verdict, current, unrecorded};
 pub use queue::Log;

@@ -66,8 +66,7 @@ impl<'a> Credentials<'a> {
     async fn log_in(&self, view: View, header: &[u8]) -> Result<Identified, Error> {
         let (user, password) = basic(header).ok_or_else(Error::unauthorized)?;
         if let Some(entry) = telemetry::audit::current() {
-            // An unknown name may be a password in the wrong field.
-            entry.identify(if view.auth().user(&user).is_some() { &user } else { "" });
+            entry.identify(access::known_user(self.handle, &user).unwrap_or_default());
         }
         let passwords = self.handle.passwords();
         if stored_hash(&view, &user).is_some_and(|hash| passwords.recalls(self.flow, &user, &password, &hash)) {
@@ -83,6 +82,7 @@ impl<'a> Credentials<'a> {
             access::log_failed_login(self.handle, self.flow.address(), &user, &store::Refusal::AuthFailed.into());
             return Err(Error::unauthorized());
         }
+        access::audit_password_check();
         Ok(Identified::new(view, &user))
     }
 

@@ -3,7 +3,7 @@
 use fair::Flow;
 use http::{Method, Response, StatusCode};
 use net::page::Body;
-use telemetry::audit::{Entry, Log, Verdict};
+use telemetry::audit::{self, Details, Entry, Log, Name, Verdict};
 
 const APIS: [&str; 4] = ["/v2/keys", "/v2/members", "/v2/machines", "/v2/stats"];
 
@@ -18,7 +18,7 @@ pub(crate) fn begin(log: &Log, flow: &Flow, common_name: Option<&str>, method: &
     };
     let found = APIS.into_iter().find_map(|api| Some((api, path.strip_prefix(api.as_bytes())?)));
     let (api, rest) = found.unwrap_or(("/v2", path));
-    let entry = log.entry(flow.address(), "v2", [verb, " ", api]).with_certificate(common_name);
+    let entry = log.entry(flow.address(), "v2", Name::Http(verb, api)).with_certificate(common_name);
     entry.describe(|details| match (api, rest) {
         ("/v2/keys", _) => details.key(operation, if rest.is_empty() { b"/" } else { rest }, &[], None),
         ("/v2/members", [b'/', id @ ..]) if !id.is_empty() => details.text("member", &String::from_utf8_lossy(id)),
@@ -30,13 +30,20 @@ pub(crate) fn begin(log: &Log, flow: &Flow, common_name: Option<&str>, method: &
     entry
 }
 
+/// Adds to the entry of the request that is being served.
+pub(crate) fn describe(add: impl FnOnce(&mut Details)) {
+    if let Some(entry) = audit::current() {
+        entry.describe(add);
+    }
+}
+
 /// Waits for the response, and records its status. The message of an error can quote values.
 pub(crate) async fn serve(entry: Entry, served: impl Future<Output = Response<Body>>) -> Response<Body> {
     let response = entry.scope(served).await;
     match response.status() {
         status if !entry.is_recorded() && status != StatusCode::UNAUTHORIZED => {}
         status if status.is_success() => entry.end(Verdict::Ok),
-        status if status.is_server_error() => entry.end(Verdict::Failed(status.to_string())),
+        status if status.is_server_error() => entry.end(Verdict::Unknown(status.to_string())),
         status => entry.end(Verdict::Refused(status.to_string())),
     }
     response

@@ -6,7 +6,7 @@ use crate::error::{Code, Error};
 use crate::request::{self, Request, Write};
 use crate::tree::{self, Lookup};
 use crate::wait::{self, Filter};
-use crate::{listing, response, time, write};
+use crate::{audited, listing, response, time, write};
 use http::{Method, Response, StatusCode};
 use net::page::Body;
 use node::Unavailable;
@@ -95,9 +95,13 @@ async fn change(
     write: &Write,
     omits_nodes: bool,
 ) -> Result<(Response<Body>, i64), Error> {
+    audited::describe(|details| details.flag("recursive", write.is_recursive));
     let outcome = write::execute(credentials, write).await;
     credentials.handle.extension::<Counts>().of(write.action).count(outcome.is_ok());
     let change = outcome?;
+    if write.is_in_order {
+        audited::describe(|details| details.restart().key("put", change.node.path.text(), &[], None));
+    }
     let is_created = matches!(change.action, Action::Set | Action::Create) && change.previous.is_none();
     let status = if is_created { StatusCode::CREATED } else { StatusCode::OK };
     let text = if omits_nodes { format!("{{\"action\":\"{}\"}}\n", change.action.name()) } else { change.to_json() };

@@ -2,7 +2,7 @@
 
 use crate::access::Credentials;
 use crate::error::{Error, Failure};
-use crate::response;
+use crate::{audited, response};
 use http::{Method, Request, Response, StatusCode};
 use net::page::{self, Body, full_body};
 use node::Handle;
@@ -76,8 +76,8 @@ async fn change(credentials: &Credentials<'_>, name: &str, request: Request<Body
     } else {
         peer_urls(request).await?
     };
-    if let Some(entry) = telemetry::audit::current().filter(|_| !urls.is_empty()) {
-        entry.describe(|details| details.text("peer_urls", &urls.join(",")));
+    if !urls.is_empty() {
+        audited::describe(|details| details.text("peer_urls", &urls.join(",")));
     }
     // No later check would notice that this member lags.
     handle.linearizable().await.map_err(Error::from)?;
@@ -88,7 +88,10 @@ async fn change(credentials: &Credentials<'_>, name: &str, request: Request<Body
         _ => handle.remove_member(id).await.map(|_| None),
     };
     Ok(match outcome.map_err(|error| failure(handle, &method, id, error))? {
-        Some(member) => response::json(StatusCode::CREATED, to_json(&member) + "\n"),
+        Some(member) => {
+            audited::describe(|details| details.text("member", &hex(member.id)));
+            response::json(StatusCode::CREATED, to_json(&member) + "\n")
+        }
         None => response::empty(StatusCode::NO_CONTENT),
     })
 }

@@ -41,7 +41,11 @@ pub(crate) async fn execute(credentials: &Credentials<'_>, write: &Write) -> Res
         match planned {
             Ok(plan) => match propose(handle, Origin { caller: &caller, flow: &flow }, write.action, plan).await {
                 Ok(Some(change)) => return Ok(change),
-                Ok(None) | Err(node::Error::Refused(Refusal::AuthOldRevision | Refusal::UserEmpty)) => conflicts += 1,
+                Ok(None) | Err(node::Error::Refused(Refusal::AuthOldRevision | Refusal::UserEmpty)) => {
+                    // That proposal was not the write.
+                    telemetry::audit::current().iter().for_each(|entry| entry.set_outcome(None));
+                    conflicts += 1;
+                }
                 Err(error) => return Err(error.into()),
             },
             Err(error) if is_current => return Err(error),

@@ -14,10 +14,15 @@ use crate::words::{count, duration, list};
 const ARCHIVE_SECONDS_MAX: f64 = 15.0 * 60.0;
 /// A daily snapshot may be an hour late.
 const SNAPSHOT_SECONDS_MAX: f64 = 25.0 * 3600.0;
-/// The flags that can lose acknowledged writes. Each has its consequence.
-const DESTRUCTIVE: [(&str, &str); 2] = [
-    ("--force-new-cluster", "its next start removes all other members"),
-    ("--unsafe-no-fsync", "acknowledged writes are lost if its machine stops"),
+/// The unsafe flags, with their consequences.
+const UNSAFE_FLAGS: [(&str, Severity, &str); 7] = [
+    ("--force-new-cluster", Critical, "its next start removes all other members"),
+    ("--unsafe-no-fsync", Critical, "acknowledged writes are lost if its machine stops"),
+    ("--strict-reconfig-check=false", Warning, "a change of the membership can lose the quorum"),
+    ("--pre-vote=false", Warning, "a member that was cut off forces an election when it returns"),
+    ("--enable-pprof", Warning, "profiles need no user"),
+    ("--socket-reuse-port", Warning, "a second process can take connections at its ports"),
+    ("--discard-v2-keys", Warning, "another import would drop keys of API version 2"),
 ];
 const AGAIN: &str = "etcdctl doctor --production";
 
@@ -132,10 +137,8 @@ fn unsafe_flags(members: &[Examined<'_>]) -> Vec<Finding> {
         member.setup.unsafe_flags.iter().for_each(|flag| flags.entry(flag).or_default().push(member.name));
     }
     let of = |(flag, names): (&str, Vec<&str>)| {
-        let (severity, consequence) = match DESTRUCTIVE.iter().find(|(known, _)| *known == flag) {
-            Some((_, consequence)) => (Critical, *consequence),
-            None => (Warning, "it is meant for tests or for a single start"),
-        };
+        let known = UNSAFE_FLAGS.into_iter().find(|(known, ..)| *known == flag);
+        let (_, severity, consequence) = known.unwrap_or((flag, Warning, "it is not meant for production"));
         let (summary, evidence) = (format!("{flag} is set"), format!("on {}; {consequence}", list(&names)));
         report("unsafe-flag", severity, &summary, evidence, "Remove it, and restart one member at a time")
     };

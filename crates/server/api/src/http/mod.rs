@@ -29,7 +29,7 @@ use node::Handle;
 use std::io::Write;
 use std::sync::Once;
 use syntax::version;
-use telemetry::audit::Verdict;
+use telemetry::audit::{Name, Verdict};
 
 /// The OpenAPI document of the gateway. etcd serves none.
 const OPENAPI: &str = "/openapi.json";
@@ -127,7 +127,7 @@ impl Site {
     fn refuse(&self, refusal: Response<Bytes>) -> Response<HttpBody> {
         if let Some(log) = &self.handle.settings().audit {
             let reason = String::from_utf8_lossy(refusal.body()).trim().lines().next().unwrap_or_default().to_owned();
-            let entry = log.entry(self.client.flow.address(), "http", ["", "", "Request"]);
+            let entry = log.entry(self.client.flow.address(), "http", Name::Step("Request"));
             entry.with_certificate(self.client.common_name.as_deref()).end(Verdict::Refused(reason));
         }
         refusal.map(full_body)

@@ -1,12 +1,12 @@
 //! Connects gRPC calls to the audit log. Nothing here runs without `--audit-log`.
 //!
 //! Every call has an entry, which the gate, the handler and the proposal reach as the [`current`] one. A call that
-//! [changes something](describe::call) gets one line with its result. Any other call gets a line for each request that
+//! changes something gets one line with its result. Any other call gets a line for each request that
 //! is [`refused`], and for each [`step`] that writes.
 
 mod describe;
 
-pub(super) use describe::{identify_login, lease};
+pub(super) use describe::{admitted_txn, identify_login, lease, revocation};
 
 use crate::client::Client;
 use bytes::Bytes;
@@ -15,14 +15,21 @@ use grpc::{Code, Status};
 use node::access::{Access, Credentials};
 use node::{Error, Handle, Unavailable};
 use proto::etcdserverpb::InternalRaftRequest;
-use proto::methods::Method;
+use proto::methods::{Method, path};
 use store::Reply;
 use store::auth::Operation;
-use telemetry::audit::{self, Entry, Log, Verdict};
+use telemetry::audit::{self, Details, Entry, Log, Name, Verdict};
 
 /// The entry of the call that is being served.
 pub(super) fn current(handle: &Handle) -> Option<Entry> {
     handle.settings().audit.as_ref().and_then(|_| audit::current())
+}
+
+/// Adds to the entry of the call that is being served.
+pub(super) fn describe(handle: &Handle, add: impl FnOnce(&mut Details)) {
+    if let Some(entry) = current(handle) {
+        entry.describe(add);
+    }
 }
 
 /// Serves a call with an entry. `message` is the request of a unary call.
@@ -40,8 +47,8 @@ pub(super) fn call<'a, T: Send + 'a>(
         (false, false) => "grpc",
     };
     let service = method.service.rsplit('.').next().unwrap_or_default();
-    let entry = log.entry(client.flow.address(), via, [service, ".", method.name]);
-    let entry = entry.with_certificate(client.common_name.as_deref());
+    let entry = log.entry(client.flow.address(), via, Name::Rpc(service, method.name));
+    let entry = entry.with_certificate(client.certificate_name.as_deref());
     if !matches!(access.credentials, Credentials::CommonName(_)) {
         entry.identify("");
     }
@@ -51,11 +58,11 @@ pub(super) fn call<'a, T: Send + 'a>(
         match &result {
             Ok(_) => entry.end(Verdict::Ok),
             Err(status) if entry.is_recorded() => {
-                // A malformed request is refused before its caller is checked.
-                if !entry.has_user() {
+                // A malformed request is refused before its caller is checked. A login has named its own user.
+                if !entry.has_user() && !matches!(method.path, path::AUTHENTICATE | path::SURVEY) {
                     entry.identify(&Box::pin(access.user()).await);
                 }
-                entry.end(verdict(status));
+                entry.end(verdict(method, status));
             }
             Err(_) => {}
         }
@@ -63,18 +70,18 @@ pub(super) fn call<'a, T: Send + 'a>(
     })
 }
 
-fn verdict(status: &Status) -> Verdict {
-    let is = |reason: Unavailable| Error::from(reason).message() == status.message();
+fn verdict(method: &Method, status: &Status) -> Verdict {
+    let (message, text_of) =
+        (status.message().to_owned(), |reason: Unavailable| Error::from(reason).message().into_owned());
     let may_take_effect = match status.code() {
-        Code::Unavailable => !is(Unavailable::Unhealthy),
+        Code::Unavailable => message != text_of(Unavailable::Unhealthy),
         Code::DeadlineExceeded | Code::Canceled => true,
-        _ => is(Unavailable::TransferTimeout),
+        // A part of a snapshot may have been sent.
+        Code::Internal | Code::Unknown if method.server_streaming => true,
+        // Locks replace the code. The messages of all timeouts begin alike.
+        _ => message.starts_with(&text_of(Unavailable::Timeout)),
     };
-    if may_take_effect {
-        Verdict::Failed(status.message().to_owned())
-    } else {
-        Verdict::Refused(status.message().to_owned())
-    }
+    if may_take_effect { Verdict::Unknown(message) } else { Verdict::Refused(message) }
 }
 
 /// Records that the caller may not perform an operation, unless the call gets a line anyway.
@@ -89,7 +96,7 @@ pub(super) fn refused(call: &Entry, operation: Operation<'_>, reason: &str) {
 /// The entry of a write that a lock or an election makes for its caller.
 pub(super) fn step(call: &Entry, handle: &Handle, command: &InternalRaftRequest) -> Entry {
     let step = call.step();
-    step.record(|details| describe::command(details, handle, command));
+    step.record(|details| describe::command(details.restart(), handle, command));
     step
 }
 
@@ -102,7 +109,7 @@ pub(super) async fn proposal(
     step.end(match &result {
         Ok(_) => Verdict::Ok,
         Err(Error::Refused(refusal)) => Verdict::Refused(refusal.message().to_owned()),
-        Err(error) => Verdict::Failed(error.message().into_owned()),
+        Err(error) => Verdict::Unknown(error.message().into_owned()),
     });
     result
 }

@@ -1,6 +1,7 @@
 //! `etcdserverpb.Cluster`: listing and changing members.
 
 use super::answer::{linearizable, refused, status_of};
+use super::audited;
 use super::gate::Permit;
 use bytes::Bytes;
 use grpc::Status;
@@ -25,6 +26,7 @@ pub(super) async fn member_add(permit: Permit<'_>, request: MemberAddRequest) ->
     let handle = permit.handle();
     let urls = peer_urls(&request.peer_urls)?;
     let added = handle.add_member(urls, request.is_learner).await.map_err(|error| status_of(&error))?;
+    audited::describe(handle, |details| details.text("member", &syntax::hex(added.member.id)));
     Ok(added.encode(&handle.header(0)).into())
 }
 

@@ -61,7 +61,7 @@ pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result
     let cursor = Some(cursor).filter(|cursor| cursor.len() <= CURSOR_BYTES_MAX).map(|cursor| cursor.to_vec());
     let user = match name.is_empty() {
         true => permit.caller().user.clone(),
-        // A survey is repeated every second, so only a failed login is recorded.
+        // A survey is repeated every second, so a password that is remembered gets no line.
         false => {
             let entry = audited::current(handle).inspect(|entry| audited::identify_login(entry, handle, &name));
             let checked = check_password(&permit, name, password).await;

@@ -1,6 +1,7 @@
 //! `etcdserverpb.KV`: keys and values.
 
 use super::answer::{failed, linearizable, propose, read_error, refused, status_of};
+use super::audited;
 use super::budget::{
     INLINE_BYTES_MAX, INLINE_BYTES_MIN, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range, reserve_response,
     reserve_temporary, with_reservation,
@@ -92,6 +93,7 @@ pub(super) async fn txn(permit: Permit<'_>, request: TxnRequest) -> Result<Answe
         timed.end(answer.is_ok());
         return answer;
     }
+    audited::describe(handle, |details| audited::admitted_txn(details, &request));
     if handle.view().would_diverge(&request) {
         // The alarm may have been disarmed through another member.
         linearizable(handle).await?;

@@ -33,14 +33,13 @@ pub(super) async fn grant(permit: Permit<'_>, mut request: LeaseGrantRequest) ->
         request.id = handle.next_lease_id();
     }
     traced::lease_id(request.id);
-    if let Some(entry) = audited::current(handle) {
-        entry.describe(|details| audited::lease(details, request.id));
-    }
+    audited::describe(handle, |details| audited::lease(details.restart(), request.id));
     propose(handle, permit.origin(), InternalRaftRequest { lease_grant: Some(request), ..Default::default() }).await
 }
 
 pub(super) async fn revoke(permit: Permit<'_>, request: LeaseRevokeRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
+    audited::describe(handle, |details| audited::revocation(details.restart(), handle, request.id));
     propose(handle, permit.origin(), InternalRaftRequest { lease_revoke: Some(request), ..Default::default() }).await
 }
 

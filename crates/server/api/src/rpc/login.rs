@@ -9,7 +9,7 @@ use auth::PASSWORD_BYTES_MAX;
 use bytes::Bytes;
 use fair::Flow;
 use grpc::Status;
-use node::access::log_failed_login;
+use node::access::{audit_password_check, log_failed_login};
 use node::{Error, Handle, Origin, Unavailable};
 use proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
@@ -59,6 +59,7 @@ pub(super) async fn check_password(permit: &Permit<'_>, name: String, password: 
     }
     let matches = passwords.verify_and_remember(flow, &name, password, hash.clone()).await;
     if matches.map_err(|error| status_of(&error.into()))? && stored() == hash {
+        audit_password_check();
         return Ok(name);
     }
     let error = Refusal::AuthFailed.into();

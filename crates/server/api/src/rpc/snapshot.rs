@@ -44,9 +44,7 @@ pub(super) async fn snapshot(
     let started = Instant::now();
     let view = permit.view(Operation::Admin).await.map_err(|error| status_of(&error))?;
     let version = storage_version(view.roster().cluster_version()).unwrap_or_default().to_owned();
-    if let Some(entry) = audited::current(permit.handle()) {
-        entry.describe(|details| details.number("revision", view.revision()));
-    }
+    audited::describe(permit.handle(), |details| details.number("revision", view.revision()));
     let _reading = node::metrics::InFlight::reading();
     // The blocking threads hold the slot, because they outlive a cancelled call.
     let (plan, slot) = net::blocking(move || (view.image(), slot)).await;

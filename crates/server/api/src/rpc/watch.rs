@@ -5,6 +5,7 @@
 //! are queued, the client's next request is not read.
 
 use super::answer::status_of;
+use super::audited;
 use super::gate::{Guarded, Unchecked};
 use super::streams::Responses;
 use super::traced;
@@ -14,11 +15,12 @@ use futures_util::FutureExt;
 use grpc::Status;
 use member::hub::Response;
 use node::access::{Access, Credentials};
-use node::{Error, Unavailable, WatchStream, metrics};
+use node::{Error, Handle, Unavailable, WatchStream, metrics};
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use std::time::Instant;
-use store::Header;
+use store::auth::Operation;
+use store::{Header, Refusal};
 
 /// Reading requests pauses while this many responses are queued.
 const QUEUED_RESPONSES_MAX: usize = 64;
@@ -81,6 +83,9 @@ async fn send_batch(
         if let Some(events) = response.long.take() {
             return Box::pin(watch_long::send(handle, flow, &watching.views, outbound, response, *events)).await;
         }
+        if response.canceled && !response.created {
+            audit_revocation(handle, &response);
+        }
         outbound.send(encode(&Header { revision: response.revision, ..header }, &response))?;
         let ended = Instant::now();
         metrics::watch_response_sent(ended - started, &response);
@@ -88,6 +93,14 @@ async fn send_batch(
         next = outbound.ready().now_or_never().transpose()?.and_then(|()| watching.next_received());
     }
     Ok(())
+}
+
+/// Records a watch that has lost its permission.
+fn audit_revocation(handle: &Handle, cancellation: &Response) {
+    let denied = Refusal::PermissionDenied.message();
+    if let Some(entry) = audited::current(handle).filter(|_| cancellation.cancel_reason.ends_with(denied)) {
+        audited::refused(&entry, Operation::Authenticated, denied);
+    }
 }
 
 /// Passes a request to Hub. A refused watch does not end the stream.

@@ -71,12 +71,14 @@ impl Waiters {
     /// `kept_for`. A proposal that was lost on its way to the leader never gets a result.
     pub fn expire(&self, now: Instant, lost_after: Duration, kept_for: Duration) {
         // They are released without a lock.
-        let mut grants = Vec::new();
+        let (mut grants, mut entries) = (Vec::new(), Vec::new());
         for (number, has_abandoned) in (0..).zip(&self.has_abandoned) {
             let mut shard = self.shard(number);
             shard.retain(|_, waiter| {
                 grants.extend(waiter.grant.take_if(|_| now - waiter.since > lost_after.min(kept_for)));
-                waiter.sender.is_some() || now - waiter.since <= kept_for
+                let is_kept = waiter.sender.is_some() || now - waiter.since <= kept_for;
+                entries.extend(waiter.audit.take_if(|_| !is_kept));
+                is_kept
             });
             has_abandoned.store(shard.values().any(|waiter| waiter.sender.is_none()), Ordering::Relaxed);
         }

@@ -6,8 +6,9 @@ use std::fmt::Write;
 
 /// Longer keys and texts are cut.
 const TEXT_BYTES_MAX: usize = 4 << 10;
-/// The keys that are listed for a refused request. Anyone can send one, so its line must be short.
-const REFUSED_KEYS_MAX: usize = 16;
+/// Before its caller is admitted, a request lists no more keys after this many or this size. Anyone can send one.
+const FIRST_KEYS_MAX: usize = 16;
+const FIRST_KEYS_BYTES_MAX: usize = 4 << 10;
 
 /// What a request names.
 #[derive(Debug, Default)]
@@ -18,8 +19,7 @@ pub struct Details {
     keys: String,
     listed: usize,
     omitted: usize,
-    /// The length of the first [`REFUSED_KEYS_MAX`] elements.
-    short_length: usize,
+    is_unlimited: bool,
 }
 
 /// The place of an operation in a txn.
@@ -34,6 +34,9 @@ pub struct Branch {
 impl Details {
     /// Adds a key, or a range if `range_end` is not empty.
     pub fn key(&mut self, operation: &'static str, key: &[u8], range_end: &[u8], branch: Option<Branch>) {
+        if !self.is_unlimited && (self.listed >= FIRST_KEYS_MAX || self.keys.len() >= FIRST_KEYS_BYTES_MAX) {
+            return self.omit_keys(1);
+        }
         let out = &mut self.keys;
         out.reserve(key.len().min(TEXT_BYTES_MAX) + 32);
         out.extend([if self.listed == 0 { "" } else { "," }, r#"{"op":""#, operation, "\""]);
@@ -47,9 +50,17 @@ impl Details {
         }
         out.push('}');
         self.listed += 1;
-        if self.listed <= REFUSED_KEYS_MAX {
-            self.short_length = out.len();
-        }
+    }
+
+    /// Empties the details, to describe an admitted request again with all its keys.
+    pub fn restart(&mut self) -> &mut Details {
+        *self = Details { is_unlimited: true, ..Details::default() };
+        self
+    }
+
+    /// Whether keys are missing.
+    pub fn is_partial(&self) -> bool {
+        self.omitted > 0
     }
 
     /// Counts keys that are not listed.
@@ -62,16 +73,22 @@ impl Details {
         bytes(&mut self.fields, name, text.as_bytes());
     }
 
+    /// Adds `true` if it is set.
+    pub fn flag(&mut self, name: &'static str, is_set: bool) {
+        if is_set {
+            number(&mut self.fields, name, true);
+        }
+    }
+
     /// Adds a number.
     pub fn number(&mut self, name: &'static str, value: i64) {
         number(&mut self.fields, name, value);
     }
 
-    pub(super) fn write(&self, out: &mut String, is_refused: bool) {
-        let cut = if is_refused { self.listed.saturating_sub(REFUSED_KEYS_MAX) } else { 0 };
-        out.extend([r#","keys":["#, if cut > 0 { &self.keys[..self.short_length] } else { &self.keys }, "]"]);
-        if self.omitted + cut > 0 {
-            number(out, "omitted_keys", self.omitted + cut);
+    pub(super) fn write(&self, out: &mut String) {
+        out.extend([r#","keys":["#, &self.keys, "]"]);
+        if self.is_partial() {
+            number(out, "omitted_keys", self.omitted);
         }
         out.push_str(&self.fields);
     }
@@ -122,9 +139,9 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn written(details: &Details, is_refused: bool) -> Value {
+    fn written(details: &Details) -> Value {
         let mut out = String::new();
-        details.write(&mut out, is_refused);
+        details.write(&mut out);
         assert!(!out.contains(|letter: char| letter.is_control() || letter == '\u{2028}'), "{out}");
         serde_json::from_str(&format!("{{{}}}", &out[1..])).unwrap()
     }
@@ -139,15 +156,19 @@ mod tests {
             {"op": "delete", "key": text, "range_end_base64": "/wA="},
             {"op": "put", "key": cut, "key_bytes": 2 * TEXT_BYTES_MAX + 1},
         ]);
-        assert_eq!(written(&details, false), json!({ "keys": keys }));
+        assert_eq!(written(&details), json!({ "keys": keys }));
     }
 
     #[test]
-    fn a_refused_request_lists_few_keys() {
+    fn a_request_lists_few_keys_until_it_is_admitted() {
+        let counts = |details: &mut Details, key: &[u8]| {
+            (0..20).for_each(|_| details.key("put", key, b"", None));
+            let line = written(details);
+            (line["keys"].as_array().unwrap().len(), line["omitted_keys"].as_u64())
+        };
+        assert_eq!(counts(&mut Details::default(), b"k"), (FIRST_KEYS_MAX, Some(4)));
         let mut details = Details::default();
-        (0..20).for_each(|_| details.key("put", b"k", b"", None));
-        let counts = |line: Value| (line["keys"].as_array().unwrap().len(), line["omitted_keys"].as_u64());
-        assert_eq!(counts(written(&details, false)), (20, None));
-        assert_eq!(counts(written(&details, true)), (REFUSED_KEYS_MAX, Some(4)));
+        assert_eq!(counts(&mut details, &[1; TEXT_BYTES_MAX]), (1, Some(19)));
+        assert_eq!(counts(details.restart(), &[1; TEXT_BYTES_MAX]), (20, None));
     }
 }

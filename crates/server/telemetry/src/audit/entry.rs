@@ -29,6 +29,17 @@ pub fn unrecorded<F: Future>(work: F) -> impl Future<Output = F::Output> {
     CURRENT.scope(None, work)
 }
 
+/// The name of a call.
+#[derive(Clone, Copy, Debug)]
+pub enum Name {
+    /// A gRPC service and its method.
+    Rpc(&'static str, &'static str),
+    /// An HTTP method and the start of its path.
+    Http(&'static str, &'static str),
+    /// A step before any call.
+    Step(&'static str),
+}
+
 /// How a call was answered.
 #[derive(Debug)]
 pub enum Verdict {
@@ -37,7 +48,7 @@ pub enum Verdict {
     /// With this error. It has had no effect.
     Refused(String),
     /// With this error. It may still take effect.
-    Failed(String),
+    Unknown(String),
 }
 
 /// The outcome of an entry that was applied without a refusal.
@@ -58,7 +69,7 @@ struct Call {
     log: Log,
     address: Option<IpAddr>,
     via: &'static str,
-    name: [&'static str; 3],
+    name: Name,
     state: Mutex<State>,
 }
 
@@ -74,8 +85,8 @@ struct State {
 }
 
 impl Log {
-    /// Begins the entry of a call that arrives through the front end `via`. The parts of `name` are joined.
-    pub fn entry(&self, address: Option<IpAddr>, via: &'static str, name: [&'static str; 3]) -> Entry {
+    /// Begins the entry of a call that arrives through the front end `via`.
+    pub fn entry(&self, address: Option<IpAddr>, via: &'static str, name: Name) -> Entry {
         Entry(Arc::new(Call { log: self.clone(), address, via, name, state: Mutex::default() }))
     }
 }
@@ -157,7 +168,7 @@ impl Call {
             (Some(Verdict::Refused(error)), _) => ("refused", error.as_str()),
             (Some(Verdict::Ok), _) | (_, Some(Ok(_))) => ("ok", ""),
             (_, Some(Err(error))) => ("refused", error),
-            (Some(Verdict::Failed(error)), None) => ("unknown", error.as_str()),
+            (Some(Verdict::Unknown(error)), None) => ("unknown", error.as_str()),
             (None, None) => ("unknown", "the call was cancelled"),
         };
         bytes(out, "user", state.user().as_bytes());
@@ -169,8 +180,13 @@ impl Call {
             Some(address) => write!(out, "{address}").expect("a string accepts any text"),
             None => out.push_str("unix"),
         }
-        out.extend([r#"","via":""#, self.via, r#"","call":""#, self.name[0], self.name[1], self.name[2], "\""]);
-        state.details.write(out, result == "refused");
+        out.extend([r#"","via":""#, self.via, r#"","call":""#]);
+        match self.name {
+            Name::Rpc(service, method) => out.extend([service, ".", method, "\""]),
+            Name::Http(method, path) => out.extend([method, " ", path, "\""]),
+            Name::Step(step) => out.extend([step, "\""]),
+        }
+        state.details.write(out);
         out.extend([r#","result":""#, result, "\""]);
         if !error.is_empty() {
             bytes(out, "error", error.as_bytes());
@@ -179,7 +195,7 @@ impl Call {
             revision.into_iter().for_each(|revision| number(out, "revision", revision));
             succeeded.into_iter().for_each(|succeeded| number(out, "succeeded", succeeded));
         }
-        if !is_answered && state.outcome.is_some() {
+        if !is_answered && result == "ok" {
             out.push_str(r#","unanswered":true"#);
         }
     }

@@ -140,6 +140,7 @@ impl Queue {
             drop(state);
 
             let mut cause = (dropped > 0).then(|| "the file is too slow".to_owned());
+            file.close_if_replaced();
             for piece in pieces(&batch) {
                 if let Err(error) = file.write(piece.as_bytes()) {
                     let count = piece.matches('\n').count() as u64;

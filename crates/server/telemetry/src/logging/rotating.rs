@@ -4,6 +4,7 @@ use super::rotation::{Backups, Rotation, new_file};
 use jiff::{SignedDuration, Timestamp};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 
@@ -66,13 +67,21 @@ impl Rotating {
                 failed => {
                     let written = (line.len() - rest.len()) as u64;
                     // A pipe or a device cannot be truncated.
-                    let _ = file.metadata().and_then(|found| file.set_len(found.len().saturating_sub(written)));
+                    if written > 0 {
+                        let _ = file.metadata().and_then(|found| file.set_len(found.len().saturating_sub(written)));
+                    }
                     return Err(failed.err().unwrap_or(io::ErrorKind::WriteZero.into()));
                 }
             }
         }
         self.current = Some((file, size + length));
         Ok(())
+    }
+
+    /// Makes the next write open the path again, if another program has moved or deleted the file.
+    pub fn close_if_replaced(&mut self) {
+        let identity = |found: io::Result<fs::Metadata>| found.ok().map(|found| (found.dev(), found.ino()));
+        self.current.take_if(|(file, _)| identity(file.metadata()) != identity(fs::metadata(&self.path)));
     }
 
     fn reopen(&self) -> io::Result<(File, u64)> {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use node::Handle;
+use node::access::known_user;
 use prost::Message;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -11,7 +12,7 @@ use proto::methods::path;
 use proto::v3lockpb::UnlockRequest;
 use store::auth::Operation;
 use store::{check, nested};
-use syntax::hex;
+use syntax::{Url, hex};
 use telemetry::audit::{Branch, Details, Entry};
 
 /// The keys that are listed for the revocation of a lease.
@@ -30,7 +31,7 @@ pub(super) fn call(entry: &Entry, handle: &Handle, path: &str, message: Bytes) {
             out.number("compact_revision", it.revision);
         }),
         path::UNLOCK => record(entry, message, |out, it: UnlockRequest| out.key("delete", &it.key, &[], None)),
-        path::LEASE_REVOKE => record(entry, message, |out, it: pb::LeaseRevokeRequest| revocation(out, handle, it.id)),
+        path::LEASE_REVOKE => record(entry, message, |out, it: pb::LeaseRevokeRequest| lease(out, it.id)),
         path::AUTHENTICATE => {
             identify_login(entry, handle, &pb::AuthenticateRequest::decode(message).unwrap_or_default().name);
             entry.record(|_| {});
@@ -51,11 +52,12 @@ fn administration(entry: &Entry, path: &str, message: Bytes) {
     };
     match path {
         path::MEMBER_ADD => record(entry, message, |out, it: pb::MemberAddRequest| {
-            out.text("peer_urls", &it.peer_urls.join(","));
+            out.flag("learner", it.is_learner);
+            peer_urls(out, &it.peer_urls);
         }),
         path::MEMBER_UPDATE => record(entry, message, |out, it: pb::MemberUpdateRequest| {
             member(out, it.id);
-            out.text("peer_urls", &it.peer_urls.join(","));
+            peer_urls(out, &it.peer_urls);
         }),
         path::MEMBER_REMOVE => record(entry, message, |out, it: pb::MemberRemoveRequest| member(out, it.id)),
         path::MEMBER_PROMOTE => record(entry, message, |out, it: pb::MemberPromoteRequest| member(out, it.id)),
@@ -99,6 +101,19 @@ fn administration(entry: &Entry, path: &str, message: Bytes) {
     }
 }
 
+/// An invalid URL is omitted, because it may have a password.
+fn peer_urls(out: &mut Details, texts: &[String]) {
+    let valid: Vec<&str> = texts.iter().map(String::as_str).filter(|text| Url::parse(text).is_ok()).collect();
+    out.text("peer_urls", &valid.join(","));
+}
+
+/// Lists the keys of a txn that were omitted before its caller was checked.
+pub(in crate::rpc) fn admitted_txn(out: &mut Details, request: &TxnRequest) {
+    if out.is_partial() {
+        txn(out.restart(), request, None, false);
+    }
+}
+
 /// Requests a line, which describes the request unless that is malformed.
 fn record<M: Message + Default>(entry: &Entry, message: Bytes, describe: impl FnOnce(&mut Details, M)) {
     entry.record(|out| {
@@ -108,9 +123,9 @@ fn record<M: Message + Default>(entry: &Entry, message: Bytes, describe: impl Fn
     });
 }
 
-/// Names the user of a login only if it exists. An unknown name may be a password in the wrong field.
+/// Names the user of a login, if it exists.
 pub(in crate::rpc) fn identify_login(entry: &Entry, handle: &Handle, name: &str) {
-    entry.identify(if handle.with_auth(|auth| auth.user(name).is_some()) { name } else { "" });
+    entry.identify(known_user(handle, name).unwrap_or_default());
 }
 
 /// A command of a lock or an election.
@@ -168,7 +183,7 @@ pub(in crate::rpc) fn lease(out: &mut Details, id: i64) {
 }
 
 /// The keys are those that this member knows when the call arrives.
-fn revocation(out: &mut Details, handle: &Handle, id: i64) {
+pub(in crate::rpc) fn revocation(out: &mut Details, handle: &Handle, id: i64) {
     lease(out, id);
     if let Some(found) = handle.view().lease(id) {
         found.keys().take(LEASE_KEYS_MAX).for_each(|key| out.key("delete", key, &[], None));
