@@ -1,6 +1,6 @@
 //! The part of the configuration that a member shows to `etcdctl doctor --production`. It must have no secrets.
 
-use config::{Config, Retention, Side};
+use config::{ClusterState, Config, Retention, Side};
 use proto::quoratepb::Setup;
 use proto::quoratepb::setup::{Kind, Port};
 use std::collections::BTreeMap;
@@ -31,6 +31,7 @@ pub fn of(config: &Config) -> Setup {
         ("--enable-pprof", config.enable_pprof),
         ("--socket-reuse-port", config.socket_reuse_port),
         ("--discard-v2-keys", config.discard_v2_keys),
+        ("--initial-cluster-state=new", begins_alone(config)),
     ];
     Setup {
         ports: ports.collect(),
@@ -39,6 +40,14 @@ pub fn of(config: &Config) -> Setup {
         peers_trust_clients: peers_trust_clients(peers, clients),
         is_auth_enabled: false,
     }
+}
+
+/// Whether the member would begin a cluster without asking another, if it lost its data.
+fn begins_alone(config: &Config) -> bool {
+    let is_own = |entry: &str| entry.split('=').next() == Some(&config.name);
+    config.initial_cluster_state == ClusterState::New
+        && config.discovery.is_none()
+        && config.initial_cluster.split(',').all(is_own)
 }
 
 fn peers_trust_clients(peers: &Side, clients: &Side) -> bool {
@@ -57,8 +66,12 @@ fn shared(config: &Config) -> BTreeMap<String, String> {
         Some(Retention::Revisions(count)) => format!("{count} revisions"),
         None => "0".to_owned(),
     };
+    // Their values may be secret.
+    let archive_flags =
+        config.archive_args.iter().filter(|it| it.starts_with("--")).filter_map(|it| it.split('=').next());
     let settings = [
-        ("archive-location", is_set(config.archive_location.is_some())),
+        ("archive-args", format!("[{}]", archive_flags.collect::<Vec<_>>().join(","))),
+        ("archive-location", config.archive_location.clone().unwrap_or_else(|| is_set(false))),
         ("audit-log", is_set(config.audit_log.is_some())),
         ("auth-token", config.auth.tokens.to_string()),
         ("auto-compaction-retention", retention),

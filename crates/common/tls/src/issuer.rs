@@ -28,6 +28,8 @@ use x509_parser::extensions::ParsedExtension;
 
 /// The tolerated clock skew. Certificates are valid from this long before they are issued.
 const SKEW: Duration = Duration::from_secs(60 * 60);
+/// This much of its public key ends the name of a generated authority.
+const SUFFIX_BYTES: usize = 4;
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(3653 * 24 * 60 * 60);
 
 /// An authority with its key.
@@ -74,7 +76,8 @@ impl Issuer {
     pub fn generate(path: &Path, name: &str, predecessor: Option<&Issuer>) -> Result<Issuer, SetupError> {
         let key = KeyPair::generate().map_err(SetupError::generate)?;
         // Verifiers select an authority by its name, so each needs its own.
-        let suffix: String = key.der_bytes().iter().rev().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let suffix: String =
+            key.der_bytes().iter().rev().take(SUFFIX_BYTES).map(|byte| format!("{byte:02x}")).collect();
         let mut parameters = authority_parameters(&format!("{name} {suffix}"), SystemTime::now(), AUTHORITY_LIFETIME);
         let mut chain = vec![parameters.self_signed(&key).map_err(SetupError::generate)?.der().clone()];
         if let Some(predecessor) = predecessor {
@@ -125,14 +128,37 @@ impl Issuer {
         encode(certificates(trusted).iter().filter(|other| **other != self.chain[0]).chain(&self.chain[..1]))
     }
 
-    /// Drops the cross-certificate. Returns the content of `trusted` without the authority that has signed it.
+    /// Whether both are the same authority, whatever their links.
+    pub fn is_same(&self, other: &Issuer) -> bool {
+        self.chain[0] == other.chain[0]
+    }
+
+    /// Whether a file of trusted authorities has another generation of this one.
+    pub fn has_other_generation_in(&self, trusted: &[u8]) -> bool {
+        certificates(trusted).iter().any(|other| self.is_other_generation(other))
+    }
+
+    /// Drops the cross-certificate. Returns the content of `trusted` without other generations of this authority.
     pub fn retire_predecessor(&mut self, trusted: &[u8]) -> String {
-        let links = self.chain.split_off(1);
-        let retired: Vec<_> = links.iter().filter_map(parsed).map(|link| link.issuer().as_raw().to_vec()).collect();
-        let is_retired = |other: &X509Certificate<'_>| retired.iter().any(|name| name == other.subject().as_raw());
-        let mut kept = certificates(trusted);
-        kept.retain(|other| !parsed(other).is_some_and(|other| is_retired(&other)));
-        self.added_to(encode(&kept).as_bytes())
+        self.chain.truncate(1);
+        self.added_to(encode(certificates(trusted).iter().filter(|other| !self.is_other_generation(other))).as_bytes())
+    }
+
+    /// Whether [`Issuer::generate`] has made both with the same name.
+    fn is_other_generation(&self, other: &CertificateDer<'_>) -> bool {
+        let name = |certificate| {
+            let name = CertificateInfo::of(certificate).ok()?.common_name;
+            let (name, suffix) = name.rsplit_once(' ')?;
+            (suffix.len() == 2 * SUFFIX_BYTES && u64::from_str_radix(suffix, 16).is_ok()).then(|| name.to_owned())
+        };
+        *other != self.chain[0] && name(other).is_some_and(|other| Some(other) == name(&self.chain[0]))
+    }
+
+    /// The common name in `pair`, if this authority has issued it. It may have expired.
+    pub fn issued_to(&self, pair: &Pair) -> Option<String> {
+        let (chain, info) = pair.read().ok()?;
+        let issued_at = SystemTime::UNIX_EPOCH + Duration::from_secs(info.not_before.try_into().ok()?) + SKEW;
+        self.verify(&chain[0], issued_at).ok().map(|()| info.common_name)
     }
 
     /// Issues a new key and certificate, unless `pair` is from this authority, fits the subject, and has more than half

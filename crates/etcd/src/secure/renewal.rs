@@ -28,7 +28,7 @@ static RENEWAL_DUE: LazyLock<IntGaugeVec> = LazyLock::new(|| {
 });
 
 static ROTATING: LazyLock<IntGaugeVec> = LazyLock::new(|| {
-    let help = "Whether the authority in an issuer file is still cross-signed by its predecessor.";
+    let help = "Whether a file of an issuer or of trusted authorities still refers to the previous authority.";
     REGISTRY.gauges("quorate_tls_rotation_in_progress", help, &["file"])
 });
 
@@ -41,6 +41,8 @@ pub struct Renewals {
 struct Managed {
     prefix: &'static str,
     issuer: PathBuf,
+    /// The file of trusted authorities.
+    trusted: Option<PathBuf>,
     pair: Pair,
     subject: Subject,
     /// Whether the last attempt has failed. A single failure may be an authority that is just being copied.
@@ -106,6 +108,10 @@ impl Managed {
         let (now, file) = (SystemTime::now(), self.pair.certificate.display().to_string());
         let renewed = Issuer::read(&self.issuer).and_then(|issuer| {
             ROTATING.with_label_values(&[self.issuer.display().to_string()]).set(issuer.has_predecessor().into());
+            if let Some((file, Ok(trusted))) = self.trusted.as_ref().map(|file| (file, std::fs::read(file))) {
+                let is_rotating = issuer.has_other_generation_in(&trusted);
+                ROTATING.with_label_values(&[file.display().to_string()]).set(is_rotating.into());
+            }
             issuer.renew(&self.pair, &self.subject, now)
         });
         let due = RENEWAL_DUE.with_label_values(&[&file]);
@@ -133,7 +139,14 @@ fn managed(config: &Config) -> Vec<Managed> {
     let (security, lifetime) = (&config.security, config.security.issued_lifetime);
     let of = |side: &Side, pair: Option<Pair>, name: String, hosts| {
         let (prefix, subject) = (side.prefix, Subject { name, hosts, lifetime });
-        Some(Managed { prefix, issuer: side.issuer.clone()?, pair: pair?, subject, has_failed: false })
+        Some(Managed {
+            prefix,
+            issuer: side.issuer.clone()?,
+            trusted: side.authorities.clone(),
+            pair: pair?,
+            subject,
+            has_failed: false,
+        })
     };
     // The common name is a user name too. With the prefix, a member's name does not select a user by accident.
     let name: String = "member ".chars().chain(config.name.chars()).take(NAME_LETTERS_MAX).collect();

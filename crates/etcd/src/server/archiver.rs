@@ -75,10 +75,11 @@ async fn supervise(
     child: &mut Option<Child>,
 ) {
     drop(state.wait_for(|state| state.is_ready).await);
-    // The first voter of all need not wait.
-    let (mut is_active, mut agreed_at) = (is_first(handle, |_| true), Instant::now());
+    let (mut is_active, mut agreed_at) = (false, Instant::now());
     let (mut started_at, mut next_start, mut pause) = (Instant::now(), Instant::now(), Duration::ZERO);
     loop {
+        // The first voter of all need not wait, whether at its start or after a removal.
+        is_active |= is_first(handle, |_| true);
         if is_active == is_first(handle, |id| handle.peers().active_since(id).is_some()) {
             agreed_at = Instant::now();
         } else if agreed_at.elapsed() >= SETTLE_TIME {
@@ -100,7 +101,10 @@ async fn supervise(
         };
         if let Some(ended) = ended {
             let error = ended.unwrap_or_else(|error: io::Error| error.to_string());
-            tracing::error!(error, "the archiver does not run; starting it again. Its last line has the cause");
+            tracing::error!(
+                error,
+                "the archiver does not run; starting it again. Its last line on stderr has the cause"
+            );
             let has_worked = started_at.elapsed() > RESTART_PAUSE_MAX;
             pause =
                 if has_worked { RESTART_PAUSE_MIN } else { (2 * pause).clamp(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX) };

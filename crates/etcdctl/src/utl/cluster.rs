@@ -5,7 +5,7 @@
 //!         ── a certificate ────────────▶ a folder for each application
 //! ```
 //!
-//! Only `renew` and `rotate` replace files, and `add-member` the list of endpoints. No command prints a key.
+//! Only `renew` and `rotate` replace keys. They and `add-member` also update the lists of members. No command prints a key.
 
 mod add;
 mod admin;
@@ -15,6 +15,7 @@ mod host;
 mod init;
 mod rotate;
 mod texts;
+mod update;
 
 use clap::ArgMatches;
 
@@ -59,9 +60,10 @@ Examples:
         .flags(&[ADMIN, OUTPUT, PREFIX, READ_ONLY, ROOT, LIFETIME])
 };
 const RENEW: CommandSpec = CommandSpec {
-    long: "Gives a client's folder a new certificate and the current endpoints, and a member's folder the current \
-           authorities. Without arguments, it renews the admin folder and all folders of the cluster beside it.\n",
-    ..CommandSpec::new("renew [folder]... [options]", "Renews the certificates of clients")
+    long: "Gives a client's folder a new certificate, and a member's folder the current authorities. If the cluster \
+           runs, they also get its current members. Without arguments, it renews the admin folder and all folders of \
+           the cluster beside it.\n",
+    ..CommandSpec::new("renew [folder]... [options]", "Brings folders up to date, with new certificates for clients")
         .flags(&[ADMIN, Flag { help: "The lifetime of the certificates (default: as before)", ..LIFETIME }])
 };
 const ROTATE: CommandSpec = CommandSpec {
@@ -80,7 +82,7 @@ pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
         "init" => init::run(matches),
         "add-member" => block_on(add::member(matches)),
         "add-client" => block_on(add::client(matches)),
-        "renew" => rotate::renew(matches),
+        "renew" => block_on(update::run(matches)),
         _ => block_on(rotate::run(matches)),
     }
 }

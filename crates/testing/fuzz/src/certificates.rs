@@ -51,6 +51,10 @@ pub fn check(bytes: &[u8]) {
             Err(refusal) => assert!(!refusal.to_string().is_empty()),
         }
     }
+    let issuer_file = [pem("CERTIFICATE", root), KEY.serialize_pem().into_bytes()].concat();
+    if let Ok(issuer) = tls::Issuer::parse("issuer".as_ref(), &issuer_file) {
+        assert!(Roots::from_pem(issuer.added_to(b"").as_bytes()).is_ok(), "an issuer cannot be trusted");
+    }
     let roots = Roots::from_pem(root).or_else(|_| Roots::from_pem(&pem("CERTIFICATE", root)));
     let (Ok(info), Ok(roots)) = (info, roots) else { return };
     let verify = |leaf: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>], now: i64| {

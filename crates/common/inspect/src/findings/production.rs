@@ -15,7 +15,7 @@ const ARCHIVE_SECONDS_MAX: f64 = 15.0 * 60.0;
 /// A daily snapshot may be an hour late.
 const SNAPSHOT_SECONDS_MAX: f64 = 25.0 * 3600.0;
 /// The unsafe flags, with their consequences.
-const UNSAFE_FLAGS: [(&str, Severity, &str); 7] = [
+const UNSAFE_FLAGS: [(&str, Severity, &str); 8] = [
     ("--force-new-cluster", Critical, "its next start removes all other members"),
     ("--unsafe-no-fsync", Critical, "acknowledged writes are lost if its machine stops"),
     ("--strict-reconfig-check=false", Warning, "a change of the membership can lose the quorum"),
@@ -23,7 +23,10 @@ const UNSAFE_FLAGS: [(&str, Severity, &str); 7] = [
     ("--enable-pprof", Warning, "profiles need no user"),
     ("--socket-reuse-port", Warning, "a second process can take connections at its ports"),
     ("--discard-v2-keys", Warning, "another import would drop keys of API version 2"),
+    (ALONE, Warning, "--initial-cluster lists no other member, so a lost disk begins a second, empty cluster"),
 ];
+/// It is harmless in a cluster of one.
+const ALONE: &str = "--initial-cluster-state=new";
 const AGAIN: &str = "etcdctl doctor --production";
 
 /// A member that has answered. Of etcd, only the advertised URLs and the quota are known.
@@ -136,11 +139,13 @@ fn unsafe_flags(members: &[Examined<'_>]) -> Vec<Finding> {
     for member in members {
         member.setup.unsafe_flags.iter().for_each(|flag| flags.entry(flag).or_default().push(member.name));
     }
+    flags.retain(|flag, _| *flag != ALONE || members.len() > 1);
     let of = |(flag, names): (&str, Vec<&str>)| {
         let known = UNSAFE_FLAGS.into_iter().find(|(known, ..)| *known == flag);
         let (_, severity, consequence) = known.unwrap_or((flag, Warning, "it is not meant for production"));
         let (summary, evidence) = (format!("{flag} is set"), format!("on {}; {consequence}", list(&names)));
-        report("unsafe-flag", severity, &summary, evidence, "Remove it, and restart one member at a time")
+        let change = if flag == ALONE { "Set it to existing, list all members" } else { "Remove it" };
+        report("unsafe-flag", severity, &summary, evidence, &format!("{change}, and restart one member at a time"))
     };
     flags.into_iter().map(of).collect()
 }

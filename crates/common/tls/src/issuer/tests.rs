@@ -53,11 +53,14 @@ fn neighbouring_steps_of_a_rotation_trust_each_other() {
         pair
     };
     let old = authority(None);
-    let (mut new, foreign) = (authority(Some(&old)), authority(None));
+    let (mut new, foreign) = (authority(Some(&old)), Issuer::generate(Path::new("f"), "other", None).unwrap());
     let before = (issue(&old, "before"), old.added_to(foreign.added_to(b"").as_bytes()));
     let during = (issue(&new, "during"), new.added_to(before.1.as_bytes()));
     let retired = new.retire_predecessor(during.1.as_bytes());
     let after = (issue(&new, "after"), retired);
+
+    assert_eq!([&during, &after].map(|(_, trusted)| new.has_other_generation_in(trusted.as_bytes())), [true, false]);
+    assert_eq!([&old, &new].map(|issuer| issuer.issued_to(&before.0)), [Some("m1".to_owned()), None]);
 
     let steps = [&before, &during, &after];
     let trust = steps.map(|(pair, _)| steps.map(|(_, trusted)| is_trusted(pair, trusted)));

@@ -16,11 +16,13 @@ use super::files;
 use super::flags::{self, PREFIX, READ_ONLY, ROOT, non_empty};
 use super::host::{Host, check_name};
 use super::texts::{self, word};
+use super::update;
 use crate::fail::{Exit, Failure, Result};
 use crate::out;
 use crate::text::names;
 
-/// A cluster refuses a new member for five seconds after one of its members has connected.
+/// A cluster refuses a new member for five seconds after one of its members has connected, and for a second after
+/// one with the same URL was added.
 const ADD_ATTEMPTS_MAX: usize = 30;
 const ADD_PAUSE: Duration = Duration::from_millis(250);
 
@@ -31,25 +33,17 @@ pub async fn member(matches: &ArgMatches) -> Result<()> {
     let (folder, common) = (admin.new_folder(matches, &host.name)?, admin.common()?);
     let (client, mut members) = admin.connect().await?;
     let is_added = |member: &Member| member.name.is_empty() && member.peer_urls == [host.peer_url()];
-    let label = |member: &Member| match member.name.as_str() {
-        _ if is_added(member) => host.name.clone(),
-        "" => hex(member.id),
-        name => name.to_owned(),
-    };
     for other in members.iter().filter(|member| !is_added(member)) {
-        host.check_beside(&label(other), other.peer_urls.iter().chain(&other.client_urls))
-            .map_err(Failure::arguments)?;
+        let name = if other.name.is_empty() { hex(other.id) } else { other.name.clone() };
+        host.check_beside(&name, other.peer_urls.iter().chain(&other.client_urls)).map_err(Failure::arguments)?;
     }
     if !members.iter().any(is_added) {
         members = add_learner(&client, &host, &members).await?;
     }
 
-    let entries = members.iter().flat_map(|it| it.peer_urls.iter().map(move |url| format!("{}={url}", label(it))));
-    let configuration = texts::configuration(&host, &entries.collect::<Vec<_>>().join(","), "existing", &common);
-    let mut endpoints: Vec<String> = members.iter().flat_map(|member| member.client_urls.clone()).collect();
-    endpoints.sort();
-    endpoints.push(host.client_url());
-    admin.set_endpoints(&endpoints)?;
+    members.iter_mut().filter(|member| is_added(member)).for_each(|member| member.name.clone_from(&host.name));
+    let configuration = texts::configuration(&host, &texts::initial_cluster(&members), "existing", &common);
+    update::follow_members(&admin, &update::neighbours(&admin)?, &members)?;
     files::create_folder(&folder, || admin.write_member(&folder, &host, &configuration))?;
     let even =
         if members.len().is_multiple_of(2) { "\n\nThe number of members is even. Add or remove one more." } else { "" };
@@ -67,19 +61,21 @@ pub async fn member(matches: &ArgMatches) -> Result<()> {
 async fn add_learner(client: &Client, host: &Host, members: &[Member]) -> Result<Vec<Member>> {
     let mut added = client.member_add_as_learner(vec![host.peer_url()]).await;
     for _ in 1..ADD_ATTEMPTS_MAX {
-        if !added.as_ref().is_err_and(|error| error.has_message("etcdserver: unhealthy cluster")) {
+        let is_early = |error: &client::Error| {
+            error.has_message("etcdserver: unhealthy cluster") || error.kind() == ErrorKind::MemberNotFound
+        };
+        if !added.as_ref().is_err_and(is_early) {
             break;
         }
         tokio::time::sleep(ADD_PAUSE).await;
         added = client.member_add_as_learner(vec![host.peer_url()]).await;
     }
     added.map(|added| added.members).map_err(|error| match members.iter().find(|member| member.is_learner) {
-        Some(learner) if error.has_message("etcdserver: too many learner members in cluster") => Failure::from(error)
-            .because(&format!(
-                "the learner at {} is not promoted yet; start it, or run `etcdctl member remove {:x}`",
-                learner.peer_urls.join(","),
-                learner.id
-            )),
+        Some(learner) if error.kind() == ErrorKind::TooManyLearners => Failure::from(error).because(&format!(
+            "the learner at {} is not promoted yet; start it, or run `etcdctl member remove {:x}`",
+            learner.peer_urls.join(","),
+            learner.id
+        )),
         _ => Failure::from(error).because("cannot add the member; `etcdctl doctor` shows the state of the cluster"),
     })
 }
@@ -110,6 +106,9 @@ pub async fn client(matches: &ArgMatches) -> Result<()> {
     }
     if let Some(prefix) = prefix.as_ref().filter(|prefix| prefix.ends_with(char::is_alphanumeric)) {
         out::warning(&format!("the prefix {prefix:?} also covers keys such as \"{}2\"", prefix.escape_debug()));
+    }
+    if prefix.as_ref().is_some_and(|prefix| prefix.contains('*')) {
+        out::warning("a prefix has no wildcards; the keys must contain the * itself");
     }
     let mut expiry = Time::default();
     files::create_folder(&folder, || {

@@ -20,19 +20,12 @@ pub const ROOT_USER: &str = "root";
 pub const SIDES: [&str; 2] = ["peer", "client"];
 /// The time limit of each request.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for a command that also works without the cluster.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Admin {
     pub path: PathBuf,
-    /// Identifies the folders of this cluster.
-    token: String,
     _lock: Option<File>,
-}
-
-/// What a folder of the cluster is for.
-pub enum Purpose {
-    Member,
-    /// The client with this user.
-    Client(String),
 }
 
 pub fn trusted_file(folder: &Path, side: &str) -> PathBuf {
@@ -47,14 +40,14 @@ pub fn authority_name(side: &str) -> String {
     format!("etcd {side} authority")
 }
 
-fn pair(folder: &Path) -> Pair {
+pub fn pair(folder: &Path) -> Pair {
     Pair { certificate: folder.join("cert.pem"), key: folder.join("key.pem") }
 }
 
 impl Admin {
     /// Writes the folder of a new cluster.
-    pub fn create(path: PathBuf, token: String, common: &str, endpoints: &[String]) -> Result<Admin> {
-        let admin = Admin { path, token, _lock: None };
+    pub fn create(path: PathBuf, common: &str, endpoints: &[String]) -> Result<Admin> {
+        let admin = Admin { path, _lock: None };
         files::create_directory(&admin.path.join("authority"))?;
         for side in SIDES {
             let issuer = Issuer::generate(&issuer_file(&admin.path, side), &authority_name(side), None)?;
@@ -74,11 +67,11 @@ impl Admin {
             path.ok_or_else(|| Failure::arguments("give the admin folder with --admin, or load its file env"))?;
         let path = fs::canonicalize(&path).map_err(files::failed("open the admin folder", &path))?;
         let _lock = Some(files::lock(&path)?);
-        let env = if path.join("common.yaml").exists() { files::read(&path.join("env"))? } else { String::new() };
-        let (_, token) = texts::owner_of(&env).ok_or_else(|| {
-            Failure::arguments(format!("{} is not the folder `admin` from `etcdutl cluster init`", path.display()))
-        })?;
-        Ok(Admin { token: token.to_owned(), path, _lock })
+        if !path.join("common.yaml").exists() {
+            let text = format!("{} is not the folder `admin` from `etcdutl cluster init`", path.display());
+            return Err(Failure::arguments(text));
+        }
+        Ok(Admin { path, _lock })
     }
 
     /// `--output`, or else the folder `name` beside this one. It is checked.
@@ -104,15 +97,25 @@ impl Admin {
         files::write(&self.path.join("endpoints"), &format!("{}\n", endpoints.join(",")), PUBLIC)
     }
 
-    fn endpoints(&self) -> Result<Vec<String>> {
-        let text = files::read(&self.path.join("endpoints"))?;
-        let urls = text.trim_start_matches('\u{feff}').split([',', ' ', '\t', '\r', '\n']);
-        Ok(urls.filter(|url| !url.is_empty()).map(str::to_owned).collect())
+    pub fn endpoints(&self) -> Result<Vec<String>> {
+        let file = self.path.join("endpoints");
+        let text = files::read(&file)?;
+        let urls = text.split([',', ' ', '\t', '\r', '\n']).filter(|url| !url.is_empty());
+        Some(urls.map(str::to_owned).collect::<Vec<_>>()).filter(|urls| !urls.is_empty()).ok_or_else(|| {
+            Failure::new(Exit::Error, format!("{} is empty; write the members' client URLs into it", file.display()))
+        })
     }
 
-    /// The settings that all members share.
+    /// The settings that all members share, without a marker that would end the YAML document before them.
     pub fn common(&self) -> Result<String> {
-        Ok(files::read(&self.path.join("common.yaml"))?.trim_start_matches('\u{feff}').to_owned())
+        let file = self.path.join("common.yaml");
+        let text = files::read(&file)?;
+        if !text.contains("peer-transport-security") {
+            let text =
+                format!("{} has no TLS settings; copy the shared part of a member's etcd.yaml into it", file.display());
+            return Err(Failure::new(Exit::Error, text));
+        }
+        Ok(text.lines().filter(|line| line.trim_end() != "---").flat_map(|line| [line, "\n"]).collect())
     }
 
     pub fn write_member(&self, folder: &Path, host: &Host, configuration: &str) -> Result<()> {
@@ -128,7 +131,7 @@ impl Admin {
 
     pub fn write_client(&self, folder: &Path, user: &str, lifetime: Option<Duration>) -> Result<Issued> {
         let issued = self.renew_client(folder, user, lifetime)?;
-        files::write(&folder.join("env"), &texts::env(user, &self.token, folder == self.path), PUBLIC)?;
+        files::write(&folder.join("env"), &texts::env(user, fastrand::u64(..), folder == self.path), PUBLIC)?;
         Ok(issued)
     }
 
@@ -140,26 +143,28 @@ impl Admin {
         Ok(issuer.issue(&pair(folder), &subject(folder, user, lifetime), SystemTime::now())?)
     }
 
-    /// What a folder is for, if it belongs to this cluster.
-    pub fn purpose_of(&self, folder: &Path) -> Option<Purpose> {
-        if files::read(&folder.join("etcd.yaml")).is_ok_and(|text| text.contains(&self.token)) {
-            return issuer_file(folder, "peer").exists().then_some(Purpose::Member);
-        }
-        let env = files::read(&folder.join("env")).ok()?;
-        texts::owner_of(&env)
-            .filter(|(_, token)| *token == self.token)
-            .map(|(user, _)| Purpose::Client(user.to_owned()))
+    /// A client of the cluster as root. The certificate is renewed if that is due.
+    fn root_client(&self) -> Result<Client> {
+        self.issuer("client")?.renew(&pair(&self.path), &subject(&self.path, ROOT_USER, None), SystemTime::now())?;
+        self.client(self.endpoints()?, trusted_file(&self.path, "client"))
     }
 
-    /// A client of the cluster as root, and the members. The certificate is renewed if that is due.
+    /// A client of the cluster as root, and the members.
     pub async fn connect(&self) -> Result<(Client, Vec<Member>)> {
-        self.issuer("client")?.renew(&pair(&self.path), &subject(&self.path, ROOT_USER, None), SystemTime::now())?;
-        let client = self.client(self.endpoints()?, trusted_file(&self.path, "client"))?;
+        let client = self.root_client()?;
         let members = client.member_list(MemberListRequest { linearizable: true }).await.map_err(|error| {
             let endpoints = self.path.join("endpoints");
             Failure::from(error).because(&format!("the cluster must run at the URLs in {}", endpoints.display()))
         })?;
         Ok((client, members.members))
+    }
+
+    /// The members, if one answers soon. Without a quorum, its own list is used.
+    pub async fn members_if_running(&self) -> Result<Option<Vec<Member>>> {
+        let client = self.root_client()?.with_timeout(Some(SHORT_TIMEOUT));
+        let list = |linearizable| client.member_list(MemberListRequest { linearizable });
+        let (current, local) = tokio::join!(list(true), list(false));
+        Ok(current.or(local).ok().map(|list| list.members))
     }
 
     /// A client as root that trusts the `authorities` in a file.

@@ -22,7 +22,8 @@ pub fn failed<'a>(action: &'a str, path: &'a Path) -> impl Fn(io::Error) -> Fail
 }
 
 pub fn read(path: &Path) -> Result<String> {
-    fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).map_err(failed("read", path))
+    let text = fs::read_to_string(path).map_err(failed("read", path))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
 pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
@@ -66,7 +67,11 @@ fn check_unused(path: &Path) -> Result<bool> {
         Ok(None) => Ok(true),
         Ok(Some(_)) => Err(Failure::new(
             Exit::Error,
-            format!("{} exists and is not empty; nothing is overwritten, so give another --output", path.display()),
+            format!(
+                "{} exists and is not empty; nothing is overwritten. Give another --output, or delete it if an \
+ interrupted command has left it",
+                path.display()
+            ),
         )),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         Err(error) => Err(failed("use", path)(error)),

@@ -38,6 +38,10 @@ pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {
 pub fn non_empty(flag: &Flag, matches: &ArgMatches) -> Result<Option<String>> {
     match flag.is_given(matches).then(|| flag.value(matches)) {
         Some(text) if text.is_empty() => Err(Failure::arguments(format!("--{} is empty; give a value", flag.name))),
+        Some(text) if text.starts_with("~/") && flag.name != PREFIX.name => Err(Failure::arguments(format!(
+            "--{} begins with ~, which the shell has not expanded; write $HOME",
+            flag.name
+        ))),
         value => Ok(value),
     }
 }

@@ -75,7 +75,9 @@ impl Address {
             }
             Address::Ip(_) => None,
             Address::Name(name) => {
-                let is_number = name.rsplit('.').next().is_some_and(|last| last.bytes().all(|it| it.is_ascii_digit()));
+                // No top-level domain begins with a digit, so this is a mistyped address.
+                let is_number = name.bytes().all(|byte| byte.is_ascii_digit())
+                    || name.rsplit_once('.').is_some_and(|(_, last)| last.starts_with(|it: char| it.is_ascii_digit()));
                 let is_valid = name.len() <= DNS_NAME_BYTES_MAX && name.split('.').all(is_label) && !is_number;
                 (!is_valid).then_some("is neither an IP address nor a host name")
             }
@@ -181,9 +183,18 @@ mod tests {
             let host = Host::parse(text).unwrap();
             assert_eq!([host.peer_url(), host.listening().client_url()], [peer, listen]);
         }
-        for text in
-            ["a=", "a=10.0.0.256", "a=10.1", "a=[::1]7", "a=[::1", "a=b:65535", "a=b:", "a=fe80::1%eth0", "..=b"]
-        {
+        for text in [
+            "a=",
+            "a=10.0.0.256",
+            "a=10.1",
+            "a=10.0.0.1O",
+            "a=[::1]7",
+            "a=[::1",
+            "a=b:65535",
+            "a=b:",
+            "a=fe80::1%eth0",
+            "..=b",
+        ] {
             assert!(Host::parse(text).is_err(), "{text}");
         }
     }

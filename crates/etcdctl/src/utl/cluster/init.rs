@@ -27,7 +27,7 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
 
     files::create_folder(&output, || {
         let endpoints: Vec<String> = hosts.iter().map(Host::client_url).collect();
-        let admin = Admin::create(output.join("admin"), token, &common, &endpoints)?;
+        let admin = Admin::create(output.join("admin"), &common, &endpoints)?;
         members.iter().try_for_each(|(host, folder)| {
             admin.write_member(folder, host, &texts::configuration(host, &initial.join(","), "new", &common))
         })
@@ -43,7 +43,8 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
             format!("For the backup to {bucket}, each member needs the AWS_* variables; see its etcd.default.")
         }
         Some(directory) => format!(
-            "The backup goes to {directory}. Mount that from another machine on every host, writable for the member."
+            "The backup goes to {directory}. Mount that from another machine on every host, writable for the \
+ members, which need the same uid."
         ),
     };
     out::line(&format!(
@@ -79,6 +80,9 @@ fn location(text: &str) -> Result<String> {
         _ if text.contains("://") || text.starts_with("s3:") => Err(Failure::arguments(
             "--archive must be a directory or s3://bucket/prefix. The server and the keys of S3 go into AWS_* variables",
         )),
+        None if text.contains('=') && !text.contains('/') => {
+            Err(Failure::arguments(format!("--archive has no location: {text:?} looks like a member")))
+        }
         _ => Ok(std::path::absolute(text).map_err(files::failed("use", Path::new(text)))?.display().to_string()),
     }
 }

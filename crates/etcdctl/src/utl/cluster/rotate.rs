@@ -1,4 +1,4 @@
-//! `cluster rotate` and `cluster renew`.
+//! `cluster rotate`
 //!
 //! | step | signs | trusted |
 //! |---|---|---|
@@ -8,9 +8,6 @@
 //!
 //! Neighbouring steps accept each other, so the files of one step can reach hosts and clients in any order.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use clap::ArgMatches;
@@ -19,28 +16,18 @@ use inspect::words::list;
 use proto::etcdserverpb::Member;
 use tls::Issuer;
 
-use super::admin::{Admin, Purpose, SIDES, authority_name, issuer_file};
-use super::files;
+use super::admin::{Admin, SIDES, authority_name, issuer_file};
 use super::flags::{self, FINISH, FORCE};
-use super::texts::{self, word};
+use super::texts::word;
+use super::update;
 use crate::fail::{Exit, Failure, Result, troubles};
 use crate::out;
-use crate::utl::args::paths;
 
-pub fn renew(matches: &ArgMatches) -> Result<()> {
-    let (lifetime, admin) = (flags::lifetime(matches)?, Admin::open(matches)?);
-    let given = |folder: PathBuf| match admin.purpose_of(&folder) {
-        Some(purpose) => Ok((folder, purpose)),
-        None => Err(Failure::arguments(format!(
-            "{} is not a readable folder of a member or a client of the cluster of {}",
-            folder.display(),
-            admin.path.display()
-        ))),
-    };
-    let folders: Vec<_> = paths(matches).into_iter().map(given).collect::<Result<_>>()?;
-    renew_folders(&admin, if folders.is_empty() { neighbours(&admin)? } else { folders }, lifetime)?;
-    out::line("\nGive each client its new files. Members renew their own certificates.")
-}
+/// The lines of this metric are 1 for each file of `authority/` that is from the first step.
+const ROTATION_METRIC: &str = "quorate_tls_rotation_in_progress{";
+/// A member reads its files once a second.
+const CHECKS_MAX: usize = 8;
+const CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let (is_finish, is_forced) = (FINISH.is_on(matches), FORCE.is_on(matches));
@@ -67,8 +54,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
         (true, false) => "No rotation is in progress.",
     };
-    out::line(summary)?;
-    renew_folders(&admin, neighbours(&admin)?, None)?;
+    let renewed = update::renew(&admin, update::neighbours(&admin)?, None).await?;
+    out::write(format!("{summary}\n{renewed}").as_bytes())?;
     let copy = format!(
         "1. Copy the files in {} over those in the folder `authority` on each host, and keep\n   their owner. No restart \
          is needed.",
@@ -82,7 +69,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         ),
         true => format!(
             "\n{copy}\n2. Give each client its new ca.pem, so that it no longer trusts the old authority.\n3. Open \
-             connections continue. If a key was stolen, restart the members one at a time.\n4. Check the hosts with `etcdctl doctor --production`."
+             connections continue. If a key was stolen, restart the members one at a time.\n4. Check the hosts \
+             with `etcdctl doctor --production`, and replace your backup of these folders."
         ),
     })
 }
@@ -109,25 +97,20 @@ fn finish(admin: &Admin) -> Result<()> {
     })
 }
 
-/// Checks that every member has a certificate of the new authority. One without would be cut off.
+/// Checks that every member has the files of the first step. One without them would be cut off.
 async fn check_members(admin: &Admin) -> Result<()> {
     let (_, members) = admin.connect().await?;
-    let problem = async |member: &Member| {
-        // The issuer's file has no certificate of the old authority.
-        let client = admin.client(member.client_urls.clone(), issuer_file(&admin.path, "client"))?;
-        Ok::<_, Failure>(client.status().await.err().map(|error| {
-            let reason = troubles(&error).first().map_or_else(|| error.to_string(), |trouble| trouble.reason.clone());
-            format!("{} ({reason})", member.name)
-        }))
-    };
-    let started = members.iter().filter(|member| !member.client_urls.is_empty());
-    let problems: Vec<String> =
-        join_all(started.map(problem)).await.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
+    let (started, new): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|it| !it.client_urls.is_empty());
+    for url in new.iter().flat_map(|member| &member.peer_urls) {
+        out::warning(&format!("the member at {url} has not started; copy its folder again before it does"));
+    }
+    let checked = join_all(started.into_iter().map(|member| problem(admin, member))).await;
+    let problems: Vec<String> = checked.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
     if problems.is_empty() {
         return Ok(());
     }
     let text = format!(
-        "no certificate of the new authority is presented by {}; nothing was changed. Copy the files in {} to the hosts \
+        "the new authority is missing on {}; nothing was changed. Copy the files in {} to the hosts \
          first. --force goes on without a member, which is then cut off until it has the files",
         list(&problems),
         admin.path.join("authority").display(),
@@ -135,29 +118,25 @@ async fn check_members(admin: &Admin) -> Result<()> {
     Err(Failure::new(Exit::Error, text))
 }
 
-/// The folders of the cluster beside the admin folder, and that one. Those of other owners get no keys unasked.
-fn neighbours(admin: &Admin) -> Result<Vec<(PathBuf, Purpose)>> {
-    let owner = fs::metadata(&admin.path).map_err(files::failed("read", &admin.path))?.uid();
-    let entries = admin.path.parent().and_then(|parent| fs::read_dir(parent).ok()).into_iter().flatten().flatten();
-    let own = entries.filter(|entry| entry.metadata().is_ok_and(|found| found.is_dir() && found.uid() == owner));
-    // A copy of the admin folder is a backup, and stays as it is.
-    let mut folders: Vec<PathBuf> =
-        own.map(|entry| entry.path()).filter(|it| !it.join("common.yaml").exists()).collect();
-    folders.sort();
-    folders.insert(0, admin.path.clone());
-    Ok(folders.into_iter().filter_map(|folder| admin.purpose_of(&folder).map(|purpose| (folder, purpose))).collect())
-}
-
-fn renew_folders(admin: &Admin, folders: Vec<(PathBuf, Purpose)>, lifetime: Option<Duration>) -> Result<()> {
-    for (folder, purpose) in folders {
-        let what = match purpose {
-            Purpose::Member => admin.copy_authorities(&folder).map(|()| "the current authorities".to_owned())?,
-            Purpose::Client(user) => {
-                let expiry = texts::time(admin.renew_client(&folder, &user, lifetime)?.not_after);
-                format!("a new certificate for the user {user}, until {expiry}")
+async fn problem(admin: &Admin, member: &Member) -> Result<Option<String>> {
+    // The issuer's file has no certificate of the old authority.
+    let client = admin.client(member.client_urls.clone(), issuer_file(&admin.path, "client"))?;
+    let has_all_files = async || {
+        // Unlike a page, a call is repeated until the member has issued its certificate.
+        client.status().await?;
+        for _ in 0..CHECKS_MAX {
+            let page = client.metrics().await?;
+            if page.lines().filter(|line| line.starts_with(ROTATION_METRIC)).all(|line| line.ends_with(" 1")) {
+                return Ok(true);
             }
-        };
-        out::line(&format!("{}: {what}", folder.display()))?;
-    }
-    Ok(())
+            tokio::time::sleep(CHECK_PAUSE).await;
+        }
+        Ok(false)
+    };
+    let reason = match has_all_files().await {
+        Ok(true) => return Ok(None),
+        Ok(false) => "only some of its files are new".to_owned(),
+        Err(error) => troubles(&error).first().map_or_else(|| error.to_string(), |trouble| trouble.reason.clone()),
+    };
+    Ok(Some(format!("{} ({reason})", member.name)))
 }

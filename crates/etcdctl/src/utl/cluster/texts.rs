@@ -4,8 +4,9 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use archive::Time;
+use proto::etcdserverpb::Member;
 use serde_json::Value;
-use syntax::shell_word;
+use syntax::{hex, shell_word};
 
 use super::host::Host;
 
@@ -90,6 +91,7 @@ initial-advertise-peer-urls: {}
 # Serves /metrics and /health without a certificate.
 #listen-metrics-urls: http://127.0.0.1:2381
 
+# Once the cluster runs, set the state to existing. A member without data then never begins an empty cluster.
 initial-cluster: {}
 initial-cluster-state: {state}
 
@@ -112,7 +114,7 @@ ETCD_CONFIG_FILE={STATE_DIRECTORY}/{name}/etcd.yaml
 ETCD_NAME=
 ETCD_DATA_DIR=
 
-# For an archive at s3://. Only root should then be able to read this file.
+# For an archive at s3://.
 #AWS_ENDPOINT_URL=https://s3.example.com
 #AWS_REGION=us-east-1
 #AWS_ACCESS_KEY_ID=
@@ -121,23 +123,54 @@ ETCD_DATA_DIR=
     )
 }
 
-/// The user and the cluster's token in an `env`.
-pub fn owner_of(env: &str) -> Option<(&str, &str)> {
-    env.lines().find_map(|line| line.trim_end().strip_prefix("# user ")?.split_once(" of cluster "))
+/// The value of `initial-cluster`. A member that has not started has its id in place of a name.
+pub fn initial_cluster(members: &[Member]) -> String {
+    let entries = members.iter().flat_map(|member| {
+        let name = if member.name.is_empty() { hex(member.id) } else { member.name.clone() };
+        member.peer_urls.iter().map(move |url| format!("{name}={url}"))
+    });
+    let mut entries: Vec<String> = entries.collect();
+    entries.sort();
+    entries.join(",")
 }
 
-/// `env`. It finds its own folder, so that the folder can be moved.
-pub fn env(user: &str, token: &str, is_admin: bool) -> String {
-    let owner = format!("# user {user} of cluster {token}");
+/// Whether a `configuration` is that of the member with this name.
+pub fn is_for(configuration: &str, name: &str) -> bool {
+    let mut names = configuration.lines().filter_map(|line| line.strip_prefix("name:"));
+    names.any(|value| value.trim().trim_matches(['"', '\'']) == name)
+}
+
+/// The `configuration` for a member that joins this cluster. All other lines stay as they are.
+pub fn joining(configuration: &str, initial_cluster: &str) -> String {
+    let mut lines = configuration.split_inclusive('\n').peekable();
+    let mut changed = String::new();
+    while let Some(line) = lines.next() {
+        let setting = match line.split(':').next() {
+            Some("initial-cluster") => format!("initial-cluster: {}\n", Value::from(initial_cluster)),
+            Some("initial-cluster-state") => "initial-cluster-state: existing\n".to_owned(),
+            _ => {
+                changed += line;
+                continue;
+            }
+        };
+        // A value may continue on indented lines.
+        while lines.next_if(|next| next.starts_with(' ')).is_some() {}
+        changed += &setting;
+    }
+    changed
+}
+
+/// `env`. It finds its own folder by searching for `id`, so that the folder can be moved.
+pub fn env(user: &str, id: u64, is_admin: bool) -> String {
+    let marker = format!("folder-{id:016x}");
     let admin = if is_admin { "\n    export ETCDUTL_ADMIN=\"$etcd_folder\"" } else { "" };
     format!(
-        r#"# Sets up etcdctl. Load it into a shell with: . ./env
-{owner}
+        r#"# Sets up etcdctl for the user {user}. Load it into a shell with: . ./env
 
 # bash and zsh know the path of this file. Other shells have it open.
 etcd_folder=
 for etcd_file in "${{BASH_SOURCE:-$0}}" /proc/$$/fd/12 /proc/$$/fd/11 /proc/$$/fd/10 ./env; do
-    if [ -f "$etcd_file" ] && grep -qsxF -- '{owner}' "$etcd_file"; then
+    if [ -f "$etcd_file" ] && grep -qs -- {marker} "$etcd_file"; then
         etcd_folder=$(dirname -- "$(readlink -f -- "$etcd_file")")
         break
     fi
@@ -178,7 +211,7 @@ pub fn start_steps(members: &[(&Host, &Path)]) -> String {
    With the package's unit, as root.{others}
 
      mkdir -p {STATE_DIRECTORY} && mv -T {copied} {STATE_DIRECTORY}/{name} && chown -R etcd: {STATE_DIRECTORY}
-     cp {STATE_DIRECTORY}/{name}/etcd.default /etc/default/etcd
+     install -b -m 600 {STATE_DIRECTORY}/{name}/etcd.default /etc/default/etcd
      systemctl enable --now --no-block etcd
 
    Or without it:

@@ -183,6 +183,12 @@ impl Config {
         if self.audit_log.as_ref().is_some_and(|path| self.log_targets.files.contains(path)) {
             return Err("--audit-log needs a file of its own, but it is also in --log-outputs".to_owned());
         }
+        if let Some(word @ ("true" | "false" | "stdout" | "stderr")) =
+            self.audit_log.as_ref().and_then(|it| it.file_name()?.to_str())
+            && !self.audit_log.as_ref().is_some_and(|path| path.starts_with("/dev"))
+        {
+            return Err(format!("--audit-log takes a path, such as audit.log or /dev/stdout, and not {word:?}"));
+        }
         if self.archive_location.is_none() && !self.archive_args.is_empty() {
             return Err("--archive-args needs --archive-location".to_owned());
         }
