@@ -83,7 +83,7 @@ async fn supervise(
         if is_active == is_first(handle, |id| handle.peers().active_since(id).is_some()) {
             agreed_at = Instant::now();
         } else if agreed_at.elapsed() >= SETTLE_TIME {
-            is_active = !is_active;
+            (is_active, agreed_at) = (!is_active, Instant::now());
         }
         let ended = match child {
             Some(_) if !is_active => {

@@ -125,7 +125,9 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, _) = listener.accept().await.unwrap();
         let detection =
-            tokio::spawn(async move { detect(&TlsMode::Plain, Socket::Tcp(server), &Rejections::for_clients()).await });
+            tokio::spawn(
+                async move { detect(&TlsMode::Plain, Socket::Tcp(server), &Rejections::for_clients(None)).await },
+            );
         for piece in pieces {
             client.write_all(piece).await.unwrap();
             tokio::task::yield_now().await;

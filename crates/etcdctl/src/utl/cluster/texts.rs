@@ -168,8 +168,9 @@ pub fn env(user: &str, id: u64, is_admin: bool) -> String {
         r#"# Sets up etcdctl for the user {user}. Load it into a shell with: . ./env
 
 # bash and zsh know the path of this file. Other shells have it open.
-etcd_folder=
-for etcd_file in "${{BASH_SOURCE:-$0}}" /proc/$$/fd/12 /proc/$$/fd/11 /proc/$$/fd/10 ./env; do
+etcd_folder= etcd_pid=
+read -r etcd_pid etcd_file 2>/dev/null </proc/self/stat || true
+for etcd_file in "${{BASH_SOURCE:-$0}}" /proc/$etcd_pid/fd/12 /proc/$etcd_pid/fd/11 /proc/$etcd_pid/fd/10 ./env; do
     if [ -f "$etcd_file" ] && grep -qs -- {marker} "$etcd_file"; then
         etcd_folder=$(dirname -- "$(readlink -f -- "$etcd_file")")
         break
@@ -180,7 +181,7 @@ if [ -n "$etcd_folder" ]; then
     export ETCDCTL_CACERT="$etcd_folder/ca.pem"
     export ETCDCTL_CERT="$etcd_folder/cert.pem"
     export ETCDCTL_KEY="$etcd_folder/key.pem"{admin}
-    unset etcd_file etcd_folder
+    unset etcd_file etcd_folder etcd_pid
 else
     echo "env: this shell cannot find the file's folder; change to it, and run: . ./env" >&2
     false
