@@ -27,8 +27,6 @@ const VALUE_BYTES: usize = 4000;
 const VALUES_PER_TXN: usize = 128;
 const CHANGES: u64 = 1_000_000;
 const RESTORES: usize = 5;
-/// The archiver asks for its first hash within this time after its first snapshot.
-const FIRST_HASH: Duration = Duration::from_millis(1200);
 const TIMEOUT: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(10);
 
@@ -72,7 +70,11 @@ fn cost(settings: &Settings, keyspace: &Rc<Keyspace>, load: &Load, is_archived: 
     let cluster = start(settings, 3)?;
     let leader = cluster.leader()?;
     let archiver = is_archived.then(|| start_archiver(settings, &cluster, leader)).transpose()?;
-    thread::sleep(FIRST_HASH);
+    if is_archived {
+        // A first hash under the load would add a cost that the archiver's schedule otherwise limits.
+        let hashes = || cluster.metric(leader, &["grpc_server_handled_total", "HashKV"]);
+        until("the archiver has its first hash", || Ok(hashes()?.is_some_and(|count| count > 0.0)))?;
+    }
     let seconds = || [0, 1, 2].map(|member| machine::process_seconds(cluster.pid(member)).unwrap_or_default());
     let before = seconds();
     put(&cluster, keyspace, load)?;

@@ -199,6 +199,15 @@ impl Cluster {
         &self.members[index].endpoint
     }
 
+    /// The sum of the samples that contain all these texts, if there are any. The cluster must have no TLS and no
+    /// added member.
+    pub fn metric(&self, index: usize, texts: &[&str]) -> Result<Option<f64>> {
+        let port = self.ports[0].port(u16::try_from(2 * self.members.len() + index)?);
+        let page = load::on_this_thread(async { Ok(testkit::http1::try_get(port, "/metrics").await?.text()) })?;
+        let samples = page.lines().filter(|line| !line.starts_with('#') && texts.iter().all(|it| line.contains(it)));
+        Ok(samples.filter_map(|line| line.rsplit(' ').next()?.parse().ok()).reduce(|sum: f64, value| sum + value))
+    }
+
     /// Resident bytes of each member.
     pub fn resident_bytes(&self) -> Vec<u64> {
         self.members.iter().filter_map(|member| machine::resident_bytes(member.pid)).collect()

@@ -7,12 +7,12 @@ mod histories;
 mod keys;
 mod outages;
 mod retention;
-mod support;
+pub mod support;
 mod timelines;
 mod times;
 mod users;
 
-mod with_tools {
+pub mod with_tools {
     mod proxy;
-    mod s3;
+    pub mod s3;
 }

@@ -1,5 +1,6 @@
 //! An archive, a shell for the commands that read it, and the comparison of restored files with a cluster.
 
+use crate::inspect::support::{Ran, run};
 use client::{Client, KeyValue};
 use prost::Message;
 use proto::etcdserverpb::{CompactionRequest, LeaseGrantRequest, RangeRequest};
@@ -16,30 +17,6 @@ use testkit::{Cluster, Member, Scratch, command, our_program, ours};
 pub const FAST: &str = "--interval 20ms";
 /// The default of `--fallback-ttl`, in seconds.
 pub const FALLBACK_TTL: i64 = 300;
-
-/// The result of a command.
-#[derive(Debug)]
-pub struct Ran {
-    pub code: i32,
-    pub stdout: String,
-    pub stderr: String,
-}
-
-impl Ran {
-    /// The output of a command that must have succeeded.
-    #[track_caller]
-    pub fn json(&self) -> Value {
-        serde_json::from_str(&self.expect(0, &[]).stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
-    }
-
-    /// Asserts the exit code, and that the output has these texts.
-    #[track_caller]
-    pub fn expect(&self, code: i32, texts: &[&str]) -> &Ran {
-        let has = |text: &&str| self.stdout.contains(text) || self.stderr.contains(text);
-        assert!(self.code == code && texts.iter().all(has), "expected {code} and {texts:?}: {self:#?}");
-        self
-    }
-}
 
 /// A restored file, and the report of its restore.
 pub struct Restored {
@@ -100,10 +77,7 @@ impl Archive {
     }
 
     pub async fn shell(&self, line: &str) -> Ran {
-        let mut shell = self.command(line);
-        let output = tokio::task::spawn_blocking(move || command::run(&mut shell, b"")).await.expect("it exits");
-        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        Ran { code: output.status.code().expect("no signal"), stdout, stderr }
+        run(self.command(line)).await
     }
 
     /// Runs `etcdutl archive` on the location.

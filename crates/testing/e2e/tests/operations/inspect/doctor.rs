@@ -143,7 +143,7 @@ async fn mistakes_in_the_membership_are_found_and_mended_by_name() {
         report["findings"].as_array()?.iter().find(|it| it["code"] == code).cloned()
     };
     let all = async || {
-        let report = patiently(first, "doctor -w json").await.json();
+        let report = serde_json::from_str(&patiently(first, "doctor -w json").await.stdout).expect("JSON");
         has(&report, "no-answer").filter(|it| it["evidence"].as_str().is_some_and(|text| text.starts_with(&wrong)))?;
         has(&report, "even-size").and(has(&report, "not-started"))
     };

@@ -14,5 +14,5 @@ mod operator;
 mod peer_tls;
 pub mod relays;
 mod replacement;
-mod support;
+pub mod support;
 mod terminal;

@@ -20,9 +20,10 @@ pub struct Ran {
 }
 
 impl Ran {
+    /// The output of a command that must have succeeded.
     #[track_caller]
     pub fn json(&self) -> Value {
-        serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+        serde_json::from_str(&self.expect(0, &[]).stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
     /// Asserts the exit code, and that the output has these texts.

@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
-use testkit::{TIMEOUT, http1};
+use testkit::http1;
 use tokio::net::TcpListener;
 
 /// What happens to one request.
@@ -70,7 +70,7 @@ async fn forward(request: Request<Incoming>, port: u16, fault: Fault) -> io::Res
     match fault {
         Fault::Status(code) => *response.status_mut() = StatusCode::from_u16(code).expect("a status"),
         Fault::Reset => return Err(io::ErrorKind::ConnectionReset.into()),
-        Fault::Hang => tokio::time::sleep(10 * TIMEOUT).await,
+        Fault::Hang => std::future::pending().await,
         Fault::None | Fault::LostResponse => {
             let mut answer = http1::try_ask(port, request).await?;
             if fault == Fault::LostResponse {

@@ -7,30 +7,33 @@ use testkit::certificates::{authority, sign};
 use testkit::load::Load;
 use testkit::{Member, Ports, http1, our_program, project_root, until, within};
 
-const SECRET: &str = "secret-of-the-test";
+/// The credentials and the bucket are those of backup.md.
+const USER: &str = "KEY-ID";
+const SECRET: &str = "SECRET-KEY";
+const BUCKET: &str = "backups";
 const FAULTS: [Fault; 5] =
     [Fault::Status(500), Fault::Reset, Fault::Status(503), Fault::LostResponse, Fault::Status(429)];
 
 /// An archive in the bucket of a new server.
-struct Bucket {
-    server: Member,
+pub struct Bucket {
+    pub server: Member,
     archive: Archive,
     ports: Ports,
 }
 
 impl Bucket {
-    async fn start(is_secure: bool) -> Bucket {
+    pub async fn start(is_secure: bool) -> Bucket {
         testkit::tier::require("with_tools");
         let program = project_root().join(".cache/minio/bin/minio");
         assert!(program.is_file(), "{} is missing: `cargo x check --only with-tools` installs it", program.display());
         let (mut archive, ports) = (Archive::new(), Ports::reserve());
         let mut server = Member::new("minio", program, &archive.directory, ports.port(0), 0);
-        std::fs::create_dir_all(server.data.join("bucket")).expect("a directory");
+        std::fs::create_dir_all(server.data.join(BUCKET)).expect("a directory");
         server.working_directory = Some(archive.directory.to_owned());
         server.flags(&["server", "minio", "--address", &server.endpoint(), "--certs-dir", "."]);
         // With these settings, the server contacts no other host.
         let off = ["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|name| (name, "off"));
-        let user = [("MINIO_ROOT_USER", "test"), ("MINIO_ROOT_PASSWORD", SECRET)];
+        let user = [("MINIO_ROOT_USER", USER), ("MINIO_ROOT_PASSWORD", SECRET)];
         server.environment.extend(off.into_iter().chain(user).map(|(name, value)| (name.into(), value.into())));
         server.environment.push(("HOME".into(), archive.directory.display().to_string()));
         if is_secure {
@@ -45,10 +48,10 @@ impl Bucket {
         server.start();
         until("MinIO has started", async || server.output().contains("API: ").then_some(())).await;
 
-        archive.location = "s3://bucket/some/prefix".to_owned();
+        archive.location = format!("s3://{BUCKET}/some/prefix");
         let endpoint = format!("{}://{}", if is_secure { "https" } else { "http" }, server.endpoint());
         let mut bucket = Bucket { server, archive, ports };
-        for (name, value) in [("ENDPOINT_URL", &*endpoint), ("ACCESS_KEY_ID", "test"), ("SECRET_ACCESS_KEY", SECRET)] {
+        for (name, value) in [("ENDPOINT_URL", &*endpoint), ("ACCESS_KEY_ID", USER), ("SECRET_ACCESS_KEY", SECRET)] {
             bucket.set(name, value);
         }
         bucket

@@ -1,9 +1,10 @@
 //! The continuous backup of backup.md with encryption, in S3, and with TLS and users.
 
+use crate::archive::with_tools::s3::Bucket;
 use crate::guide::archive::{run, start, stored};
 use crate::guide::{put, secured};
+use testkit::Cluster;
 use testkit::manual::{self, Page};
-use testkit::{Cluster, Member, project_root, until};
 
 #[tokio::test]
 async fn an_archive_is_encrypted() {
@@ -20,24 +21,10 @@ async fn an_archive_is_encrypted() {
 
 #[tokio::test]
 async fn an_archive_is_stored_in_s3() {
-    testkit::tier::require("with_tools");
+    let bucket = Bucket::start(false).await;
     let cluster = Cluster::start("guide-s3", 3, &[]).await;
     let mut page = Page::read(&cluster);
-    let (program, port) = (project_root().join(".cache/minio/bin/minio"), cluster.ports.port(7));
-    assert!(program.is_file(), "{} is missing: `cargo x check --only with-tools` installs it", program.display());
-    let mut minio = Member::new("minio", program, &cluster.directory, port, 0);
-    std::fs::create_dir_all(minio.data.join("backups")).expect("the bucket is created");
-    minio.working_directory = Some(cluster.directory.clone());
-    minio.flags(&["server", "minio", "--address", &minio.endpoint(), "--certs-dir", "."]);
-    // With the first three, the server contacts no other host.
-    let settings = "UPDATE=off BROWSER=off CALLHOME_ENABLE=off ROOT_USER=KEY-ID ROOT_PASSWORD=SECRET-KEY".split(' ');
-    let settings = settings.filter_map(|setting| setting.split_once('='));
-    minio.environment.extend(settings.map(|(name, value)| (format!("MINIO_{name}"), value.to_owned())));
-    minio.environment.push(("HOME".to_owned(), cluster.directory.display().to_string()));
-    minio.start();
-    until("MinIO has started", async || minio.output().contains("API: ").then_some(())).await;
-
-    let endpoint = format!("AWS_ENDPOINT_URL=http://{}", minio.endpoint());
+    let endpoint = format!("AWS_ENDPOINT_URL=http://{}", bucket.server.endpoint());
     let block = page.commands("In S3")[0].replace("AWS_ENDPOINT_URL=https://s3.example.com", &endpoint);
     assert!(block.contains(&endpoint), "the store must be on this machine: {block}");
     let _archiver = start(&cluster, &page, &block).await;
