@@ -1,4 +1,5 @@
-//! Users, roles, tokens and permissions.
+//! Users, roles, tokens, permissions and the audit log.
 
+mod audit;
 mod auth;
 mod permissions;

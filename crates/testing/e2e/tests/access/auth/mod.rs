@@ -4,7 +4,7 @@
 //! (`secrets`). Which request needs which permission is the subject of `permissions`.
 
 mod fixture;
-mod secrets;
+pub mod secrets;
 mod session;
 
 mod backups;

@@ -339,8 +339,10 @@ fn locks(rpc: &'static str) -> Vec<Case> {
     cases
 }
 
-/// These RPCs ignore the token.
 fn inspection(rpc: &'static str) -> Vec<Case> {
+    if rpc == path::REPORT_BACKUP {
+        return vec![Case::admin(Call::new(rpc, ()))];
+    }
     if rpc != path::USAGE {
         return vec![Case::new(Call::new(rpc, ()), [Need::Login])];
     }
@@ -355,6 +357,7 @@ fn inspection(rpc: &'static str) -> Vec<Case> {
         .collect()
 }
 
+/// These RPCs ignore the token.
 fn open(rpc: &'static str) -> Vec<Case> {
     match rpc {
         path::HEALTH_CHECK | path::HEALTH_LIST | path::HEALTH_WATCH => vec![Case::new(Call::new(rpc, ()), [])],

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use prost::Message;
 use proto::etcdserverpb::WatchResponse;
 use proto::methods::path;
+use serde_json::json;
 use tonic::Code;
 
 use super::cases::{self, Case};
@@ -14,6 +15,7 @@ use super::model::{Identity, Refusal};
 use super::requests::Call;
 use super::server::{Credential, Outcome, Server, send};
 use super::{fixture, identities};
+use crate::audit::log::Log;
 
 /// The permitted cells of a case of these RPCs do not affect each other, and are sent at once.
 const CONCURRENT: [&str; 6] = [path::RANGE, path::RANGE_STREAM, path::PUT, path::DELETE_RANGE, path::TXN, path::WATCH];
@@ -23,7 +25,7 @@ const WRONG_CELLS_SHOWN: usize = 3;
 
 #[tokio::test]
 async fn every_cell_agrees_with_the_model() {
-    let (mut matrix, cases) = Matrix::start(testkit::our_program()).await;
+    let (mut matrix, cases) = Matrix::start(testkit::our_program(), &[]).await;
     let cases: Vec<&Case> = cases.iter().flatten().collect();
     let distinct: BTreeSet<_> = cases.iter().map(|case| (case.call.path, &case.call.request[..])).collect();
     assert_eq!(distinct.len(), cases.len(), "a case is repeated");
@@ -32,6 +34,24 @@ async fn every_cell_agrees_with_the_model() {
 
     assert!(matrix.refused >= 15_000, "only {} cells are refused", matrix.refused);
     assert!(matrix.permitted >= 5_000, "only {} cells are permitted", matrix.permitted);
+}
+
+#[tokio::test]
+async fn each_refused_cell_of_a_sample_has_one_line_in_the_audit_log() {
+    let mut log = Log::new();
+    let (mut matrix, cases) = Matrix::start(testkit::our_program(), &[&log.flag()]).await;
+    log.skip_to("Auth.AuthEnable").await;
+    for case in cases.iter().flat_map(|of_rpc| of_rpc.iter().step_by(of_rpc.len().div_ceil(3))) {
+        let call = case.call.path.rsplit('.').next().expect("a service").replace('/', ".");
+        let callers = matrix.callers(case, false);
+        matrix.check(case, &callers).await;
+        for _ in callers {
+            log.expect(json!({"call": call, "result": "refused"})).await;
+        }
+    }
+    matrix.assert_no_wrong_cells();
+    assert!(matrix.refused >= 1_000, "only {} cells are refused", matrix.refused);
+    log.finish(&mut matrix.server.cluster.members[0]).await;
 }
 
 struct Matrix {
@@ -47,8 +67,8 @@ struct Matrix {
 }
 
 impl Matrix {
-    async fn start(program: PathBuf) -> (Matrix, Vec<Vec<Case>>) {
-        let server = Server::start(program, true).await;
+    async fn start(program: PathBuf, flags: &[&str]) -> (Matrix, Vec<Vec<Case>>) {
+        let server = Server::start(program, true, flags).await;
         let cases = cases::by_rpc(server.cluster.id(0).await, &server.cluster.members[0].peer_url());
         let identities = identities::all();
         fixture::create(&server, &identities).await;
@@ -170,7 +190,7 @@ mod with_etcd {
         let program = testkit::etcd_3_7("etcd");
         // The step is prime, so that it does not select the same form of each request.
         let step = if std::env::var_os("QUORATE_ALL_CELLS").is_some() { 1 } else { 13 };
-        let (mut matrix, cases) = Matrix::start(program).await;
+        let (mut matrix, cases) = Matrix::start(program, &[]).await;
         let sample = cases.iter().flat_map(|of_rpc| of_rpc.iter().step_by(step));
         let sample: Vec<&Case> = sample
             .filter(|case| !["/grpc.reflection", "/quoratepb"].iter().any(|it| case.call.path.starts_with(it)))

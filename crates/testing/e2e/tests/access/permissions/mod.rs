@@ -12,9 +12,9 @@ mod cases;
 mod fixture;
 mod identities;
 mod matrix;
-mod model;
-mod requests;
-mod server;
+pub mod model;
+pub mod requests;
+pub mod server;
 
 mod with_etcd {
     mod differential;

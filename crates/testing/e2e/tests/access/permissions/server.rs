@@ -34,9 +34,9 @@ pub struct Server {
 
 impl Server {
     /// Starts a member whose tokens outlast the test. Authentication is off.
-    pub async fn start(program: PathBuf, uses_jwt: bool) -> Server {
+    pub async fn start(program: PathBuf, uses_jwt: bool, more_flags: &[&str]) -> Server {
         let flags = ["--bcrypt-cost", "4", "--auth-token-ttl", "86400", "--log-level", "error"];
-        let mut cluster = Cluster::plan_of("permissions", vec![program], &flags);
+        let mut cluster = Cluster::plan_of("permissions", vec![program], &[&flags, more_flags].concat());
         if uses_jwt {
             let key = cluster.directory.join("jwt.key");
             std::fs::write(&key, JWT_KEY).expect("the directory can be written");

@@ -76,8 +76,10 @@ struct Pair {
 impl Pair {
     async fn start(etcd: &Path, seed: u64) -> Pair {
         let uses_jwt = seed % 2 == 1;
-        let servers =
-            tokio::join!(Server::start(etcd.into(), uses_jwt), Server::start(testkit::our_program(), uses_jwt));
+        let servers = tokio::join!(
+            Server::start(etcd.into(), uses_jwt, &[]),
+            Server::start(testkit::our_program(), uses_jwt, &[])
+        );
         Pair {
             seed,
             uses_jwt,
