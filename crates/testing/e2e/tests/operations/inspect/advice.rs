@@ -21,6 +21,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("changing_leaders", &["endpoint status"]),
     ("filling", &["du", "compaction", "alarm disarm", "defrag"]),
     ("never_compacting", &["compaction"]),
+    ("three_secured_members_have_no_finding", &["doctor --production"]),
     ("mixed_versions_are_found", &["migration status", "migration status", "doctor"]),
     ("checks_that_were_not_possible", &["doctor", "doctor"]),
     ("a_command_without_a_leader", &["doctor"]),
@@ -29,6 +30,8 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("the_refusals_of_a_replacement", &["member remove"; 5]),
     ("a_replacement_ends_although", &["member remove"]),
     ("the_steps_of_a_migration", &["downgrade cancel", "downgrade cancel", "migration finish", "alarm list"]),
+    ("disabled_authentication_is_critical", &["auth enable"]),
+    ("an_archiver_counts_as_a_backup", &["archive run", "member add"]),
 ];
 
 /// The code of a module and its submodules in one line, without comments and unit tests.
@@ -58,7 +61,8 @@ fn all_advice_has_a_test() {
         }
     }
     assert!(advised.is_empty(), "execute this advice with `Operator::follow`, and list the test: {advised:#?}");
-    for code in sources.split("finding(\"").skip(1).filter_map(|rest| rest.split('"').next()) {
+    let starts = ["finding(\"", "report(\""].into_iter().flat_map(|call| sources.split(call).skip(1));
+    for code in starts.filter_map(|rest| rest.split('"').next()) {
         assert!(tests.contains(&format!("\"{code}")), "no test causes the finding {code}");
     }
 }

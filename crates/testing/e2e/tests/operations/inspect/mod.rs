@@ -12,6 +12,7 @@ mod keys_advice;
 mod messages;
 mod operator;
 mod peer_tls;
+mod production;
 pub mod relays;
 mod replacement;
 pub mod support;
