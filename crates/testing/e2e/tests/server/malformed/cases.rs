@@ -107,6 +107,12 @@ fn invalid_values(field: &Field) -> Vec<(String, Form, Vec<u8>)> {
             values.push(as_bytes("a text", Malformed, b"seven"));
             values.push(("an unterminated varint".to_owned(), Malformed, wire::endless_varint(number)));
         }
+        Kind::Double => {
+            let record = |value: f64| [wire::key(number.into(), 1), value.to_le_bytes().to_vec()].concat();
+            let extremes = [-1.0, f64::MAX, f64::INFINITY, f64::NEG_INFINITY, f64::NAN];
+            values.extend(extremes.map(|value| (format!("{value:e}"), WellFormed, record(value))));
+            values.push(as_bytes("a text", Malformed, b"seven"));
+        }
         Kind::Bool => {
             values.extend([2, -1].map(as_number));
             values.push(as_bytes("a text", Malformed, b"true"));
@@ -213,6 +219,8 @@ pub fn valid_message(message: &str) -> Vec<u8> {
         "LeaseTimeToLiveRequest" => LeaseTimeToLiveRequest { id: 7, keys: true }.encode_to_vec(),
         "WatchCreateRequest" => WatchCreateRequest { key: "k".into(), ..Default::default() }.encode_to_vec(),
         "WatchRequest" => wire::bytes(1, &valid_message(".etcdserverpb.WatchCreateRequest")),
+        // Without `is_restorable`, the age is ignored.
+        "ReportBackupRequest" => wire::varint(1, 1),
         "AlarmRequest" => AlarmRequest::default().encode_to_vec(),
         "AuthUserAddRequest" | "AuthRoleAddRequest" => wire::bytes(1, b"name"),
         _ => Vec::new(),

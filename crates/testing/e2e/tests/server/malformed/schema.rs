@@ -53,6 +53,7 @@ pub enum Kind {
     Bytes,
     Text,
     Integer,
+    Double,
     Bool,
     /// Holds the first undefined value.
     Enum(i64),
@@ -116,12 +117,13 @@ impl Schema {
             Type::String => Kind::Text,
             Type::Bool => Kind::Bool,
             Type::Int64 | Type::Uint64 | Type::Int32 | Type::Uint32 => Kind::Integer,
+            Type::Double => Kind::Double,
             Type::Enum => {
                 let values = &self.enums[field.type_name()].value;
                 Kind::Enum(values.iter().map(|value| i64::from(value.number())).max().unwrap_or(0) + 1)
             }
             Type::Message => Kind::Message(field.type_name().to_owned()),
-            other => panic!("{}: no request of etcd has a field of type {other:?}", field.name()),
+            other => panic!("{}: there are no cases for the type {other:?}", field.name()),
         }
     }
 }
