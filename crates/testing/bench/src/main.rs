@@ -177,6 +177,12 @@ fn command() -> Command {
                 .arg(path(option("before", "PATH", "The etcd program before a change")))
                 .arg(path(option("after", "PATH", "The etcd program after the change")))
                 .arg(count("turns", "20", "How many times each load is run on each build"))
+                .arg(
+                    Arg::new("audit-log")
+                        .long("audit-log")
+                        .action(ArgAction::SetTrue)
+                        .help("The cluster of --after writes an audit log, and must lose no line"),
+                )
                 .args([seconds, keys, value_bytes, dir]),
         )
 }
@@ -296,6 +302,7 @@ fn run_paired(matches: &ArgMatches) -> Result<bool> {
     started::guard()?;
     paired::run(&paired::Settings {
         programs: [get(matches, "before"), get(matches, "after")],
+        has_audit_log: matches.get_flag("audit-log"),
         turns: number(matches, "turns"),
         measured: Duration::from_secs(number(matches, "seconds") as u64),
         keyspace: Rc::new(Keyspace::new(number(matches, "keys"), number(matches, "value-bytes"))),

@@ -3,6 +3,8 @@
 //! In each turn, a cluster of each build runs at the same time, and every load goes first to one and then to the other.
 //! Both measurements therefore see nearly the same machine, and their ratio varies less than either of them. The order
 //! alternates between turns. Each turn starts new clusters, so that history does not accumulate.
+//!
+//! With `--audit-log` and the same program twice, the ratio is the cost of the audit log.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -28,6 +30,8 @@ const BUILDS: [&str; 2] = ["before", "after"];
 pub struct Settings {
     /// The `etcd` programs before and after a change.
     pub programs: [PathBuf; 2],
+    /// Whether the second cluster writes an audit log.
+    pub has_audit_log: bool,
     pub turns: usize,
     /// How long each load is measured in each turn.
     pub measured: Duration,
@@ -54,6 +58,11 @@ pub fn run(settings: &Settings) -> Result<()> {
             println!("turn {turn:<3} {name:<12} {}", format_pair(pair, figure(name).unit));
             pairs.push(pair);
         }
+        if settings.has_audit_log {
+            let audited = &clusters[order[1]];
+            let lost = audited.metric(audited.leader()?, &["quorate_audit_lines_lost_total"])?;
+            ensure!(lost == Some(0.0), "turn {turn}: lost lines of the audit log: {lost:?}");
+        }
     }
     println!("\nMedians. The ratio is the speed after divided by the speed before: below 1 is slower.");
     for (name, pairs) in LOADS.into_iter().zip(&results) {
@@ -65,7 +74,11 @@ pub fn run(settings: &Settings) -> Result<()> {
 /// Starts a cluster of one build and writes every key.
 fn start(settings: &Settings, build: usize) -> Result<Cluster> {
     let directory = settings.directory.join(format!("bench-{}-{}", std::process::id(), BUILDS[build]));
-    let cluster = Cluster::start(&settings.programs[build], &Shape { members: 3, is_secured: false }, &directory, &[])?;
+    // The members share the file. Only the leader receives requests, so no other writes to it.
+    let flag = format!("--audit-log={}", directory.join("audit.log").display());
+    let flags = Vec::from_iter((settings.has_audit_log && build == 1).then_some(flag));
+    let shape = Shape { members: 3, is_secured: false };
+    let cluster = Cluster::start(&settings.programs[build], &shape, &directory, &flags)?;
     let fill = Load::fill(Kind::Put, settings.keyspace.len() as u64);
     let filled = measure(&cluster, &settings.keyspace, &fill, To::Leader).context("filling")?;
     ensure!(filled.failures.is_empty(), "filling failed: {:?}", filled.failures);
