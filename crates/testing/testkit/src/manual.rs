@@ -40,6 +40,22 @@ fn guide(file: &str) -> String {
     std::fs::read_to_string(project_root().join("docs/guides").join(file)).expect("the page")
 }
 
+/// The text between a heading of any level and the next heading.
+fn section<'a>(text: &'a str, title: &str) -> &'a str {
+    let (_, rest) = text.split_once(&format!("# {title}\n")).expect("the section is there");
+    rest.split("\n#").next().expect("it has a beginning")
+}
+
+fn blocks(section: &str, language: &str) -> Vec<String> {
+    let fence = format!("```{language}\n");
+    section.split(&fence).skip(1).map(|block| block.split("```").next().unwrap_or_default().to_owned()).collect()
+}
+
+/// The blocks of shell commands in a section of this file in docs/guides.
+pub fn commands(file: &str, title: &str) -> Vec<String> {
+    blocks(section(&guide(file), title), "sh")
+}
+
 /// A page whose addresses 10.0.0.N stand for the members of a cluster.
 pub struct Page {
     text: String,
@@ -55,9 +71,8 @@ impl Page {
     /// Reads the guides for operators as one page.
     pub fn read(cluster: &Cluster) -> Page {
         let mut page = Page::named("repair.md", cluster);
-        page.text.extend(
-            ["members.md", "backup.md", "tls.md", "certificates.md", "authentication.md", "migration.md"].map(guide),
-        );
+        let names = ["members", "backup", "tls", "certificates", "authentication", "migration", "setup"];
+        page.text.extend(names.map(|name| guide(&format!("{name}.md"))));
         page
     }
 
@@ -76,12 +91,6 @@ impl Page {
         }
     }
 
-    /// The text between a heading of any level and the next heading.
-    fn section(&self, title: &str) -> &str {
-        let (_, rest) = self.text.split_once(&format!("# {title}\n")).expect("the section is there");
-        rest.split("\n#").next().expect("it has a beginning")
-    }
-
     /// The blocks of shell commands in a section.
     pub fn commands(&self, title: &str) -> Vec<String> {
         self.blocks(title, "sh")
@@ -89,14 +98,12 @@ impl Page {
 
     /// The code blocks of a section that have this language.
     pub fn blocks(&self, title: &str, language: &str) -> Vec<String> {
-        let fence = format!("```{language}\n");
-        let blocks = self.section(title).split(&fence).skip(1);
-        blocks.map(|block| block.split("```").next().unwrap_or_default().to_owned()).collect()
+        blocks(section(&self.text, title), language)
     }
 
     /// The inline commands of a section that begin with this program.
     pub fn inline(&self, title: &str, program: &str) -> Vec<String> {
-        let pieces = self.section(title).split('`').skip(1).step_by(2);
+        let pieces = section(&self.text, title).split('`').skip(1).step_by(2);
         pieces.filter(|piece| piece.starts_with(program)).map(str::to_owned).collect()
     }
 

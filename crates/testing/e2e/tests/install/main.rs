@@ -10,3 +10,4 @@ mod archive;
 mod containers;
 mod monitoring;
 mod package;
+mod setup;

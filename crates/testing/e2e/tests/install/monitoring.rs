@@ -11,7 +11,6 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use syntax::go::query::escape_value;
-use testkit::certificates::{self, Certificates};
 use testkit::{Cluster, Member, Process, command, http1, in_time, manual, our_program, ours, project_root, until};
 use tokio::task::JoinSet;
 
@@ -121,7 +120,7 @@ mod with_etcd {
     }
 }
 
-/// Starts members that sync their logs. The first has a second client port with TLS, and so a certificate.
+/// Starts members that sync their logs. The first has an audit log, and issues a certificate for a second client port.
 async fn start(title: &str, programs: Vec<PathBuf>) -> Cluster {
     let mut cluster = Cluster::plan_of(title, programs, &[]);
     for member in &mut cluster.members {
@@ -130,7 +129,15 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> Cluster {
     let first = &mut cluster.members[0];
     let urls = format!("{},https://127.0.0.1:{}", first.client_url(), cluster.ports.port(TLS_PORT));
     first.flags(&["--listen-client-urls", &urls]);
-    first.arguments.extend(certificates::flags("", &Certificates::make(&cluster.directory).member));
+    let mut init = command::new(ours("etcdutl"));
+    command::succeed(
+        init.args(["cluster", "init", "--output=new", "a=127.0.0.1"]).current_dir(&cluster.directory),
+        b"",
+    );
+    first.working_directory = Some(cluster.directory.clone());
+    first.flags(&["--issuer-file=new/a/authority/client-issuer.pem", "--cert-file=cert.pem", "--key-file=key.pem"]);
+    // Without the rule's exception for renewed certificates, this lifetime would raise an alert.
+    first.flags(&["--issued-cert-lifetime=24h", "--audit-log=audit.log"]);
     cluster.start_all();
     cluster.leader().await;
     cluster

@@ -3,7 +3,7 @@
 //! Only addresses and timeouts are changed: `10.0.0.N:2379` to `:2381` become the ports of member N on this machine,
 //! and `/var/lib/etcd` its data directory.
 
-mod archive;
+pub mod archive;
 mod repairs;
 pub mod secured;
 mod terminal;

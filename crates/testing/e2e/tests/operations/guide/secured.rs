@@ -7,10 +7,10 @@ use testkit::manual::{self, Page};
 /// Creates the certificates in the directory of the page. Returns the lines for /etc/default/etcd.
 pub async fn create_certificates(page: &Page) -> String {
     manual::require("openssl", "openssl");
-    let blocks = page.commands("Secure a cluster step by step");
-    let [authority, members, client, _, _, settings, _] = &blocks[..] else { panic!("seven blocks") };
+    let [create, _, settings, _] = &page.commands("Use your own authority")[..] else { panic!("four blocks") };
+    let client = create.lines().find(|line| line.contains("/CN=client")).expect("a certificate for a client");
     let root = client.replace("client", "root").replace("rootAuth", "clientAuth");
-    page.run(&format!("{authority}{members}{client}{root}cp * ..")).await;
+    page.run(&format!("{create}{root}\ncp * ..")).await;
     settings.clone()
 }
 

@@ -10,7 +10,7 @@ fn same(files: &Files, line: &str) -> Outcome {
         [ours("etcdutl"), etcd_3_7("etcdutl")].map(|program| files.run(&directory(), &program, line));
     // etcd's etcdutl lacks these commands.
     let is_ours = |line: &str| {
-        ["archive", "compare", "du", "export", "import", "salvage"]
+        ["archive", "cluster", "compare", "du", "export", "import", "salvage"]
             .iter()
             .any(|name| line.starts_with(&format!("  {name}  ")))
     };

@@ -1,0 +1,97 @@
+//! The archiver that `--archive-location` starts.
+
+use super::Setup;
+use crate::guide::archive::stored;
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs;
+use testkit::until;
+
+/// The processes whose command line has the location of this cluster's archive.
+fn archivers(setup: &Setup) -> Vec<Pid> {
+    let location = setup.path("backup").display().to_string();
+    let archiver = |entry: fs::DirEntry| {
+        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+        let line = fs::read_to_string(entry.path().join("cmdline")).ok()?;
+        line.split('\0').any(|word| word == location).then_some(pid)
+    };
+    fs::read_dir("/proc").expect("a list of processes").flatten().filter_map(archiver).collect()
+}
+
+async fn start(title: &str, count: usize) -> Setup {
+    let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], "--archive backup").await;
+    (0..count).for_each(|number| setup.configure(number, "archive-args: [--interval, 50ms]\n"));
+    setup.start_all().await;
+    until("the archive exists", async || setup.page.try_run("etcdutl archive list backup").await.ok()).await;
+    setup
+}
+
+/// Writes a key, and waits until it is archived. Returns the only archiver.
+async fn expect_archived(setup: &Setup) -> Pid {
+    let leader = setup.cluster.leader().await;
+    let revision = setup.cluster.members[leader].client().kv().put("key", "value").await.expect("a put");
+    stored(&setup.page, "backup", revision).await;
+    let [pid] = archivers(setup)[..] else { panic!("not one archiver: {:?}", archivers(setup)) };
+    pid
+}
+
+#[tokio::test]
+async fn it_is_restarted_and_ends_with_its_member() {
+    let mut setup = start("setup-archiver", 1).await;
+    let first = expect_archived(&setup).await;
+    kill_process(first, Signal::KILL).expect("the archiver runs");
+    assert_ne!(expect_archived(&setup).await, first);
+
+    for signal in [Signal::KILL, Signal::TERM] {
+        setup.cluster.members[0].signal(signal);
+        setup.cluster.members[0].ended().await;
+        until("the archiver has exited", async || archivers(&setup).is_empty().then_some(())).await;
+        setup.start_all().await;
+        expect_archived(&setup).await;
+    }
+}
+
+#[tokio::test]
+async fn doctor_finds_members_that_would_archive_differently() {
+    let mut setup = Setup::plan("setup-different", &["127.0.0.1"; 3], "--archive backup").await;
+    setup.configure(1, "archive-args: [--retain=30d]\n");
+    setup.page.run("sed -i '/^archive-location/s/backup/other/' hosts/m3/etcd.yaml").await;
+    setup.start_all().await;
+    for setting in ["archive-location", "archive-args"] {
+        setup.refused("etcdctl doctor --production", setting).await;
+    }
+}
+
+mod timed {
+    use super::{archivers, expect_archived, start};
+    use std::time::{Duration, Instant};
+    use testkit::{assert_in_time, until};
+
+    #[tokio::test]
+    async fn the_next_member_takes_over_at_once_after_a_removal() {
+        let mut setup = start("setup-removal", 3).await;
+        let first = expect_archived(&setup).await;
+        setup.cluster.make_leader(1).await;
+        let (id, client) = (setup.cluster.id(0).await, setup.cluster.members[1].client());
+        until("the cluster accepts the removal", async || client.member_remove(id).await.ok()).await;
+        let removed = Instant::now();
+        setup.cluster.members[0].ended().await;
+        assert_ne!(expect_archived(&setup).await, first);
+        assert_in_time("the takeover", removed.elapsed(), Duration::from_secs(20));
+    }
+
+    /// Each change takes up to 30 s.
+    #[tokio::test]
+    async fn the_next_member_takes_over_until_the_first_returns() {
+        let mut setup = start("setup-takeover", 3).await;
+        expect_archived(&setup).await;
+        setup.cluster.members[0].kill();
+        until("the archiver has exited", async || archivers(&setup).is_empty().then_some(())).await;
+        let substitute = expect_archived(&setup).await;
+
+        setup.start_all().await;
+        until("the substitute has exited", async || (!archivers(&setup).contains(&substitute)).then_some(())).await;
+        expect_archived(&setup).await;
+        setup.page.run("etcdutl archive verify backup").await;
+        setup.expect_no_finding().await;
+    }
+}

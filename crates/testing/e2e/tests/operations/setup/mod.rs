@@ -1,0 +1,153 @@
+//! Clusters from `etcdutl cluster init`. `install/setup.rs` runs the guide's commands on hosts with systemd.
+
+mod archiver;
+mod certificates;
+mod clients;
+mod folders;
+mod init;
+mod members;
+mod with_etcd;
+mod with_tools;
+
+use client::{Client, Config, Pair, Tls};
+use std::fs;
+use std::path::{Path, PathBuf};
+use testkit::manual::Page;
+use testkit::{Cluster, Member, Ports, TIMEOUT, command, log, new_directory, our_program, until};
+
+/// The output of `init` in `cluster`, and members that run on copies of their folders in `hosts`.
+struct Setup {
+    cluster: Cluster,
+    page: Page,
+    /// The lines that the test adds to each `etcd.yaml`.
+    settings: String,
+}
+
+impl Setup {
+    /// Runs `init` with these flags for members at these hosts. Does not start them.
+    async fn plan(title: &str, hosts: &[&str], flags: &str) -> Setup {
+        let mut cluster = Cluster { directory: new_directory(title), members: Vec::new(), ports: Ports::reserve() };
+        let arguments: Vec<String> = hosts.iter().map(|host| plan_member(&mut cluster, host)).collect();
+        let page = Page::read(&cluster);
+        page.run(&format!("mkdir hosts; etcdutl cluster init --output cluster {flags} {}", arguments.join(" "))).await;
+        let election = if hosts.len() == 1 { testkit::ELECTION } else { testkit::STABLE_ELECTION };
+        let setup = Setup { cluster, page, settings: format!("election-timeout: {}\n", election.as_millis()) };
+        (0..hosts.len()).for_each(|number| setup.install(number));
+        setup
+    }
+
+    /// Starts members on 127.0.0.1, and waits for a leader.
+    async fn start(title: &str, count: usize, flags: &str) -> Setup {
+        let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], flags).await;
+        setup.start_all().await;
+        setup
+    }
+
+    async fn start_all(&mut self) {
+        self.cluster.start_all();
+        self.cluster.leader().await;
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.cluster.directory.join(path)
+    }
+
+    /// Copies the folder of a member to its host.
+    fn install(&self, number: usize) {
+        let name = &self.cluster.members[number].name;
+        command::copy(&self.path(&format!("cluster/{name}")), &self.path("hosts"));
+        self.configure(number, &self.settings);
+    }
+
+    /// Adds lines to the `etcd.yaml` on a host.
+    fn configure(&self, number: usize, lines: &str) {
+        let file = self.cluster.members[number].data.with_file_name("etcd.yaml");
+        fs::write(&file, fs::read_to_string(&file).expect("a configuration") + lines).expect("it can be written");
+    }
+
+    /// Copies the authorities to a host after a step of a rotation, and waits until its member has issued certificates.
+    async fn update_host(&self, number: usize) {
+        let name = &self.cluster.members[number].name;
+        self.page.run(&format!("cp cluster/{name}/authority/* hosts/{name}/authority/")).await;
+        // The first step adds a cross-certificate to each chain, and the second removes it.
+        let chain = |file| log::read(&self.path(&format!("hosts/{name}/{file}.pem"))).matches("BEGIN CERT").count();
+        let is_issued = || ["tls/server", "tls/peer"].map(chain) == [chain("authority/client-issuer"); 2];
+        until("the member uses the new authorities", async || is_issued().then_some(())).await;
+    }
+
+    /// Rotates the authorities of a single member. Calls `check` with each client folder that must work at each stage.
+    async fn throughout_a_rotation(&self, check: impl AsyncFn(&str)) {
+        self.admin("etcdutl cluster add-client app --prefix /app/").await;
+        check("app").await;
+        for flag in ["", "--finish"] {
+            // The copy is not beside `admin`, so it is not renewed.
+            self.admin(&format!("rm -rf old; cp -r cluster/app old; etcdutl cluster rotate {flag}")).await;
+            check("app").await;
+            self.update_host(0).await;
+            check("app").await;
+            check("../old").await;
+        }
+    }
+
+    /// Runs commands as the owner of a folder in `cluster`.
+    async fn try_as(&self, folder: &str, commands: &str) -> Result<String, String> {
+        self.page.try_run(&format!(". cluster/{folder}/env\n{commands}")).await
+    }
+
+    async fn admin(&self, commands: &str) -> String {
+        self.try_as("admin", commands).await.unwrap_or_else(|output| panic!("{commands}\n{output}"))
+    }
+
+    /// Asserts that the operator's commands fail with this text.
+    async fn refused(&self, commands: &str, text: &str) {
+        let output = self.try_as("admin", commands).await.expect_err(commands);
+        assert!(output.contains(text), "{commands}: no {text:?} in {output}");
+    }
+
+    /// Waits until `doctor --production` finds nothing but what a busy machine causes.
+    async fn expect_no_finding(&self) {
+        until("doctor has no finding", async || {
+            let report = self.admin("etcdctl doctor --production -w json 2>/dev/null || true").await;
+            let report: serde_json::Value = serde_json::from_str(&report).ok()?;
+            println!("{}", report["findings"]);
+            let is_slow = |it: &serde_json::Value| it["code"].as_str().is_some_and(|code| code.starts_with("slow-"));
+            report["findings"].as_array()?.iter().all(is_slow).then_some(())
+        })
+        .await;
+    }
+
+    /// The settings in a client's folder.
+    fn tls(&self, folder: &str) -> Tls {
+        client_tls(&self.path(folder))
+    }
+
+    /// The settings with which a member connects to the others.
+    fn peer_tls(&self, number: usize) -> Tls {
+        let file = |name: &str| self.cluster.members[number].data.with_file_name(name);
+        let pair = Pair { certificate: file("tls/peer.pem"), key: file("tls/peer-key.pem") };
+        Tls { authorities: Some(file("authority/peer-ca.pem")), pair: Some(pair), ..Tls::default() }
+    }
+}
+
+/// Adds the next member, without a folder. Returns its argument for `init` or `add-member`.
+fn plan_member(cluster: &mut Cluster, host: &str) -> String {
+    let number = u16::try_from(cluster.members.len()).expect("a few members");
+    let (name, port) = (format!("m{}", number + 1), cluster.ports.port(2 * number));
+    let mut member = Member::new(&name, our_program(), &cluster.directory, port, port + 1);
+    member.data = cluster.directory.join(format!("hosts/{name}/data"));
+    member.flags(&["--config-file", &format!("hosts/{name}/etcd.yaml")]);
+    member.working_directory = Some(cluster.directory.clone());
+    member.tls = Some(client_tls(&cluster.directory.join("cluster/admin")));
+    cluster.members.push(member);
+    format!("'{name}={host}:{port}'")
+}
+
+fn client_tls(folder: &Path) -> Tls {
+    let pair = Pair { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
+    Tls { authorities: Some(folder.join("ca.pem")), pair: Some(pair), ..Tls::default() }
+}
+
+fn connect(url: String, tls: Tls) -> Client {
+    let config = Config { tls: Some(tls), timeout: Some(TIMEOUT), connect_timeout: TIMEOUT, ..Config::to([url]) };
+    Client::new(config).expect("the files are valid")
+}

@@ -1,0 +1,39 @@
+//! etcd's own programs with the issued certificates.
+
+use super::Setup;
+use rustix::process::Signal;
+use testkit::{etcd_3_5, etcd_3_7};
+
+#[tokio::test]
+async fn etcdctl_accepts_the_certificates_throughout_a_rotation() {
+    let setup = Setup::start("setup-real-etcdctl", 1, "").await;
+    setup
+        .throughout_a_rotation(async |folder| {
+            for etcdctl in [etcd_3_5("etcdctl"), etcd_3_7("etcdctl")] {
+                let put = setup.try_as(folder, &format!("{} put /app/key value", etcdctl.display())).await;
+                assert_eq!(put.as_deref(), Ok("OK\n"), "{folder}");
+            }
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn etcd_takes_over_the_folders_one_by_one() {
+    let mut setup = Setup::start("setup-way-back", 3, "").await;
+    setup.admin("etcdutl cluster add-client app --prefix /app/").await;
+    for number in 0..3 {
+        let member = &mut setup.cluster.members[number];
+        member.signal(Signal::TERM);
+        member.ended().await;
+        setup.page.run(&format!("etcdutl export --data-dir hosts/{}/data", member.name)).await;
+        member.program = etcd_3_7("etcd");
+        member.arguments[1] = "etcd.yaml".to_owned();
+        member.working_directory = member.data.parent().map(Into::into);
+        setup.start_all().await;
+        let put = setup.try_as("app", &format!("etcdctl put /app/{number} value")).await;
+        assert_eq!(put.as_deref(), Ok("OK\n"));
+    }
+    assert_eq!(setup.cluster.client().kv().get_prefix("/app/").await.expect("a range").len(), 3);
+    let refusal = setup.try_as("app", "etcdctl put other value").await.expect_err("authentication is enabled");
+    assert!(refusal.contains("permission denied"), "{refusal}");
+}
