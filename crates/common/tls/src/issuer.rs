@@ -133,9 +133,10 @@ impl Issuer {
         self.chain[0] == other.chain[0]
     }
 
-    /// Whether a file of trusted authorities has another generation of this one.
-    pub fn has_other_generation_in(&self, trusted: &[u8]) -> bool {
-        certificates(trusted).iter().any(|other| self.is_other_generation(other))
+    /// Whether a file of trusted authorities has both this one and another generation of it.
+    pub fn is_trusted_with_predecessor(&self, trusted: &[u8]) -> bool {
+        let trusted = certificates(trusted);
+        trusted.contains(&self.chain[0]) && trusted.iter().any(|other| self.is_other_generation(other))
     }
 
     /// Drops the cross-certificate. Returns the content of `trusted` without other generations of this authority.

@@ -109,7 +109,7 @@ impl Managed {
         let renewed = Issuer::read(&self.issuer).and_then(|issuer| {
             ROTATING.with_label_values(&[self.issuer.display().to_string()]).set(issuer.has_predecessor().into());
             if let Some((file, Ok(trusted))) = self.trusted.as_ref().map(|file| (file, std::fs::read(file))) {
-                let is_rotating = issuer.has_other_generation_in(&trusted);
+                let is_rotating = issuer.is_trusted_with_predecessor(&trusted);
                 ROTATING.with_label_values(&[file.display().to_string()]).set(is_rotating.into());
             }
             issuer.renew(&self.pair, &self.subject, now)

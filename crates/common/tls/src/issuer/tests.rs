@@ -59,7 +59,10 @@ fn neighbouring_steps_of_a_rotation_trust_each_other() {
     let retired = new.retire_predecessor(during.1.as_bytes());
     let after = (issue(&new, "after"), retired);
 
-    assert_eq!([&during, &after].map(|(_, trusted)| new.has_other_generation_in(trusted.as_bytes())), [true, false]);
+    assert_eq!(
+        [&before, &during, &after].map(|(_, trusted)| new.is_trusted_with_predecessor(trusted.as_bytes())),
+        [false, true, false]
+    );
     assert_eq!([&old, &new].map(|issuer| issuer.issued_to(&before.0)), [Some("m1".to_owned()), None]);
 
     let steps = [&before, &during, &after];
