@@ -88,7 +88,10 @@ async fn each_revision_of_concurrent_writers_has_one_line_in_the_cluster() {
     join_all((0..WRITERS).zip(cluster.members.iter().cycle()).map(|(it, member)| write(member, it, rng.fork()))).await;
     let history = history(&cluster).await;
     cluster.wait_until_consistent().await;
-    join_all(cluster.members.iter_mut().map(stop)).await;
+    // One at a time, because a leader would wait for its transfer to a member that is stopping.
+    for member in &mut cluster.members {
+        stop(member).await;
+    }
 
     let lines: Vec<Value> = logs.iter().flat_map(|log| parse(&log.text())).collect();
     let mut by_revision = BTreeMap::new();
@@ -166,11 +169,12 @@ async fn a_cancelled_write_that_commits_has_its_revision() {
 #[tokio::test]
 async fn a_write_that_is_pending_at_a_stop_has_an_unknown_result() {
     let mut log = Log::new();
-    let mut cluster = Cluster::plan("audit-unknown", 2, &[]);
+    let mut cluster = Cluster::plan("audit-unknown", 2, &testkit::ELECTIONS);
     cluster.members[0].flags(&[&log.flag()]);
     cluster.start_all();
     cluster.leader().await;
     cluster.members[1].kill();
+    until("there is no leader", async || (cluster.members[0].status().await?.leader == 0).then_some(())).await;
     let mut connection = http2::Client::connect(cluster.members[0].client_port).await;
     let _call = connection.start(path::PUT, &put("a", 0, false));
     wait_for_a_proposal(&cluster.members[0]).await;

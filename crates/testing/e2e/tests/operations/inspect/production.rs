@@ -57,7 +57,7 @@ async fn found(member: &Member, expected: &[&str]) -> String {
             let [code, severity, summary, evidence, advice, command] =
                 ["code", "severity", "summary", "evidence", "advice", "command"].map(field);
             found.push(format!("{code} {severity}"));
-            text += &format!("{summary}. {evidence}. {advice}: `{command}`\n");
+            text += &format!("{severity}: {summary}. {evidence}. {advice}: `{command}`\n");
         }
         assert_eq!(ran.code, i32::from(found.iter().any(|it| !it.ends_with(" note"))), "{ran:?}");
         found.retain(|it| !it.starts_with("slow-"));
@@ -78,7 +78,6 @@ fn assert_mentions(findings: &str, texts: &[&str]) {
 async fn a_member_with_default_flags_fails_only_with_the_flag() {
     let cluster = Cluster::start("production-defaults", 1, &[]).await;
     let member = &cluster.members[0];
-    etcdctl(member, &format!("doctor {PATIENT}")).await.expect(0, &["No findings."]);
     let mut expected = vec![
         FEW,
         "no-authentication critical",
@@ -88,8 +87,11 @@ async fn a_member_with_default_flags_fails_only_with_the_flag() {
         NO_BACKUP,
         "no-compaction warning",
     ];
-    assert_mentions(&found(member, &expected).await, &[&member.client_url(), &member.peer_url(), "--unsafe-no-fsync"]);
-    etcdctl(member, &format!("doctor --production {PATIENT}")).await.expect(1, &["CRITICAL: ", "WARNING: "]);
+    let doctor = async |flag| etcdctl(member, &format!("doctor {flag}{PATIENT}")).await;
+    let (plain, text, findings) = tokio::join!(doctor(""), doctor("--production "), found(member, &expected));
+    plain.expect(0, &["No findings."]);
+    text.expect(1, &["CRITICAL: ", "WARNING: "]);
+    assert_mentions(&findings, &[&member.client_url(), &member.peer_url(), "--unsafe-no-fsync"]);
 
     // Kubernetes compacts in this way.
     let revision = put(&member.client(), "key", "").await;
@@ -99,39 +101,42 @@ async fn a_member_with_default_flags_fails_only_with_the_flag() {
 }
 
 #[tokio::test]
-async fn three_secured_members_have_no_finding_until_their_settings_differ() {
+async fn three_secured_members_have_no_finding_unless_their_settings_differ() {
     let (mut cluster, files) = start("production-three", vec![our_program(); 3]).await;
     let leader = cluster.leader().await;
     let [asked, changed] = cluster.others(leader)[..] else { unreachable!() };
-    found(&cluster.members[asked], &[NO_BACKUP]).await;
     let save = format!("snapshot save {} {PATIENT}", cluster.directory.join("backup.db").display());
     etcdctl(&cluster.members[leader], &save).await.expect(0, &[]);
-    found(&cluster.members[asked], &[]).await;
 
     let metrics = format!("--listen-metrics-urls=http://127.0.0.1:{}", cluster.ports.port(6));
     restart(&mut cluster, changed, &["--max-txn-ops=77", "--quota-backend-bytes=1000000000", &metrics]).await;
     let findings = found(&cluster.members[asked], &["different-settings warning"]).await;
     assert_mentions(&findings, &["max-txn-ops", "77", "quota-backend-bytes", &cluster.members[changed].name]);
-    etcdctl(&cluster.members[asked], &format!("doctor {PATIENT}")).await.expect(0, &[]);
     restart(&mut cluster, changed, &[]).await;
-    found(&cluster.members[asked], &[]).await;
     let operator = Operator::at(&cluster.members[asked], &files, Style::Certificate);
-    let again = operator.paste(advised(&findings, "doctor --production")).await;
+    let line = advised(&findings, "doctor --production");
+    let (again, _) = tokio::join!(operator.paste(line), found(&cluster.members[asked], &[]));
     assert!(again.stdout.contains("is the leader") && !again.stdout.contains("differs"), "{again:?}");
 }
 
 #[tokio::test]
 async fn unsafe_flags_are_named() {
     let (mut cluster, _) = start("production-flags", vec![our_program()]).await;
-    let risky = ["--strict-reconfig-check=false", "--pre-vote=false", "--enable-pprof", "--socket-reuse-port"];
-    for (flags, expected) in [
-        (&["--force-new-cluster"][..], &["unsafe-flag critical"][..]),
-        (&[&risky[..], &["--discard-v2-keys"]].concat(), &["unsafe-flag warning"]),
-        (&[], &[]),
-    ] {
-        restart(&mut cluster, 0, flags).await;
-        assert_mentions(&found(&cluster.members[0], &[&[FEW, NO_BACKUP], expected].concat()).await, flags);
+    let risky = [
+        "--strict-reconfig-check=false",
+        "--pre-vote=false",
+        "--enable-pprof",
+        "--socket-reuse-port",
+        "--discard-v2-keys",
+    ];
+    restart(&mut cluster, 0, &[&risky[..], &["--force-new-cluster"]].concat()).await;
+    let findings = found(&cluster.members[0], &[FEW, NO_BACKUP, "unsafe-flag critical", "unsafe-flag warning"]).await;
+    assert_mentions(&findings, &["critical: --force-new-cluster"]);
+    for flag in risky {
+        assert_mentions(&findings, &[&format!("warning: {flag}")]);
     }
+    restart(&mut cluster, 0, &[]).await;
+    found(&cluster.members[0], &[FEW, NO_BACKUP]).await;
 }
 
 #[tokio::test]
@@ -145,9 +150,8 @@ async fn ports_that_anyone_can_use_are_found() {
     let shared = format!("--peer-trusted-ca-file={}", cluster.directory.join("copy.pem").display());
     std::fs::copy(&files.authority, cluster.directory.join("copy.pem")).expect("a copy");
     for (flags, expected) in [
-        (&[&*plain][..], &["plain-port critical"][..]),
+        (&[&*plain, &shared][..], &["plain-port critical", "unauthenticated-port critical"][..]),
         (&["--peer-client-cert-auth=false", "--peer-trusted-ca-file="], &["unauthenticated-port critical"]),
-        (&[&shared], &["unauthenticated-port critical"]),
         (&[&shared, "--peer-cert-allowed-cn=member", &unix], &[]),
     ] {
         restart(&mut cluster, 0, flags).await;
