@@ -19,7 +19,7 @@ pub async fn repeatedly<T>(client: &Client, context: &Context) -> T {
     loop {
         sleep(CHECK_INTERVAL).await;
         let age = context.metrics.age();
-        let (is_restorable, age_seconds) = (age.is_some(), age.unwrap_or_default().as_secs_f64());
+        let (is_restorable, age_seconds) = (age.is_some(), age.unwrap_or_default().as_secs());
         let has_begun = context.metrics.timelines.get() > 0;
         if !has_begun || last.is_some_and(|(at, was)| was == is_restorable && at.elapsed() < REPORT_INTERVAL) {
             continue;

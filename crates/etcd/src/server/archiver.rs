@@ -160,7 +160,7 @@ fn command(config: &Config, location: &str) -> Command {
     command
 }
 
-/// If this process is the archiver of a member, it ends with that member, even if that is killed.
+/// If this process is the archiver of a member, it exits with that member, even if that is killed.
 ///
 /// # Errors
 /// If the member has already exited.

@@ -43,7 +43,7 @@ pub async fn member(matches: &ArgMatches) -> Result<()> {
 
     members.iter_mut().filter(|member| is_added(member)).for_each(|member| member.name.clone_from(&host.name));
     let configuration = texts::configuration(&host, &texts::initial_cluster(&members), "existing", &common);
-    update::follow_members(&admin, &update::neighbours(&admin)?, &members)?;
+    update::follow_members(&update::neighbours(&admin)?, &members)?;
     files::create_folder(&folder, || admin.write_member(&folder, &host, &configuration))?;
     let even =
         if members.len().is_multiple_of(2) { "\n\nThe number of members is even. Add or remove one more." } else { "" };
@@ -95,7 +95,7 @@ pub async fn client(matches: &ArgMatches) -> Result<()> {
     }
     let admin = Admin::open(matches)?;
     let folder = admin.new_folder(matches, &user)?;
-    let (client, _) = admin.connect().await?;
+    let (client, members) = admin.connect().await?;
     let permission = prefix.as_ref().map(|prefix| {
         let (key, range_end) = client::range::range_of(prefix.as_bytes(), true);
         Permission { perm_type: if is_read_only { Type::Read } else { Type::Readwrite }.into(), key, range_end }
@@ -112,7 +112,9 @@ pub async fn client(matches: &ArgMatches) -> Result<()> {
     }
     let mut expiry = Time::default();
     files::create_folder(&folder, || {
-        admin.write_client(&folder, &user, lifetime).map(|it| expiry = texts::time(it.not_after))
+        admin
+            .write_client(&folder, &user, &update::all_client_urls(&members), lifetime)
+            .map(|it| expiry = texts::time(it.not_after))
     })?;
     let allowed = match prefix {
         Some(prefix) => {

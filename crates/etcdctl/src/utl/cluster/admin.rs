@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::ArgMatches;
-use client::{Client, Config, Tls};
+use client::{Client, Config, Tls, Trouble};
 use proto::etcdserverpb::{Member, MemberListRequest};
 use tls::{Issued, Issuer, Pair, Subject};
 
@@ -13,7 +13,7 @@ use super::files::{self, PUBLIC, SECRET};
 use super::flags::{ADMIN, LIFETIME_DEFAULT, OUTPUT, non_empty};
 use super::host::Host;
 use super::texts;
-use crate::fail::{Exit, Failure, Result};
+use crate::fail::{Exit, Failure, Result, troubles};
 
 pub const ROOT_USER: &str = "root";
 /// The two authorities. The state of the last decides whether a rotation is in progress.
@@ -44,6 +44,16 @@ pub fn pair(folder: &Path) -> Pair {
     Pair { certificate: folder.join("cert.pem"), key: folder.join("key.pem") }
 }
 
+/// The URLs in a client's folder.
+pub fn endpoints(folder: &Path) -> Result<Vec<String>> {
+    let text = files::read(&folder.join("endpoints"))?;
+    Ok(text.split([',', ' ', '\t', '\r', '\n']).filter(|url| !url.is_empty()).map(str::to_owned).collect())
+}
+
+pub fn set_endpoints(folder: &Path, endpoints: &[String]) -> Result<()> {
+    files::write(&folder.join("endpoints"), &format!("{}\n", endpoints.join(",")), PUBLIC)
+}
+
 impl Admin {
     /// Writes the folder of a new cluster.
     pub fn create(path: PathBuf, common: &str, endpoints: &[String]) -> Result<Admin> {
@@ -54,8 +64,7 @@ impl Admin {
             admin.set_authority(side, &issuer, &issuer.added_to(b""))?;
         }
         files::write(&admin.path.join("common.yaml"), common, PUBLIC)?;
-        admin.set_endpoints(endpoints)?;
-        admin.write_client(&admin.path, ROOT_USER, None)?;
+        admin.write_client(&admin.path, ROOT_USER, endpoints, None)?;
         Ok(admin)
     }
 
@@ -93,16 +102,10 @@ impl Admin {
         write_authority(&self.path, side, issuer, trusted)
     }
 
-    pub fn set_endpoints(&self, endpoints: &[String]) -> Result<()> {
-        files::write(&self.path.join("endpoints"), &format!("{}\n", endpoints.join(",")), PUBLIC)
-    }
-
-    pub fn endpoints(&self) -> Result<Vec<String>> {
-        let file = self.path.join("endpoints");
-        let text = files::read(&file)?;
-        let urls = text.split([',', ' ', '\t', '\r', '\n']).filter(|url| !url.is_empty());
-        Some(urls.map(str::to_owned).collect::<Vec<_>>()).filter(|urls| !urls.is_empty()).ok_or_else(|| {
-            Failure::new(Exit::Error, format!("{} is empty; write the members' client URLs into it", file.display()))
+    fn endpoints(&self) -> Result<Vec<String>> {
+        Some(endpoints(&self.path)?).filter(|urls| !urls.is_empty()).ok_or_else(|| {
+            let text = format!("{}/endpoints is empty; write the members' client URLs into it", self.path.display());
+            Failure::new(Exit::Error, text)
         })
     }
 
@@ -129,7 +132,14 @@ impl Admin {
         SIDES.into_iter().try_for_each(|side| write_authority(folder, side, &self.issuer(side)?, &self.trusted(side)?))
     }
 
-    pub fn write_client(&self, folder: &Path, user: &str, lifetime: Option<Duration>) -> Result<Issued> {
+    pub fn write_client(
+        &self,
+        folder: &Path,
+        user: &str,
+        endpoints: &[String],
+        lifetime: Option<Duration>,
+    ) -> Result<Issued> {
+        set_endpoints(folder, endpoints)?;
         let issued = self.renew_client(folder, user, lifetime)?;
         files::write(&folder.join("env"), &texts::env(user, fastrand::u64(..), folder == self.path), PUBLIC)?;
         Ok(issued)
@@ -139,7 +149,6 @@ impl Admin {
     pub fn renew_client(&self, folder: &Path, user: &str, lifetime: Option<Duration>) -> Result<Issued> {
         let issuer = self.issuer("client")?;
         files::write(&folder.join("ca.pem"), &self.trusted("client")?, PUBLIC)?;
-        files::write(&folder.join("endpoints"), &format!("{}\n", self.endpoints()?.join(",")), PUBLIC)?;
         Ok(issuer.issue(&pair(folder), &subject(folder, user, lifetime), SystemTime::now())?)
     }
 
@@ -160,11 +169,25 @@ impl Admin {
     }
 
     /// The members, if one answers soon. Without a quorum, its own list is used.
+    ///
+    /// Fails if the members have an authority that this folder lacks. Its files would undo a rotation.
     pub async fn members_if_running(&self) -> Result<Option<Vec<Member>>> {
         let client = self.root_client()?.with_timeout(Some(SHORT_TIMEOUT));
         let list = |linearizable| client.member_list(MemberListRequest { linearizable });
         let (current, local) = tokio::join!(list(true), list(false));
-        Ok(current.or(local).ok().map(|list| list.members))
+        let is_unknown = |trouble: &Trouble| trouble.reason.contains("unknown authority");
+        match current.or(local) {
+            Ok(list) => Ok(Some(list.members)),
+            Err(error) if troubles(&error).iter().any(is_unknown) => {
+                let text = format!(
+                    "the members have an authority that {} lacks, so it is probably an outdated copy; nothing was changed. \
+                     Use the current admin folder. If the hosts are outdated instead, copy `authority` to them",
+                    self.path.display()
+                );
+                Err(Failure::new(Exit::Error, text))
+            }
+            Err(_) => Ok(None),
+        }
     }
 
     /// A client as root that trusts the `authorities` in a file.

@@ -82,9 +82,10 @@ fn check_unused(path: &Path) -> Result<bool> {
 pub fn lock(folder: &Path) -> Result<fs::File> {
     let file = fs::File::open(folder).map_err(failed("open", folder))?;
     match file.try_lock() {
-        Err(fs::TryLockError::WouldBlock) => {
-            Err(Failure::new(Exit::Error, format!("another command is using {}; wait until it ends", folder.display())))
-        }
+        Err(fs::TryLockError::WouldBlock) => Err(Failure::new(
+            Exit::Error,
+            format!("another command is using {}; wait until it exits", folder.display()),
+        )),
         // Some network file systems cannot lock a directory.
         Ok(()) | Err(fs::TryLockError::Error(_)) => Ok(file),
     }

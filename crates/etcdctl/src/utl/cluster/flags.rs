@@ -18,7 +18,7 @@ pub const PREFIX: Flag = Flag::text("prefix", "", "Allow the keys that begin wit
 pub const READ_ONLY: Flag = Flag::switch("read-only", "Allow only reading them");
 pub const ROOT: Flag = Flag::switch("root", "Allow everything, as Kubernetes needs");
 pub const FINISH: Flag = Flag::switch("finish", "Retire the old authorities");
-pub const FORCE: Flag = Flag::switch("force", "With --finish, do not check that all members have the new ones");
+pub const FORCE: Flag = Flag::switch("force", "Do not check the members' authorities");
 
 pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// The bounds of a member's `--issued-cert-lifetime`.

@@ -31,12 +31,14 @@ const CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let (is_finish, is_forced) = (FINISH.is_on(matches), FORCE.is_on(matches));
-    if !flags::words(matches)?.is_empty() || (is_forced && !is_finish) {
-        return Err(Failure::arguments("rotate takes no arguments, and --force only together with --finish"));
+    if !flags::words(matches)?.is_empty() {
+        return Err(Failure::arguments("rotate takes no arguments; give the admin folder with --admin"));
     }
     let admin = Admin::open(matches)?;
     let [peer, client] = SIDES.map(|side| admin.issuer(side).map(|issuer| issuer.has_predecessor()));
     let (has_begun, is_in_progress) = (peer?, client?);
+    let members =
+        admin.members_if_running().await.or_else(|failure| if is_forced { Ok(None) } else { Err(failure) })?;
     let summary = match (is_finish, is_in_progress) {
         (false, false) => begin(&admin).map(|()| "Created new authorities. The old ones are still trusted.")?,
         (false, true) => "A rotation is in progress. The old authorities are still trusted.",
@@ -54,7 +56,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         }
         (true, false) => "No rotation is in progress.",
     };
-    let renewed = update::renew(&admin, update::neighbours(&admin)?, None).await?;
+    let renewed = update::renew(&admin, update::neighbours(&admin)?, members, None)?;
     out::write(format!("{summary}\n{renewed}").as_bytes())?;
     let copy = format!(
         "1. Copy the files in {} over those in the folder `authority` on each host, and keep\n   their owner. No restart \
@@ -124,14 +126,15 @@ async fn problem(admin: &Admin, member: &Member) -> Result<Option<String>> {
     let has_all_files = async || {
         // Unlike a page, a call is repeated until the member has issued its certificate.
         client.status().await?;
-        for _ in 0..CHECKS_MAX {
-            let page = client.metrics().await?;
-            if page.lines().filter(|line| line.starts_with(ROTATION_METRIC)).all(|line| line.ends_with(" 1")) {
+        let is_complete =
+            |page: String| page.lines().filter(|it| it.starts_with(ROTATION_METRIC)).all(|it| it.ends_with(" 1"));
+        for _ in 1..CHECKS_MAX {
+            if client.metrics().await.is_ok_and(is_complete) {
                 return Ok(true);
             }
             tokio::time::sleep(CHECK_PAUSE).await;
         }
-        Ok(false)
+        client.metrics().await.map(is_complete)
     };
     let reason = match has_all_files().await {
         Ok(true) => return Ok(None),

@@ -12,15 +12,18 @@ use proto::etcdserverpb::Member;
 use syntax::Url;
 use tls::Issuer;
 
-use super::admin::{Admin, ROOT_USER, issuer_file, pair};
+use super::admin::{Admin, ROOT_USER, endpoints, issuer_file, pair, set_endpoints};
 use super::files::{self, PUBLIC};
 use super::{flags, texts};
 use crate::fail::{Failure, Result};
 use crate::out;
 use crate::utl::args::paths;
 
-const FOREIGN: &str = "has no readable key of an authority that the admin folder knows. It belongs to another \
-                       cluster, or the admin folder is an outdated copy";
+const FOREIGN: &str = "has no certificate and key from the authorities of the admin folder. It belongs to another \
+                       cluster, the admin folder is an outdated copy, or a file is missing or a link. `add-client \
+                       --output` writes a new folder for a client";
+/// The files that prove what a folder is for. A link could point to those of another folder.
+const PROOFS: [&str; 4] = ["cert.pem", "key.pem", "authority", "authority/client-issuer.pem"];
 
 /// A folder of the cluster.
 pub struct Folder {
@@ -37,7 +40,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             .ok_or_else(|| Failure::arguments(format!("{} {FOREIGN}", path.display())))
     };
     let folders: Vec<Folder> = paths(matches).into_iter().map(given).collect::<Result<_>>()?;
-    let renewed = renew(&admin, if folders.is_empty() { neighbours(&admin)? } else { folders }, lifetime).await?;
+    let members = admin.members_if_running().await?;
+    let renewed = renew(&admin, if folders.is_empty() { neighbours(&admin)? } else { folders }, members, lifetime)?;
     out::line(&format!("{renewed}\nGive each client its new files. Members renew their own certificates."))
 }
 
@@ -52,17 +56,23 @@ fn recognise(admin: &Admin, authorities: &[Issuer], path: &Path) -> Option<Folde
     let folder = |user| Folder { path: path.to_owned(), user };
     if fs::canonicalize(path).is_ok_and(|path| path == admin.path) {
         return Some(folder(Some(ROOT_USER.to_owned())));
-    } else if pair(path).certificate.exists() {
-        return authorities.iter().find_map(|authority| authority.issued_to(&pair(path))).map(Some).map(folder);
+    } else if PROOFS.iter().any(|name| path.join(name).is_symlink()) {
+        return None;
     }
-    let found = Issuer::read(&issuer_file(path, "client")).ok()?;
-    let known = authorities.iter().position(|authority| authority.is_same(&found))?;
-    // The folder has seen the end of a rotation that is still in progress here.
-    let is_ahead = known == 0 && authorities[0].has_predecessor() && !found.has_predecessor();
-    (!is_ahead).then(|| folder(None))
+    let (known, has_link, user) = if pair(path).certificate.exists() {
+        let issued = |(index, authority): (usize, &Issuer)| Some((index, authority.issued_to(&pair(path))?));
+        let (known, user) = authorities.iter().enumerate().find_map(issued)?;
+        (known, pair(path).read().ok()?.0.len() > 1, Some(user))
+    } else {
+        let found = Issuer::read(&issuer_file(path, "client")).ok()?;
+        (authorities.iter().position(|authority| authority.is_same(&found))?, found.has_predecessor(), None)
+    };
+    // The folder is from after a rotation that is still in progress in the admin folder.
+    let is_ahead = known == 0 && authorities[0].has_predecessor() && !has_link;
+    (!is_ahead).then(|| folder(user))
 }
 
-/// The admin folder, and the folders of the cluster beside it. Those of other owners are left out.
+/// The admin folder, and the folders of the cluster beside it. Those of other owners are skipped.
 pub fn neighbours(admin: &Admin) -> Result<Vec<Folder>> {
     let owner = fs::metadata(&admin.path).map_err(files::failed("read", &admin.path))?.uid();
     let entries = admin.path.parent().and_then(|parent| fs::read_dir(parent).ok()).into_iter().flatten().flatten();
@@ -84,9 +94,13 @@ pub fn neighbours(admin: &Admin) -> Result<Vec<Folder>> {
 }
 
 /// Returns a line for each folder. Nothing is printed before all are written, because a closed pipe ends the command.
-pub async fn renew(admin: &Admin, folders: Vec<Folder>, lifetime: Option<Duration>) -> Result<String> {
-    let members = admin.members_if_running().await?;
-    follow_members(admin, &folders, members.as_deref().unwrap_or_default())?;
+pub fn renew(
+    admin: &Admin,
+    folders: Vec<Folder>,
+    members: Option<Vec<Member>>,
+    lifetime: Option<Duration>,
+) -> Result<String> {
+    follow_members(&folders, members.as_deref().unwrap_or_default())?;
     let mut lines = String::new();
     for Folder { path, user } in folders {
         let what = match user {
@@ -100,19 +114,20 @@ pub async fn renew(admin: &Admin, folders: Vec<Folder>, lifetime: Option<Duratio
     }
     Ok(lines
         + match members {
-            Some(_) => "The endpoints and each initial-cluster are those of the running cluster.\n",
-            None => "The cluster does not answer, so the endpoints and each initial-cluster are unchanged.\n",
+            Some(_) => "Lists of members in these folders are now those of the running cluster.\n",
+            None => "The cluster does not answer, so the lists of members in these folders are unchanged.\n",
         })
 }
 
-/// Writes the member list into the admin folder, and into the folders of members that have started. If such a folder
-/// is installed again after a lost disk, its member then joins, and cannot begin an empty cluster.
-pub fn follow_members(admin: &Admin, folders: &[Folder], members: &[Member]) -> Result<()> {
-    let mut endpoints: Vec<String> = members.iter().flat_map(client_urls).collect();
-    endpoints.sort();
-    // Other URLs are those of a tunnel or a load balancer.
-    if admin.endpoints()?.iter().any(|url| endpoints.contains(url)) {
-        admin.set_endpoints(&endpoints)?;
+/// Writes the member list into the folders of clients, and of members that have started. If a member's folder is
+/// installed again after a lost disk, it then joins, and cannot begin an empty cluster.
+pub fn follow_members(folders: &[Folder], members: &[Member]) -> Result<()> {
+    let current = all_client_urls(members);
+    for Folder { path, .. } in folders.iter().filter(|folder| folder.user.is_some()) {
+        // Other URLs are those of a tunnel or a load balancer.
+        if endpoints(path).is_ok_and(|urls| urls.iter().any(|url| current.contains(url))) {
+            set_endpoints(path, &current)?;
+        }
     }
     for file in folders.iter().filter(|folder| folder.user.is_none()).map(|folder| folder.path.join("etcd.yaml")) {
         let Ok(old) = files::read(&file) else { continue };
@@ -123,6 +138,12 @@ pub fn follow_members(admin: &Admin, folders: &[Folder], members: &[Member]) -> 
         }
     }
     Ok(())
+}
+
+pub fn all_client_urls(members: &[Member]) -> Vec<String> {
+    let mut urls: Vec<String> = members.iter().flat_map(client_urls).collect();
+    urls.sort();
+    urls
 }
 
 /// A member that has not started has only its peer URL. Its client port is the one before.

@@ -23,6 +23,6 @@ pub(crate) fn record_report(handle: &Handle, report: ReportBackupRequest) {
     let (mut backups, now) = (locked(handle), inspect::seconds(SystemTime::now()));
     backups.report_time = now;
     if report.is_restorable {
-        backups.archive_time = backups.archive_time.max(now - report.age_seconds.max(0.0));
+        backups.archive_time = backups.archive_time.max(now - report.age_seconds as f64);
     }
 }

@@ -465,6 +465,8 @@ fn sample(flag: &Flag) -> &'static str {
     match (flag.name, flag.kind) {
         ("experimental-enable-lease-checkpoint-persist" | "enable-log-rotation", _) => "false",
         ("log-outputs", _) => "stdout",
+        ("cert-file" | "peer-cert-file", _) => "certificate",
+        ("key-file" | "peer-key-file", _) => "key",
         ("election-timeout", _) => "700",
         ("cipher-suites", _) => "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         ("auto-compaction-retention", _) => "7",
@@ -487,6 +489,10 @@ fn sample(flag: &Flag) -> &'static str {
 fn companions(flag: &Flag) -> &'static [&'static str] {
     match flag.name {
         "discovery-srv" | "discovery-srv-name" => &["discovery-srv"],
+        "issuer-file" => &["cert-file", "key-file"],
+        "peer-issuer-file" => &["peer-cert-file", "peer-key-file"],
+        "initial-auth" => &["client-cert-auth"],
+        "archive-args" => &["archive-location"],
         name if name.starts_with("discovery-") => {
             &["discovery-token", "discovery-endpoints", "discovery-cert", "discovery-key"]
         }

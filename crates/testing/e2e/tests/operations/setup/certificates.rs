@@ -1,9 +1,9 @@
 //! Renewal and rotation.
 
 use super::{Setup, connect};
-use client::{Client, Config, Error, Tls};
+use client::{Client, Config, Error, Pair, Tls};
 use std::cell::Cell;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use testkit::{Member, TIMEOUT, command, until};
 
 /// The pause between two rounds of the load.
@@ -48,7 +48,7 @@ async fn rotate(setup: &Setup) {
     for is_finished in [false, true] {
         for number in 0..3 {
             if !is_finished && number == 2 {
-                setup.refused("etcdutl cluster rotate --finish", "missing on m3 (").await;
+                setup.refused("etcdutl cluster rotate --finish", " m3 (").await;
             }
             setup.update_host(number).await;
             if number == 1 {
@@ -112,9 +112,11 @@ async fn expired_damaged_and_deleted_certificates_are_replaced_without_a_quorum(
     setup.cluster.kill_all();
     // Without a quorum, the client port opens after three election timeouts.
     setup.page.run("sed -i '/^election-timeout/s/5000/500/' hosts/m1/etcd.yaml").await;
-    // The end of the validity is rounded up to a second.
-    let expiry = SystemTime::now() + Duration::from_secs(4);
-    until("the certificates have expired", async || (SystemTime::now() > expiry).then_some(())).await;
+    let pair =
+        Pair { certificate: setup.path("hosts/m1/tls/server.pem"), key: setup.path("hosts/m1/tls/server-key.pem") };
+    // The member may have been killed between the two files.
+    let expiry = UNIX_EPOCH + Duration::from_secs(pair.read().map_or(0, |(_, info)| info.not_after.unsigned_abs() + 1));
+    until("the certificate has expired", async || (SystemTime::now() > expiry).then_some(())).await;
     for fault in ["true", "echo damaged | tee hosts/m1/tls/*-key.pem", "rm -r hosts/m1/tls"] {
         setup.page.run(fault).await;
         setup.cluster.members[0].start();

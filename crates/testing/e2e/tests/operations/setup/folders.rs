@@ -1,6 +1,7 @@
 //! Which folders `renew` and `rotate` update, and mistakes in copying and editing them.
 
-use super::Setup;
+use super::{Setup, connect};
+use client::Tls;
 use testkit::until;
 
 #[tokio::test]
@@ -47,14 +48,16 @@ async fn an_edited_folder_gains_nothing_from_a_renewal() {
         cp app/cert.pem ../old.pem; sed -i 's/user app/user root/' app/env
         mkdir -p fake/authority; cp m1/etcd.yaml fake; cp m1/authority/*-ca.pem fake/authority
         cp app/ca.pem fake/authority/client-issuer.pem
-        cp -r app borrowed; cp admin/cert.pem borrowed";
+        cp -r app borrowed; cp admin/cert.pem borrowed
+        cp -r app linked; ln -sf ../admin/cert.pem ../admin/key.pem linked
+        mkdir -p linker/authority; ln -s ../../m1/authority/client-issuer.pem linker/authority";
     setup.admin(edit).await;
     let read = "cksum cluster/fake/authority/* cluster/borrowed/*";
     let before = setup.admin(read).await;
     let output = setup.admin("etcdutl cluster renew").await;
-    for folder in ["fake", "borrowed"] {
+    for folder in ["fake", "borrowed", "linked", "linker"] {
         assert!(output.contains(&format!("{folder} is skipped")), "{output}");
-        setup.refused(&format!("etcdutl cluster renew cluster/{folder}"), "has no readable key").await;
+        setup.refused(&format!("etcdutl cluster renew cluster/{folder}"), "has no certificate and key").await;
     }
     assert_eq!(setup.admin(read).await, before);
     setup.refused("cmp old.pem cluster/app/cert.pem", "differ").await;
@@ -70,6 +73,31 @@ async fn an_outdated_admin_folder_does_not_undo_a_rotation() {
     assert!(output.contains("m1 is skipped"), "{output}");
     setup.refused("etcdutl cluster renew --admin cluster/copy cluster/m1", "outdated copy").await;
     setup.admin("diff -r cluster/admin/authority cluster/m1/authority").await;
+
+    setup.admin("etcdutl cluster add-client app --prefix /app/; cp -r cluster/admin cluster/halfway").await;
+    setup.update_host(0).await;
+    setup.admin("etcdutl cluster rotate --finish").await;
+    setup.update_host(0).await;
+    setup.refused("etcdutl cluster renew --admin cluster/halfway cluster/app", "outdated copy").await;
+    let old = connect(
+        setup.cluster.members[0].client_url(),
+        Tls { pair: setup.tls("cluster/app").pair, ..setup.tls("cluster/copy") },
+    );
+    until("the member has dropped the cross-certificate", async || old.version_page().await.err()).await;
+    setup.refused("etcdutl cluster rotate --admin cluster/copy", "probably an outdated copy").await;
+    setup.admin("test ! -e cluster/copy/previous").await;
+}
+
+#[tokio::test]
+async fn the_operators_tunnel_is_not_given_to_applications() {
+    let setup = Setup::start("setup-tunnel", 1, "").await;
+    let url = setup.cluster.members[0].client_url();
+    let commands = format!(
+        "sed -i 's,$,/,' cluster/admin/endpoints; etcdutl cluster add-client app --prefix /app/; etcdutl cluster renew
+        test $(cat cluster/admin/endpoints) = {url}/; test $(cat cluster/app/endpoints) = {url}"
+    );
+    let output = setup.admin(&commands).await;
+    assert!(output.contains("those of the running cluster"), "{output}");
 }
 
 #[tokio::test]

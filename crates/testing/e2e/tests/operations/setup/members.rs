@@ -5,12 +5,12 @@ use proto::etcdserverpb::MemberListRequest;
 use testkit::{damage, until};
 
 /// Changes of the membership otherwise wait for five or ten seconds.
-const HASTY: &str = "strict-reconfig-check: false\nauto-rejoin-interval: 0s\n";
+const NO_RECONFIG_DELAYS: &str = "strict-reconfig-check: false\nauto-rejoin-interval: 0s\n";
 
 async fn start(title: &str, count: usize) -> Setup {
     let mut setup = Setup::plan(title, &vec!["127.0.0.1"; count], "").await;
-    (0..count).for_each(|number| setup.configure(number, HASTY));
-    setup.settings += HASTY;
+    (0..count).for_each(|number| setup.configure(number, NO_RECONFIG_DELAYS));
+    setup.settings += NO_RECONFIG_DELAYS;
     setup.start_all().await;
     setup
 }

@@ -107,12 +107,6 @@ fn invalid_values(field: &Field) -> Vec<(String, Form, Vec<u8>)> {
             values.push(as_bytes("a text", Malformed, b"seven"));
             values.push(("an unterminated varint".to_owned(), Malformed, wire::endless_varint(number)));
         }
-        Kind::Double => {
-            let record = |value: f64| [wire::key(number.into(), 1), value.to_le_bytes().to_vec()].concat();
-            let extremes = [-1.0, f64::MAX, f64::INFINITY, f64::NEG_INFINITY, f64::NAN];
-            values.extend(extremes.map(|value| (format!("{value:e}"), WellFormed, record(value))));
-            values.push(as_bytes("a text", Malformed, b"seven"));
-        }
         Kind::Bool => {
             values.extend([2, -1].map(as_number));
             values.push(as_bytes("a text", Malformed, b"true"));

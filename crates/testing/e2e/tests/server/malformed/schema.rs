@@ -53,7 +53,6 @@ pub enum Kind {
     Bytes,
     Text,
     Integer,
-    Double,
     Bool,
     /// Holds the first undefined value.
     Enum(i64),
@@ -117,7 +116,6 @@ impl Schema {
             Type::String => Kind::Text,
             Type::Bool => Kind::Bool,
             Type::Int64 | Type::Uint64 | Type::Int32 | Type::Uint32 => Kind::Integer,
-            Type::Double => Kind::Double,
             Type::Enum => {
                 let values = &self.enums[field.type_name()].value;
                 Kind::Enum(values.iter().map(|value| i64::from(value.number())).max().unwrap_or(0) + 1)
