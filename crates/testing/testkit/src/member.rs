@@ -248,6 +248,12 @@ impl Member {
         status.unwrap_or_else(|| panic!("timed out after {TIMEOUT:?} waiting until {} exits", self.name))
     }
 
+    /// Sends SIGTERM, and waits for the exit.
+    pub async fn terminate(&mut self) {
+        self.signal(Signal::TERM);
+        self.ended().await;
+    }
+
     /// Its stdout and stderr so far, across restarts.
     pub fn output(&self) -> String {
         log::read(&self.log)

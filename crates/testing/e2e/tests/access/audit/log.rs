@@ -65,7 +65,7 @@ impl Log {
 
     /// Stops the member. Asserts that all lines were read, and that none has a secret.
     pub async fn finish(&mut self, member: &mut Member) {
-        stop(member).await;
+        member.terminate().await;
         let text = self.text();
         assert_eq!(&text[self.offset as usize..], "", "unexpected lines");
         self.secrets.add_text("audit log", &text);
@@ -78,10 +78,4 @@ pub fn parse(text: &str) -> Vec<Value> {
     assert!(text.is_empty() || text.ends_with('\n'), "the last line is incomplete");
     let parse = |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line:.500}"));
     text.lines().map(parse).map(Value::Object).collect()
-}
-
-/// Sends SIGTERM and waits for the exit.
-pub async fn stop(member: &mut Member) {
-    member.signal(rustix::process::Signal::TERM);
-    member.ended().await;
 }

@@ -1,6 +1,6 @@
 //! Rotation, and outputs that block, fail or cannot be opened.
 
-use super::log::{Log, parse, stop};
+use super::log::{Log, parse};
 use client::{Op, Txn};
 use futures_util::future::join_all;
 use rustix::fs::{CWD, Mode, OFlags};
@@ -49,7 +49,7 @@ async fn rotation_keeps_all_lines_whole_and_private() {
         join_all((0..100).map(|number| kv.put(format!("{number:04000}"), "")).map(async |put| put.await.unwrap()))
             .await;
     }
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
 
     let files: Vec<_> = log.directory.read_dir().expect("a directory").map(|it| it.expect("an entry").path()).collect();
     assert_eq!(files.len(), 4, "{files:?}");
@@ -73,7 +73,7 @@ async fn a_moved_file_is_created_again() {
     log.next().await;
     std::fs::rename(log.path(), &moved).expect("the file can be moved");
     kv.put("after", "").await.expect("a put");
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     for (file, key) in [(moved, "before"), (log.path(), "after")] {
         let lines = parse(&std::fs::read_to_string(file).expect("a file"));
         assert_eq!(Vec::from_iter(lines.iter().map(|line| &line["keys"][0]["key"])), [key]);
@@ -106,7 +106,7 @@ async fn a_blocked_output_does_not_prevent_a_stop() {
     let log = Log::new();
     let (mut cluster, _reader) = start_with_pipe(&log).await;
     write_long_line(&cluster.members[0]).await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     assert!(cluster.members[0].output().contains("closed etcd server"));
 }
 
@@ -123,7 +123,7 @@ async fn a_line_that_cannot_be_written_is_reported_when_writing_resumes() {
     until("the line is counted", async || (lost_lines(member).await == 1).then_some(())).await;
     let text = command::read_all(File::open(log.path()).ok());
     kv.put("written", "").await.expect("a put");
-    stop(member).await;
+    member.terminate().await;
     let text = String::from_utf8(text.recv_timeout(TIMEOUT).expect("the pipe ends")).expect("text");
     assert_eq!(count(&parse(&text)), (1, 1), "{text}");
 }
@@ -166,7 +166,7 @@ mod privileged {
         until("the lines are counted", async || (lost_lines(member).await == 3).then_some(())).await;
         disk.free();
         kv.put("last", "").await.expect("a put");
-        stop(member).await;
+        member.terminate().await;
         assert_eq!(count(&parse(&read())), (2, 3));
     }
 }

@@ -1,7 +1,7 @@
 //! Every revision that a client causes has one line, whatever happens to its call.
 
 use super::fixture::{only, put_call};
-use super::log::{Log, parse, stop};
+use super::log::{Log, parse};
 use crate::permissions::model::Span;
 use crate::permissions::requests::*;
 use crate::permissions::server::{Credential, send};
@@ -50,8 +50,8 @@ async fn write(member: &Member, writer: i64, mut rng: fastrand::Rng) {
         for call in calls {
             send(channel.clone(), &call, &Credential::None).await.expect("a change");
         }
-        let patience = if rng.u8(..4) == 0 { Duration::from_millis(rng.u64(..3)) } else { testkit::TIMEOUT };
-        if let Ok(outcome) = tokio::time::timeout(patience, send(channel.clone(), &last, &Credential::None)).await {
+        let timeout = if rng.u8(..4) == 0 { Duration::from_millis(rng.u64(..3)) } else { testkit::TIMEOUT };
+        if let Ok(outcome) = tokio::time::timeout(timeout, send(channel.clone(), &last, &Credential::None)).await {
             outcome.expect("a change");
         }
     }
@@ -90,7 +90,7 @@ async fn each_revision_of_concurrent_writers_has_one_line_in_the_cluster() {
     cluster.wait_until_consistent().await;
     // One at a time, because a leader would wait for its transfer to a member that is stopping.
     for member in &mut cluster.members {
-        stop(member).await;
+        member.terminate().await;
     }
 
     let lines: Vec<Value> = logs.iter().flat_map(|log| parse(&log.text())).collect();
@@ -115,7 +115,7 @@ async fn after_sigterm_under_load_no_revision_lacks_its_line() {
     let mut cluster = Cluster::start("audit-sigterm", 1, &[&log.flag()]).await;
     let load = Load::start(&cluster, "load", 8, &[0]);
     load.wait_for_writes(300).await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     let (acknowledged, lines) = (load.stop().await, parse(&log.text()));
     cluster.start_all();
     cluster.leader().await;
@@ -178,7 +178,7 @@ async fn a_write_that_is_pending_at_a_stop_has_an_unknown_result() {
     let mut connection = http2::Client::connect(cluster.members[0].client_port).await;
     let _call = connection.start(path::PUT, &put("a", 0, false));
     wait_for_a_proposal(&cluster.members[0]).await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     log.expect(json!({"keys": only("put", "a"), "result": "unknown", "revision": null})).await;
     assert_eq!(log.try_next(), None);
 }

@@ -1,6 +1,6 @@
 //! A member whose write-ahead log no longer has the damaged value takes a snapshot from a peer.
 
-use super::support::{await_log, expect_refusal, expect_values, fill, flip, repairs, stop};
+use super::support::{await_log, expect_refusal, expect_values, fill, flip, repairs};
 use crate::SHORT;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType};
@@ -18,11 +18,11 @@ async fn damaged(title: &str) -> (Cluster, usize, Vec<usize>) {
     let others = cluster.others(follower);
     let member = &mut cluster.members[follower];
     // The repaired log begins after all values, like one that has released them.
-    stop(member).await;
+    member.terminate().await;
     flip(member, Log::WriteAhead, 20);
     member.start();
     expect_values(member).await;
-    stop(member).await;
+    member.terminate().await;
     flip(member, Log::Revisions, 10);
     (cluster, follower, others)
 }
@@ -46,7 +46,7 @@ async fn the_wait_for_a_peer_ends_with_a_signal_a_refusal_or_its_start() {
     let member = &mut cluster.members[follower];
     member.start();
     await_log(member, "will retry").await;
-    stop(member).await;
+    member.terminate().await;
     assert!(!member.output().contains("failed to start"));
 
     member.flags(&["--heartbeat-interval=2", "--election-timeout=10"]);
@@ -197,7 +197,7 @@ mod with_etcd {
         fill(&cluster).await;
         cluster.members[1].kill();
         let member = &mut cluster.members[0];
-        stop(member).await;
+        member.terminate().await;
         flip(member, Log::WriteAhead, 10);
         flip(member, Log::Revisions, 10);
         member.flags(&["--heartbeat-interval=2", "--election-timeout=10"]);

@@ -1,6 +1,6 @@
 //! Repairs in a cluster of three that need no snapshot.
 
-use super::support::{expect_refusal, expect_values, fill, flip, repairs, stop};
+use super::support::{expect_refusal, expect_values, fill, flip, repairs};
 use crate::SHORT;
 use testkit::Cluster;
 use testkit::damage::{self, Log};
@@ -24,7 +24,7 @@ async fn a_follower_repairs_each_log_from_the_other_and_keeps_its_id() {
     assert_eq!(repairs(member), ["store-from-log", "wal"]);
 
     // An empty log has lost the vote.
-    stop(member).await;
+    member.terminate().await;
     damage::segments(&member.data, Log::WriteAhead).iter().for_each(|file| damage::cut(file, 0));
     expect_refusal(member, &["--auto-rejoin", "`etcdctl member replace ", "`etcdutl salvage DIR…"]).await;
 }
@@ -81,7 +81,7 @@ mod timed {
         assert_eq!(repairs(member), ["store-from-log", "rejoin"]);
 
         // The log of the old id is mounted again, beside the store of its successor.
-        stop(member).await;
+        member.terminate().await;
         damage::copy(&unmounted, &wal);
         member.start();
         expect_values(member).await;

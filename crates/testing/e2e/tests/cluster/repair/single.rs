@@ -1,6 +1,6 @@
 //! A single member, and the reports of a repair.
 
-use super::support::{doctor, expect_refusal, expect_values, fill, flip, repairs, stop};
+use super::support::{doctor, expect_refusal, expect_values, fill, flip, repairs};
 use testkit::damage::{self, Log};
 use testkit::{Cluster, Member, command, http1, ours};
 use tokio::net::UnixDatagram;
@@ -30,7 +30,7 @@ async fn six_cases(title: &str, is_killed: bool) {
     if is_killed {
         member.kill()
     } else {
-        stop(member).await
+        member.terminate().await
     }
     damage::copy(&member.data, &intact);
     for log in [Log::Revisions, Log::WriteAhead] {
@@ -74,7 +74,7 @@ async fn a_value_that_is_damaged_in_both_logs_is_left_to_salvage() {
     let mut cluster = Cluster::start("repair-both", 1, &["--auto-rejoin"]).await;
     fill(&cluster).await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     flip(member, Log::WriteAhead, 10);
     flip(member, Log::Revisions, 10);
     let command = format!("`etcdutl salvage {} --output FILE`", member.data.display());
@@ -86,7 +86,7 @@ async fn tools_refuse_a_store_that_is_known_to_be_incomplete() {
     let mut cluster = Cluster::start("repair-tools", 1, &[]).await;
     fill(&cluster).await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     harm(member, Log::Revisions, Harm::Cut);
     let expect_refusals = |reason: &str| {
         for line in ["hashkv", "snapshot status", "du", "defrag --data-dir"] {
@@ -110,11 +110,11 @@ async fn both_logs_are_repaired_with_a_wal_dir() {
     cluster.start_all();
     fill(&cluster).await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     std::fs::remove_dir_all(member.data.join("member/store")).unwrap();
     member.start();
     expect_values(member).await;
-    stop(member).await;
+    member.terminate().await;
     flip(member, Log::WriteAhead, 10);
     member.start();
     expect_values(member).await;
@@ -127,7 +127,7 @@ async fn a_repair_is_reported_for_a_day_across_restarts() {
     let mut cluster = Cluster::start("repair-reports", 1, &["--enable-console"]).await;
     fill(&cluster).await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     let record = member.data.join("member/repairs");
     std::fs::write(&record, "1000\twal\t\tlong ago\nnot a repair\n".repeat(100)).unwrap();
     flip(member, Log::Revisions, 10);

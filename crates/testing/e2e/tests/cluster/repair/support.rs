@@ -2,7 +2,6 @@
 
 use crate::records::records;
 use proto::etcdserverpb::{PutRequest, RangeRequest};
-use rustix::process::Signal;
 use testkit::damage::{self, Log};
 use testkit::{Cluster, Member, command, ours, until};
 
@@ -26,11 +25,6 @@ pub async fn fill(cluster: &Cluster) {
         })
         .await;
     }
-}
-
-pub async fn stop(member: &mut Member) {
-    member.signal(Signal::TERM);
-    member.ended().await;
 }
 
 /// Flips a bit in the value of one key.

@@ -17,7 +17,6 @@ mod with_etcd {
 }
 
 use offline::Restore;
-use rustix::process::Signal;
 use std::path::Path;
 use testkit::{Cluster, Member, TIMEOUT, command};
 
@@ -81,11 +80,6 @@ pub async fn refused(member: &mut Member) -> String {
     member.start();
     assert!(!member.ended().await.success());
     member.output().split_off(before)
-}
-
-pub async fn stop(member: &mut Member) {
-    member.signal(Signal::TERM);
-    member.ended().await;
 }
 
 /// The paths, sizes and times of change of all files below a directory.

@@ -1,6 +1,6 @@
 //! Tools that root runs in a directory of another user.
 
-use crate::import::{expect_etcdutl, stop};
+use crate::import::expect_etcdutl;
 use testkit::manual::{Page, advised};
 use testkit::{Cluster, command};
 
@@ -13,7 +13,7 @@ async fn the_new_files_get_the_owner_of_the_directory() {
     let wal = other_disk.path().join("wal").display().to_string();
     let mut cluster = Cluster::start("export-by-root", 1, &["--wal-dir", &wal]).await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     command::succeed(command::new("chown").args(["-R", NOBODY, &wal]).arg(&member.data), b"");
     expect_etcdutl(member, &["export", "--wal-dir", &wal], 0, "/wal/log/before-export");
     let mut find = command::new("find");
@@ -35,7 +35,7 @@ async fn of_nobody(title: &str) -> (Cluster, Page) {
         "for n in 1 2 3; do seq 50000 | etcdctl put key; done; etcdctl compaction 4; etcdctl snapshot save backup.db",
     )
     .await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     page.run(&format!("mkdir new; chown -R {NOBODY}:{NOBODY} m1 new; chmod 700 .")).await;
     (cluster, page)
 }

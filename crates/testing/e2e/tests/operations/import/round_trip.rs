@@ -1,6 +1,6 @@
 //! The guard, and an export that Quorate itself imports again.
 
-use crate::import::{expect_etcdutl, files, refused, stop};
+use crate::import::{expect_etcdutl, files, refused};
 use std::os::unix::fs::symlink;
 use testkit::load::{Acknowledged, Load, expect_all};
 use testkit::{Cluster, command};
@@ -20,7 +20,7 @@ async fn expect_data(cluster: &mut Cluster, acknowledged: &Acknowledged) {
     cluster.start_all();
     cluster.leader().await;
     expect_all(&cluster.client(), "load", acknowledged).await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Files that file systems and file managers leave in a data directory stop neither a member nor a tool.
 
-use crate::import::{expect_etcdutl, refused, stop};
+use crate::import::{expect_etcdutl, refused};
 use testkit::Cluster;
 use testkit::manual::Page;
 
@@ -22,7 +22,7 @@ async fn in_every_directory() {
         cluster.start_all();
         cluster.leader().await;
         page.run("etcdctl put key value; etcdctl snapshot save saved").await;
-        stop(&mut cluster.members[0]).await;
+        cluster.members[0].terminate().await;
         page.run(SCATTER).await;
         expect_etcdutl(&cluster.members[0], tool, 0, "");
         page.run(&format!("{SCATTER}; etcdutl hashkv m1")).await;

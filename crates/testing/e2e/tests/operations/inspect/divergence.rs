@@ -2,7 +2,7 @@
 
 use super::operator::{HASTY, Operator, Style, add_users, plan};
 use super::support::{PATIENT, etcdctl, put};
-use crate::import::{expect_etcdutl, restore, stop};
+use crate::import::{expect_etcdutl, restore};
 use std::path::PathBuf;
 use testkit::certificates::Certificates;
 use testkit::{Cluster, Member, our_program, until};
@@ -61,7 +61,7 @@ async fn staying_equal(mut cluster: Cluster, peers: usize) {
     };
     let client = cluster.members[1].client();
     agrees(&cluster.members[0], 1).await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     cluster.members[0].start();
     compact(&cluster.members[0], put(&client, "b", "first").await).await;
     for _ in 0..100 {
@@ -69,7 +69,7 @@ async fn staying_equal(mut cluster: Cluster, peers: usize) {
     }
     agrees(&cluster.members[0], 2).await;
     compact(&cluster.members[0], put(&client, "b", "last").await).await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     cluster.members[0].start();
     agrees(&cluster.members[0], 3).await;
     assert!(cluster.members.iter().all(|it| !it.output().contains(DIFFER)));
@@ -174,7 +174,7 @@ mod with_etcd {
             let mut cluster = crate::inspect::support::start("equal-mixed", vec![etcd; 3], &[]).await;
             cluster.make_leader(2).await;
             put(&cluster.members[0].client(), "a", "value").await;
-            stop(&mut cluster.members[0]).await;
+            cluster.members[0].terminate().await;
             cluster.members[0].program = our_program();
             cluster.members[0].start();
             staying_equal(cluster, 1).await;

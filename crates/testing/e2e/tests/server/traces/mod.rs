@@ -11,7 +11,6 @@ use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::*;
 use proto::methods::path;
-use rustix::process::Signal;
 use std::path::PathBuf;
 use testkit::http2::{Client, Reader, frame};
 use testkit::{Cluster, Member, Ports, http1, our_program, until};
@@ -39,12 +38,6 @@ async fn call_with(member: &Member, fields: &[(&str, &str)], path: &str, request
 /// Makes a call in the sampled trace with this number.
 async fn call(member: &Member, trace: u128, path: &str, request: impl Message) -> String {
     call_with(member, &[("traceparent", &traceparent(trace)), ("tracestate", "vendor=a")], path, request).await
-}
-
-/// Stops the member, which exports its remaining spans.
-async fn stop(member: &mut Member) {
-    member.signal(Signal::TERM);
-    member.ended().await;
 }
 
 /// The names of the caller's child and its descendants, such as `a(b c)`.
@@ -93,7 +86,7 @@ async fn spans_of_all_operations(program: PathBuf) -> String {
     watch.send.send_reset(h2::Reason::CANCEL);
     let has_ended = |span: &Span| span.name == "etcdserverpb.Watch/Watch";
     until("the watch is exported", async || collector.spans().iter().any(has_ended).then_some(())).await;
-    stop(&mut single.cluster.members[0]).await;
+    single.cluster.members[0].terminate().await;
 
     let spans = collector.trace(1);
     // etcd implements Unlock as a call of its own client.
@@ -190,7 +183,7 @@ async fn the_caller_decides_on_sampling_and_the_rate_applies_without_a_caller() 
             let request = http1::request("POST", "/v3/kv/put", &[(header, &traceparent(trace))], r#"{"key":"YQ=="}"#);
             assert_eq!(http1::ask(single.client_port, request).await.status, 200);
         }
-        stop(&mut single.cluster.members[0]).await;
+        single.cluster.members[0].terminate().await;
 
         let is_traced = [1, 2, 3, 4].map(|trace| tree(&collector.trace(trace)).starts_with("etcdserverpb.KV/Put(put("));
         assert_eq!(is_traced, [true, false, true, true], "rate {rate}");
@@ -212,7 +205,7 @@ async fn spans_contain_no_keys_while_authentication_is_enabled() {
     let fields = [("traceparent", &traceparent(1)[..]), ("token", &token)];
     assert_eq!(call_with(&single, &fields, path::PUT, put("secret key")).await, "0");
     assert_ne!(call(&single, 2, path::RANGE, RangeRequest { key: "secret".into(), ..Default::default() }).await, "0");
-    stop(&mut single.cluster.members[0]).await;
+    single.cluster.members[0].terminate().await;
 
     assert!(tree(&collector.trace(1)).ends_with("apply))"));
     assert!(tree(&collector.trace(2)).starts_with("etcdserverpb.KV/Range(range"));
@@ -251,6 +244,6 @@ async fn a_collector_that_never_responds_blocks_neither_requests_nor_shutdown() 
         let answer = client.call(path::PUT, &[("traceparent", &traceparent)], frame(&put("a").encode_to_vec())).await;
         assert_eq!(answer.grpc().0, "0");
     }
-    stop(&mut single.cluster.members[0]).await;
+    single.cluster.members[0].terminate().await;
     assert!(single.output().contains("the tracing collector did not accept the last spans in time"));
 }

@@ -2,7 +2,7 @@
 
 use crate::guide::secured;
 use crate::guide::{has, put};
-use crate::import::{refused, stop};
+use crate::import::refused;
 use std::path::PathBuf;
 use testkit::manual::advised;
 use testkit::{Cluster, etcd_3_5, etcd_3_7, our_program, until};
@@ -21,13 +21,13 @@ async fn a_rollback_by_kubeadm_is_repaired() {
         secured::start(Cluster::plan_of("rollback", vec![etcd_3_7("etcd")], &["--snapshot-count", "2"])).await;
     // kubeadm copies the directory of the running member.
     page.run("mkdir kubeadm && cp -r m1 kubeadm").await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     start_as(&mut cluster, our_program()).await;
     put(&cluster.client(), "after the import").await;
 
     for continues_with_etcd in [false, true] {
         let member = &mut cluster.members[0];
-        stop(member).await;
+        member.terminate().await;
         page.try_run("cp -r kubeadm/m1/member m1").await.expect_err("the guard cannot be overwritten");
         member.program = etcd_3_7("etcd");
         refused(member).await;
@@ -50,12 +50,12 @@ async fn a_rollback_by_kubeadm_is_repaired() {
 #[tokio::test]
 async fn a_rollback_after_an_export_keeps_the_writes_of_etcd() {
     let (mut cluster, page) = secured::start(Cluster::plan("rollback-export", 1, &[])).await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     page.run("cp -r m1 copy; etcdutl export --data-dir m1").await;
     start_as(&mut cluster, etcd_3_7("etcd")).await;
     put(&cluster.client(), "after the export").await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     page.try_run("cp -r copy/member m1").await.expect_err("the database cannot be overwritten");
     member.program = our_program();
     // Each sign suffices: the archive, and the database.
@@ -70,7 +70,7 @@ async fn a_rollback_after_an_export_keeps_the_writes_of_etcd() {
 
     // Here, Quorate has the current data.
     put(&cluster.client(), "after the import").await;
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     page.run("rmdir m1/member/snap/db; cp -r m1/member/before-import/{snap,wal} m1/member").await;
     page.run_at(&mut cluster.members[0], &page.commands("Files of both programs")[1]).await;
     start_as(&mut cluster, our_program()).await;
@@ -88,7 +88,7 @@ async fn a_migration_is_checked_and_finished() {
     page.run(advised(&refusal, "copy-v2")).await;
     cluster.members[0].flags(&["--discard-v2-keys"]);
     page.environment.push(("ETCD_DISCARD_V2_KEYS".to_owned(), "true".to_owned()));
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     page.run_at(&mut cluster.members[0], &page.commands("Before you begin")[0]).await;
     start_as(&mut cluster, our_program()).await;
     let held = async || Some(cluster.members[0].output()).filter(|log| log.contains("the cluster version is held"));

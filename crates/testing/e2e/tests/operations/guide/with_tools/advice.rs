@@ -2,7 +2,7 @@
 
 use crate::guide::secured;
 use crate::guide::{configure, has, put, set};
-use crate::import::{refused, stop};
+use crate::import::refused;
 use testkit::manual::{self, Page, advised};
 use testkit::{Cluster, until};
 
@@ -42,7 +42,7 @@ async fn a_member_that_is_lost_unknown_or_moved() {
     expect_data(&mut cluster).await;
 
     let member = &mut cluster.members[2];
-    stop(member).await;
+    member.terminate().await;
     let url = format!("https://127.0.0.1:{}", cluster.ports.port(7));
     member.flags(&["--listen-peer-urls", &url, "--initial-advertise-peer-urls", &url]);
     member.start();
@@ -57,14 +57,14 @@ async fn moving_the_log_and_exporting() {
     let (mut cluster, page) = secured::start(Cluster::plan("advice-files", 1, &[])).await;
     put(&cluster.client(), "before").await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     page.run("mkdir -p 'the wal/log/@eaDir'").await;
     set(member, "--wal-dir", &cluster.directory.join("the wal").display().to_string());
     page.run(advised(&refused(member).await, "cp -a")).await;
     expect_data(&mut cluster).await;
 
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     page.run(advised(&page.run("etcdutl migrate --data-dir m1 --target-version 3.6").await, "export")).await;
     // This is the state before the last step of an export.
     page.run("mv m1/member/snap/db m1/member/snap/db.exported").await;
@@ -76,7 +76,7 @@ async fn moving_the_log_and_exporting() {
     expect_data(&mut cluster).await;
 
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     let output = member.output();
     let imported = output.lines().find(|line| line.contains("took over")).expect("the import is logged");
     assert!(page.run(advised(imported, "export")).await.contains("Start etcd"));
@@ -136,7 +136,7 @@ async fn only_the_own_wal_dir_is_cleared() {
     let (mut cluster, page) = secured::start(cluster).await;
     put(&cluster.client(), "before").await;
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     page.run("mkdir other; touch {own,other}/0000000000000000-0000000000000000.wal").await;
     let refusal = page.try_run("etcdutl export --data-dir m1 --wal-dir other").await.expect_err("it is refused");
     assert!(refusal.contains("may belong to another member") && !refusal.contains("mv "), "{refusal}");
@@ -156,11 +156,11 @@ async fn moved_and_linked_directories_and_the_note_of_the_guard() {
     let output = until("the advice", async || Some(member.output()).filter(|log| log.contains("`mv -T"))).await;
     page.run(advised(&output, "mv")).await;
     page.run("$(grep -o 'etcdctl .*' m1/member/README.txt)").await;
-    stop(member).await;
+    member.terminate().await;
     page.run("mv m1/member/store store; ln -s $PWD/store m1/member").await;
     expect_data(&mut cluster).await;
 
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     let refusal = page.try_run("cp -a m1 copy; etcdutl defrag --data-dir copy").await.expect_err("the store is shared");
     page.run(&format!("{}; etcdutl defrag --data-dir copy.new", advised(&refusal, "cp"))).await;
     page.run("mv copy.new DIR; $(grep -o 'etcdutl .*' m1/member/README.txt)").await;

@@ -1,6 +1,6 @@
 //! etcd exits on Quorate's data directory, and starts on it after an export.
 
-use crate::import::{expect_etcdutl, refused, restore, stop};
+use crate::import::{expect_etcdutl, refused, restore};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::*;
 use std::path::PathBuf;
@@ -29,7 +29,7 @@ async fn there_and_back(title: &str, real: PathBuf, release: &str) {
     cluster.leader().await;
     let client = cluster.client();
     client.put(PutRequest { key: "first".into(), ..PutRequest::default() }).await.expect("a put");
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     cluster.members[0].program = testkit::our_program();
     cluster.members[0].flags(&[v2::ENABLE]);
     cluster.start_all();
@@ -64,7 +64,7 @@ async fn there_and_back(title: &str, real: PathBuf, release: &str) {
         assert_eq!(state(&cluster).await, before);
         expect_all(&client, "load", &acknowledged).await;
         expect_etcdutl(&cluster.members[0], &["import", "--dry-run"], 0, "etcd is running");
-        stop(&mut cluster.members[0]).await;
+        cluster.members[0].terminate().await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! The database of etcd 3.5.1 lists members as they were added. Quorate must get the true list.
 
-use crate::import::{files, refused, stop};
+use crate::import::{files, refused};
 use proto::etcdserverpb::{Member, MemberListRequest, PutRequest};
 use testkit::{Cluster, until};
 
@@ -45,7 +45,7 @@ async fn after_promotions_and_an_update() {
     let mut cluster = grown("members-imported", &[]).await;
     let expected = list(&cluster, 1).await;
     for number in [2, 0] {
-        stop(&mut cluster.members[number]).await;
+        cluster.members[number].terminate().await;
         cluster.members[number].program = testkit::our_program();
         cluster.members[number].start();
         cluster.leader().await;
@@ -88,7 +88,7 @@ async fn after_a_forced_new_cluster() {
     cluster.members[0].start();
     let expected = list(&cluster, 0).await;
     assert_eq!(expected.len(), 1);
-    stop(&mut cluster.members[0]).await;
+    cluster.members[0].terminate().await;
     cluster.members[0].arguments.pop();
     cluster.members[0].program = testkit::our_program();
     cluster.members[0].start();
@@ -105,7 +105,7 @@ async fn too_many_learners_are_refused_before_the_import() {
         cluster.client().member_add_as_learner(vec![url]).await.expect("a learner");
     }
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     let before = files(&member.data);
     member.program = testkit::our_program();
     member.flags(&["--max-learners", "1"]);

@@ -1,6 +1,6 @@
 //! The keys in the v2 store of etcd 3.5 are never dropped without the operator's consent.
 
-use crate::import::{expect_etcdutl, files, refused, stop};
+use crate::import::{expect_etcdutl, files, refused};
 use testkit::load::Load;
 use testkit::{Cluster, until, v2};
 
@@ -45,7 +45,7 @@ async fn import_and_join(title: &str, snapshot: bool) {
     until("the member warns of a later write", warns).await;
 
     let member = &mut cluster.members[0];
-    stop(member).await;
+    member.terminate().await;
     let before = files(&member.data);
     expect_etcdutl(member, &["import", "--dry-run"], 1, "etcd has 3 keys of API version 2");
     expect_etcdutl(member, &["import", "--dry-run", "--discard-v2-keys"], 0, "can be imported");
