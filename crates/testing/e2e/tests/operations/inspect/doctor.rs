@@ -301,14 +301,14 @@ mod with_etcd {
         let member = &mut cluster.members[0];
         let operator = Operator::at(member, &files, Style::Certificate);
         let without_metrics = operator.finding("not-examined", "/metrics").await;
-        crate::import::stop(member).await;
+        member.terminate().await;
         member.arguments.pop();
         member.start();
         cluster.leader().await;
         operator.follow(&without_metrics, "doctor").await.expect(0, &["No findings."]);
 
         // Without this flag, a certificate is no user.
-        crate::import::stop(&mut cluster.members[0]).await;
+        cluster.members[0].terminate().await;
         cluster.members[0].flags(&["--client-cert-auth=false"]);
         cluster.members[0].start();
         let without_user = operator.finding("not-examined", "give a user").await;
