@@ -5,7 +5,8 @@
 //!         ── a certificate ────────────▶ a folder for each application
 //! ```
 //!
-//! Only `renew` and `rotate` replace keys. They and `add-member` also update the lists of members. No command prints a key.
+//! Only `renew` and `rotate` replace keys. They and `add-member` also update the lists of members. No command prints
+//! a key.
 
 mod add;
 mod admin;
@@ -44,7 +45,8 @@ Examples:
         ])
 };
 const ADD_MEMBER: CommandSpec = CommandSpec {
-    long: "Adds a learner to the running cluster, and writes its folder. The leader promotes it when it has caught up.\n",
+    long: "Adds a learner to the running cluster, and writes its folder. The leader promotes it when it has \
+           caught up.\n",
     ..CommandSpec::new("add-member <name>=<host>[:port] [options]", "Adds a host to the cluster")
         .flags(&[ADMIN, OUTPUT])
 };

@@ -124,7 +124,8 @@ pub async fn client(matches: &ArgMatches) -> Result<()> {
     };
     out::line(&format!(
         "The user {user} may {allowed}.\nGive the folder {} to the application: ca.pem, cert.pem, key.pem and the \
-         endpoints. For etcdctl:\n\n     . {}\n\nThe certificate expires at {expiry}. `etcdutl cluster renew` issues another.",
+         endpoints. For etcdctl:\n\n     . {}\n\nThe certificate expires at {expiry}. \
+         `etcdutl cluster renew` issues another.",
         folder.display(),
         word(&folder.join("env")),
     ))
@@ -140,8 +141,8 @@ async fn grant(client: &Client, user: &str, permission: Option<Permission>) -> R
         return Err(Failure::new(
             Exit::Error,
             format!(
-                "a user or role {user} exists with other permissions; nothing was changed. Give another name, or change \
-                 them with `etcdctl role grant-permission` and `etcdctl user grant-role`"
+                "a user or role {user} exists with other permissions; nothing was changed. Give another name, or \
+                 change them with `etcdctl role grant-permission` and `etcdctl user grant-role`"
             ),
         ));
     }

@@ -180,8 +180,9 @@ impl Admin {
             Ok(list) => Ok(Some(list.members)),
             Err(error) if troubles(&error).iter().any(is_unknown) => {
                 let text = format!(
-                    "the members have an authority that {} lacks, so it is probably an outdated copy; nothing was changed. \
-                     Use the current admin folder. If the hosts are outdated instead, copy `authority` to them",
+                    "the members have an authority that {} lacks, so it is probably an outdated copy; nothing was \
+                     changed. Use the current admin folder. If the hosts are outdated instead, \
+                     copy `authority` to them",
                     self.path.display()
                 );
                 Err(Failure::new(Exit::Error, text))

@@ -92,7 +92,8 @@ pub fn check_name(name: &str) -> Result<(), String> {
     match begins_well && name.len() <= NAME_BYTES_MAX && name.bytes().all(is_allowed) {
         true => Ok(()),
         false => Err(format!(
-            "{name:?} cannot be a name: begin with a letter or digit, and use at most {NAME_BYTES_MAX} letters, digits and -_."
+            "{name:?} cannot be a name: begin with a letter or digit, and use at most {NAME_BYTES_MAX} letters, \
+             digits and -_."
         )),
     }
 }
@@ -151,7 +152,8 @@ impl Host {
             let is_same = address == self.address || (address.ip().is_some() && address.ip() == self.address.ip());
             if is_same && url.port().parse().is_ok_and(|port| (self.port..=self.port + 1).contains(&port)) {
                 return Err(format!(
-                    "{own} and {name} would both use {address}:{}; give another address, or a port that differs by 2 or more",
+                    "{own} and {name} would both use {address}:{}; give another address, or a port that \
+                     differs by 2 or more",
                     url.port()
                 ));
             } else if address.is_loopback() != self.address.is_loopback() {

@@ -78,7 +78,8 @@ fn location(text: &str) -> Result<String> {
             Ok(text.to_owned())
         }
         _ if text.contains("://") || text.starts_with("s3:") => Err(Failure::arguments(
-            "--archive must be a directory or s3://bucket/prefix. The server and the keys of S3 go into AWS_* variables",
+            "--archive must be a directory or s3://bucket/prefix. The server and the keys of S3 go into \
+             AWS_* variables",
         )),
         None if text.contains('=') && !text.contains('/') => {
             Err(Failure::arguments(format!("--archive has no location: {text:?} looks like a member")))

@@ -59,15 +59,15 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let renewed = update::renew(&admin, update::neighbours(&admin)?, members, None)?;
     out::write(format!("{summary}\n{renewed}").as_bytes())?;
     let copy = format!(
-        "1. Copy the files in {} over those in the folder `authority` on each host, and keep\n   their owner. No restart \
-         is needed.",
+        "1. Copy the files in {} over those in the folder `authority` on each host, and keep\n   their owner. \
+         No restart is needed.",
         word(&admin.path.join("authority"))
     );
     out::line(&match is_finish {
         false => format!(
-            "\n{copy}\n2. Give each client its new ca.pem, cert.pem and key.pem. For a folder that is not listed above, \
-             run\n   `etcdutl cluster renew FOLDER`. Restart clients that read these files only once.\n3. Run `etcdutl \
-             cluster rotate --finish`."
+            "\n{copy}\n2. Give each client its new ca.pem, cert.pem and key.pem. For a folder that is not listed \
+             above, run\n   `etcdutl cluster renew FOLDER`. Restart clients that read these files only once.\n3. Run \
+             `etcdutl cluster rotate --finish`."
         ),
         true => format!(
             "\n{copy}\n2. Give each client its new ca.pem, so that it no longer trusts the old authority.\n3. Open \

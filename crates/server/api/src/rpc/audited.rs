@@ -1,8 +1,8 @@
 //! Connects gRPC calls to the audit log. Nothing here runs without `--audit-log`.
 //!
 //! Every call has an entry, which the gate, the handler and the proposal reach as the [`current`] one. A call that
-//! changes something gets one line with its result. Any other call gets a line for each request that
-//! is [`refused`], and for each [`step`] that writes.
+//! changes something gets one line with its result. Any other call gets a line for each request that is [`refused`],
+//! and for each [`step`] that writes.
 
 mod describe;
 

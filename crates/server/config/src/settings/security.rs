@@ -159,7 +159,8 @@ impl Security {
                 (_, Some(certificate), Some(key)) => (certificate, key),
                 _ => {
                     return Err(format!(
-                        "--{prefix}issuer-file needs --{prefix}cert-file and --{prefix}key-file, which the member writes"
+                        "--{prefix}issuer-file needs --{prefix}cert-file and --{prefix}key-file, which the member \
+                         writes"
                     ));
                 }
             };
