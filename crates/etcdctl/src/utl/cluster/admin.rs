@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::ArgMatches;
 use client::{Client, Config, Tls, Trouble};
+use futures_util::future::select_ok;
 use proto::etcdserverpb::{Member, MemberListRequest};
 use tls::{Issued, Issuer, Pair, Subject};
 
@@ -173,10 +174,12 @@ impl Admin {
     /// Fails if the members have an authority that this folder lacks. Its files would undo a rotation.
     pub async fn members_if_running(&self) -> Result<Option<Vec<Member>>> {
         let client = self.root_client()?.with_timeout(Some(SHORT_TIMEOUT));
-        let list = |linearizable| client.member_list(MemberListRequest { linearizable });
-        let (current, local) = tokio::join!(list(true), list(false));
+        // All endpoints are asked at once. A member that was just removed has an outdated list, and no quorum.
+        let each = client.endpoints().iter().map(|url| client.at(url)).collect::<client::Result<Vec<_>>>()?;
+        let asked = each.iter().map(|one| Box::pin(one.member_list(MemberListRequest { linearizable: true })));
+        let (current, local) = tokio::join!(select_ok(asked), client.member_list(MemberListRequest::default()));
         let is_unknown = |trouble: &Trouble| trouble.reason.contains("unknown authority");
-        match current.or(local) {
+        match current.map(|(list, _)| list).or(local) {
             Ok(list) => Ok(Some(list.members)),
             Err(error) if troubles(&error).iter().any(is_unknown) => {
                 let text = format!(
