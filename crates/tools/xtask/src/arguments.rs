@@ -114,6 +114,8 @@ pub enum Task {
     },
     /// Gives clusters of the real etcd a random history, and moves them to Quorate and back under load
     Migrate(migrate::Options),
+    /// Writes the table with which Kubernetes objects are decoded, from the Go modules of Kubernetes
+    KubernetesSchema,
     /// Fetches the real etcd that tests and benchmarks compare with, 3.5.1 and 3.7.4, and prints their directories
     RealEtcd {
         /// Also build 3.5.37 and 3.6.18

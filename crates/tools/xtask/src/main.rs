@@ -15,6 +15,7 @@ mod e2e;
 mod fuzz;
 mod go;
 mod imports;
+mod kubernetes_schema;
 mod migrate;
 mod outcome;
 mod pages;
@@ -57,6 +58,7 @@ fn main() -> Result<()> {
         }
         Task::Soak { minutes, rate } => soak::run(minutes, rate),
         Task::Migrate(options) => migrate::run(options),
+        Task::KubernetesSchema => kubernetes_schema::run(),
         Task::RealEtcd { all } => {
             let directories = if all { real_etcd::all()?.to_vec() } else { real_etcd::both()?.to_vec() };
             directories.iter().for_each(|directory| println!("{}", directory.display()));

@@ -1,0 +1,126 @@
+//! JSON as YAML in kubectl's layout, without folded lines. YAML 1.1 and 1.2 read the same values from it.
+
+use serde_json::Value;
+
+/// A longer key needs the explicit form `? KEY`.
+const KEY_BYTES_MAX: usize = 1000;
+/// Deeper text is quoted on one line, so that indentation cannot multiply its size.
+const BLOCK_INDENT_MAX: usize = 40;
+/// Words that YAML 1.1 does not read as strings.
+const RESERVED: [&str; 12] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "~", "<<", "="];
+
+/// A document that ends with a newline.
+pub fn document(value: &Value) -> String {
+    let mut out = String::new();
+    node(&mut out, value, 0);
+    out
+}
+
+/// Writes whole lines. The first one continues the current line, and the others begin at `indent`.
+fn node(out: &mut String, value: &Value, indent: usize) {
+    match value {
+        Value::Object(entries) if !entries.is_empty() => {
+            for (at, (key, value)) in entries.iter().enumerate() {
+                pad(out, if at == 0 { 0 } else { indent });
+                entry(out, key, value, indent);
+            }
+        }
+        Value::Array(items) if !items.is_empty() => {
+            for (at, item) in items.iter().enumerate() {
+                pad(out, if at == 0 { 0 } else { indent });
+                *out += "- ";
+                node(out, item, indent + 2);
+            }
+        }
+        Value::String(text) if indent <= BLOCK_INDENT_MAX && is_block(text) => {
+            *out += if text.ends_with('\n') { "|\n" } else { "|-\n" };
+            for line in text.lines() {
+                pad(out, if line.is_empty() { 0 } else { indent });
+                out.extend([line, "\n"]);
+            }
+        }
+        Value::String(text) => out.extend([&scalar(text), "\n"]),
+        other => out.extend([&other.to_string(), "\n"]),
+    }
+}
+
+fn entry(out: &mut String, key: &str, value: &Value, indent: usize) {
+    let key = scalar(key);
+    if key.len() > KEY_BYTES_MAX {
+        out.extend(["? ", &key, "\n"]);
+        pad(out, indent);
+        *out += ": ";
+        return node(out, value, indent + 2);
+    }
+    let below = match value {
+        Value::Object(entries) if !entries.is_empty() => Some(indent + 2),
+        Value::Array(items) if !items.is_empty() => Some(indent),
+        _ => None,
+    };
+    out.extend([key.as_str(), if below.is_some() { ":\n" } else { ": " }]);
+    pad(out, below.unwrap_or(0));
+    node(out, value, below.unwrap_or(indent + 2));
+}
+
+fn pad(out: &mut String, spaces: usize) {
+    out.extend(std::iter::repeat_n(' ', spaces));
+}
+
+fn scalar(text: &str) -> String {
+    if is_plain(text) {
+        return text.to_owned();
+    }
+    format!("\"{}\"", escape(&text.replace('\\', "\\\\").replace('"', "\\\"")))
+}
+
+/// Replaces the characters that control a terminal, break a line or reorder text by YAML's escapes.
+pub fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        match character {
+            '\n' => escaped += "\\n",
+            '\r' => escaped += "\\r",
+            '\t' => escaped += "\\t",
+            _ if needs_escape(character) => escaped += &format!("\\u{:04x}", u32::from(character)),
+            _ => escaped.push(character),
+        }
+    }
+    escaped
+}
+
+fn needs_escape(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+}
+
+/// Whether a literal block without further indicators holds this text.
+fn is_block(text: &str) -> bool {
+    let body = text.strip_suffix('\n').unwrap_or(text);
+    text.contains('\n')
+        && !body.is_empty()
+        && body.trim() == body
+        && !text.contains(|character| needs_escape(character) && !matches!(character, '\n' | '\t'))
+}
+
+fn is_plain(text: &str) -> bool {
+    let starts_well = match text.as_bytes() {
+        [] => false,
+        [b'-', b'-', letter, ..] | [b'-', letter, ..] if letter.is_ascii_alphabetic() => true,
+        [b'0'..=b'9', ..] => !is_number_or_time(text),
+        [first, ..] => !b"-+._?:,[]{}#&*!|>'\"%@` ".contains(first),
+    };
+    starts_well
+        && !text.ends_with([':', ' '])
+        && !text.contains(": ")
+        && !text.contains(" #")
+        && !text.contains(needs_escape)
+        && !RESERVED.iter().any(|word| word.eq_ignore_ascii_case(text))
+}
+
+/// Whether some parser may read this text, which begins with a digit, as another type.
+fn is_number_or_time(text: &str) -> bool {
+    let digits = text.replace(['_', ','], "");
+    digits.parse::<f64>().is_ok()
+        || matches!(digits.as_bytes(), [b'0', b'x' | b'X' | b'o' | b'O' | b'b' | b'B', ..] | [_, _, _, _, b'-', ..])
+        || text.contains(':')
+}
