@@ -14,6 +14,7 @@ use testkit::Ports;
 use crate::load::{self, endpoint::Endpoint};
 use crate::request::revision_request;
 use crate::security::Security;
+use crate::threads::Reading;
 use crate::{auth, machine, started};
 
 /// How long a cluster may take to elect a leader and answer.
@@ -221,6 +222,11 @@ impl Cluster {
     /// Bytes all members have written to disk.
     pub fn written_bytes(&self) -> u64 {
         self.members.iter().filter_map(|member| machine::written_bytes(member.pid)).sum()
+    }
+
+    /// The CPU time of each member, by thread.
+    pub fn readings(&self) -> Vec<Reading> {
+        self.members.iter().map(|member| Reading::of(member.pid)).collect()
     }
 
     /// The CPU time of all members, in seconds.

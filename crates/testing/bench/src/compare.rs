@@ -31,7 +31,7 @@ use crate::origin::Origin;
 use crate::plan::Plan;
 use crate::request::Kind;
 use crate::workloads::GROUPS;
-use crate::{backup, chart, failover, proxy, report, restart, size, v2};
+use crate::{backup, chart, failover, proxy, report, restart, size, threads, v2};
 
 /// The time after startup before a cluster counts as idle.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -140,6 +140,8 @@ pub fn run(plan: &Plan) -> Result<bool> {
     print!("{}", origin.lines());
     println!();
     print!("{}", report::table(&lines));
+    let medians = median_rounds(&findings.samples);
+    print!("{}", threads::table(medians.iter().map(|sample| (sample.load, &sample.measurement.threads))));
     warn_if_busy(&findings.samples);
     if let Some(path) = &plan.chart {
         std::fs::write(path, chart::svg(&lines)).with_context(|| format!("writing {}", path.display()))?;
@@ -301,7 +303,7 @@ pub fn measure(cluster: &Cluster, keyspace: &Rc<Keyspace>, load: &Load, to: To) 
         check_revisions(&outcome, revision()? - revision_before)?;
     }
     ensure!(cluster.leader()? == leader, "the leader changed under the load");
-    let mut measurement = costs::measurement(outcome, &spent, took);
+    let mut measurement = costs::measurement(outcome, &spent, leader, took);
     let put = measurement.answered as f64 * keyspace.pair_bytes() * cluster.commands.len() as f64;
     if load.kind == Kind::Put && put > 0.0 {
         measurement.written_per_byte = spent.written / put;
@@ -319,6 +321,14 @@ fn check_revisions(outcome: &Outcome, grown: i64) -> Result<()> {
         bail!("{answered} puts were sent and the revision grew by {grown}: writes were applied twice");
     }
     Ok(())
+}
+
+/// For each load, the round in which Quorate's CPU time was the median.
+fn median_rounds(samples: &[Sample]) -> Vec<&Sample> {
+    let mut ours: Vec<&Sample> = samples.iter().filter(|sample| sample.side == Side::Ours).collect();
+    let cost = |sample: &Sample| sample.measurement.server_us_per_request;
+    ours.sort_by(|one, other| one.load.cmp(other.load).then(cost(one).total_cmp(&cost(other))));
+    ours.chunk_by(|one, other| one.load == other.load).map(|rounds| rounds[rounds.len() / 2]).collect()
 }
 
 /// Warns if other processes were busy. This does not fail the run.

@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::figure::Measurement;
 use crate::load::Outcome;
 use crate::machine;
+use crate::threads::{Reading, Threads};
 
 /// CPU time in seconds, and the bytes that the servers wrote.
 pub struct Costs {
@@ -11,6 +12,7 @@ pub struct Costs {
     load: f64,
     all: f64,
     pub written: f64,
+    members: Vec<Reading>,
 }
 
 impl Costs {
@@ -21,6 +23,7 @@ impl Costs {
             load: machine::process_seconds(std::process::id()).unwrap_or(0.0),
             all: machine::busy_seconds().unwrap_or(0.0),
             written: cluster.written_bytes() as f64,
+            members: cluster.readings(),
         }
     }
 
@@ -31,12 +34,13 @@ impl Costs {
             load: self.load - before.load,
             all: self.all - before.all,
             written: self.written - before.written,
+            members: self.members.iter().zip(&before.members).map(|(now, before)| now.since(before)).collect(),
         }
     }
 }
 
 /// The figures of a load that took `took` seconds, including its warm-up.
-pub fn measurement(outcome: Outcome, spent: &Costs, took: f64) -> Measurement {
+pub fn measurement(outcome: Outcome, spent: &Costs, leader: usize, took: f64) -> Measurement {
     let microseconds = |part| outcome.latencies.quantile(part).as_secs_f64() * 1e6;
     let per_request = |seconds: f64| seconds * 1e6 / outcome.answered.max(1) as f64;
     Measurement {
@@ -50,6 +54,7 @@ pub fn measurement(outcome: Outcome, spent: &Costs, took: f64) -> Measurement {
         server_us_per_request: per_request(spent.servers),
         load_us_per_request: per_request(spent.load),
         other_cores: ((spent.all - spent.servers - spent.load) / took).max(0.0),
+        threads: Threads::new(&spent.members, leader, outcome.answered),
         failures: outcome.failures,
         ..Measurement::default()
     }
@@ -64,10 +69,10 @@ mod tests {
 
     #[test]
     fn cpu_time_is_split_among_servers_load_and_other_processes() {
-        let spent = Costs { servers: 1.0, load: 0.5, all: 2.5, written: 0.0 };
+        let spent = Costs { servers: 1.0, load: 0.5, all: 2.5, written: 0.0, members: Vec::new() };
         let (latencies, failures) = (Histogram::new(), Default::default());
         let outcome = Outcome { seconds: 2.0, latencies, answered: 1_000_000, failures, longest: Duration::ZERO };
-        let measurement = measurement(outcome, &spent, 2.0);
+        let measurement = measurement(outcome, &spent, 0, 2.0);
         assert_eq!(measurement.server_us_per_request, 1.0);
         assert_eq!(measurement.load_us_per_request, 0.5);
         assert_eq!(measurement.other_cores, 0.5);

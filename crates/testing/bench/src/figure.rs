@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::flood_kind::Flood;
 use crate::request::Kind;
+use crate::threads::Threads;
 
 /// The program that was measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -127,6 +128,7 @@ pub struct Measurement {
     /// The CPU time of all members, and of the load generator, per successful request.
     pub server_us_per_request: f64,
     pub load_us_per_request: f64,
+    pub threads: Threads,
     /// Bytes each member wrote to disk per byte of keys and values that were put.
     pub written_per_byte: f64,
     /// The time from the start of a process to its first response.
@@ -225,6 +227,9 @@ pub const FIGURES: &[Figure] = {
         };
         figure("  servers' CPU for each", load, unit, None, read)
     }
+    const fn cpu_at_most(ratio: f64, load: &'static str) -> Figure {
+        Figure { goal: Some(AtMost(ratio)), ..cpu(load, Microseconds) }
+    }
     &const { [
         figure("put to the leader, c10 m100", "put-leader", PerSecond, Some(AtLeast(6.0)), |m| m.rate),
         figure("p99 of a put under that load", "put-leader", Milliseconds, Some(AtMost(0.5)), |m| m.p99_us / 1e3),
@@ -286,11 +291,20 @@ pub const FIGURES: &[Figure] = {
         figure("10,000 watchers reconnect", "watch-reconnect", Milliseconds, None, |m| 1e3 / m.rate),
         cpu("watch-reconnect", Milliseconds),
         figure("list 600 of 60,000 values of 4 KiB", "list", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
-        cpu("list", Microseconds),
+        cpu_at_most(0.333, "list"),
         figure("the same after a compaction", "list-compacted", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         cpu("list-compacted", Microseconds),
         figure("txn of 4 KiB, 3 watchers with prev_kv", "txn-watched", PerSecond, Some(AtLeast(4.0)), |m| m.rate),
         cpu("txn-watched", Microseconds),
+        figure("create 4 KiB by txn", "create", PerSecond, None, |m| m.rate),
+        cpu_at_most(0.166, "create"),
+        figure("update 4 KiB, 3 watchers with prev_kv", "update-watched", PerSecond, None, |m| m.rate),
+        cpu_at_most(0.142, "update-watched"),
+        figure("a million keys at random, txns of 100", "million-keys", PerSecond, None, |m| m.rate),
+        cpu_at_most(0.166, "million-keys"),
+        figure("compact 5,000 changes among them", "million-compact", Milliseconds, None, |m| m.max_us / 1e3),
+        figure("  leader's CPU", "million-compact", Milliseconds, None, |m| milliseconds(&m.threads.leader)),
+        figure("  a follower's CPU", "million-compact", Milliseconds, None, |m| milliseconds(&m.threads.follower)),
         figure("put 1 MiB", "put-large", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
         cpu("put-large", Microseconds),
         figure("get 1 MiB", "get-large", PerSecond, Some(AtLeast(2.0)), |m| m.rate),
@@ -337,6 +351,11 @@ fn flood_figures((load, flood): (&'static str, Flood)) -> [Figure; 5] {
 /// The highest peak of any member, in MB.
 fn highest_peak(measurement: &Measurement) -> f64 {
     measurement.resident_peak.iter().max().map_or(0.0, |bytes| *bytes as f64 / 1e6)
+}
+
+/// The sum of the microseconds of a member's threads, in milliseconds.
+fn milliseconds(threads: &BTreeMap<&str, f64>) -> f64 {
+    threads.values().fold(0.0, |sum, us| sum + us / 1e3)
 }
 
 /// The mean of byte counts, in MB.

@@ -55,6 +55,26 @@ pub fn process_seconds(pid: u32) -> Option<f64> {
     process_ticks(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
+/// A thread, and its CPU time.
+#[derive(Clone, Debug)]
+pub struct Thread {
+    pub id: u32,
+    pub name: String,
+    pub seconds: f64,
+}
+
+/// The threads that a process has now.
+pub fn threads(pid: u32) -> Vec<Thread> {
+    let thread = |entry: fs::DirEntry| {
+        let read = |name| fs::read_to_string(entry.path().join(name)).ok();
+        // `schedstat` counts nanoseconds, but not every kernel has it.
+        let nanoseconds = read("schedstat").and_then(|text| text.split(' ').next()?.parse::<f64>().ok());
+        let seconds = nanoseconds.map(|it| it / 1e9).or_else(|| process_ticks(&read("stat")?))?;
+        Some(Thread { id: entry.file_name().to_str()?.parse().ok()?, name: read("comm")?.trim().to_owned(), seconds })
+    };
+    fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(thread).collect()
+}
+
 /// The CPU time of the whole machine, in seconds.
 pub fn busy_seconds() -> Option<f64> {
     busy_ticks(&fs::read_to_string("/proc/stat").ok()?)
@@ -123,6 +143,7 @@ mod tests {
         let pid = std::process::id();
         assert!(resident_bytes(pid).unwrap() > 0);
         assert!(process_seconds(pid).is_some());
+        assert!(threads(pid).iter().any(|thread| thread.id == pid && thread.name.starts_with("bench")));
         assert!(written_bytes(pid).is_some());
         assert!(busy_seconds().unwrap() > 0.0);
         assert!(Machine::here(Path::new(".")).cores > 0);

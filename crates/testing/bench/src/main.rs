@@ -42,6 +42,7 @@ mod restart;
 mod security;
 mod size;
 mod started;
+mod threads;
 mod v2;
 mod workloads;
 

@@ -5,6 +5,7 @@
 //! The first wrong response ends a group.
 
 mod history;
+mod million;
 mod objects;
 mod resume;
 mod session;
@@ -14,4 +15,4 @@ use session::Group;
 pub use session::{compact, connect, drive};
 
 /// Every group, in the order in which they run.
-pub const GROUPS: [Group; 3] = [history::GROUP, resume::GROUP, objects::GROUP];
+pub const GROUPS: [Group; 5] = [history::GROUP, resume::GROUP, objects::GROUP, objects::TXNS, million::GROUP];

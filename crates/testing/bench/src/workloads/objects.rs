@@ -14,6 +14,7 @@ use super::session::{Group, Session, compact, connect, drive};
 use super::watchers::{Watch, Watchers};
 use crate::dataset::{Dataset, revision_of};
 use crate::figure::Measurement;
+use crate::histogram::Histogram;
 use crate::load::on_this_thread;
 
 pub const GROUP: Group = Group {
@@ -22,6 +23,11 @@ pub const GROUP: Group = Group {
     run: |s| on_this_thread(run(s)),
 };
 
+/// These rows have their own cluster, so that they do not add to the peak memory.
+pub const TXNS: Group = Group { name: "txns", rows: &[CREATE, UPDATE], run: |s| on_this_thread(txns(s)) };
+
+const CREATE: &str = "create";
+const UPDATE: &str = "update-watched";
 const LIST: &str = "list";
 const LIST_COMPACTED: &str = "list-compacted";
 const TXN: &str = "txn-watched";
@@ -32,6 +38,7 @@ const PEAK: &str = "peak-memory";
 const OBJECT_BYTES: usize = 4 << 10;
 const LIST_KEYS: usize = 600;
 const WATCHERS: usize = 3;
+const TXNS_IN_FLIGHT: usize = 64;
 
 const LARGE_BYTES: usize = 1 << 20;
 const LARGE_KEYS: usize = 50;
@@ -53,7 +60,7 @@ async fn run(session: &mut Session<'_>) -> Result<()> {
         }
     }
     if wants(TXN) {
-        watched_txns(session).await?;
+        watched_txns(session, TXN, &Dataset::new("deployments", 5000 * plan.scale, OBJECT_BYTES), 2).await?;
     }
     if wants(PUT_LARGE) || wants(GET_LARGE) {
         large(session, wants(GET_LARGE)).await?;
@@ -74,28 +81,42 @@ async fn list(session: &mut Session<'_>, row: &'static str, dataset: &Dataset) -
     session.repeat(row, 4, operation).await
 }
 
-/// Creates 5,000 objects and updates each once. Each watcher has its own member, like an API server of Kubernetes. The
-/// time ends when all have every event.
-async fn watched_txns(session: &mut Session<'_>) -> Result<()> {
-    let dataset = Dataset::new("deployments", 5000 * session.plan.scale, OBJECT_BYTES);
+/// Creates 20,000 objects without watchers, and then updates each once with watchers.
+async fn txns(session: &mut Session<'_>) -> Result<()> {
+    let dataset = Dataset::new("pods", 20_000 * session.plan.scale, OBJECT_BYTES);
     let (numbers, clients) = (dataset.shuffled(0), session.clients().await?);
-    let watch = [Watch { numbers: dataset.all(), start: 0, prev_kv: true }];
+    let create = async |client: &Client, index: usize| compare_and_put(&dataset, client, numbers[index]).await;
+    session.measure(CREATE, drive(&clients, TXNS_IN_FLIGHT, |index| index < numbers.len(), create)).await?;
+    if session.plan.wants(UPDATE) {
+        watched_txns(session, UPDATE, &dataset, 1).await?;
+    }
+    Ok(())
+}
+
+/// Writes each object `turns` times. Each watcher has its own member, like an API server of Kubernetes. The time ends
+/// when all have every event.
+async fn watched_txns(session: &mut Session<'_>, row: &'static str, dataset: &Dataset, turns: usize) -> Result<()> {
+    let (numbers, clients) = (dataset.shuffled(1), session.clients().await?);
+    let start = revision_of(clients[0].status().await?.header.as_ref())? + 1;
+    let watch = [Watch { numbers: dataset.all(), start, prev_kv: true }];
     let mut streams = Vec::new();
     for member in (0..session.plan.members).cycle().take(WATCHERS) {
         let client = connect(session.cluster, member)?;
-        let mut watchers = Watchers::open(&client, &dataset, &watch).await?;
-        watchers.receive(&dataset, 0).await?;
+        let mut watchers = Watchers::open(&client, dataset, &watch).await?;
+        watchers.receive(dataset, 0).await?;
         streams.push((client, watchers));
     }
-    let write = async |client: &Client, index: usize| compare_and_put(&dataset, client, numbers[index]).await;
+    let write = async |client: &Client, index: usize| compare_and_put(dataset, client, numbers[index]).await;
     let writes = async {
-        let mut latencies = drive(&clients, 64, |index| index < numbers.len(), &write).await?;
-        latencies.merge(&drive(&clients, 64, |index| index < numbers.len(), &write).await?);
+        let mut latencies = Histogram::new();
+        for _ in 0..turns {
+            latencies.merge(&drive(&clients, TXNS_IN_FLIGHT, |index| index < numbers.len(), &write).await?);
+        }
         Ok(latencies)
     };
-    let events = try_join_all(streams.iter_mut().map(|(_, watchers)| watchers.receive(&dataset, 2 * numbers.len())));
-    session.measure(TXN, async { Ok(try_join(writes, events).await?.0) }).await?;
-    let expected = [watch[0].expected(&dataset)];
+    let events = try_join_all(streams.iter_mut().map(|(_, watchers)| watchers.receive(dataset, turns * numbers.len())));
+    session.measure(row, async { Ok(try_join(writes, events).await?.0) }).await?;
+    let expected = [watch[0].expected(dataset)];
     streams.iter().try_for_each(|(_, watchers)| watchers.check(&expected))
 }
 

@@ -87,7 +87,7 @@ impl Session<'_> {
         let (seconds, spent) = (began.elapsed().as_secs_f64(), Costs::of(self.cluster).since(&before));
         let (answered, longest) = (latencies.count(), latencies.quantile(1.0));
         let outcome = Outcome { seconds, latencies, answered, failures: Default::default(), longest };
-        (self.report)(row, costs::measurement(outcome, &spent, seconds));
+        (self.report)(row, costs::measurement(outcome, &spent, self.leader, seconds));
         Ok(())
     }
 
