@@ -203,8 +203,13 @@ impl Cluster {
     /// The sum of the samples that contain all these texts, if there are any. The cluster must have no TLS and no
     /// added member.
     pub fn metric(&self, index: usize, texts: &[&str]) -> Result<Option<f64>> {
+        load::on_this_thread(self.read_metric(index, texts))
+    }
+
+    /// As [`Cluster::metric`], within a runtime.
+    pub async fn read_metric(&self, index: usize, texts: &[&str]) -> Result<Option<f64>> {
         let port = self.ports[0].port(u16::try_from(2 * self.members.len() + index)?);
-        let page = load::on_this_thread(async { Ok(testkit::http1::try_get(port, "/metrics").await?.text()) })?;
+        let page = testkit::http1::try_get(port, "/metrics").await?.text();
         let samples = page.lines().filter(|line| !line.starts_with('#') && texts.iter().all(|it| line.contains(it)));
         Ok(samples.filter_map(|line| line.rsplit(' ').next()?.parse().ok()).reduce(|sum: f64, value| sum + value))
     }

@@ -8,8 +8,8 @@ use crate::threads::{Reading, Threads};
 
 /// CPU time in seconds, and the bytes that the servers wrote.
 pub struct Costs {
-    servers: f64,
-    load: f64,
+    pub servers: f64,
+    pub load: f64,
     all: f64,
     pub written: f64,
     members: Vec<Reading>,
@@ -37,6 +37,16 @@ impl Costs {
             members: self.members.iter().zip(&before.members).map(|(now, before)| now.since(before)).collect(),
         }
     }
+
+    /// The CPU time of other processes.
+    pub fn others(&self) -> f64 {
+        (self.all - self.servers - self.load).max(0.0)
+    }
+
+    /// The servers' CPU time for each of these requests.
+    pub fn threads(&self, leader: usize, requests: u64) -> Threads {
+        Threads::new(&self.members, leader, requests)
+    }
 }
 
 /// The figures of a load that took `took` seconds, including its warm-up.
@@ -53,8 +63,8 @@ pub fn measurement(outcome: Outcome, spent: &Costs, leader: usize, took: f64) ->
         answered: outcome.answered,
         server_us_per_request: per_request(spent.servers),
         load_us_per_request: per_request(spent.load),
-        other_cores: ((spent.all - spent.servers - spent.load) / took).max(0.0),
-        threads: Threads::new(&spent.members, leader, outcome.answered),
+        other_cores: spent.others() / took,
+        threads: spent.threads(leader, outcome.answered),
         failures: outcome.failures,
         ..Measurement::default()
     }

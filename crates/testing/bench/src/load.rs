@@ -27,9 +27,10 @@ use crate::histogram::Histogram;
 use crate::keyspace::Keyspace;
 use crate::request::Kind;
 use endpoint::Endpoint;
-use wire::{STREAM_TAG, TIMEOUT, Wire};
+use wire::TIMEOUT;
 
 pub use blocking::{call, on_this_thread};
+pub use wire::{STREAM_TAG, Wire};
 pub use workload::{Extent, Load, Outcome};
 
 /// How often the load checks that replies still arrive.

@@ -12,6 +12,7 @@
 //!
 //! `bench load` sends one kind of load to a running server. `bench compare` starts clusters of two programs alternately
 //! and compares them. `bench paired` compares two builds side by side, and `bench archive` measures continuous backup.
+//! `bench kubernetes` models the load of a Kubernetes cluster.
 //! Every reply is decoded and checked. The load generator must never be the bottleneck, so it uses the crate `http2`
 //! directly, on one thread.
 
@@ -30,6 +31,7 @@ mod floods;
 mod grpc;
 mod histogram;
 mod keyspace;
+mod kubernetes;
 mod load;
 mod machine;
 mod origin;
@@ -55,6 +57,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use serde_json::json;
 
+use figure::Side;
 use keyspace::Keyspace;
 use load::{Extent, Load, endpoint::Endpoint};
 use plan::Plan;
@@ -68,6 +71,7 @@ fn main() -> ExitCode {
         Some(("compare", matches)) => run_compare(matches),
         Some(("paired", matches)) => run_paired(matches),
         Some(("archive", matches)) => run_archive(matches),
+        Some(("kubernetes", matches)) => run_kubernetes(matches),
         _ => unreachable!("clap requires a subcommand"),
     };
     started::end_all();
@@ -102,6 +106,13 @@ fn command() -> Command {
     let path = |arg: Arg| arg.required(true).value_parser(value_parser!(PathBuf));
     let dir = option("dir", "DIR", "Where data goes [default: target, or the current directory]")
         .value_parser(value_parser!(PathBuf));
+    let switch =
+        |name: &'static str, help: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue).help(help);
+    let ours_only = switch("ours-only", "Do not measure etcd");
+    let with = option("with", "FLAG", "An extra flag for every member of both programs (may be repeated)")
+        .action(ArgAction::Append)
+        .allow_hyphen_values(true);
+    let objects = |name, help| option(name, "N", help).value_parser(value_parser!(u32).range(1..=100_000_000));
     let kinds = Kind::NAMES.map(|(name, _)| name);
     Command::new("bench")
         .about("Measures a cluster, or compares two programs")
@@ -150,19 +161,41 @@ fn command() -> Command {
                 .arg(count("backup-mib", "1024", "MiB of values in the member whose snapshots are measured"))
                 .arg(count("size-gib", "20", "GiB of values in the load size, which runs only with --only size"))
                 .arg(count("scale", "1", "Multiplies the keys, versions or revisions of the workloads and the restart"))
-                .arg(Arg::new("ours-only").long("ours-only").action(ArgAction::SetTrue).help("Do not measure etcd"))
+                .arg(ours_only.clone())
                 .arg(
                     option("only", "NAME", "Only this load; `floods` selects all floods (may be repeated)")
                         .action(ArgAction::Append),
                 )
-                .arg(
-                    option("with", "FLAG", "An extra flag for every member of both programs (may be repeated)")
-                        .action(ArgAction::Append)
-                        .allow_hyphen_values(true),
-                )
+                .arg(with.clone())
                 .arg(dir.clone())
                 .arg(file("chart", "Draw the main rates into this SVG file"))
                 .arg(json.value_parser(value_parser!(PathBuf))),
+        )
+        .subcommand(
+            Command::new("kubernetes")
+                .about(
+                    "Models the storage load of a Kubernetes cluster, and finds the largest that each program carries",
+                )
+                .arg(path(option("ours", "PATH", "Quorate's etcd program")))
+                .args([file("real", "The original etcd program"), ours_only, with, dir.clone()])
+                .arg(objects("nodes", "Run once with this many nodes, instead of searching"))
+                .arg(switch("search", "Search although --nodes is given, and begin there"))
+                .arg(objects("nodes-max", "The limit of the search").default_value("130000"))
+                .arg(
+                    objects("pods", "Number of pods [default: 7.7 for each node]")
+                        .requires("nodes")
+                        .conflicts_with("search"),
+                )
+                .arg(
+                    value_bytes
+                        .clone()
+                        .id("pod-bytes")
+                        .long("pod-bytes")
+                        .default_value("4096")
+                        .help("Size of a pod in bytes"),
+                )
+                .arg(count("warm-up", "20", "Seconds before the measurement; the compaction removes their history"))
+                .arg(seconds.clone().default_value("40")),
         )
         .subcommand(
             Command::new("archive")
@@ -283,6 +316,25 @@ fn run_compare(matches: &ArgMatches) -> Result<bool> {
         directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
         json: matches.get_one::<PathBuf>("json").cloned(),
         chart: matches.get_one::<PathBuf>("chart").cloned(),
+    })
+}
+
+fn run_kubernetes(matches: &ArgMatches) -> Result<bool> {
+    started::guard()?;
+    let given = |name| matches.get_one::<u32>(name).map(|number| *number as usize);
+    let seconds = |name| Duration::from_secs(number(matches, name) as u64);
+    let real = matches.get_one::<PathBuf>("real").filter(|_| !matches.get_flag("ours-only"));
+    let is_search = given("nodes").is_none() || matches.get_flag("search");
+    let limit = number(matches, "nodes-max");
+    // Five doublings reach the limit.
+    let size = kubernetes::Size::new(given("nodes").unwrap_or(limit.div_ceil(32)), number(matches, "pod-bytes"));
+    kubernetes::run(&kubernetes::Settings {
+        programs: Side::BOTH.into_iter().zip([get(matches, "ours")].into_iter().chain(real.cloned())).collect(),
+        size: kubernetes::Size { pods: given("pods").unwrap_or(size.pods), ..size },
+        search_up_to: is_search.then_some(limit),
+        timing: kubernetes::Timing { warm_up: seconds("warm-up"), measured: seconds("seconds"), ends_early: is_search },
+        extra: many(matches, "with"),
+        directory: matches.get_one::<PathBuf>("dir").cloned().unwrap_or_else(compare::default_directory),
     })
 }
 

@@ -51,9 +51,13 @@ impl Plan {
         Side::BOTH.into_iter().filter(|side| *side == Side::Ours || !self.is_ours_only)
     }
 
-    /// The extra flags of a member that stores this many bytes of values. etcd's pages can be half empty.
+    /// The extra flags of a member that stores this many bytes of values.
     pub fn flags_for(&self, value_bytes: usize) -> Vec<String> {
-        let quota = format!("--quota-backend-bytes={}", QUOTA_BYTES_MIN.max(3 * value_bytes));
-        [quota].into_iter().chain(self.extra.iter().cloned()).collect()
+        [quota_flag(value_bytes)].into_iter().chain(self.extra.iter().cloned()).collect()
     }
+}
+
+/// A quota that suffices for this many bytes of values. etcd's pages can be half empty.
+pub fn quota_flag(value_bytes: usize) -> String {
+    format!("--quota-backend-bytes={}", QUOTA_BYTES_MIN.max(3 * value_bytes))
 }

@@ -150,14 +150,18 @@ pub fn sim_unlimited_faults(seed: Option<u64>, seeds: Option<u64>) -> Result<()>
 
 /// Benchmarks Quorate and the real etcd under the same load.
 pub fn bench(rest: &[String]) -> Result<()> {
-    let (real, real_v2) = (real_etcd::build_3_7()?, real_etcd::fetch_3_5()?);
+    let real = real_etcd::build_3_7()?;
     let mut build = shell::cargo(&["build", "--workspace", "--profile", "dist"]);
     build.args(["etcd", "etcdutl", "bench"].iter().flat_map(|name| ["--bin", name]));
     shell::run(build)?;
     let bin = shell::target().join("dist");
     let mut command = Command::new(bin.join("bench"));
-    command.arg("compare").arg("--ours").arg(bin.join("etcd")).arg("--real").arg(real.join("etcd"));
-    command.arg("--real-v2").arg(real_v2.join("etcd")).args(rest);
+    if rest.first().is_some_and(|first| first == "kubernetes") {
+        command.args(rest);
+    } else {
+        command.arg("compare").arg("--real-v2").arg(real_etcd::fetch_3_5()?.join("etcd")).args(rest);
+    }
+    command.arg("--ours").arg(bin.join("etcd")).arg("--real").arg(real.join("etcd"));
     command.current_dir(shell::root());
     shell::run(command)
 }

@@ -15,6 +15,9 @@ const TOOLS: &str = "tools";
 const SCALE: &str = "scale";
 const INSTALL: &str = "install";
 
+/// The test program of the crate `bench`, which uses the real etcd.
+const BENCH: &str = "bench_runs";
+
 /// The tests that need only Quorate's own programs.
 pub fn basic() -> Result<()> {
     let skipped = [WITH_ETCD, WITH_TOOLS, PRIVILEGED, TIMED].map(|module| ["--skip", module]);
@@ -27,7 +30,8 @@ pub fn basic() -> Result<()> {
 /// Comparisons and mixed clusters with the real etcd.
 pub fn with_etcd() -> Result<()> {
     real_etcd::both()?;
-    module(WITH_ETCD)
+    module(WITH_ETCD)?;
+    run(command(&[BENCH.to_owned()], &[])?, 1)
 }
 
 /// The tests that use further programs.

@@ -1,4 +1,4 @@
-//! The gRPC calls of one connection, which all have the same path. This module does no I/O.
+//! The gRPC calls of one connection. This module does no I/O.
 //!
 //! The tag of a request is reported exactly once. The tag of an open stream is reported with every message, and with an
 //! error when the server ends the stream. A protocol violation or a GOAWAY fails the whole connection, because the
@@ -31,7 +31,11 @@ struct Call {
 /// The client side of a connection. Flow control delays the data of a request, if necessary.
 pub struct Calls {
     pub http2: Connection,
+    /// The headers of a request, but for its path.
+    fields: Vec<(&'static str, String)>,
+    /// The head for the connection's own path, and those for other paths.
     head: Prepared,
+    heads: Vec<(&'static str, Prepared)>,
     calls: HashMap<StreamId, Call>,
     /// The buffers of finished calls.
     spare: Vec<Vec<u8>>,
@@ -42,16 +46,16 @@ impl Calls {
         let mut fields = vec![
             (":method", "POST"),
             (":scheme", scheme),
-            (":path", path),
             (":authority", authority),
             ("content-type", "application/grpc"),
             ("user-agent", "quorate-bench"),
             ("te", "trailers"),
         ];
         fields.extend(token.map(|token| ("token", token)));
+        let fields: Vec<_> = fields.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
         let mut http2 = Connection::client(CONFIG);
-        let head = http2.prepare(&fields.iter().map(|(name, value)| (*name, value.as_bytes())).collect::<Vec<_>>());
-        Calls { http2, head, calls: HashMap::default(), spare: Vec::new() }
+        let head = prepare(&mut http2, path, &fields);
+        Calls { http2, fields, head, heads: Vec::new(), calls: HashMap::default(), spare: Vec::new() }
     }
 
     /// Requests without a reply, and streams that are open.
@@ -64,7 +68,18 @@ impl Calls {
     /// # Errors
     /// When the server allows no further stream.
     pub fn request(&mut self, tag: u32, body: &[u8]) -> Result<()> {
-        let stream = self.begin(tag, false)?;
+        let stream = self.begin(self.head, tag, false)?;
+        self.http2.send_data(stream, body, Bytes::new(), true);
+        Ok(())
+    }
+
+    /// As [`Calls::request`], for another path than the connection's own.
+    pub fn request_to(&mut self, path: &'static str, tag: u32, body: &[u8]) -> Result<()> {
+        let index = self.heads.iter().position(|(known, _)| *known == path).unwrap_or_else(|| {
+            self.heads.push((path, prepare(&mut self.http2, path, &self.fields)));
+            self.heads.len() - 1
+        });
+        let stream = self.begin(self.heads[index].1, tag, false)?;
         self.http2.send_data(stream, body, Bytes::new(), true);
         Ok(())
     }
@@ -74,7 +89,7 @@ impl Calls {
     /// # Errors
     /// As [`Calls::request`].
     pub fn open(&mut self, tag: u32) -> Result<StreamId> {
-        self.begin(tag, true)
+        self.begin(self.head, tag, true)
     }
 
     /// Sends a message on an open stream.
@@ -87,8 +102,8 @@ impl Calls {
         self.calls.drain().for_each(|(stream, _)| self.http2.reset(stream, Reason::CANCEL));
     }
 
-    fn begin(&mut self, tag: u32, is_open: bool) -> Result<StreamId> {
-        let stream = self.http2.open(self.head.into(), false).context("the server allows no further stream")?;
+    fn begin(&mut self, head: Prepared, tag: u32, is_open: bool) -> Result<StreamId> {
+        let stream = self.http2.open(head.into(), false).context("the server allows no further stream")?;
         self.calls.insert(stream, Call { tag, is_open, body: self.spare.pop().unwrap_or_default() });
         Ok(stream)
     }
@@ -139,6 +154,11 @@ impl Call {
         }
         self.body.drain(..at);
     }
+}
+
+fn prepare(http2: &mut Connection, path: &str, fields: &[(&'static str, String)]) -> Prepared {
+    let others = fields.iter().map(|(name, value)| (*name, value.as_bytes()));
+    http2.prepare(&[(":path", path.as_bytes())].into_iter().chain(others).collect::<Vec<_>>())
 }
 
 /// The outcome that the last header block of a response reports.
