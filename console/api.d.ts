@@ -100,6 +100,23 @@ type Activity = {
   missing?: string[];
 };
 
+type Identity = {
+  kind: string;
+  namespace?: string | null;
+  name?: string | null;
+  api_version?: string;
+  provider?: string;
+  key_name?: string;
+};
+/** The YAML of a value and of the one before it. It is null for a value that Kubernetes has not written. */
+type Decoding = {
+  value: string | null;
+  before: string | null;
+  identity: Identity | null;
+  has_secret: boolean;
+  has_managed_fields: boolean;
+};
+
 /** The response of each call. */
 type Responses = {
   "auth/authenticate": { token: string };
@@ -107,6 +124,7 @@ type Responses = {
   "auth/role/list": { roles?: string[] };
   "auth/user/get": { roles?: string[] };
   "auth/user/list": { users?: string[] };
+  decode: Decoding;
   "inspect/activity": Activity;
   "inspect/survey": Survey;
   "inspect/usage": Usage;

@@ -1,6 +1,7 @@
 // Browsing keys, values and leases.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { follow, press, region, sees, setUp } from "./browser.js";
 
@@ -123,6 +124,54 @@ test("Kubernetes objects show their kind, namespace and name", async (t) => {
     assert.deepEqual(await region(page, "Kubernetes object").locator("dd").allTextContents(), expected);
     await page.goBack();
   }
+});
+
+/** A value that a real API server has stored, with a text replaced by one of the same length. @param {string} name */
+function stored(name, old = "", replacement = "") {
+  const value = readFileSync(new URL(`../../crates/common/k8s/testdata/${name}.pb`, import.meta.url), "latin1");
+  return Buffer.from(value.replaceAll(old, replacement), "latin1");
+}
+
+test("a Kubernetes object is shown and compared as YAML", async (t) => {
+  await cluster.put("/objects/pod", stored("pod"));
+  await cluster.put("/objects/pod", stored("pod", "postgres", "pgsql:18"));
+  const page = await open(t, "key?name=/objects/pod");
+  await sees(page.locator("pre"), "- image: pgsql:18");
+  assert.doesNotMatch(await page.locator("pre").innerText(), /managedFields/);
+  await press(page, "Show managed fields");
+  await sees(page, "manager: kube-controller-manager");
+  await follow(page, "Hex");
+  await sees(page, "6b 38 73 00");
+
+  await follow(page, "History");
+  await page.locator("ins").waitFor();
+  const changed = await page.locator("del, ins").allTextContents();
+  assert.deepEqual(changed, ["  - image: postgres", "  - image: pgsql:18"]);
+});
+
+test("a Secret is masked until its data is asked for", async (t) => {
+  await cluster.put("/objects/secret", stored("secret"));
+  await cluster.put("/objects/secret", stored("secret", "hunter2", "hunter3"));
+  const page = await open(t, "key?name=/objects/secret");
+  /** @param {string} text */
+  async function seesMasked(text) {
+    await sees(page, text);
+    assert.doesNotMatch(await page.content(), /hunter|aHVudGVy/);
+  }
+  await seesMasked("password: (masked)");
+  await press(page, "Show secrets");
+  await sees(page, "password: aHVudGVyMw==");
+  await press(page, "Hide secrets");
+  await seesMasked("password: (masked)");
+  await press(page, "Delete");
+  await page.getByRole("dialog").locator("del").first().waitFor();
+  await seesMasked("password: (masked)");
+  await press(page, "Cancel");
+
+  await follow(page, "History");
+  await seesMasked("password: (masked, changed)");
+  await press(page, "Show secrets");
+  await sees(page.locator("del"), "password: aHVudGVyMg==");
 });
 
 test("live changes are bounded, and the watch ends with the view", async (t) => {

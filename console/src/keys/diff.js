@@ -3,6 +3,7 @@
 import { escapeValue, isPlain, readable } from "../lib/bytes.js";
 import { h } from "../lib/dom.js";
 import { cut, plural } from "../lib/format.js";
+import { mayBeObject, objectView } from "./kubernetes.js";
 import { indent, isJson } from "./value.js";
 
 /** With more removed and added lines than this, all lines count as changed. */
@@ -64,9 +65,19 @@ function fromDifference(text, others) {
   return `…${text.slice(same - CONTEXT_CHARACTERS)}`;
 }
 
-/** JSON is indented first, unless only its white space differs. @param {Bytes} before @param {Bytes} after */
-export function diffView(before, after) {
+/** Kubernetes objects are compared as YAML. @param {Bytes} key @param {Bytes} before @param {Bytes} after */
+export function diffView(key, before, after) {
   if (before === after) return h("p.diff.gap", before ? "The value is unchanged." : "The value is empty.");
+  if (![before, after].some(mayBeObject)) return linesView(before, after);
+  return objectView({ key, before, value: after }, (later, earlier) =>
+    later === earlier
+      ? h("p.diff.gap", "The values differ only in managed fields, in their encoding, or in what cannot be decoded.")
+      : linesView(earlier, later),
+  );
+}
+
+/** JSON is indented first, unless only its white space differs. @param {Bytes} before @param {Bytes} after */
+function linesView(before, after) {
   let values = [before, after];
   if (values.every((value) => !value || isJson(value)) && indent(before) !== indent(after)) values = values.map(indent);
   const toText = values.every(isPlain) ? readable : escapeValue;

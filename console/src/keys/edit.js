@@ -44,7 +44,7 @@ async function change(name, expected, value) {
 const guarded = (key, expected, value, destination) => async () => {
   const { succeeded, current } = await change(key, expected, value());
   if (succeeded) return go(destination);
-  const difference = current && diffView(decode(expected?.value), decode(current.value));
+  const difference = current && diffView(key, decode(expected?.value), decode(current.value));
   const event = current ? `changed at revision ${count(current.mod_revision)}` : "deleted";
   expected = current;
   return [
@@ -111,7 +111,7 @@ export function editKey(kv, signal) {
 export function deleteKey(kv, signal) {
   const key = decode(kv.key);
   const hint = h("p.muted", "Its history can restore it until the next compaction.");
-  const content = [subject(key), diffView(decode(kv.value), ""), hint];
+  const content = [subject(key), diffView(key, decode(kv.value), ""), hint];
   const submit = guarded(key, kv, () => undefined, prefixLink(parentOf(key)));
   openDialog({ title: "Delete key", content, action: "Delete", isDestructive: true, signal, submit });
 }
@@ -121,7 +121,7 @@ export function revertKey(old, current, signal) {
   const [key, value] = [decode(old.key), decode(old.value)];
   const lease = current ? current.lease && "The key keeps its lease." : old.lease && "The key gets no lease.";
   const hint = h("p.muted", "This writes the old value as a new version. ", lease);
-  const content = [subject(key), diffView(decode(current?.value), value), hint];
+  const content = [subject(key), diffView(key, decode(current?.value), value), hint];
   const submit = guarded(key, current, () => value, keyLink(key, "history"));
   openDialog({ title: `Revert to revision ${count(old.mod_revision)}`, content, action: "Revert", signal, submit });
 }

@@ -88,7 +88,7 @@ function details(changes, change, current, signal) {
   if (!target) return card(title, "", empty("clock", "The deleted value is no longer known"));
   const isUnknown = !before && kv.version !== "1";
   const note = isUnknown && h("footer.muted", "The value before this one is not known.");
-  return card(title, action, diffView(decode(before?.kv.value), decode(kv.value)), note);
+  return card(title, action, diffView(decode(kv.key), decode(before?.kv.value), decode(kv.value)), note);
 }
 
 /**

@@ -9,13 +9,13 @@ import { keyLink, link } from "../lib/route.js";
 import { button, card, choices, copyable, empty, facts, heading, keyName, loading } from "../lib/widgets.js";
 import { deleteKey, editKey } from "./edit.js";
 import { historyView } from "./history.js";
-import { describeObject } from "./kubernetes.js";
+import { decodeObject, describeObject, mayBeObject, objectView } from "./kubernetes.js";
 import { breadcrumbs } from "./path.js";
 import { formatsOf, valueView } from "./value.js";
 
-/** @param {KeyValue} kv @param {Bytes} value */
-function metadata(kv, value) {
-  const object = describeObject(value);
+/** @param {KeyValue} kv @param {Bytes} value @param {Identity | null} [identity] */
+function metadata(kv, value, identity) {
+  const object = identity && describeObject(identity);
   return h(
     "div.card.padded",
     facts({
@@ -29,12 +29,17 @@ function metadata(kv, value) {
   );
 }
 
-/** @param {Bytes} key @param {Bytes} value @param {string | undefined} wanted */
-function valueCard(key, value, wanted) {
-  const { formats, best } = formatsOf(value);
+/** @param {Bytes} key @param {Bytes} value @param {string | undefined} wanted @param {Decoding} [decoding] */
+function valueCard(key, value, wanted, decoding) {
+  const plain = formatsOf(value);
+  const { formats, best } = decoding?.value ? { formats: ["YAML", ...plain.formats], best: "YAML" } : plain;
   const format = formats.find((format) => format.toLowerCase() === wanted) ?? best;
   const links = formats.map((format) => [format, link("key", { name: escapeKey(key), as: format.toLowerCase() })]);
-  return card("Value", choices("switch", format, Object.fromEntries(links)), valueView(value, format));
+  const content =
+    format === "YAML"
+      ? objectView({ key, value }, (yaml) => valueView(yaml, "Text"), decoding)
+      : valueView(value, format);
+  return card("Value", choices("switch", format, Object.fromEntries(links)), content);
 }
 
 /** @param {import("../lib/route.js").View} view */
@@ -44,6 +49,7 @@ export async function keyPage({ root, params, signal }) {
   // Reading works without a quorum. Every change is guarded, so an old value does no harm.
   const { kvs: [kv] = [] } = await call("kv/range", { key: btoa(key), serializable: true }, signal);
   const value = decode(kv?.value);
+  const decoding = mayBeObject(value) ? await decodeObject({ key, value }, {}, signal) : undefined;
   const isHistory = params.tab === "history";
   const tabs = { Value: keyLink(key), History: keyLink(key, "history") };
   const absent = empty(
@@ -62,12 +68,12 @@ export async function keyPage({ root, params, signal }) {
     root,
     heading(keyName(key), breadcrumbs(key), actions),
     isCut && copyable(escapeKey(key)),
-    kv && metadata(kv, value),
+    kv && metadata(kv, value, decoding?.identity),
     choices("tabs", isHistory ? "History" : "Value", tabs),
     isHistory
       ? historyView(key, kv, params.revision, signal)
       : kv
-        ? valueCard(key, value, params.as)
+        ? valueCard(key, value, params.as, decoding)
         : h("div.card", absent),
   );
 }

@@ -1,61 +1,80 @@
-// Recognises the values that the Kubernetes API server stores: JSON, protobuf and encrypted ones.
+// Shows the values that the Kubernetes API server stores. The member decodes them, and masks Secrets.
 
-import { escapeKey } from "../lib/bytes.js";
+import { call } from "../lib/api.js";
+import { toUtf8, visible } from "../lib/bytes.js";
+import { h, show } from "../lib/dom.js";
 import { cut } from "../lib/format.js";
+import { button, explain, loading, notice } from "../lib/widgets.js";
 
-const FIELDS_MAX = 100;
 const NAME_LENGTH_MAX = 253;
 
-/** The length-delimited fields of a protobuf message, up to the first of another type. @param {Bytes} message */
-function fields(message = "") {
-  /** @type {Record<number, Bytes | undefined>} */
-  const found = {};
-  let at = 0;
-  function varint() {
-    let value = 0;
-    for (let shift = 0; shift < 70 && at < message.length; shift += 7) {
-      const byte = message.charCodeAt(at++);
-      value += (byte & 0x7f) * 2 ** shift;
-      if (byte < 0x80) break;
-    }
-    return value;
-  }
-  for (let field = 0; field < FIELDS_MAX && at < message.length; field++) {
-    const tag = varint();
-    const length = varint();
-    if (tag % 8 !== 2 || at + length > message.length) break;
-    found[tag >>> 3] = message.slice(at, at + length);
-    at += length;
-  }
-  return found;
-}
+/** @typedef {{ key: Bytes, before?: Bytes, value: Bytes }} Subject `before` is the earlier side of a diff. */
 
-/** @param {Bytes} value @returns {Record<string, unknown> | undefined} */
-function identify(value) {
-  if (value.startsWith("k8s:enc:")) {
-    const [, , provider, , name] = value.split(":", 5);
-    return { Kind: "encrypted", Provider: provider, "Key name": name };
-  }
-  if (value.startsWith("k8s\0")) {
-    // runtime.Unknown holds a TypeMeta and the object, which begins with its ObjectMeta.
-    const unknown = fields(value.slice(4));
-    const [type, meta] = [fields(unknown[1]), fields(fields(unknown[2])[1])];
-    return { Kind: type[2], Namespace: meta[3], Name: meta[1], "API version": type[1] };
-  }
-  try {
-    const { kind, apiVersion, metadata } = JSON.parse(value);
-    return apiVersion && { Kind: kind, Namespace: metadata.namespace, Name: metadata.name, "API version": apiVersion };
-  } catch {
-    return undefined;
-  }
-}
+/** Whether the member may recognise this value. Others are not sent to it. @param {Bytes} value */
+export const mayBeObject = (value) =>
+  ["k8s\0", "k8s:enc:", "\xd9\xd9\xf7"].some((start) => value.startsWith(start)) ||
+  (value.startsWith("{") && value.includes('"apiVersion"'));
 
-/** Labelled facts about the object, if the value is one. @param {Bytes} value */
-export function describeObject(value) {
-  const known = Object.entries(identify(value) || {}).flatMap(([label, text]) =>
-    text && typeof text === "string" ? [[label, cut(escapeKey(text), NAME_LENGTH_MAX)]] : [],
+/** @param {Subject} subject @param {object} [options] @param {AbortSignal} [signal] */
+export const decodeObject = ({ key, before = "", value }, options, signal) =>
+  call("decode", { key: btoa(key), before: btoa(before), value: btoa(value), ...options }, signal);
+
+/** Labelled facts about the object. @param {Identity} identity */
+export function describeObject({ kind, namespace, name, api_version, provider, key_name }) {
+  const all = {
+    "Kubernetes kind": kind,
+    Namespace: namespace,
+    Name: name,
+    "API version": api_version,
+    Provider: provider,
+    "Key name": key_name,
+  };
+  return Object.fromEntries(
+    Object.entries(all).flatMap(([label, text]) => (text ? [[label, visible(cut(text, NAME_LENGTH_MAX))]] : [])),
   );
-  /** @type {Record<string, string>} */
-  const { Kind, ...rest } = Object.fromEntries(known);
-  return Kind ? { "Kubernetes kind": Kind, ...rest } : undefined;
+}
+
+/**
+ * Decoded values, with buttons for the parts that are hidden. If the member does not answer, no bytes are shown,
+ * because they may be those of a Secret.
+ *
+ * @param {Subject} subject
+ * @param {(value: Bytes, before: Bytes) => Node} draw Gets YAML, or the bytes of what is not an object.
+ * @param {Decoding} [known] The answer for this subject with everything hidden.
+ */
+export function objectView(subject, draw, known) {
+  const options = { show_secrets: false, show_managed_fields: false };
+  const content = h("div", loading());
+  let latest = 0;
+
+  /** @param {keyof typeof options} option @param {string} noun */
+  function toggle(option, noun) {
+    const element = button(`Show ${noun}`, () => {
+      options[option] = !options[option];
+      element.textContent = `${options[option] ? "Hide" : "Show"} ${noun}`;
+      load();
+    });
+    return element;
+  }
+  const [secrets, managed] = [toggle("show_secrets", "secrets"), toggle("show_managed_fields", "managed fields")];
+  const footer = h("footer", { hidden: true }, h("div.row", secrets, managed));
+
+  /** @param {Decoding} [given] */
+  async function load(given) {
+    const own = ++latest;
+    try {
+      const { value, before, has_secret, has_managed_fields } = given ?? (await decodeObject(subject, options));
+      if (own !== latest) return;
+      /** @param {string | null} yaml @param {Bytes} bytes */
+      const text = (yaml, bytes = "") => (yaml ? toUtf8(yaml.replace(/\n$/, "")) : bytes);
+      show(content, draw(text(value, subject.value), text(before, subject.before)));
+      secrets.hidden = !has_secret;
+      managed.hidden = !has_managed_fields;
+      footer.hidden = !has_secret && !has_managed_fields;
+    } catch (error) {
+      if (own === latest) show(content, notice("bad", "The value cannot be decoded. ", explain(error)));
+    }
+  }
+  load(known);
+  return h("div", { "data-self-updating": true }, content, footer);
 }

@@ -37,7 +37,7 @@ export const token = {
 /** @param {string} path @param {string} body @param {AbortSignal} signal @param {Record<string, string>} headers */
 async function post(path, body, signal, headers) {
   const sent = path === "auth/authenticate" ? null : token.get();
-  const response = await fetch(`api/v3/${path}`, {
+  const response = await fetch(path === "decode" ? "api/decode" : `api/v3/${path}`, {
     method: "POST",
     headers: { "X-Quorate-Console": "1", ...headers, ...(sent && { Authorization: sent }) },
     body,

@@ -49,12 +49,16 @@ export function show(parent, ...children) {
 /**
  * Changes the children only where they differ, which preserves focus, selection and scroll positions.
  * Old elements stay in place of the given ones, so a caller must not keep references to those.
+ * An element with the attribute `data-self-updating` is the exception: it replaces the old one.
  *
  * @param {Element} parent @param {...Child} children
  */
 export function patch(parent, ...children) {
   patchChildren(parent, h("div", ...children));
 }
+
+/** @param {Node} node */
+const isSelfUpdating = (node) => node instanceof Element && node.hasAttribute("data-self-updating");
 
 /** @param {Element} parent @param {Element} model */
 function patchChildren(parent, model) {
@@ -63,7 +67,7 @@ function patchChildren(parent, model) {
   wanted.forEach((next, index) => {
     const node = parent.childNodes[index];
     if (!node) parent.append(next);
-    else if (node.nodeName !== next.nodeName) node.replaceWith(next);
+    else if (node.nodeName !== next.nodeName || [node, next].some(isSelfUpdating)) node.replaceWith(next);
     else if (node instanceof Element && next instanceof Element) patchElement(node, next);
     else if (node.nodeValue !== next.nodeValue) node.nodeValue = next.nodeValue;
   });

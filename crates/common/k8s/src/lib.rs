@@ -5,6 +5,8 @@
 
 mod mask;
 mod schema;
+#[cfg(test)]
+mod tests;
 mod wire;
 mod yaml;
 
@@ -67,9 +69,8 @@ pub fn decode(value: &[u8]) -> Decoded {
         return encrypted(rest).unwrap_or(Decoded::Other);
     } else if let Some(envelope) = value.strip_prefix(b"k8s\0") {
         (fits.then(|| wire::object(envelope)).flatten(), b"\x12\x06Secret")
-    } else if value.starts_with(b"{") {
-        let is_candidate = fits && contains(b"\"apiVersion\"");
-        (is_candidate.then(|| wire::json(value)).flatten(), br#""kind":"Secret""#)
+    } else if value.starts_with(b"{") && contains(b"\"apiVersion\"") {
+        (fits.then(|| wire::json(value)).flatten(), br#""kind":"Secret""#)
     } else if value.starts_with(CBOR) && contains(b"apiVersion") {
         return Decoded::Cbor;
     } else {

@@ -124,3 +124,30 @@ fn is_number_or_time(text: &str) -> bool {
         || matches!(digits.as_bytes(), [b'0', b'x' | b'X' | b'o' | b'O' | b'b' | b'B', ..] | [_, _, _, _, b'-', ..])
         || text.contains(':')
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_layout_is_that_of_kubectl() {
+        let value = json!({"a": [{"b": [1, [true, null]], "c": {}}, "x\n\n y\n"], "d": {"e": "x\ny"}, "f": []});
+        let expected =
+            "a:\n- b:\n  - 1\n  - - true\n    - null\n  c: {}\n- |\n  x\n\n   y\nd:\n  e: |-\n    x\n    y\nf: []\n";
+        assert_eq!(document(&value), expected);
+    }
+
+    #[test]
+    fn text_is_quoted_if_it_could_be_read_as_something_else() {
+        for plain in ["nginx:1.27", "100m", "10.0.0.1", "--port=80", "-v", "/a#b", "größe", "35b3bd4b-fa22", "50%"] {
+            assert_eq!(scalar(plain), plain);
+        }
+        let numbers = ["1", "-1", "+1", "010", "0x1F", "1e3", "1_000", ".5", ".inf", "12:30", "2026-01-02"];
+        let others = ["", "No", "y", "~", "<<", "*", "a: b", "a:", "a #b", " a", "a ", "- a", "-", "---", "[a]"];
+        for quoted in numbers.into_iter().chain(others) {
+            assert_eq!(scalar(quoted), format!("\"{quoted}\""));
+        }
+        assert_eq!(document(&json!("\x1b[2J\r\n\u{9b}\u{202e}\"\\")), "\"\\u001b[2J\\r\\n\\u009b\\u202e\\\"\\\\\"\n");
+    }
+}

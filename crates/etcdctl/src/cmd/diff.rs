@@ -9,6 +9,7 @@ use client::range::range_of;
 use inspect::words::count;
 use serde_json::json;
 
+use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::past::{self, Keys, history_command, readable};
 use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
 use crate::fail::{Failure, Result};
@@ -26,18 +27,29 @@ const PREFIX: Flag = Flag::switch("prefix", "Has no effect, because the argument
 const KEYS_ONLY: Flag = Flag::switch("keys-only", "List the keys without their values");
 
 /// The command.
-pub const COMMAND: CommandSpec =
-    CommandSpec {
-        long: "\
+pub const COMMAND: CommandSpec = CommandSpec {
+    long: "\
 Lists the keys that were created, deleted or changed, with the lines of their values that differ. A key with the same
-value and lease at both revisions is not listed. The whole prefix is read twice.
+value and lease at both revisions is not listed. The whole prefix is read twice. Kubernetes objects are compared as
+YAML, except with -w json.
 
 With --archive, the given revisions or times are read from there. The cluster is then needed only without --to. For a
 snapshot file, --from defaults to its revision.
 ",
-        ..CommandSpec::new("diff [options] <prefix> --from <revision>", "Shows the changes between two revisions")
-            .flags(&[FROM, TO, KEYS_ONLY, PREFIX, ARCHIVE, IDENTITY, TIMELINE, TEMP_DIR, CLOUD_CREDENTIALS])
-    };
+    ..CommandSpec::new("diff [options] <prefix> --from <revision>", "Shows the changes between two revisions").flags(&[
+        FROM,
+        TO,
+        KEYS_ONLY,
+        PREFIX,
+        SHOW_SECRETS,
+        SHOW_MANAGED_FIELDS,
+        ARCHIVE,
+        IDENTITY,
+        TIMELINE,
+        TEMP_DIR,
+        CLOUD_CREDENTIALS,
+    ])
+};
 
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
@@ -76,7 +88,8 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     while let Some(mut change) = changes.next().await? {
         found += 1;
         if !is_json {
-            out::write(change.text(KEYS_ONLY.is_on(matches)).as_bytes())?;
+            let lines = if KEYS_ONLY.is_on(matches) { String::new() } else { change.lines(decoding::view(matches)) };
+            out::write((change.text(true) + &lines).as_bytes())?;
             continue;
         }
         if KEYS_ONLY.is_on(matches) {

@@ -5,6 +5,7 @@ use client::range::widen;
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
+use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -31,6 +32,8 @@ const MAX_CREATE_REV: Flag = Flag::int("max-create-rev", "Maximum create revisio
 const MIN_MOD_REV: Flag = Flag::int("min-mod-rev", "Minimum modification revision");
 const MAX_MOD_REV: Flag = Flag::int("max-mod-rev", "Maximum modification revision");
 const STREAM: Flag = Flag::switch("stream", "Get the results in pieces, as a stream");
+/// Kubernetes objects as YAML.
+pub const DECODE: Flag = Flag::switch("decode", "Print Kubernetes objects as YAML, with the data of Secrets masked");
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec::new("get [options] <key> [range_end]", "Gets the key or a range of keys")
@@ -50,6 +53,9 @@ pub const COMMAND: CommandSpec = CommandSpec::new("get [options] <key> [range_en
         MIN_MOD_REV,
         MAX_MOD_REV,
         STREAM,
+        DECODE,
+        SHOW_SECRETS,
+        SHOW_MANAGED_FIELDS,
     ])
     .reading(2, "The first two are the start and the end of a range; use one `get` for each key");
 
@@ -57,7 +63,10 @@ pub const COMMAND: CommandSpec = CommandSpec::new("get [options] <key> [range_en
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let request = request(matches)?;
     let mut session = Session::open(matches).await?;
-    let response = if STREAM.is_on(matches) {
+    if DECODE.is_on(matches) && (session.style.format != Format::Simple || session.style.hex) {
+        return Err(Failure::arguments("--decode is only for `--write-out=simple`, without --hex"));
+    }
+    let mut response = if STREAM.is_on(matches) {
         session.timed().range_stream(request).await?
     } else {
         session.timed().range(request).await?
@@ -73,6 +82,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
             return Err(Failure::arguments(text));
         }
         session.style.value_only = true;
+    }
+    if DECODE.is_on(matches) {
+        decoding::replace_values(&mut response.kvs, decoding::view(matches), session.style.value_only);
     }
     session.style.show(&Answer::Get(response))
 }
@@ -90,6 +102,11 @@ pub fn request(matches: &ArgMatches) -> Result<RangeRequest> {
     let (keys_only, count_only) = (KEYS_ONLY.is_on(matches), COUNT_ONLY.is_on(matches));
     if keys_only && count_only {
         return Err(Failure::arguments("`--keys-only` and `--count-only` cannot be set at the same time, choose one"));
+    }
+    if let Some(flag) = [SHOW_SECRETS, SHOW_MANAGED_FIELDS].iter().find(|flag| flag.is_on(matches))
+        && !DECODE.is_on(matches)
+    {
+        return Err(Failure::arguments(format!("--{} needs --decode", flag.name)));
     }
     let serializable = serializable(&CONSISTENCY.value(matches))?;
     let range_end = arguments.next();

@@ -10,12 +10,14 @@ use clap::ArgMatches;
 use client::range::range_of;
 use client::{Client, Watcher};
 use inspect::words::count;
+use k8s::{Decoded, View};
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
 use syntax::Version;
 use tokio::time::timeout;
 
+use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::past;
 use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
 use crate::fail::{Exit, Failure, Result};
@@ -23,6 +25,7 @@ use crate::flag::{Flag, Kind};
 use crate::global::Session;
 use crate::go::size::si;
 use crate::out;
+use crate::print::keys::Change;
 use crate::print::{Format, Style, Table, cut, keys};
 use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
@@ -45,7 +48,8 @@ const VALUE_CHARACTERS_MAX: usize = 200;
 pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Lists the versions and deletions of a key since the last compaction, newest first. Long values are cut;
-`get KEY --rev REVISION` prints one whole, and so does -w json.
+`get KEY --rev REVISION` prints one whole, and so does -w json. For a Kubernetes object, the changes of each version
+follow as YAML.
 
 With --archive it lists the versions in an archive with their times, or those in a snapshot file. It then needs no
 cluster.
@@ -53,6 +57,8 @@ cluster.
     ..CommandSpec::new("history [options] <key>", "Lists the versions of a key").flags(&[
         PREFIX,
         LIMIT,
+        SHOW_SECRETS,
+        SHOW_MANAGED_FIELDS,
         ARCHIVE,
         TO,
         IDENTITY,
@@ -114,16 +120,32 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return out::line(&all.to_string());
     }
     let end = history.end.as_ref().map(|end| format!("The archive ends at revision {}.\n", describe(end)));
-    out::write((text(&history, session.style, PREFIX.is_on(matches)) + &end.unwrap_or_default()).as_bytes())
+    let (is_prefix, view) = (PREFIX.is_on(matches), decoding::view(matches));
+    out::write((text(&history, session.style, is_prefix, view) + &end.unwrap_or_default()).as_bytes())?;
+    if is_prefix || session.style.hex { Ok(()) } else { write_objects(&history.versions, view) }
+}
+
+/// Prints what each version of a Kubernetes object has changed. One without a listed predecessor is printed whole.
+fn write_objects(versions: &VecDeque<KeyValue>, view: View) -> Result<()> {
+    for (at, kv) in versions.iter().enumerate() {
+        if matches!(k8s::decode(&kv.value), Decoded::Object(_)) {
+            let before = versions.get(at + 1).filter(|earlier| earlier.version > 0).cloned();
+            let note = if before.is_none() && kv.version > 1 { " (the version before it is not listed)" } else { "" };
+            let lines = Change { before, after: Some(kv.clone()) }.lines(view);
+            out::write(format!("\nrevision {}{note}\n{lines}", kv.mod_revision).as_bytes())?;
+        }
+    }
+    Ok(())
 }
 
 /// The last column has the keys of a prefix, or the values of a key.
-fn text(history: &History, style: Style, is_prefix: bool) -> String {
+fn text(history: &History, style: Style, is_prefix: bool, view: View) -> String {
     let times = history.times.as_ref().filter(|times| times.iter().any(|(time, _)| time.is_some()));
     let row = |(at, kv): (usize, &KeyValue)| {
         let last = match keys::text(&kv.value) {
             _ if is_prefix => keys::name(&kv.key),
             _ if style.hex => kv.value.iter().take(VALUE_CHARACTERS_MAX).map(|byte| format!("\\x{byte:02x}")).collect(),
+            _ if let Some(summary) = k8s::decode(&kv.value).summary(view.secrets) => summary,
             Some(text) => keys::name(cut(text, VALUE_CHARACTERS_MAX).as_bytes()),
             None => keys::binary(&kv.value),
         };

@@ -10,6 +10,7 @@ pub mod check;
 pub mod compaction;
 pub mod completion;
 pub mod copy_v2;
+mod decoding;
 pub mod defrag;
 pub mod del;
 mod deprecated;

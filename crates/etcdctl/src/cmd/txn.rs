@@ -238,6 +238,7 @@ fn operation(line: &[u8], warn: Warn<'_>) -> Result<RequestOp> {
     misread::command(&[], &[spec], &words, &matches).iter().for_each(|text| warn(text));
     let request = match spec.name() {
         "put" => Request::RequestPut(put::request(&matches, Vec::new)?),
+        "get" if get::DECODE.is_on(&matches) => return Err(refused()),
         "get" => Request::RequestRange(get::request(&matches)?),
         _ => Request::RequestDeleteRange(del::request(&matches)?),
     };

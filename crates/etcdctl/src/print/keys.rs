@@ -2,16 +2,19 @@
 //!
 //! Control characters are always escaped, also in a pipe. JSON has the exact bytes.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use inspect::words::count;
+use k8s::{Decoded, View};
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
 use similar::DiffTag;
 use similar::algorithms::{Capture, Compact, Replace, myers};
 
+use super::outline::Outline;
 use super::rows::Table;
 use super::style::Format;
 use super::table::{columns, draw};
@@ -95,31 +98,44 @@ impl Change {
         json!({ "key": base64(self.key()), "change": self.kind(), "before": before, "after": after })
     }
 
-    /// The key, and unless `is_short` the lines that differ. If they are in several places, each has its number in the
-    /// old value.
+    /// The key, and unless `is_short` the lines that differ. Secrets of Kubernetes are masked.
     pub fn text(&self, is_short: bool) -> String {
-        let mut text = format!("{} {}\n", self.kind(), name(self.key()));
-        if is_short {
-            return text;
-        }
-        let [before, after] = [&self.before, &self.after].map(|kv| kv.as_ref().map(lines).unwrap_or_default());
+        let lines = if is_short { String::new() } else { self.lines(View::default()) };
+        format!("{} {}\n{lines}", self.kind(), name(self.key()))
+    }
+
+    /// The lines that differ. In a Kubernetes object, each place has its path. In other values, it has its number in
+    /// the old value, if there are several.
+    pub fn lines(&self, view: View) -> String {
+        let [earlier, later] = [&self.before, &self.after].map(|kv| kv.as_ref().map(|kv| k8s::decode(&kv.value)));
+        let before = Side::new(self.before.as_ref(), earlier.as_ref().and_then(|it| it.text(view, None)));
+        let after = Side::new(self.after.as_ref(), later.as_ref().and_then(|it| it.text(view, earlier.as_ref())));
+        let are_objects = matches!((earlier, later), (Some(Decoded::Object(_)), Some(Decoded::Object(_))));
         // Two binary values can have the same description.
-        let is_text = self.before.iter().chain(&self.after).all(|kv| self::text(&kv.value).is_some());
-        let places: Vec<_> = if is_text {
-            // `capture_diff_slices` would compile all other algorithms too.
-            let mut edits = Compact::new(Replace::new(Capture::new()), &before, &after);
-            let deadline = Some(Instant::now() + DIFF_TIMEOUT);
-            let Ok(()) = myers::diff_deadline(&mut edits, &before, 0..before.len(), &after, 0..after.len(), deadline);
-            let edits = edits.into_inner().into_inner().into_ops();
-            let differing = edits.iter().filter(|edit| edit.tag() != DiffTag::Equal);
-            differing.map(|edit| (edit.old_range(), edit.new_range())).collect()
+        let places = if before.is_binary || after.is_binary {
+            vec![(0..before.lines.len(), 0..after.lines.len())]
         } else {
-            vec![(0..before.len(), 0..after.len())]
+            places(&before.lines, &after.lines)
         };
-        let has_numbers = places.len() > 1;
+        if places.is_empty() && self.before.as_ref().map(|kv| &kv.value) != self.after.as_ref().map(|kv| &kv.value) {
+            return match are_objects {
+                true => "  (only managedFields or the encoding differ)\n".to_owned(),
+                false => after.lines.iter().map(|line| format!("    {line}\n")).collect(),
+            };
+        }
+        let (has_numbers, mut text) = (places.len() > 1, String::new());
+        let (mut outline, mut read, mut last_path) = (Outline::default(), 0, String::new());
         for (old, new) in places {
-            text.extend(has_numbers.then(|| format!("  @ line {}\n", old.start + 1)));
-            for (sign, lines) in [('-', &before[old]), ('+', &after[new])] {
+            let (removed, added) = (&before.lines[old.clone()], &after.lines[new]);
+            if are_objects {
+                before.lines[read..old.start].iter().for_each(|line| outline.read(line));
+                let path = outline.path(removed.first().or(added.first()).map_or("", String::as_str));
+                text.extend((path != last_path).then(|| format!("  @ .{path}\n")));
+                (read, last_path) = (old.start, path);
+            } else if has_numbers {
+                text += &format!("  @ line {}\n", old.start + 1);
+            }
+            for (sign, lines) in [('-', removed), ('+', added)] {
                 text.extend(lines.iter().map(|line| format!("  {sign} {line}\n")));
             }
         }
@@ -127,13 +143,36 @@ impl Change {
     }
 }
 
-fn lines(kv: &KeyValue) -> Vec<String> {
-    let mut lines = match text(&kv.value) {
-        Some(text) => text.split('\n').map(|line| escape_controls(line.as_bytes(), &['\t'])).collect(),
-        None => vec![binary(&kv.value)],
-    };
-    lines.extend((kv.lease != 0).then(|| format!("(lease {:016x})", kv.lease)));
-    lines
+/// One side of a change.
+#[derive(Default)]
+struct Side {
+    lines: Vec<String>,
+    is_binary: bool,
+}
+
+impl Side {
+    /// `decoded` is shown instead of the value.
+    fn new(kv: Option<&KeyValue>, decoded: Option<String>) -> Side {
+        let Some(kv) = kv else { return Side::default() };
+        let text = decoded.as_deref().map(|yaml| yaml.trim_end_matches('\n')).or(text(&kv.value));
+        let mut lines = match text {
+            Some(text) => text.split('\n').map(|line| escape_controls(line.as_bytes(), &['\t'])).collect(),
+            None => vec![binary(&kv.value)],
+        };
+        lines.extend((kv.lease != 0).then(|| format!("(lease {:016x})", kv.lease)));
+        Side { lines, is_binary: text.is_none() }
+    }
+}
+
+/// The old and the new lines of each place that differs.
+fn places(before: &[String], after: &[String]) -> Vec<(Range<usize>, Range<usize>)> {
+    // `capture_diff_slices` would compile all other algorithms too.
+    let mut edits = Compact::new(Replace::new(Capture::new()), before, after);
+    let deadline = Some(Instant::now() + DIFF_TIMEOUT);
+    let Ok(()) = myers::diff_deadline(&mut edits, before, 0..before.len(), after, 0..after.len(), deadline);
+    let edits = edits.into_inner().into_inner().into_ops();
+    let differing = edits.iter().filter(|edit| edit.tag() != DiffTag::Equal);
+    differing.map(|edit| (edit.old_range(), edit.new_range())).collect()
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod json;
 pub mod keys;
 mod names;
 pub mod object;
+mod outline;
 mod protobuf;
 mod rows;
 mod simple;

@@ -11,6 +11,7 @@ mod config_file;
 mod framing;
 mod http2_frames;
 mod json_gateway;
+mod kubernetes;
 mod log;
 mod mutator;
 mod peers;
@@ -37,7 +38,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const ALL: [Target; 18] = [
+pub const ALL: [Target; 19] = [
     Target { name: "wal_file", run: log::file, seeds: log::file_seeds },
     Target { name: "wal_frames", run: log::frames, seeds: log::frame_seeds },
     Target { name: "revisions_file", run: store_log::file, seeds: store_log::file_seeds },
@@ -56,6 +57,7 @@ pub const ALL: [Target; 18] = [
     Target { name: "v2_requests", run: v2_requests::run, seeds: v2_requests::seeds },
     Target { name: "http2", run: http2_frames::run, seeds: http2_frames::seeds },
     Target { name: "archive", run: archives::read, seeds: archives::seeds },
+    Target { name: "kubernetes", run: kubernetes::decode, seeds: kubernetes::seeds },
 ];
 
 /// Looks up a target by name.

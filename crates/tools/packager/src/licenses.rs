@@ -53,6 +53,9 @@ The program also contains Rust's standard library (MIT OR Apache-2.0), the runti
 GCC-exception-3.1) and {glibc}. The distribution on which it was built provides the source of that version.
 To link the program with another glibc, run `cargo x dist` in Quorate's source on a machine that has it.
 
+The names and numbers of the fields of Kubernetes objects are from the Go modules of Kubernetes (Apache-2.0, copyright
+The Kubernetes Authors).
+
 {}",
         sections.concat()
     ))

@@ -3,6 +3,7 @@
 //! Unlike `/v3/`, this gateway lets a certificate identify the user. A browser sends its certificate whichever site
 //! causes a request, so the origin of each request is checked.
 
+use super::decoding;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use gateway::Gateway;
@@ -58,9 +59,11 @@ pub(super) async fn answer(
     gateway: &Gateway,
     mut head: Parts,
     body: HttpBody,
+    request_bytes_max: usize,
     refuse: impl FnOnce(Response<Bytes>) -> Response<HttpBody>,
 ) -> Response<HttpBody> {
-    let call = head.uri.path().strip_prefix(API).filter(|rest| rest.starts_with(gateway::PREFIX));
+    let call = head.uri.path().strip_prefix(API);
+    let call = call.filter(|rest| rest.starts_with(gateway::PREFIX) || *rest == decoding::PATH);
     let mut response = match call.and_then(|path| path.parse().ok()) {
         None => file(&head).map(full_body),
         Some(_) if !head.headers.contains_key(MARKER) || is_from_another_site(&head) => refuse(refusal()),
@@ -69,8 +72,11 @@ pub(super) async fn answer(
             if PROXY_HEADERS.iter().any(|name| head.headers.contains_key(*name)) {
                 head.headers.insert(FROM_GATEWAY, HeaderValue::from_static("*/*"));
             }
-            let body = if head.uri == "/v3/watch" { with_progress_requests(body) } else { body };
-            gateway.answer(Request::from_parts(head, body)).await
+            match head.uri.path() {
+                decoding::PATH => decoding::answer(gateway, head, body, request_bytes_max).await,
+                "/v3/watch" => gateway.answer(Request::from_parts(head, with_progress_requests(body))).await,
+                _ => gateway.answer(Request::from_parts(head, body)).await,
+            }
         }
     };
     response.headers_mut().extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));

@@ -7,6 +7,7 @@
 pub(crate) mod console;
 mod cors;
 pub(crate) mod debug;
+mod decoding;
 mod health;
 mod hosts;
 mod paths;
@@ -90,7 +91,8 @@ impl Site {
         let origin = cors::allowed(&settings.cors, &head.headers);
         if let Some(gateway) = &self.console {
             if console::owns(head.uri.path()) {
-                return Box::pin(console::answer(gateway, head, body, |refusal| self.refuse(refusal))).await;
+                let refuse = |refusal| self.refuse(refusal);
+                return Box::pin(console::answer(gateway, head, body, settings.max_request_bytes, refuse)).await;
             }
             // A certificate that was installed for the console would open every other path too.
             let is_listed = !settings.cors.is_empty() && origin.is_some();

@@ -13,6 +13,7 @@ mod runtime;
 
 mod archive;
 mod compose;
+mod decoding;
 mod default_command;
 mod kubeadm;
 mod statefulset;

@@ -10,8 +10,17 @@ const SERVICE_MUTATIONS: u64 = 1_000;
 /// Fewer still if each input is written to files.
 const FILE_MUTATIONS: u64 = 200;
 /// The targets that may have seeds alone.
-const WITHOUT_CORPUS: [&str; 8] =
-    ["revisions_index", "tokens", "config_file", "certificates", "json_gateway", "v2_requests", "http2", "archive"];
+const WITHOUT_CORPUS: [&str; 9] = [
+    "revisions_index",
+    "tokens",
+    "config_file",
+    "certificates",
+    "json_gateway",
+    "v2_requests",
+    "http2",
+    "archive",
+    "kubernetes",
+];
 
 /// The stored corpus: inputs that libFuzzer found useful, and all that ever caused a failure.
 fn corpus(target: Target) -> Vec<Vec<u8>> {
@@ -61,5 +70,5 @@ macro_rules! each {
 
 each! {
     wal_file wal_frames revisions_file revisions_frames revisions_index snapshot peer_stream entries services peer_requests flags tokens
-    config_file certificates json_gateway v2_requests http2 archive
+    config_file certificates json_gateway v2_requests http2 archive kubernetes
 }

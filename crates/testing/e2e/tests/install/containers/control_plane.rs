@@ -11,7 +11,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use testkit::command::{run, succeed};
-use testkit::poll;
+use testkit::{ours, poll};
 
 /// The namespace for `statefulset.yaml`.
 pub const NAMESPACE: &str = "storage";
@@ -71,9 +71,15 @@ impl<'a> Node<'a> {
 
     /// Runs the command line of the static pod, with its paths below kubeadm's root, and waits until it is ready.
     pub fn start_api_server(&self) -> Daemon {
+        self.start_api_server_with(&[])
+    }
+
+    /// Like [`Node::start_api_server`], with further flags.
+    pub fn start_api_server_with(&self, further: &[&str]) -> Daemon {
         let words = texts(&kubelet::container(&self.static_pod("kube-apiserver"))["command"]);
         let flags = words[1..].iter().map(|flag| flag.replace("=/", &format!("={}/", self.root.display())));
-        let mut server = Daemon::start(self.host.command(cached(&words[0])).args(flags), &self.path("apiserver.log"));
+        let mut command = self.host.command(cached(&words[0]));
+        let mut server = Daemon::start(command.args(flags).args(further), &self.path("apiserver.log"));
         let ready = || {
             server.assert_running();
             run(self.kubectl_command().args(["get", "--raw=/readyz"]), b"")
@@ -84,12 +90,13 @@ impl<'a> Node<'a> {
 
     /// Runs the controllers that create the pods of a StatefulSet or a Deployment, and count them for a disruption budget.
     pub fn start_controllers(&self) -> Daemon {
+        self.start_controller_manager("serviceaccount,statefulset,deployment,replicaset,disruption")
+    }
+
+    /// Runs these controllers. `*` means those of a default cluster.
+    pub fn start_controller_manager(&self, controllers: &str) -> Daemon {
         let mut manager = self.host.command(cached("kube-controller-manager"));
-        manager.args([
-            "--controllers=serviceaccount,statefulset,deployment,replicaset,disruption",
-            "--leader-elect=false",
-            "--secure-port=0",
-        ]);
+        manager.args(["--controllers", controllers, "--leader-elect=false", "--secure-port=0"]);
         manager.arg("--flex-volume-plugin-dir").arg(self.path("plugins"));
         Daemon::start(manager.arg("--kubeconfig").arg(self.kubeconfig()), &self.path("controllers.log"))
     }
@@ -121,7 +128,20 @@ impl<'a> Node<'a> {
         parse(&self.kubectl(&["get", resources, "--output=json"]))
     }
 
-    fn kubectl_command(&self) -> Command {
+    /// The etcdctl of this checkout, with the certificate that the API server has for etcd.
+    pub fn etcdctl(&self) -> Command {
+        let mut etcdctl = self.host.command(ours("etcdctl"));
+        etcdctl.env("ETCDCTL_ENDPOINTS", "https://127.0.0.1:2379").env("ETCDCTL_COMMAND_TIMEOUT", "40s");
+        for (variable, file) in
+            [("CACERT", "etcd/ca.crt"), ("CERT", "apiserver-etcd-client.crt"), ("KEY", "apiserver-etcd-client.key")]
+        {
+            etcdctl.env(format!("ETCDCTL_{variable}"), self.path("/etc/kubernetes/pki").join(file));
+        }
+        etcdctl
+    }
+
+    /// kubectl without a namespace. A warning is an error.
+    pub fn kubectl_command(&self) -> Command {
         let mut kubectl = self.host.command(cached("kubectl"));
         kubectl.env("HOME", &self.root).env("KUBECONFIG", self.kubeconfig());
         kubectl.arg("--warnings-as-errors");

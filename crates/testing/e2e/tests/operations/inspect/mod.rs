@@ -3,6 +3,7 @@
 mod activity;
 mod advice;
 mod console;
+mod decoding;
 mod divergence;
 mod doctor;
 mod faults;
