@@ -8,7 +8,6 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use crate::machine::{self, Thread};
-use crate::report::thousands;
 
 /// The threads of which a member has one, and which work for requests.
 const SERIAL: [&str; 9] = ["core", "log", "store", "sync", "index", "hub", "keeper", "appends", "links"];
@@ -93,8 +92,7 @@ pub fn table<'a>(loads: impl IntoIterator<Item = (&'a str, &'a Threads)>) -> Str
     for (load, threads) in loads {
         let Some((rate, busiest)) = threads.ceiling() else { continue };
         let cells = |times: &Times| names().map(|name| format!(" {:>8.1}", times[name])).collect::<String>();
-        let ceiling = thousands(rate as u64);
-        let _ = writeln!(rows, "{load:<20} leader  {}  {ceiling} /s ({busiest})", cells(&threads.leader));
+        let _ = writeln!(rows, "{load:<20} leader  {}  {rate:.0} /s ({busiest})", cells(&threads.leader));
         if !threads.follower.is_empty() {
             let _ = writeln!(rows, "{:<20} follower{}", "", cells(&threads.follower));
         }
@@ -125,7 +123,7 @@ mod tests {
         assert_eq!(["store", EDGE, OTHER].map(|name| threads.leader[name]), [2.0, 6.0, 2.0]);
         assert_eq!(threads.ceiling(), Some((250_000.0, "appends")));
         let text = table([("create", &threads)]);
-        assert!(text.contains("250,000 /s (appends)") && text.contains("estimate"), "{text}");
+        assert!(text.contains("250000 /s (appends)") && text.contains("estimate"), "{text}");
     }
 
     #[test]

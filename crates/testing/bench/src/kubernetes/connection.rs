@@ -16,6 +16,7 @@ use proto::etcdserverpb::{
     WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use proto::methods::path;
+use tokio::task::yield_now;
 use tokio::time::{Instant, timeout_at};
 
 use super::ledger::{Counts, Ledger};
@@ -29,6 +30,9 @@ use crate::load::{STREAM_TAG, Wire, endpoint::Endpoint};
 
 /// Requests are sent at multiples of this time, which saves system calls. The delay is part of their latency.
 const TICK: Duration = Duration::from_millis(2);
+
+/// The connections share a task. One that always has input yields after this many reads of its socket.
+const READS_PER_TURN: u64 = 16;
 
 /// Further writes wait in the schedule.
 const IN_FLIGHT_MAX: usize = 1000;
@@ -146,7 +150,7 @@ impl<'a> Connection<'a> {
         let create =
             WatchCreateRequest { key, range_end, start_revision, prev_kv, progress_notify, ..Default::default() };
         self.send_on_watch(&mut wire, watch, RequestUnion::CreateRequest(create));
-        let mut is_done = false;
+        let (mut is_done, mut reads) = (false, 0_u64);
         loop {
             let now = Instant::now();
             let ticks = (now - self.run.begin).div_duration_f64(TICK) as u32;
@@ -171,6 +175,10 @@ impl<'a> Connection<'a> {
                     }
                 })?;
                 result.with_context(|| format!("{:?} at {endpoint}", self.objects.resource))?;
+                reads += 1;
+                if reads.is_multiple_of(READS_PER_TURN) {
+                    yield_now().await;
+                }
             }
         }
     }

@@ -3,8 +3,6 @@
 //! A write leaves the ledger when its response and an event for each API server agree on its revision. A second event
 //! then finds no write, and a missing event leaves its write behind.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, bail, ensure};
 use foldhash::HashMap;
 use proto::mvccpb::{Event, event::EventType};
@@ -108,16 +106,18 @@ impl Ledger {
     /// # Errors
     /// When a watcher has skipped an event. [`Overload`] when a write has been open for too long.
     pub fn check(&self, now: Instant) -> Result<()> {
-        let mut longest = Duration::ZERO;
-        for (write, Open { sent, revision, witnesses, .. }) in &self.open {
+        for (write, Open { revision, witnesses, .. }) in &self.open {
             let has_skipped = |it: &usize| !witnesses[*it] && revision.is_some_and(|own| own <= self.progress[*it]);
             if let Some(watcher) = (0..API_SERVERS).find(has_skipped) {
                 bail!("watcher {watcher} has skipped the event of {write:?}");
             }
-            longest = longest.max(now - *sent);
         }
-        ensure!(longest < PATIENCE, Overload(format!("a response or an event is missing after {PATIENCE:?}")));
-        Ok(())
+        let Some(late) = self.open.values().find(|open| now - open.sent >= PATIENCE) else { return Ok(()) };
+        let missing = match late.witnesses.iter().rposition(|has_reported| !has_reported) {
+            Some(watcher @ ..RESPONSE) => format!("the event for watcher {watcher}"),
+            _ => "the response to a write".to_owned(),
+        };
+        bail!(Overload(format!("{missing} is missing after {PATIENCE:?}")))
     }
 }
 

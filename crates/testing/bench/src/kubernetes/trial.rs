@@ -15,6 +15,7 @@ use futures_util::future::try_join_all;
 use proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{CompactionRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::connection::{Connection, Latencies, Run};
@@ -149,7 +150,8 @@ impl Trial {
             std::future::pending().await
         };
         let result = tokio::select! {
-            result = try_join_all(connections) => result.map(drop),
+            // Within tokio's budget for a task, the first connections would starve the last.
+            result = unconstrained(try_join_all(connections)) => result.map(drop),
             result = schedule => result,
             result = supervise(&run, cluster, timing, &mut resident) => result,
         };
@@ -169,7 +171,9 @@ impl Trial {
 async fn supervise(run: &Run, cluster: &Cluster, timing: Timing, resident: &mut [u64]) -> Result<()> {
     while run.busy.get() > 0 || run.ledgers.iter().any(|ledger| !ledger.borrow().is_empty()) {
         sleep(POLL).await;
-        run.ledgers.iter().try_for_each(|ledger| ledger.borrow().check(Instant::now()))?;
+        for (ledger, resource) in run.ledgers.iter().zip(Resource::ALL) {
+            ledger.borrow().check(Instant::now()).with_context(|| format!("{resource:?}"))?;
+        }
         resident.iter_mut().zip(cluster.resident_bytes()).for_each(|(highest, now)| *highest = now.max(*highest));
         if timing.ends_early && run.latencies.borrow().lags.quantile(1.0) >= WATCH_LAG_MAX {
             break;
