@@ -78,12 +78,12 @@ impl Rows {
         Ok(fingerprint)
     }
 
-    /// The keys of a range at a revision, in order.
-    pub fn keys(&self, range: &KeyRange, revision: i64) -> Result<Vec<KeyValue>, Error> {
+    /// The selected keys at a revision, in order.
+    pub fn keys(&self, selects: &dyn Fn(&[u8]) -> bool, revision: i64) -> Result<Vec<KeyValue>, Error> {
         let mut keys = BTreeMap::new();
         for row in self.until(revision)? {
             match row? {
-                row if !contains(range, &row.key) => None,
+                row if !selects(&row.key) => None,
                 row if row.tombstone => keys.remove(&row.key),
                 row => {
                     let kv = owned(&fields(&row));

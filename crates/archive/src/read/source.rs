@@ -8,12 +8,15 @@ use offline::Backup;
 use proto::mvccpb::KeyValue;
 
 use super::archive::{Archive, Options};
-use super::rows::{KeyRange, Rows};
+use super::rows::{KeyRange, Rows, contains};
 use super::select::{Point, Target};
 use super::versions::{Collector, Versions};
 use crate::catalog::Span;
 use crate::scratch::blocking;
 use crate::{Credentials, Error, Location};
+
+/// Whether a key is wanted.
+type Selection = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 
 /// An archive or a snapshot file.
 pub struct Source(Kind);
@@ -50,9 +53,15 @@ impl Source {
 
     /// The keys of a range, which is given as in a `RangeRequest`. All are held in memory.
     pub async fn keys(&mut self, range: &KeyRange, target: Target) -> Result<(Vec<KeyValue>, Point), Error> {
+        let range = range.clone();
+        self.selected_keys(Arc::new(move |key| contains(&range, key)), target).await
+    }
+
+    /// The keys that a function selects, in order. Only these are held in memory.
+    pub async fn selected_keys(&mut self, selects: Selection, target: Target) -> Result<(Vec<KeyValue>, Point), Error> {
         let read = async |rows: Arc<Rows>, revision| {
-            let range = range.clone();
-            blocking(move || rows.keys(&range, revision)).await
+            let selects = selects.clone();
+            blocking(move || rows.keys(&*selects, revision)).await
         };
         match &mut self.0 {
             Kind::File(rows) => {

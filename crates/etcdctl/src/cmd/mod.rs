@@ -21,6 +21,7 @@ mod du;
 pub mod elect;
 pub mod endpoint;
 pub mod get;
+mod guarded;
 mod history;
 pub mod lease;
 pub mod lock;
@@ -32,6 +33,7 @@ mod no_leader;
 pub mod options;
 mod past;
 pub mod put;
+mod restore_namespace;
 mod revert;
 pub mod role;
 pub mod snapshot;
@@ -89,7 +91,15 @@ const GROUPS: &[Group] = &[
     },
     Group {
         title: "Inspection commands",
-        commands: &[doctor::COMMAND, top::COMMAND, du::COMMAND, history::COMMAND, diff::COMMAND, revert::COMMAND],
+        commands: &[
+            doctor::COMMAND,
+            top::COMMAND,
+            du::COMMAND,
+            history::COMMAND,
+            diff::COMMAND,
+            revert::COMMAND,
+            restore_namespace::COMMAND,
+        ],
     },
     Group { title: "Concurrency commands", commands: &[lock::COMMAND, elect::COMMAND] },
     Group { title: "Authentication commands", commands: &[auth::COMMAND, user::COMMAND, role::COMMAND] },
@@ -181,6 +191,7 @@ async fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> 
         ["history"] => history::run(matches).await,
         ["diff"] => diff::run(matches).await,
         ["revert"] => revert::run(matches).await,
+        ["restore-namespace"] => restore_namespace::run(matches).await,
         ["lock"] => lock::run(matches).await,
         ["elect"] => elect::run(matches).await,
         ["check", "datascale"] => check::datascale::run(matches).await,

@@ -18,6 +18,8 @@ use crate::print::keys::argument;
 use crate::progress::Progress;
 use crate::{go, out};
 
+pub const TIME: Flag = Flag::text("time", "", "With --archive: the time to return to, in place of --rev");
+
 /// The keys of a range at one revision, in order.
 pub enum Keys {
     Cluster(Box<Listing>),
@@ -79,6 +81,29 @@ pub fn target(flag: &Flag, matches: &ArgMatches) -> Result<Option<Target>> {
             Err(Failure::new(Exit::Error, format!("invalid argument {text} for \"--{}\" flag: {error}", flag.name)))
         }
     }
+}
+
+/// The state that `--rev` or [`TIME`] names.
+pub fn revision_or_time(revision: &Flag, matches: &ArgMatches) -> Result<Option<Target>> {
+    match (revision.is_given(matches), TIME.is_given(matches)) {
+        (true, true) => Err(Failure::arguments("give either --rev or --time")),
+        (_, true) if !ARCHIVE.is_given(matches) => {
+            Err(Failure::arguments("--time needs --archive: a cluster records no times"))
+        }
+        (_, true) => Ok(Some(Target::Time(Time::parse(&TIME.value(matches))?))),
+        (is_given, _) => Ok(is_given.then(|| Target::Revision(revision.number(matches)))),
+    }
+}
+
+/// Warns if keys from an archive are about to be written to another cluster.
+pub async fn warn_of_other_cluster(client: &Client, point: &Point) -> Result<()> {
+    if let Some((archived, _)) = point.origin {
+        let running = client.status().await?.header.unwrap_or_default().cluster_id;
+        if archived != running {
+            out::warning(&format!("the archive is of the cluster {archived:x}, but this is the cluster {running:x}"));
+        }
+    }
+    Ok(())
 }
 
 /// Whether `--archive` names a snapshot file.

@@ -1,26 +1,21 @@
 //! `revert`: puts a key or a prefix back as it was at a revision.
-//!
-//! Each write is guarded by the revision that the preview has shown, so no concurrent change is overwritten.
 
 mod v2;
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal;
 
-use archive::Time;
 use archive::read::{Point, Source, Target};
 use clap::ArgMatches;
+use client::Client;
 use client::range::range_of;
-use client::{Client, Code};
-use inspect::words::{count, grouped};
-use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use proto::etcdserverpb::request_op::Request;
-use proto::etcdserverpb::{Compare, DeleteRangeRequest, LeaseTimeToLiveRequest, PutRequest, RequestOp, TxnRequest};
+use inspect::words::count;
+use proto::etcdserverpb::LeaseTimeToLiveRequest;
 use serde_json::{Value, json};
 
 use super::diff::{Changes, is_json};
+use super::guarded::{DRY_RUN, Writer, YES, confirm, excerpt};
 use super::history;
-use super::past::{self, Keys, history_command, readable};
+use super::past::{self, Keys, TIME, history_command, readable};
 use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
@@ -31,17 +26,8 @@ use crate::progress::Progress;
 use crate::spec::{CommandSpec, arguments};
 
 const REV: Flag = Flag::int("rev", "The revision to return to (default for a key: the one before its last change)");
-const TIME: Flag = Flag::text("time", "", "With --archive: the time to return to, in place of --rev");
 const PREFIX: Flag = Flag::switch("prefix", "Revert all keys with this prefix; needs --rev or --time");
 const DELETE_NEW: Flag = Flag::switch("delete-new", "Also delete the keys that did not exist at that revision");
-const DRY_RUN: Flag = Flag::switch("dry-run", "Show all changes, and make none");
-const YES: Flag = Flag::switch("yes", "Do not ask for confirmation").short('y');
-
-/// The limits of one txn. They are below the defaults of `--max-txn-ops` and `--max-request-bytes`.
-const TXN_KEYS_MAX: usize = 128;
-const TXN_BYTES_MAX: usize = 1 << 20;
-/// The number of changes in the preview, except in a dry run.
-const PREVIEW_MAX: usize = 20;
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -92,15 +78,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("revert command needs 1 argument, the key or the prefix"));
     };
     let (is_prefix, is_dry) = (PREFIX.is_on(matches), DRY_RUN.is_on(matches));
-    let target = match (REV.is_given(matches), TIME.is_given(matches)) {
-        (true, true) => return Err(Failure::arguments("give either --rev or --time")),
-        (_, true) if !ARCHIVE.is_given(matches) => {
-            return Err(Failure::arguments("--time needs --archive: a cluster records no times"));
-        }
-        (_, true) => Some(Target::Time(Time::parse(&TIME.value(matches))?)),
-        (true, _) => Some(Target::Revision(REV.number(matches))),
-        _ => past::is_file(matches).then_some(Target::Newest),
-    };
+    let target = past::revision_or_time(&REV, matches)?.or(past::is_file(matches).then_some(Target::Newest));
     if matches!(target, Some(Target::Revision(..1))) || (is_prefix && target.is_none()) {
         record_connection(matches);
         crate::archive_flags::record(matches);
@@ -125,13 +103,15 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         out::write(preview(&plan, is_prefix, is_dry).as_bytes())?;
     }
     plan.warnings.iter().for_each(|warning| out::warning(warning));
-    let (mut applied, mut result) = (0, Ok(()));
+    let mut writer = Writer::new(session.timed(), matches, revision, plan.changes.len(), "reverted");
+    let mut result = Ok(());
     if !is_dry && !plan.changes.is_empty() {
-        result = if YES.is_on(matches) { Ok(()) } else { confirm(is_json, plan.changes.len()) };
+        result = confirm(matches, is_json, plan.changes.len());
         if result.is_ok() {
-            result = apply(&session.timed(), &plan, TIME.is_given(matches), &mut applied).await;
+            result = writer.write(&plan.changes, &Progress::new("reverting")).await;
         }
     }
+    let applied = writer.applied;
     if is_json {
         let Plan { changes, kept, .. } = &plan;
         let expired = plan.expired + plan.expired_nodes;
@@ -183,12 +163,7 @@ async fn old_keys(
         (None, _) => unreachable!("only an archive has other targets"),
     };
     let point = keys.point();
-    if let Some((archived, _)) = point.origin {
-        let running = client.status().await?.header.unwrap_or_default().cluster_id;
-        if archived != running {
-            out::warning(&format!("the archive is of the cluster {archived:x}, but this is the cluster {running:x}"));
-        }
-    }
+    past::warn_of_other_cluster(client, &point).await?;
     Ok((keys, point))
 }
 
@@ -251,7 +226,6 @@ async fn plan(
 }
 
 fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
-    let shown = if is_dry { usize::MAX } else { PREVIEW_MAX };
     let mut text = match plan.changes.len() {
         0 => format!("Nothing to revert to revision {}.\n", describe(&plan.point)),
         keys => format!(
@@ -260,10 +234,7 @@ fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
             describe(&plan.point)
         ),
     };
-    text.extend(plan.changes.iter().take(shown).map(|change| change.text(false)));
-    if plan.changes.len() > shown {
-        text += &format!("Not shown: {} more. --dry-run shows all.\n", grouped((plan.changes.len() - shown) as u64));
-    }
+    text += &excerpt(plan.changes.iter().map(|change| change.text(false)), is_dry);
     if plan.kept > 0 {
         text +=
             &format!("Kept: {} that did not exist then. --delete-new deletes such keys.\n", count(plan.kept, "key"));
@@ -279,89 +250,4 @@ fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
         _ => text += "Its old TTL has ended. It keeps its current one; without that, it will not expire.\n",
     }
     text
-}
-
-fn confirm(is_json: bool, keys: usize) -> Result<()> {
-    if is_json || !std::io::stdin().is_terminal() || !out::is_terminal() {
-        return Err(Failure::new(Exit::Error, "nothing was changed; add --yes to make these changes"));
-    }
-    out::write(format!("Change {}? [y/N] ", count(keys as u64, "key")).as_bytes())?;
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer)?;
-    match answer.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(Failure::new(Exit::Error, "nothing was changed")),
-    }
-}
-
-/// Makes the changes in as few txns as possible, and counts them in `applied`.
-async fn apply(client: &Client, plan: &Plan, is_timed: bool, applied: &mut usize) -> Result<()> {
-    let progress = Progress::new("reverting");
-    let instead = if is_timed { " in place of --time" } else { "" };
-    let mut keys_max = TXN_KEYS_MAX;
-    while *applied < plan.changes.len() {
-        let mut bytes = 0;
-        let fits = |change: &&Change| {
-            bytes += 2 * change.key().len() + change.after.as_ref().map_or(0, |kv| kv.value.len());
-            bytes <= TXN_BYTES_MAX
-        };
-        let keys = plan.changes[*applied..].iter().take(keys_max).take_while(fits).count().max(1);
-        let done = format!("{} of {} were reverted", grouped(*applied as u64), count(plan.changes.len() as u64, "key"));
-        progress.set(done.clone());
-        let is_too_large = |error: &client::Error| {
-            ["too many operations", "too large", "larger than max"].iter().any(|it| error.to_string().contains(it))
-        };
-        let again =
-            format!("Run the command again with --rev {}{instead}, and check the new preview", plan.point.revision);
-        match client.txn(txn(&plan.changes[*applied..][..keys])).await {
-            Ok(response) if response.succeeded => *applied += keys,
-            Ok(_) => {
-                return Err(Failure::new(Exit::Error, format!("a key has changed since the preview; {done}. {again}")));
-            }
-            // The server has lower limits.
-            Err(error) if keys > 1 && is_too_large(&error) => keys_max = keys / 2,
-            Err(error)
-                if matches!(
-                    error.code(),
-                    Some(Code::PermissionDenied | Code::InvalidArgument | Code::ResourceExhausted)
-                ) =>
-            {
-                return Err(Failure::new(Exit::Error, format!("{error}; {done}")));
-            }
-            Err(error) => {
-                return Err(
-                    Failure::new(Exit::Error, format!("{error}; at least {done}. {again}")).with_troubles(&error)
-                );
-            }
-        }
-    }
-    Ok(())
-}
-
-fn txn(changes: &[Change]) -> TxnRequest {
-    let unchanged = |change: &Change| Compare {
-        key: change.key().clone(),
-        result: CompareResult::Equal.into(),
-        target: CompareTarget::Mod.into(),
-        target_union: Some(TargetUnion::ModRevision(change.before.as_ref().map_or(0, |kv| kv.mod_revision))),
-        ..Compare::default()
-    };
-    let write = |change: &Change| {
-        let key = change.key().clone();
-        let request = match &change.after {
-            Some(old) => Request::RequestPut(PutRequest {
-                key,
-                value: old.value.clone(),
-                lease: old.lease,
-                ..Default::default()
-            }),
-            None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() }),
-        };
-        RequestOp { request: Some(request) }
-    };
-    TxnRequest {
-        compare: changes.iter().map(unchanged).collect(),
-        success: changes.iter().map(write).collect(),
-        failure: Vec::new(),
-    }
 }

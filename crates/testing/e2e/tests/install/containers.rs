@@ -16,4 +16,5 @@ mod compose;
 mod decoding;
 mod default_command;
 mod kubeadm;
+mod namespaces;
 mod statefulset;

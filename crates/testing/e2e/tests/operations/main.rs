@@ -4,6 +4,7 @@ mod archive;
 mod guide;
 mod import;
 mod inspect;
+mod namespaces;
 mod setup;
 
 mod timed {

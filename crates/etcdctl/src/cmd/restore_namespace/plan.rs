@@ -1,0 +1,167 @@
+//! Decides for each old object whether it is written.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::layout::{ENDPOINTS, NAMESPACES, SERVICES};
+use super::order::{self, Stage, Write};
+use super::outside::Outside;
+use super::stored::{Owner, Stored, is_terminating, items, text};
+
+/// The kinds that replace a missing pod. The pods of a Node mirror its static pods.
+const POD_CONTROLLERS: [&str; 6] = ["ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController", "Node"];
+/// The values of the label `endpointslice.kubernetes.io/managed-by` for Kubernetes' own controllers.
+const SLICE_CONTROLLERS: [&str; 2] = ["endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"];
+
+/// What the command would do. Objects are named by [`Stored::label`].
+#[derive(Default)]
+pub struct Plan {
+    pub stages: Vec<Stage>,
+    /// The objects of the changes, with `created` or `changed`.
+    pub written: Vec<(String, &'static str)>,
+    /// The number of missing objects of each resource that Kubernetes replaces by itself.
+    pub skipped: BTreeMap<String, u64>,
+    /// The objects that do not return, with the reason.
+    pub not_restored: Vec<(String, String)>,
+    /// Written objects, with what to check about them.
+    pub cautions: Vec<(String, String)>,
+    /// The objects that did not exist then, and stay.
+    pub kept: Vec<String>,
+    /// The keys with which written objects are encrypted.
+    pub encryption: BTreeSet<String>,
+    /// The resources of written objects that could not be checked.
+    pub unchecked: BTreeSet<String>,
+}
+
+enum Verdict {
+    Write,
+    Unchanged,
+    Skip,
+    Refuse(String),
+}
+
+impl Plan {
+    /// Both states include the Namespace, if it exists.
+    pub fn new(old: &[Stored], current: &[Stored], outside: &Outside) -> Plan {
+        let owners = order::owners(old);
+        let ranks = order::ranks(old, &owners);
+        let mut sorted: Vec<usize> = (0..old.len()).collect();
+        sorted.sort_by_key(|at| ranks[*at]);
+        let (selecting, mut newer) =
+            (selecting_services(old), BTreeMap::from_iter(current.iter().map(|it| (&it.kv.key, it))));
+        let (mut plan, mut writes) = (Plan::default(), Vec::new());
+        // For each object that will be missing, whether it is only skipped.
+        let mut missing = BTreeMap::new();
+        for at in sorted {
+            let (object, now) = (&old[at], newer.remove(&old[at].kv.key));
+            let missing_owners: Option<Vec<bool>> =
+                owners[at].iter().map(|(_, owner)| missing.get(&(*owner)?).copied()).collect();
+            let verdict = match now.and_then(|now| existing(object, now)) {
+                _ if is_transient(object, &selecting) => Verdict::Skip,
+                Some(verdict) => verdict,
+                None if is_terminating(&object.json) => Verdict::Refuse("it was being deleted then".to_owned()),
+                None => match missing_owners.filter(|owners| !owners.is_empty()) {
+                    Some(are_skipped) if are_skipped.iter().all(|is_skipped| *is_skipped) => Verdict::Skip,
+                    Some(_) => Verdict::Refuse(format!("its owner {} does not return", describe(&owners[at][0].0))),
+                    None => outside.obstacle(object).map_or(Verdict::Write, Verdict::Refuse),
+                },
+            };
+            let stays = now.is_some_and(|now| object.is_version_of(now) && !is_terminating(&now.json));
+            if !stays && !matches!(verdict, Verdict::Write) {
+                missing.insert(at, matches!(verdict, Verdict::Skip));
+            }
+            match verdict {
+                Verdict::Write => {
+                    writes.push(Write { rank: ranks[at], old: object, current: now });
+                    plan.add_written(object, now.is_some(), &owners[at], outside);
+                }
+                Verdict::Skip if now.is_none() => *plan.skipped.entry(object.kubectl_resource()).or_default() += 1,
+                Verdict::Skip | Verdict::Unchanged => {}
+                Verdict::Refuse(reason) => plan.not_restored.push((object.label(), reason)),
+            }
+        }
+        let selecting = selecting_services(current);
+        plan.kept = newer.values().filter(|object| !is_transient(object, &selecting)).map(|it| it.label()).collect();
+        plan.stages = order::stages(writes, current.iter().any(|object| object.resource == NAMESPACES));
+        plan.written.sort();
+        plan
+    }
+
+    fn add_written(&mut self, object: &Stored, exists: bool, owners: &[(Owner<'_>, Option<usize>)], outside: &Outside) {
+        self.written.push((object.label(), if exists { "changed" } else { "created" }));
+        self.encryption.extend(object.encryption.clone());
+        if object.json.is_null() && !matches!(object.resource.as_str(), "secrets" | "configmaps") {
+            self.unchecked.insert(object.kubectl_resource());
+        }
+        if !exists {
+            let foreign = owners.first().filter(|_| owners.iter().all(|(_, at)| at.is_none())).map(|(owner, _)| {
+                format!(
+                    "its owner {} is not in the namespace. If that is gone, Kubernetes deletes it again",
+                    describe(owner)
+                )
+            });
+            let cautions = [foreign, outside.lost_volume(object), effect(object).map(str::to_owned)];
+            self.cautions.extend(cautions.into_iter().flatten().map(|caution| (object.label(), caution)));
+        }
+    }
+}
+
+fn describe(owner: &Owner<'_>) -> String {
+    format!("{} {}", owner.kind, owner.name)
+}
+
+/// The verdict for an object whose key exists, unless it may be overwritten.
+///
+/// Controllers and kubelets rely on the API server to refuse a change of the UID, and most changes of pods and claims.
+fn existing(old: &Stored, now: &Stored) -> Option<Verdict> {
+    let reason = match old.resource.as_str() {
+        _ if is_terminating(&now.json) => "it is being deleted. Run the command again when it is gone",
+        "pods" if old.is_version_of(now) => return Some(Verdict::Unchanged),
+        resource if resource != "pods" && old.has_content_of(now) => return Some(Verdict::Unchanged),
+        NAMESPACES if !old.is_version_of(now) => "it was created again, and keeps its current labels and annotations",
+        _ if !old.is_version_of(now) => "a new object has its name. To get the old one, delete that with kubectl first",
+        "persistentvolumeclaims" => "an existing claim is not overwritten",
+        _ => return None,
+    };
+    Some(Verdict::Refuse(reason.to_owned()))
+}
+
+/// The names of the Services whose Endpoints are written by Kubernetes.
+fn selecting_services(objects: &[Stored]) -> BTreeSet<&str> {
+    let selects = |object: &&Stored| object.resource == SERVICES && !object.json["spec"]["selector"].is_null();
+    objects.iter().filter(selects).map(|service| service.name.as_str()).collect()
+}
+
+/// Whether the object expires, or a controller replaces it. Old pods and endpoints would bring back their nodes and
+/// addresses, which other pods may have now.
+fn is_transient(object: &Stored, selecting_services: &BTreeSet<&str>) -> bool {
+    let metadata = &object.json["metadata"];
+    match object.resource.as_str() {
+        "events" | "leases" => true,
+        "pods" => items(&metadata["ownerReferences"]).iter().any(|owner| {
+            // Operators define kinds with the same names in their own groups.
+            let is_built_in = !text(&owner["apiVersion"]).contains('.');
+            owner["controller"] == true && is_built_in && POD_CONTROLLERS.contains(&text(&owner["kind"]))
+        }),
+        "endpointslices" => {
+            SLICE_CONTROLLERS.contains(&text(&metadata["labels"]["endpointslice.kubernetes.io/managed-by"]))
+        }
+        ENDPOINTS => selecting_services.contains(object.name.as_str()),
+        _ => object.kv.lease != 0,
+    }
+}
+
+/// What the return of an object sets off outside the namespace.
+fn effect(object: &Stored) -> Option<&'static str> {
+    let has_finished = items(&object.json["status"]["conditions"])
+        .iter()
+        .any(|condition| matches!(text(&condition["type"]), "Complete" | "Failed") && condition["status"] == "True");
+    match object.resource.as_str() {
+        _ if object.json.is_null() => None,
+        "jobs" if !has_finished => Some("it had not finished then, so its pods run again"),
+        "pods" => {
+            Some("it returns to its old node with its old status. If the node is gone, Kubernetes deletes it again")
+        }
+        SERVICES if object.json["spec"]["type"] == "LoadBalancer" => Some("its load balancer may get another address"),
+        _ => None,
+    }
+}
