@@ -7,6 +7,7 @@ use crate::{go, shell};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs;
 use std::path::Path;
 
@@ -116,9 +117,9 @@ impl Source {
         let mut versions: BTreeMap<&str, BTreeMap<String, String>> = BTreeMap::new();
         while let Some(name) = wanted.pop() {
             let messages = versions.entry(self.version(&name.0)?).or_default();
-            if !messages.contains_key(&name.1) {
+            if let Entry::Vacant(message) = messages.entry(name.1.clone()) {
                 let fields = self.fields(&name, &mut wanted).with_context(|| format!("in {}.{}", name.0, name.1))?;
-                messages.insert(name.1, fields);
+                message.insert(fields);
             }
         }
         let modules = MODULES.map(|(module, _)| module).join(", ");

@@ -88,7 +88,7 @@ async fn the_console_decodes_only_for_those_who_may_read_the_key() {
     let path = "/console/api/decode";
     let body =
         |key: &str| json!({"key": BASE64_STANDARD.encode(key), "value": BASE64_STANDARD.encode(SECRET)}).to_string();
-    assert_eq!(http1::ask(member.client_port, request("POST", path, &[], &body("/a"))).await.status, 403);
+    assert_eq!(http1::ask(member.client_port, request("POST", path, &[], body("/a"))).await.status, 403);
     for invalid in ["", "{}", r#"{"key":"YQ==","value":"?"}"#, r#"{"key":"YQ==","show_secret":true}"#] {
         assert_eq!(post(path, "", invalid).await.status, 400, "{invalid}");
     }
