@@ -110,7 +110,10 @@ async fn supervise(
                 if has_worked { RESTART_PAUSE_MIN } else { (2 * pause).clamp(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX) };
             (*child, next_start) = (None, Instant::now() + pause);
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        match child {
+            Some(running) => drop(tokio::time::timeout(CHECK_INTERVAL, running.wait()).await),
+            None => tokio::time::sleep(CHECK_INTERVAL).await,
+        }
     }
 }
 
