@@ -19,6 +19,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use std::collections::BTreeSet;
 use std::fs::DirBuilder;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -31,6 +32,9 @@ const SKEW: Duration = Duration::from_secs(60 * 60);
 /// This much of its public key ends the name of a generated authority.
 const SUFFIX_BYTES: usize = 4;
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(3653 * 24 * 60 * 60);
+/// The lifetimes that an operator may choose for a certificate. Certificates have whole seconds.
+pub const ISSUED_LIFETIMES: RangeInclusive<Duration> =
+    Duration::from_secs(2)..=Duration::from_secs(3650 * 24 * 60 * 60);
 
 /// An authority with its key.
 pub struct Issuer {

@@ -34,7 +34,7 @@ pub use client::{Client, ClientSettings};
 pub use error::{HandshakeError, Rejected};
 pub use handshakes::Handshakes;
 pub use identity::{Expiry, Pair};
-pub use issuer::{Issued, Issuer, Subject};
+pub use issuer::{ISSUED_LIFETIMES, Issued, Issuer, Subject};
 pub use key_block::KeyBlock;
 pub use protocol::{Protocol, Version};
 pub use replace::replace_files;

@@ -21,14 +21,11 @@ pub const FINISH: Flag = Flag::switch("finish", "Retire the old authorities");
 pub const FORCE: Flag = Flag::switch("force", "Do not check the members' authorities");
 
 pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-/// The bounds of a member's `--issued-cert-lifetime`.
-const LIFETIME_MIN: Duration = Duration::from_secs(2);
-const LIFETIME_MAX: Duration = LIFETIME_DEFAULT.saturating_mul(10);
 
 /// `--cert-lifetime` in whole seconds, if it is given.
 pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {
     let Some(text) = non_empty(&LIFETIME, matches)? else { return Ok(None) };
-    let period = parse_period(&text).filter(|period| (LIFETIME_MIN..=LIFETIME_MAX).contains(period));
+    let period = parse_period(&text).filter(|period| tls::ISSUED_LIFETIMES.contains(period));
     let invalid =
         || Failure::arguments(format!("--cert-lifetime {text:?} is not a period from 2s to 3650d, such as 90d"));
     Ok(Some(Duration::from_secs(period.ok_or_else(invalid)?.as_secs())))

@@ -5,10 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tls::Version;
 
-/// The bounds of `--issued-cert-lifetime`. Certificates have whole seconds.
-const LIFETIME_MIN: Duration = Duration::from_secs(2);
-const LIFETIME_MAX: Duration = Duration::from_secs(3650 * 24 * 60 * 60);
-
 /// TLS settings for all connections.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Security {
@@ -149,7 +145,7 @@ impl Security {
 
     /// The member replaces the files that it issues, so they must have no other use.
     fn check_issuers(&self) -> Result<(), String> {
-        if !(LIFETIME_MIN..=LIFETIME_MAX).contains(&self.issued_lifetime) {
+        if !tls::ISSUED_LIFETIMES.contains(&self.issued_lifetime) {
             return Err("--issued-cert-lifetime must be between 2s and 87600h".to_owned());
         }
         for (side, other) in [(&self.clients, &self.peers), (&self.peers, &self.clients)] {
