@@ -17,12 +17,11 @@
 //!
 //! Two quirks of etcd are kept. If no key is live at `revision`, etcd skips the filter on the left and hashes all
 //! remaining rows. A delete exactly at the compacted revision is never hashed, because older versions drop its row.
-//!
-//! The hash of a compaction (`hashes`) covers the rows that existed before it, up to its revision. For the first quirk,
-//! a key deleted exactly at that revision counts as live, because its row is kept.
 
 use crate::revision::Revision;
 
+/// The name of the bucket, with which every hash begins.
+pub(crate) const BUCKET: &[u8] = b"key";
 /// The length of a row key without the tombstone mark.
 pub const ROW_KEY_LENGTH: usize = 17;
 /// The suffix of the row key of a delete.
@@ -59,26 +58,14 @@ pub struct KvHash {
     filtered: u32,
     /// The hash if no key is live. Dropped at the first live key.
     unfiltered: Option<u32>,
-    /// Whether a deletion at `revision` counts as a live key.
-    keeps_deletions: bool,
 }
 
 impl KvHash {
     /// Starts a hash of the rows up to `revision`, for a store compacted to `compacted`. The caller checks that
     /// `revision` is neither compacted nor in the future.
     pub fn new(revision: i64, compacted: i64) -> KvHash {
-        let empty = crc32c::crc32c(b"key");
-        KvHash { revision, compacted, filtered: empty, unfiltered: Some(empty), keeps_deletions: false }
-    }
-
-    /// Starts the hash of a compaction to `revision`. `before` is the previous compacted revision.
-    pub fn of_compaction(revision: i64, before: i64) -> KvHash {
-        KvHash { keeps_deletions: true, ..KvHash::new(revision, before) }
-    }
-
-    /// The main revision hashed.
-    pub fn revision(&self) -> i64 {
-        self.revision
+        let empty = crc32c::crc32c(BUCKET);
+        KvHash { revision, compacted, filtered: empty, unfiltered: Some(empty) }
     }
 
     /// Whether [`KvHash::add`] needs to know if this row is the newest of its key.
@@ -96,7 +83,7 @@ impl KvHash {
         }
         let is_live = self.needs_newest(revision, tombstone) && newest;
         let compacted = revision.main <= self.compacted;
-        if is_live || (self.keeps_deletions && tombstone && revision.main == self.revision) {
+        if is_live {
             self.unfiltered = None;
         }
         if tombstone && revision.main == self.compacted {

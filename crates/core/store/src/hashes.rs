@@ -11,9 +11,14 @@
 //!    live keys     every row   no row
 //! ```
 //!
-//! Here the keys and the log as of the compaction stay pinned until the hash is computed, either in small steps by
-//! [`Store::sweep`](crate::Store::sweep) or at once when it is requested. The hashes are neither replicated nor
-//! durable. After a restart the compacted revision is hashed like any other, as in etcd.
+//! Here the keys and the log as of the compaction stay pinned until the hash is computed, either in the steps of a sweep
+//! or at once when it is requested. The hashes are neither replicated nor durable. After a restart the compacted
+//! revision is hashed like any other, as in etcd.
+
+mod compaction;
+mod crc;
+mod revision;
+mod rows;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,12 +27,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use disk::Disk;
 
 use crate::fault::Fault;
-use crate::hash::{HashKv, KvHash};
+use crate::hash::HashKv;
 use crate::ids::Index;
 use crate::read_context::OwnedReadContext;
-use crate::records::{CompactionFilter, row_of};
-use crate::revlog::log::Record;
-use crate::revlog::walk::Walk;
+use compaction::{CompactionHashing, LiveRows};
+
+pub(crate) use revision::hash_at;
 
 /// The number of cached hashes, as in etcd.
 const CACHED_MAX: usize = 10;
@@ -35,77 +40,6 @@ const CACHED_MAX: usize = 10;
 /// The maximum number of pinned states. A compaction beyond this limit gets no hash. etcd likewise stores none for a
 /// compaction that overlaps the previous one.
 const PINNED_MAX: usize = 4;
-
-/// The size of one read.
-const READ_BYTES: usize = 128 << 10;
-
-/// A hash computation in progress. Pins the keys and the log.
-pub(crate) struct Hashing<D: Disk> {
-    context: OwnedReadContext<D::File>,
-    walk: Walk<D::File>,
-    filter: CompactionFilter,
-    newest: CompactionFilter,
-    hash: KvHash,
-    /// The initial value of `hash`, for restarting after an error.
-    empty: KvHash,
-}
-
-impl<D: Disk> Hashing<D> {
-    /// Starts at the first row.
-    pub(crate) fn new(context: OwnedReadContext<D::File>, hash: KvHash) -> Hashing<D> {
-        let walk = context.log.walk_in(0, READ_BYTES);
-        let filter = CompactionFilter::new(context.compacted);
-        let newest = CompactionFilter::new(hash.revision());
-        Hashing { context, walk, filter, newest, empty: hash.clone(), hash }
-    }
-
-    /// Hashes about `budget_bytes` more. Returns the hash when it is complete. After an error it starts over.
-    fn step(&mut self, budget_bytes: u64) -> Result<Option<u32>, Fault> {
-        let stepped = self.advance(budget_bytes);
-        if stepped.is_err() {
-            *self = Hashing::new(self.context.clone(), self.empty.clone());
-        }
-        stepped
-    }
-
-    fn advance(&mut self, mut left: u64) -> Result<Option<u32>, Fault> {
-        while left > 0 {
-            let Some(found) = self.walk.next().filter(|found| found.entry.revision.main <= self.hash.revision()) else {
-                return Ok(Some(self.hash.finish()));
-            };
-            left = left.saturating_sub(found.entry.size.into());
-            let record = self.walk.read(&found)?;
-            self.add(record);
-        }
-        Ok(None)
-    }
-
-    /// Adds a record if it belongs in the hash.
-    fn add(&mut self, record: Record) {
-        let (context, change) = (self.context.borrowed(), record.change());
-        if !self.filter.survives(&context, &change) {
-            return;
-        }
-        // A transaction can delete a key with an open-ended range and put it again. At the revision of that
-        // transaction, etcd counts neither change (`key_index.go`, `keep`).
-        let is_put_again = change.revision.main == self.hash.revision()
-            && change.previous.is_some_and(|previous| previous.main == change.revision.main);
-        let is_newest = self.hash.needs_newest(change.revision, change.tombstone)
-            && !is_put_again
-            && self.newest.is_newest(&context, change.kv_fields.key, change.revision);
-        let row = row_of(record);
-        self.hash.add(row.revision, row.tombstone, &row.kv, is_newest);
-    }
-
-    /// Hashes all remaining rows.
-    pub(crate) fn finish(mut self) -> Result<u32, Fault> {
-        loop {
-            if let Some(hash) = self.step(u64::MAX)? {
-                return Ok(hash);
-            }
-        }
-    }
-}
 
 /// The hash of a compaction.
 struct CompactionHash<D: Disk> {
@@ -117,11 +51,13 @@ struct CompactionHash<D: Disk> {
     applied: Index,
     /// Whether that state is still pinned.
     is_pinned: AtomicBool,
+    /// Whether the next step aborts it. Set if an abort finds another thread at work.
+    is_unwanted: AtomicBool,
     progress: Mutex<Progress<D>>,
 }
 
 enum Progress<D: Disk> {
-    Running(Box<Hashing<D>>),
+    Running(Box<CompactionHashing<D::File>>),
     Hash(u32),
     Aborted,
 }
@@ -155,11 +91,6 @@ impl<D: Disk> CompactionHash<D> {
         self.is_pinned.load(Ordering::Relaxed)
     }
 
-    /// Whether the hash is unfinished and no other thread is computing it.
-    fn is_pending(&self) -> bool {
-        self.is_pinned() && self.try_lock().is_some()
-    }
-
     /// Finishes the hash. `None` if it was aborted.
     fn hash(&self) -> Result<Option<HashKv>, Fault> {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
@@ -170,7 +101,12 @@ impl<D: Disk> CompactionHash<D> {
 }
 
 /// The hashes of the last compactions. Cloning increments one reference count.
-pub(crate) struct Hashes<D: Disk>(Arc<Vec<Arc<CompactionHash<D>>>>);
+pub(crate) struct Hashes<D: Disk>(Arc<Inner<D>>);
+
+struct Inner<D: Disk> {
+    cached: Vec<Arc<CompactionHash<D>>>,
+    live: LiveRows,
+}
 
 impl<D: Disk> Clone for Hashes<D> {
     fn clone(&self) -> Hashes<D> {
@@ -180,13 +116,13 @@ impl<D: Disk> Clone for Hashes<D> {
 
 impl<D: Disk> Default for Hashes<D> {
     fn default() -> Hashes<D> {
-        Hashes(Arc::default())
+        Hashes(Arc::new(Inner { cached: Vec::new(), live: LiveRows::default() }))
     }
 }
 
 impl<D: Disk> fmt::Debug for Hashes<D> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_list().entries(self.0.iter().map(|cached| cached.revision)).finish()
+        out.debug_list().entries(self.0.cached.iter().map(|cached| cached.revision)).finish()
     }
 }
 
@@ -194,7 +130,7 @@ impl<D: Disk> Hashes<D> {
     /// Schedules the hashes of these compactions, each given as its revision and the previous compacted revision.
     pub(crate) fn schedule(&mut self, context: &OwnedReadContext<D::File>, applied: Index, compactions: &[(i64, i64)]) {
         let mut pinned: Vec<Index> =
-            self.0.iter().filter(|cached| cached.is_pinned()).map(|cached| cached.applied).collect();
+            self.0.cached.iter().filter(|cached| cached.is_pinned()).map(|cached| cached.applied).collect();
         pinned.dedup();
         if pinned.len() >= PINNED_MAX {
             return;
@@ -202,48 +138,62 @@ impl<D: Disk> Hashes<D> {
         let is_aborted = |cached: &CompactionHash<D>| {
             cached.try_lock().is_some_and(|progress| matches!(*progress, Progress::Aborted))
         };
-        let mut cached: Vec<_> = self.0.iter().filter(|cached| !is_aborted(cached)).cloned().collect();
+        let mut cached: Vec<_> = self.0.cached.iter().filter(|cached| !is_aborted(cached)).cloned().collect();
         // A request for revision 0 means the current revision. (etcd returns the hash of a compaction to 0, if there
         // was one.)
         for &(revision, before) in compactions.iter().filter(|(revision, _)| *revision > 0) {
-            let hashing = Hashing::new(context.compacted_to(before), KvHash::of_compaction(revision, before));
-            let is_pinned = AtomicBool::new(true);
+            let hashing = CompactionHashing::new(context.compacted_to(before), revision, self.0.live.clone());
+            let (is_pinned, is_unwanted) = (AtomicBool::new(true), AtomicBool::new(false));
             let progress = Mutex::new(Progress::Running(Box::new(hashing)));
-            cached.push(Arc::new(CompactionHash { revision, before, applied, is_pinned, progress }));
+            cached.push(Arc::new(CompactionHash { revision, before, applied, is_pinned, is_unwanted, progress }));
         }
         cached.drain(..cached.len().saturating_sub(CACHED_MAX));
-        self.0 = Arc::new(cached);
+        self.0 = Arc::new(Inner { cached, live: self.0.live.clone() });
+    }
+
+    /// The hashes after a snapshot has replaced the rows. The next compaction reads all of them.
+    pub(crate) fn after_install(&self) -> Hashes<D> {
+        Hashes(Arc::new(Inner { cached: self.0.cached.clone(), live: LiveRows::default() }))
     }
 
     /// The hash of the compaction to `revision`, if it is cached.
     pub(crate) fn at(&self, revision: i64) -> Result<Option<HashKv>, Fault> {
-        let cached = self.0.iter().find(|cached| cached.revision == revision);
+        let cached = self.0.cached.iter().find(|cached| cached.revision == revision);
         cached.map_or(Ok(None), |cached| cached.hash())
     }
 
     /// Whether the hash of the compaction to `revision` is scheduled and unfinished.
     pub(crate) fn is_running(&self, revision: i64) -> bool {
-        self.0.iter().any(|cached| cached.revision == revision && cached.is_pinned())
+        self.0.cached.iter().any(|cached| cached.revision == revision && cached.is_pinned())
     }
 
-    /// Whether every hash is finished or is being computed by another thread.
+    /// Whether a step has nothing to do.
     pub(crate) fn is_idle(&self) -> bool {
-        !self.0.iter().any(|cached| cached.is_pending())
+        self.next().is_none()
     }
 
-    /// Continues the first unfinished hash for about `budget_bytes`.
+    /// Continues the first unfinished hash for about `budget_bytes`, unless another thread is computing it. The later
+    /// ones wait, because each begins with the rows of its predecessor.
     pub(crate) fn step(&self, budget_bytes: u64) -> Result<(), Fault> {
-        let mut waiting = self.0.iter().filter(|cached| cached.is_pinned());
-        let first = waiting.find_map(|cached| Some((cached, cached.try_lock()?)));
-        first.map_or(Ok(()), |(cached, mut progress)| cached.step(&mut progress, budget_bytes).map(|_| ()))
+        let Some((first, mut progress)) = self.next() else { return Ok(()) };
+        if !first.step(&mut progress, budget_bytes)? && first.is_unwanted.load(Ordering::Relaxed) {
+            first.complete(&mut progress, Progress::Aborted);
+        }
+        Ok(())
+    }
+
+    fn next(&self) -> Option<(&CompactionHash<D>, MutexGuard<'_, Progress<D>>)> {
+        let first = self.0.cached.iter().find(|cached| cached.is_pinned())?;
+        Some((first, first.try_lock()?))
     }
 
     /// Aborts the unfinished hashes, in existing views too, because their pinned states keep deleted files open.
-    /// Returns whether there were any.
+    /// Returns whether that has released any. A running step releases its hash when it ends.
     pub(crate) fn abort(&self) -> bool {
         let mut aborted = false;
-        for cached in self.0.iter().filter(|cached| cached.is_pinned()) {
-            if let Some(mut progress) = cached.try_lock() {
+        for cached in self.0.cached.iter().filter(|cached| cached.is_pinned()) {
+            cached.is_unwanted.store(true, Ordering::Relaxed);
+            if let Some(mut progress) = cached.try_lock().filter(|_| cached.is_pinned()) {
                 cached.complete(&mut progress, Progress::Aborted);
                 aborted = true;
             }

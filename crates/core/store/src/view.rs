@@ -16,13 +16,13 @@ use crate::auth::{self, Auth, Caller, Operation};
 use crate::chain::{Link, Report, SnapshotChain};
 use crate::event::Event;
 use crate::fault::Fault;
-use crate::hash::{HashKv, KvHash};
-use crate::hashes::{Hashes, Hashing};
+use crate::hash::HashKv;
+use crate::hashes::{Hashes, hash_at};
 use crate::history::{self, History};
 use crate::ids::{Index, LeaseId, MemberId, Term};
 use crate::keys::KeyRange;
 use crate::lease::Lease;
-use crate::read_context::{OwnedReadContext, ReadContext};
+use crate::read_context::ReadContext;
 use crate::read_error::ReadError;
 use crate::records::{Records, Survivors};
 use crate::refusal::Refusal;
@@ -117,10 +117,6 @@ impl<D: Disk> View<D> {
         let Settings { cluster_id, member_id, quota_bytes, .. } = *settings;
         let inner = Inner { state, log, hashes, cluster_id, member_id, quota_bytes, size_bytes, size_in_use_bytes };
         View { inner: Arc::new(inner) }
-    }
-
-    fn owned_context(&self) -> OwnedReadContext<D::File> {
-        OwnedReadContext::new(&self.inner.state, self.log())
     }
 
     pub(crate) fn log(&self) -> &Log<D::File> {
@@ -309,7 +305,7 @@ impl<D: Disk> View<D> {
         if hash_revision > 0 && hash_revision < self.compacted() {
             return Err(Refusal::Compacted.into());
         }
-        let hash = Hashing::<D>::new(self.owned_context(), KvHash::new(hash_revision, self.compacted())).finish()?;
+        let hash = hash_at(&self.context(), hash_revision)?;
         Ok(HashKv { hash, compact_revision: self.compacted(), hash_revision })
     }
 

@@ -45,7 +45,7 @@ impl<D: Disk> fmt::Debug for Background<D> {
 impl<D: Disk> Background<D> {
     /// The state that survives installing a snapshot: everything except the rewrite and its backoff.
     pub(crate) fn after_install(self) -> Background<D> {
-        Background { sweep: None, backoff: None, ..self }
+        Background { sweep: None, backoff: None, hashes: self.hashes.after_install(), ..self }
     }
 
     /// Records that a rewrite was aborted for lack of space.
