@@ -9,7 +9,7 @@ pub use usage::usage;
 pub use user::set_thread_user;
 
 use rustix::fs::{Advice, FallocateFlags, MemfdFlags, SealFlags, fadvise, fallocate, fcntl_add_seals, memfd_create};
-use rustix::io::{Errno, ReadWriteFlags, preadv2};
+use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix, sendmsg_addr};
 use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process};
@@ -28,9 +28,10 @@ pub fn allocate(file: &File, present: u64, len: u64) -> io::Result<()> {
     Ok(fallocate(file, FallocateFlags::empty(), present, len - present)?)
 }
 
-/// Whether reading the byte at `offset` would wait for the device. False if the file system cannot tell.
-pub fn is_uncached(file: &File, offset: u64) -> bool {
-    preadv2(file, &mut [IoSliceMut::new(&mut [0])], offset, ReadWriteFlags::NOWAIT) == Err(Errno::AGAIN)
+/// Reads the bytes from `offset` on that are in the page cache, and returns their number. Fails with `WouldBlock` if
+/// there are none, and with another error if the file system cannot tell.
+pub fn read_cached(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+    Ok(preadv2(file, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT)?)
 }
 
 /// Starts reading bytes into the page cache, and does not wait for them.

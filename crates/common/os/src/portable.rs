@@ -16,8 +16,8 @@ pub fn allocate(file: &File, _present: u64, len: u64) -> io::Result<()> {
     file.set_len(len)
 }
 
-pub fn is_uncached(_file: &File, _offset: u64) -> bool {
-    false
+pub fn read_cached(_file: &File, _offset: u64, _buffer: &mut [u8]) -> io::Result<usize> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 pub fn prefetch(_file: &File, _offset: u64, _len: NonZeroU64) {}

@@ -4,6 +4,7 @@
 //! one that takes its place. Directories are created with mode 0700 and files with 0600, even if the umask allows more,
 //! so that only the owner can read keys. Methods are thin wrappers of system calls that add the path to errors.
 
+mod cached;
 mod changes;
 mod directory;
 
@@ -23,6 +24,7 @@ use crate::{Disk, DiskFile, OpenMode, check_path, parent};
 use changes::{KnownFiles, Sampled, directory_change, lock};
 use directory::{At, not_synced};
 
+pub use cached::if_cached;
 pub use changes::Change;
 pub use directory::{DirectoryLock, is_same_directory};
 
@@ -350,6 +352,9 @@ impl OsFile {
 
 impl DiskFile for OsFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        if cached::is_required() && cached::read(&self.open.file, offset, buffer)? {
+            return Ok(buffer.len());
+        }
         let mut filled = 0;
         while filled < buffer.len() {
             match self.open.file.read_at(&mut buffer[filled..], offset + filled as u64) {
@@ -365,7 +370,7 @@ impl DiskFile for OsFile {
     fn read_to_vec(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> io::Result<usize> {
         let (start, end) = (out.len(), out.len() + len);
         // Spare capacity needs no zeroing, but a read fills all of it. The general path handles errors and short reads.
-        if len > 0 && (end..=end + len / 16).contains(&out.capacity()) {
+        if len > 0 && (end..=end + len / 16).contains(&out.capacity()) && !cached::is_required() {
             let is_whole = rustix::io::pread(&self.open.file, rustix::buffer::spare_capacity(out), offset)
                 .is_ok_and(|count| count >= len);
             out.truncate(if is_whole { end } else { start });
@@ -377,7 +382,7 @@ impl DiskFile for OsFile {
     }
 
     fn is_uncached(&self, offset: u64) -> bool {
-        os::is_uncached(&self.open.file, offset)
+        os::read_cached(&self.open.file, offset, &mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
     fn prefetch(&self, offset: u64, len: u64) {
@@ -451,6 +456,9 @@ mod tests {
         let file = OsDisk::new(scratch.path()).unwrap().open("file", OpenMode::Create).unwrap();
         file.write_at(0, &[&[7; 10_000]]).unwrap();
         assert!(!file.is_uncached(5_000) && !file.is_uncached(50_000));
+        let mut bytes = Vec::with_capacity(100);
+        assert_eq!(if_cached(|| file.read_to_vec(5_000, 100, &mut bytes).unwrap()), Some(100));
+        assert_eq!(bytes, [7; 100]);
     }
 
     #[test]

@@ -20,7 +20,7 @@ use disk::Disk;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use store::auth::AuthChange;
-use store::{AppliedEvents, Entry, LeaseChange, Refusal, Reply, Store, View};
+use store::{AppliedEvents, Entry, LeaseChange, Refusal, Reply, Store, SweepStep, View};
 
 /// A file of the revision log, with the index and the file length that syncing it makes durable.
 pub type Sync<F> = (Arc<F>, Index, u64);
@@ -38,7 +38,7 @@ pub enum Effect<D: Disk> {
     Leases(Vec<LeaseChange>),
     /// Reset the lease driver to the leases of this View.
     ReplaceLeases(View<D>),
-    /// Respond to this member's requests.
+    /// Respond to this member's requests. Another thread completes a [`Reply::Unread`].
     Answer(Vec<(RequestId, Result<Reply, Refusal>)>),
     /// Report the applied index to Core.
     Applied(Applied),
@@ -223,13 +223,14 @@ impl<D: Disk> StoreDriver<D> {
         self.report_durable();
     }
 
-    /// Runs one step of reclaiming compacted space. If the sizes have changed, returns a View that replaces `published`,
-    /// so that deleted files are released even if no write follows. No key has changed, so Hub is not notified.
+    /// Finishes a step of reclaiming compacted space, from [`Store::begin_sweep`]. If the sizes have changed, returns a
+    /// View that replaces `published`, so that deleted files are released even if no write follows. No key has changed,
+    /// so Hub is not notified.
     ///
     /// # Errors
-    /// As [`Store::sweep`]: the store must not be used any more.
-    pub fn sweep(&mut self, published: &View<D>) -> Result<Option<View<D>>, Fault> {
-        self.store.sweep(limits::SWEEP_BYTES)?;
+    /// As [`Store::finish_sweep`]: the store must not be used any more.
+    pub fn finish_sweep(&mut self, step: SweepStep<D>, published: &View<D>) -> Result<Option<View<D>>, Fault> {
+        self.store.finish_sweep(step)?;
         let stats = self.store.stats();
         let resized =
             (published.size_bytes(), published.size_in_use_bytes()) != (stats.size_bytes, stats.size_in_use_bytes);

@@ -27,6 +27,7 @@ fn random(rng: &mut Rng) -> [u8; 45] {
 
 fn head(main: usize) -> Head {
     Head {
+        lease: 0,
         modified: Revision { main: main as i64, sub: 0 },
         created: (main / 3) as i64,
         version: (main % 500) as i64 + 1,

@@ -26,16 +26,16 @@ use crate::event::{Applied, ClusterChange, LeaseChange, RosterChange};
 use crate::fault::Fault;
 use crate::ids::RequestId;
 use crate::legacy::LegacyChange;
-use crate::range::range;
-use crate::read_context::OwnedReadContext;
+use crate::read_context::{OwnedReadContext, Version};
 use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::{
     AlarmReply, AuthReply, DeleteRangeReply, LeaseGrantReply, LoginReply, MemberAddReply, MembersReply, PlainReply,
-    PutReply, Reply, TxnReply,
+    PutReply, Reply, TxnReply, UnreadReply,
 };
 use crate::revlog::item::ItemKind;
 use crate::revlog::log::Log;
+use crate::revlog::resident::Resident;
 use crate::revlog::roster_item::put_roster;
 use crate::roster::{self, ChangeKind, Downgrade};
 use crate::settings::Settings;
@@ -66,10 +66,16 @@ impl<D: Disk> Store<D> {
     ///
     /// After a fault the store must not be used any more: its memory may be ahead of its disk.
     pub fn apply(&mut self, entries: &[Entry], wanted: &dyn Fn(RequestId) -> bool) -> Result<Applied, Fault> {
-        self.apply_for(entries, &|id| if wanted(id) { Interest::Response } else { Interest::None })
+        let mut applied =
+            self.apply_for(entries, &|id| if wanted(id) { Interest::Response } else { Interest::None })?;
+        for reply in applied.outcomes.iter_mut().filter_map(|(_, outcome)| outcome.as_mut().ok()) {
+            *reply = std::mem::replace(reply, Reply::Done).read()?;
+        }
+        Ok(applied)
     }
 
-    /// Like [`Store::apply`], and can report the outcome of a request without building its response.
+    /// Like [`Store::apply`], and can report the outcome of a request without building its response. A reply may be
+    /// [`Reply::Unread`].
     pub fn apply_for(&mut self, entries: &[Entry], wanted: &dyn Fn(RequestId) -> Interest) -> Result<Applied, Fault> {
         let mut applied = Applied::default();
         let mut left = entries;
@@ -105,6 +111,7 @@ fn apply_batch<'a, D: Disk>(
         applied: &mut *applied,
         size_bytes,
         compactions: Vec::new(),
+        unread: Vec::new(),
     };
     while let Some((entry, rest)) = entries.split_first() {
         assert_eq!(entry.index, applier.state.applied + 1, "entries are applied in index order without gaps");
@@ -132,6 +139,7 @@ fn apply_batch<'a, D: Disk>(
     if !compactions.is_empty() {
         let context = OwnedReadContext::new(state, writer.log());
         writer.background.hashes.schedule(&context, state.applied, &compactions);
+        writer.background.compacted_by = state.applied;
     }
     Ok(entries)
 }
@@ -170,6 +178,8 @@ struct Applier<'a, F> {
     size_bytes: u64,
     /// The new and the previous compacted revision of each compaction in the batch.
     compactions: Vec<(i64, i64)>,
+    /// The versions that the reply to the current entry lacks.
+    unread: Vec<Version>,
 }
 
 /// A refusal is a response to the client. A fault stops the process.
@@ -253,8 +263,22 @@ impl<F: DiskFile> Applier<'_, F> {
             }
             Command::Nothing => Ok(Reply::Done),
         };
+        let unread = std::mem::take(&mut self.unread);
+        let outcome = if unread.is_empty() { outcome } else { outcome.map(|reply| self.with_unread(reply, unread)) };
         // The entry was applied here as on every member. Exceeding the local quota changes only the response.
         Ok(if fits { outcome } else { outcome.and(Err(Refusal::NoSpace)) })
+    }
+
+    fn with_unread(&self, reply: Reply, unread: Vec<Version>) -> Reply {
+        // A reply that waits for the disk must not keep old frames in memory.
+        let log = Log { resident: Resident::default(), ..self.log.clone() };
+        let size_bytes = unread.iter().map(Version::size_bytes).sum();
+        let read = move || {
+            let records = unread.iter().map(|version| (version.location, version.modified));
+            log.prefetch(records.clone());
+            records.map(|(location, revision)| Ok(log.record(location, revision)?.kv())).collect()
+        };
+        Reply::Unread(Box::new(UnreadReply::new(reply, size_bytes, Arc::new(read))))
     }
 
     /// Whether a command fits in the quota.
@@ -266,7 +290,7 @@ impl<F: DiskFile> Applier<'_, F> {
 
     /// Begins a revision.
     fn write(&mut self) -> Write<'_, F> {
-        Write::new(self.state, self.log, self.batch, self.stats)
+        Write::new(self.state, self.log, self.batch, self.stats, &mut self.unread)
     }
 
     fn plain(&self) -> PlainReply {
@@ -277,9 +301,7 @@ impl<F: DiskFile> Applier<'_, F> {
         if !wants_response {
             return Ok(Ok(Reply::Done));
         }
-        self.stats.ranges += 1;
-        let response = range(&self.write().context(), request);
-        match response {
+        match self.write().range(request) {
             Ok(reply) => Ok(Ok(Reply::Range(reply))),
             Err(ReadError::Refusal(refusal)) => Ok(Err(refusal)),
             Err(ReadError::Fault(fault)) => Err(fault),

@@ -11,7 +11,6 @@ use proto::etcdserverpb as pb;
 use proto::membershippb as mb;
 
 use crate::auth::{self, CallerRef, Operation};
-use crate::entry::{Entry, EntryKind};
 use crate::ids::{LeaseId, RequestId};
 use crate::legacy::{self, LegacyChange};
 use crate::nested;
@@ -75,10 +74,6 @@ const LEGACY_ID: u32 = 1;
 const LEGACY_V2: u32 = 2;
 const HEADER: u32 = 100;
 const DOWNGRADE_VERSION_TEST: u32 = 9900;
-/// The field numbers of a put, of its key, and of its last field that does not need the previous value.
-const PUT: u32 = 4;
-const PUT_KEY: u32 = 1;
-const PUT_LEASE: u32 = 3;
 /// The field numbers of a grant, a revocation and a checkpoint.
 const LEASE_CHANGES: [u32; 3] = [8, 9, 11];
 
@@ -159,60 +154,6 @@ pub fn may_restrict_access(data: &Bytes) -> bool {
             | R::RoleGrantPermission(_)
             | R::RoleRevokePermission(_)
     )
-}
-
-/// The limits of a cheap batch, in entries and in bytes.
-const CHEAP_ENTRIES: usize = 4;
-const CHEAP_BYTES: usize = 16 << 10;
-
-/// Whether applying these entries takes no longer than a few puts and reads no previous value. This is true of empty
-/// entries, and of plain puts whose key and lease `is_cheap_put` accepts. Only the structure is inspected. A
-/// malformed entry is not cheap.
-pub(crate) fn are_cheap(entries: &[Entry], is_cheap_put: impl Fn(&[u8], LeaseId) -> bool) -> bool {
-    entries.len() <= CHEAP_ENTRIES
-        && entries.iter().map(|entry| entry.data.len()).sum::<usize>() <= CHEAP_BYTES
-        && entries
-            .iter()
-            .all(|entry| entry.kind == EntryKind::Normal && is_cheap(&entry.data, &is_cheap_put).unwrap_or(false))
-}
-
-fn is_cheap(mut data: &[u8], is_cheap_put: impl Fn(&[u8], LeaseId) -> bool) -> Option<bool> {
-    while !data.is_empty() {
-        let (field, body) = take_field(&mut data)?;
-        if field != HEADER && !(field == PUT && plain_put(body).is_some_and(|(key, lease)| is_cheap_put(key, lease))) {
-            return Some(false);
-        }
-    }
-    Some(true)
-}
-
-/// The key and lease of a put without prev_kv, ignore_value and ignore_lease.
-fn plain_put(mut put: &[u8]) -> Option<(&[u8], LeaseId)> {
-    let (mut key, mut lease) = (&[][..], 0);
-    while !put.is_empty() {
-        match decode_key(&mut &put[..]).ok()? {
-            (PUT_KEY, _) => key = take_field(&mut put)?.1,
-            (PUT_LEASE, WireType::Varint) => {
-                decode_key(&mut put).ok()?;
-                lease = decode_varint(&mut put).ok()? as LeaseId;
-            }
-            (field, wire_type) if field < PUT_LEASE => {
-                decode_key(&mut put).ok()?;
-                skip_field(wire_type, field, &mut put, Default::default()).ok()?;
-            }
-            _ => return None,
-        }
-    }
-    Some((key, lease))
-}
-
-/// Consumes a length-delimited field. `None` for any other wire type.
-fn take_field<'a>(data: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
-    let (field, WireType::LengthDelimited) = decode_key(data).ok()? else { return None };
-    let length = usize::try_from(decode_varint(data).ok()?).ok()?;
-    let (body, tail) = data.split_at_checked(length)?;
-    *data = tail;
-    Some((field, body))
 }
 
 fn malformed() -> String {
@@ -305,36 +246,6 @@ mod tests {
         let (id, _, command) = decode(&data).unwrap();
         assert_eq!(id, 0xbcee_a204_6224_4304);
         assert!(matches!(command, Command::Legacy(LegacyChange::ClusterVersion(version)) if version == "3.5.0"));
-    }
-
-    #[test]
-    fn plain_puts_are_cheap() {
-        let entry = |data: Bytes| Entry { index: 1, term: 1, kind: EntryKind::Normal, data };
-        let put = |put: pb::PutRequest| {
-            let key = Bytes::from_static(b"key");
-            entry(with_header(pb::InternalRaftRequest {
-                put: Some(pb::PutRequest { key, ..put }),
-                ..Default::default()
-            }))
-        };
-        let plain = put(pb::PutRequest { value: Bytes::from_static(b"v"), lease: -1, ..Default::default() });
-        let empty = entry(Bytes::new());
-        let is_key = |key: &[u8], lease| key == b"key" && lease <= 0;
-        assert!(are_cheap(&[plain.clone(), empty.clone()], is_key));
-        assert!(!are_cheap(std::slice::from_ref(&plain), |_, _| false));
-        assert!(!are_cheap(&vec![plain.clone(); CHEAP_ENTRIES + 1], is_key));
-        for long in [
-            put(pb::PutRequest { lease: 7, ..Default::default() }),
-            put(pb::PutRequest { prev_kv: true, ..Default::default() }),
-            put(pb::PutRequest { ignore_value: true, ..Default::default() }),
-            put(pb::PutRequest { ignore_lease: true, ..Default::default() }),
-            put(pb::PutRequest { value: vec![0; CHEAP_BYTES].into(), ..Default::default() }),
-            entry(with_header(pb::InternalRaftRequest { txn: Some(Default::default()), ..Default::default() })),
-            entry(Bytes::from_static(b"\x22\x7f")),
-            Entry { kind: EntryKind::ConfChange, ..empty },
-        ] {
-            assert!(!are_cheap(&[plain.clone(), long], is_key));
-        }
     }
 
     /// etcd 3.5 logs this whenever a client sends it, so it must not stop any member.

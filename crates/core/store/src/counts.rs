@@ -95,7 +95,7 @@ mod tests {
 
     fn keys() -> Keys {
         let location = Location { segment: 0, offset: 0, size_bytes: 0 };
-        let head = Head { modified: Revision::default(), created: 1, version: 1, location };
+        let head = Head { modified: Revision::default(), created: 1, version: 1, lease: 0, location };
         Keys::bulk((0..20_000).map(|number| (key(number), head)))
     }
 

@@ -3,8 +3,8 @@
 //! This is replicated state only: the granted TTL and, after a checkpoint, the remaining TTL. Keeper handles expiry.
 //! This module must never read a clock, so that the same entries give the same leases on every member.
 //!
-//! A key is attached to at most one lease, which is stored in the key's newest record. The caller passes the old and
-//! the new lease when a key changes ([`Leases::reattach`]), so there is no index from keys to leases to maintain.
+//! A key is attached to at most one lease, which is stored in the key's head and newest record. The caller passes the
+//! old and the new lease when a key changes ([`Leases::reattach`]).
 //!
 //! Clones share everything and cost O(1), so that each View has its own.
 

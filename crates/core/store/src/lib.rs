@@ -39,9 +39,11 @@ pub mod snapshot;
 mod admit;
 mod apply;
 mod batch;
+mod cheap;
 mod command;
 mod compact;
 mod counts;
+mod dead;
 mod entry;
 mod event;
 mod hashes;
@@ -71,7 +73,7 @@ pub use admit::request_cost_bytes;
 pub use alarm::{Alarm, AlarmKind, Alarms};
 pub use apply::{Interest, Undecodable, check_decodable};
 pub use command::{ChangedLeases, leases_changed_by, may_restrict_access};
-pub use compact::FinishedCompaction;
+pub use compact::{FinishedCompaction, SweepStep};
 pub use entry::{Entry, EntryKind};
 pub use event::{Applied, AppliedEvents, ClusterChange, Event, EventKind, Events, LeaseChange, RosterChange};
 pub use fault::{Fault, WaitForSpace};
@@ -85,7 +87,7 @@ pub use records::{Record, Records};
 pub use refusal::Refusal;
 pub use reply::{
     AlarmReply, AuthBody, AuthReply, DeleteRangeReply, Header, LeaseGrantReply, LoginReply, MemberAddReply,
-    MembersReply, OpReply, PlainReply, PutReply, RangePart, RangeReply, Reply, TxnReply,
+    MembersReply, OpReply, PlainReply, PutReply, RangePart, RangeReply, Reply, TxnReply, UnreadReply,
 };
 pub use restore::RestoredCluster;
 pub use revision::Revision;

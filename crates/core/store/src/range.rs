@@ -96,6 +96,19 @@ pub(crate) fn range<F: DiskFile>(
     Ok(RangeReply { kvs: hits.into_iter().map(read).collect::<Result<_, Fault>>()?, ..summary })
 }
 
+/// Like [`range`], for a command. See [`ReadContext::kv_or_unread`].
+pub(crate) fn range_or_unread<F: DiskFile>(
+    context: &ReadContext<'_, F>,
+    request: &RangeRequest,
+    unread: &mut Vec<Version>,
+) -> Result<RangeReply, ReadError> {
+    let Some((hits, summary)) = select(context, request, usize::MAX)? else {
+        unreachable!("no response exceeds usize::MAX")
+    };
+    let kvs = hits.into_iter().map(|hit| hit.kv.unwrap_or_else(|| context.kv_or_unread(hit.version, unread)));
+    Ok(RangeReply { kvs: kvs.collect(), ..summary })
+}
+
 /// Executes a range request on a view, and encodes the response in one allocation. `None` if the response, or the
 /// candidates for it, exceed about `bytes_max`.
 pub(crate) fn encoded_within<F: DiskFile>(

@@ -9,9 +9,11 @@ use disk::DiskFile;
 use crate::batch::Batch;
 use crate::counts::Counts;
 use crate::fault::Fault;
+use crate::ids::LeaseId;
 use crate::keys::{Head, Keys, Location};
+use crate::lease::NO_LEASE;
 use crate::revision::Revision;
-use crate::revlog::log::{Log, Record};
+use crate::revlog::log::{Log, Record, is_leased};
 use crate::revlog::lookup::Found;
 use crate::state::State;
 
@@ -108,6 +110,12 @@ impl Version {
     }
 }
 
+/// The lease of a key, if its head has it. The index file omits a lease that does not exist, which an old snapshot of
+/// etcd can name.
+pub(crate) fn known_lease(head: &Head) -> Option<LeaseId> {
+    (head.lease != NO_LEASE || !is_leased(head.location)).then_some(head.lease)
+}
+
 impl<'a, F> ReadContext<'a, F> {
     /// The context of a state whose changes are all in `log`.
     pub(crate) fn new(state: &'a State, log: &'a Log<F>) -> ReadContext<'a, F> {
@@ -125,10 +133,25 @@ impl<F: DiskFile> ReadContext<'_, F> {
         }
     }
 
+    /// The lease of the key with this `head`. Reads nothing, unless that lease does not exist.
+    pub(crate) fn lease_of(&self, head: &Head) -> Result<LeaseId, Fault> {
+        let read = || Ok(self.record(head.location, head.modified)?.change().kv_fields.lease);
+        known_lease(head).map_or_else(read, Ok)
+    }
+
+    /// The KeyValue of a version for the reply to a command. If it is not in memory, the result is empty and the version
+    /// is added to `unread`.
+    pub(crate) fn kv_or_unread(&self, version: Version, unread: &mut Vec<Version>) -> Bytes {
+        let in_batch = self.batch.and_then(|batch| batch.record(version.location));
+        let record = in_batch.or_else(|| self.log.resident_record(version.location));
+        unread.extend(record.is_none().then_some(version));
+        record.map(Record::kv).unwrap_or_default()
+    }
+
     /// The version of the key with this `head` at main revision `at`, or `None` if the key did not exist then. `at`
     /// must not be below the compacted revision. Reads nothing.
     pub(crate) fn version_at(&self, head: &Head, at: i64) -> Option<Version> {
-        let Head { modified, created, version, location } = *head;
+        let Head { modified, created, version, location, .. } = *head;
         if modified.main <= at {
             let numbers = Some(Numbers { created, version });
             return (!head.is_tombstone()).then_some(Version { modified, location, numbers });

@@ -11,11 +11,10 @@ use disk::segment::BODY_BYTES_MAX;
 use proto::raftpb::ConfState;
 
 use crate::chain::{self, Chain, Link};
-use crate::compact::{FinishedCompaction, Reclaimer};
+use crate::compact::{FinishedCompaction, Reclaimer, SweepStep};
 use crate::entry::Entry;
 use crate::fault::{Fault, WaitForSpace};
 use crate::ids::{Index, Term};
-use crate::revlog::log::is_leased;
 use crate::settings::Settings;
 use crate::snapshot;
 use crate::state::State;
@@ -25,8 +24,6 @@ use crate::view::View;
 
 /// The maximum overhead of a cheap entry in the revision log.
 const CHEAP_FRAME_BYTES: u64 = 256;
-/// The most keys of a lease whose permissions a cheap entry checks.
-const CHEAP_LEASE_KEYS: usize = 32;
 
 /// The replicated state and its revision log.
 pub struct Store<D: Disk> {
@@ -80,14 +77,7 @@ impl<D: Disk> Store<D> {
 
     /// Whether applying these entries does no disk I/O and takes no longer than a few puts.
     pub fn is_cheap(&self, entries: &[Entry]) -> bool {
-        // Overwriting a leased key must read its record to find the lease to detach it from.
-        let is_blind_write = |key: &[u8]| self.state.keys.get(key).is_none_or(|head| !is_leased(head.location));
-        // Attaching a key to a lease needs permission for each key that the lease already has.
-        let is_quickly_checked = |id| {
-            !self.state.auth.is_enabled()
-                || self.state.leases.get(id).is_none_or(|lease| lease.key_count() <= CHEAP_LEASE_KEYS)
-        };
-        crate::command::are_cheap(entries, |key, lease| is_blind_write(key) && is_quickly_checked(lease))
+        crate::cheap::are_cheap(&self.state, entries)
             && !self.writer.wants_rotation(&self.state)
             && !self
                 .writer
@@ -195,13 +185,29 @@ impl<D: Disk> Store<D> {
         self.state.chain.adopt(base, index, remote)
     }
 
-    /// Runs one step of reclaiming the space of compacted records, reading about `budget_bytes`. Returns the number of
+    /// Reclaims space of compacted records on this thread, reading about `budget_bytes`. Returns the number of
     /// bytes freed. Existing views are not affected.
     ///
     /// Live records are copied before their segments are removed. A rewrite starts only if it fits on the disk, and is
     /// aborted if it still runs out of space.
-    pub fn sweep(&mut self, budget_bytes: u64) -> Result<u64, Fault> {
-        self.reclaimer.sweep(&mut self.writer, &mut self.state, &mut self.stats, budget_bytes)
+    pub fn sweep(&mut self, mut budget_bytes: u64) -> Result<u64, Fault> {
+        let mut freed_bytes = 0;
+        while budget_bytes > 0 {
+            let mut step = self.begin_sweep()?;
+            budget_bytes = step.run(budget_bytes);
+            freed_bytes += self.finish_sweep(step)?;
+        }
+        Ok(freed_bytes)
+    }
+
+    /// Begins a step of [`Store::sweep`]. The earlier step must be finished. The store may be used while the step runs.
+    pub fn begin_sweep(&mut self) -> Result<SweepStep<D>, Fault> {
+        self.reclaimer.begin(&mut self.writer, &self.state)
+    }
+
+    /// Finishes a step, after [`SweepStep::run`].
+    pub fn finish_sweep(&mut self, step: SweepStep<D>) -> Result<u64, Fault> {
+        self.reclaimer.finish(step, &mut self.writer, &mut self.state, &mut self.stats)
     }
 
     /// Whether [`Store::sweep`] can make progress. Call it after a compaction, after each step, and periodically,

@@ -18,7 +18,6 @@ use crate::read_context::ReadContext;
 use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::{OpReply, RangeReply, TxnReply};
-use crate::revlog::log::is_leased;
 
 /// A txn whose compares have been evaluated: the operations of the branches taken.
 #[derive(Debug)]
@@ -37,6 +36,13 @@ pub(crate) enum Operation<'a> {
     Txn(Plan<'a>),
     /// An empty operation. The checks before a proposal reject these.
     Nothing,
+}
+
+impl Operation<'_> {
+    /// The key of a put.
+    pub(crate) fn put_key(&self) -> Option<&[u8]> {
+        if let Operation::Put(request) = self { Some(&request.key) } else { None }
+    }
 }
 
 impl<'a> Plan<'a> {
@@ -170,8 +176,7 @@ fn holds_for<F: DiskFile>(context: &ReadContext<'_, F>, compare: &Compare, head:
         Ok(CompareTarget::Version) => head.version,
         Ok(CompareTarget::Create) => head.created,
         Ok(CompareTarget::Mod) => head.modified.main,
-        Ok(CompareTarget::Lease) if !is_leased(head.location) => NO_LEASE,
-        Ok(CompareTarget::Lease) => context.record(head.location, head.modified)?.change().kv_fields.lease,
+        Ok(CompareTarget::Lease) => context.lease_of(head)?,
         Ok(CompareTarget::Value) => {
             let record = context.record(head.location, head.modified)?;
             let operand: &[u8] = match &compare.target_union {

@@ -5,23 +5,26 @@
 
 use bytes::Bytes;
 use disk::DiskFile;
-use proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
+use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 
 use crate::batch::Batch;
 use crate::fault::Fault;
 use crate::ids::LeaseId;
 use crate::keys::{Head, KeyRange, Keys};
 use crate::lease::{Leases, NO_LEASE};
-use crate::range::range;
-use crate::read_context::ReadContext;
+use crate::range::range_or_unread;
+use crate::read_context::{ReadContext, Version};
 use crate::read_error::ReadError;
 use crate::reply::key_value::KeyValueRef;
 use crate::reply::{DeleteRangeReply, OpReply, PutReply, RangeReply, TxnReply};
 use crate::revision::Revision;
-use crate::revlog::log::{Log, is_leased};
+use crate::revlog::log::Log;
 use crate::state::State;
 use crate::stats::Stats;
 use crate::txn::{Operation, Plan};
+
+/// The keys of this many operations are looked up together.
+const WARMED_OPERATIONS: usize = 16;
 
 /// The write transaction of one entry.
 #[derive(Debug)]
@@ -30,6 +33,8 @@ pub(crate) struct Write<'a, F> {
     log: &'a Log<F>,
     batch: &'a mut Batch,
     stats: &'a mut Stats,
+    /// The versions that the reply still lacks.
+    unread: &'a mut Vec<Version>,
     /// The number of changes so far.
     changes: u32,
     /// The keys before the first change. Set only in a txn that may need them, because a clone makes the next change
@@ -43,8 +48,9 @@ impl<'a, F: DiskFile> Write<'a, F> {
         log: &'a Log<F>,
         batch: &'a mut Batch,
         stats: &'a mut Stats,
+        unread: &'a mut Vec<Version>,
     ) -> Write<'a, F> {
-        Write { state, log, batch, stats, changes: 0, before: None }
+        Write { state, log, batch, stats, unread, changes: 0, before: None }
     }
 
     /// The current state, including the changes so far.
@@ -85,45 +91,53 @@ impl<'a, F: DiskFile> Write<'a, F> {
     /// Executes a validated put. Returns the previous KeyValue if `prev_kv` is set and a response is wanted.
     pub(crate) fn put(&mut self, request: &PutRequest, wants_response: bool) -> Result<Option<Bytes>, Fault> {
         self.stats.puts += 1;
-        let old = self.state.keys.get(&request.key);
-        let live = old.filter(|head| !head.is_tombstone());
-        let reuses_previous = request.ignore_value || request.ignore_lease;
-        let old_leased = live.is_some_and(|head| is_leased(head.location));
-        let record = match live {
-            Some(head) if reuses_previous || old_leased || (request.prev_kv && wants_response) => {
-                Some(self.context().record(head.location, head.modified)?)
-            }
-            // If this txn has deleted the key, `ignore_value` and `ignore_lease` use its state before the txn. (etcd's
-            // checks accept this case too, and etcd then exits.)
-            None if reuses_previous => self.record_before(&request.key)?,
-            _ => None,
+        let reused = (request.ignore_value || request.ignore_lease).then(|| self.reused(&request.key));
+        let lease = match reused.filter(|_| request.ignore_lease) {
+            Some(head) => self.context().lease_of(&head)?,
+            None => request.lease,
         };
-        let old_fields = record.as_ref().map(|record| record.change().kv_fields).unwrap_or_default();
-        let lease = if request.ignore_lease { old_fields.lease } else { request.lease };
-        let value = if request.ignore_value { old_fields.value } else { &request.value };
-        let old_lease = if old_leased { old_fields.lease } else { NO_LEASE };
+        let record = reused.filter(|_| request.ignore_value);
+        let record = record.map(|head| self.context().record(head.location, head.modified)).transpose()?;
+        let value = record.as_ref().map_or(&request.value[..], |record| record.change().kv_fields.value);
         self.stats.put_bytes += (request.key.len() + value.len()) as u64;
 
         let revision = self.next();
-        let kv = KeyValueRef {
-            key: &request.key,
-            create_revision: live.map_or(revision.main, |head| head.created),
-            mod_revision: revision.main,
-            version: live.map_or(1, |head| head.version + 1),
-            value,
-            lease,
-        };
-        let location = self.batch.change(false, revision, old.map(|head| head.modified), &kv);
-        let head = Head { modified: revision, created: kv.create_revision, version: kv.version, location };
-        self.state.keys.insert(&request.key, head);
+        let old = self.state.keys.update(&request.key, |old| {
+            let live = old.filter(|head| !head.is_tombstone());
+            let (created, version) = live.map_or((revision.main, 1), |head| (head.created, head.version + 1));
+            let (key, mod_revision) = (&request.key, revision.main);
+            let kv = KeyValueRef { key, create_revision: created, mod_revision, version, value, lease };
+            let location = self.batch.change(false, revision, old.map(|head| head.modified), &kv);
+            Head { modified: revision, created, version, lease, location }
+        });
+        let live = old.filter(|head| !head.is_tombstone());
+        let old_lease = live.map_or(Ok(NO_LEASE), |head| self.context().lease_of(&head))?;
         self.reattach(&request.key, old_lease, lease);
-        Ok(record.filter(|_| request.prev_kv && wants_response && live.is_some()).map(|record| record.kv()))
+        Ok(live.filter(|_| request.prev_kv && wants_response).map(|head| self.kv_for_reply(&head)))
     }
 
-    /// The record of a key as it was before the first change.
-    fn record_before(&self, key: &[u8]) -> Result<Option<crate::revlog::log::Record>, Fault> {
-        let head = self.before.as_ref().and_then(|keys| keys.get(key)).filter(|head| !head.is_tombstone());
-        head.map(|head| self.context().record(head.location, head.modified)).transpose()
+    /// Executes a range for a reply.
+    pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeReply, ReadError> {
+        self.stats.ranges += 1;
+        self.for_reply(|context, unread| range_or_unread(context, request, unread))
+    }
+
+    fn kv_for_reply(&mut self, head: &Head) -> Bytes {
+        self.for_reply(|context, unread| context.kv_or_unread(Version::new(head.modified, head.location), unread))
+    }
+
+    fn for_reply<T>(&mut self, read: impl FnOnce(&ReadContext<'_, F>, &mut Vec<Version>) -> T) -> T {
+        let mut unread = std::mem::take(self.unread);
+        let result = read(&self.context(), &mut unread);
+        *self.unread = unread;
+        result
+    }
+
+    /// The version of a key that `ignore_value` and `ignore_lease` refer to. If this txn has deleted the key, it is the
+    /// one before the txn. (etcd's checks accept this case too, and etcd then exits.)
+    fn reused(&self, key: &[u8]) -> Head {
+        let live = |keys: &Keys| keys.get(key).filter(|head| !head.is_tombstone());
+        live(&self.state.keys).or_else(|| live(self.before.as_ref()?)).expect("the key was checked to exist")
     }
 
     fn reattach(&mut self, key: &[u8], old: LeaseId, new: LeaseId) {
@@ -154,15 +168,10 @@ impl<'a, F: DiskFile> Write<'a, F> {
         keys.retain(|(_, head)| !head.is_tombstone());
         let mut prev_kvs = Vec::new();
         if request.prev_kv && wants_response {
-            for (_, head) in &keys {
-                prev_kvs.push(self.context().record(head.location, head.modified)?.kv());
-            }
+            prev_kvs.extend(keys.iter().map(|(_, head)| self.kv_for_reply(head)));
         }
         for (key, head) in &keys {
-            if is_leased(head.location) {
-                let lease = self.context().record(head.location, head.modified)?.change().kv_fields.lease;
-                self.reattach(key, lease, NO_LEASE);
-            }
+            self.reattach(key, self.context().lease_of(head)?, NO_LEASE);
             self.delete_head(key, head);
         }
         Ok((keys.len() as i64, prev_kvs))
@@ -179,7 +188,7 @@ impl<'a, F: DiskFile> Write<'a, F> {
         let revision = self.next();
         let kv = KeyValueRef { key, mod_revision: revision.main, ..KeyValueRef::default() };
         let location = self.batch.change(true, revision, Some(old.modified), &kv);
-        self.state.keys.insert(key, Head { modified: revision, created: 0, version: 0, location });
+        self.state.keys.insert(key, Head { modified: revision, created: 0, version: 0, lease: NO_LEASE, location });
     }
 
     /// Executes a validated txn. Its ranges are skipped if no response is wanted.
@@ -188,19 +197,19 @@ impl<'a, F: DiskFile> Write<'a, F> {
             self.before = Some(self.state.keys.clone());
         }
         let mut responses = Vec::with_capacity(plan.operations.len());
-        for operation in &plan.operations {
+        for (number, operation) in plan.operations.iter().enumerate() {
+            if number % WARMED_OPERATIONS == 0 && plan.operations.len() - number > 1 {
+                let next = plan.operations[number..].iter().take(WARMED_OPERATIONS);
+                self.state.keys.warm(&next.filter_map(Operation::put_key).collect::<Vec<_>>());
+            }
             responses.push(match operation {
-                Operation::Range(request) if wants_response => {
-                    self.stats.ranges += 1;
-                    let response = range(&self.context(), request);
-                    OpReply::Range(match response {
-                        Ok(reply) => reply,
-                        Err(ReadError::Fault(fault)) => return Err(fault),
-                        Err(ReadError::Refusal(refusal)) => {
-                            unreachable!("a range that was checked is refused: {refusal}")
-                        }
-                    })
-                }
+                Operation::Range(request) if wants_response => OpReply::Range(match self.range(request) {
+                    Ok(reply) => reply,
+                    Err(ReadError::Fault(fault)) => return Err(fault),
+                    Err(ReadError::Refusal(refusal)) => {
+                        unreachable!("a range that was checked is refused: {refusal}")
+                    }
+                }),
                 Operation::Range(_) | Operation::Nothing => {
                     OpReply::Range(RangeReply { revision: self.revision(), ..RangeReply::default() })
                 }

@@ -16,7 +16,7 @@ mod v2_expiry;
 mod version;
 
 pub use error::{Error, Unavailable};
-pub use proposals::Origin;
+pub use proposals::{Origin, Response};
 pub use retry_buffer::RetryBuffer;
 
 use crate::metrics;

@@ -32,6 +32,8 @@ pub struct Shares {
     pub(crate) maintenance: Scheduler,
     /// The threads for long reads.
     pub reads: Scheduler,
+    /// The threads for short reads that wait for the disk. They do not queue behind lists.
+    pub(crate) uncached: Scheduler,
     /// The connections on which a follower sends lease requests to the leader.
     pub(crate) forwards: Scheduler,
     /// The memory of long responses, in bytes.
@@ -49,6 +51,7 @@ impl Default for Shares {
             writes: Scheduler::new("writes", WRITES),
             maintenance: Scheduler::new("maintenance", Limits { shared: 1_024, reserve: 1_024, ..WRITES }),
             reads: Scheduler::new("reads", slots((2 * processors).min(64), 8)),
+            uncached: Scheduler::new("uncached", slots(8, 4)),
             forwards: Scheduler::new("forwards", slots(forwards - forwards / 4, forwards / 4)),
             responses: Scheduler::new("responses", RESPONSES),
             snapshots: Scheduler::new("snapshots", slots(8, 4)),
@@ -66,15 +69,25 @@ impl Shares {
         is_long: bool,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        if !is_long {
-            return work();
+        if is_long { on_thread(&self.reads, flow, work).await } else { work() }
+    }
+
+    /// Like [`Shares::read_reserved`], for work that reads records and has no effects. Short work also leaves the calling
+    /// thread if it would wait for the disk. It is then repeated.
+    pub async fn read_records<T: Send + 'static>(
+        &self,
+        flow: &Flow,
+        is_long: bool,
+        reservation: &mut Option<Grant>,
+        work: impl Fn() -> T + Send + 'static,
+    ) -> T {
+        if !is_long && let Some(outcome) = disk::if_cached(&work) {
+            return outcome;
         }
-        // Boxed, to keep the futures of short requests small.
-        let scheduled = async {
-            let grant = self.reads.acquire(flow, 1).await;
-            net::blocking(move || (work(), grant).0).await
-        };
-        Box::pin(scheduled).await
+        let (threads, lent) = (if is_long { &self.reads } else { &self.uncached }, reservation.take());
+        let outcome;
+        (outcome, *reservation) = on_thread(threads, flow, move || (work(), lent)).await;
+        outcome
     }
 
     /// Like [`Shares::read`], for work with reserved memory. The reservation lasts as long as the work, also if the call
@@ -94,9 +107,24 @@ impl Shares {
 
     /// The requests that are waiting.
     pub fn backlogs(&self) -> Vec<Backlog> {
-        let Shares { writes, maintenance, reads, forwards, responses, snapshots } = self;
-        [writes, maintenance, reads, forwards, responses, snapshots].into_iter().flat_map(Scheduler::backlogs).collect()
+        let Shares { writes, maintenance, reads, uncached, forwards, responses, snapshots } = self;
+        [writes, maintenance, reads, uncached, forwards, responses, snapshots]
+            .into_iter()
+            .flat_map(Scheduler::backlogs)
+            .collect()
     }
+}
+
+/// Runs `work` on one of these threads, in the turn of `flow`. Boxed, to keep the futures of short requests small.
+fn on_thread<T: Send + 'static>(
+    threads: &Scheduler,
+    flow: &Flow,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> impl Future<Output = T> + Send {
+    Box::pin(async move {
+        let grant = threads.acquire(flow, 1).await;
+        net::blocking(move || (work(), grant).0).await
+    })
 }
 
 /// The cost of a proposal, from the work of its command and the sizes of its entry and response.

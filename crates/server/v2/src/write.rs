@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::plan::{self, Plan};
 use crate::request::Write;
 use crate::tree::Node;
-use node::{Handle, Origin, Unavailable};
+use node::{Handle, Origin, Response, Unavailable};
 use proto::etcdserverpb::InternalRaftRequest;
 use std::time::Instant;
 use store::auth::{Caller, ROOT};
@@ -63,7 +63,11 @@ pub(crate) async fn propose(
     action: Action,
     Plan { txn, path, record }: Plan,
 ) -> Result<Option<Change>, node::Error> {
-    let proposed = handle.propose_for_client(origin, InternalRaftRequest { txn: Some(txn), ..Default::default() }, 0);
+    let proposed = handle.propose_for_client(
+        origin,
+        InternalRaftRequest { txn: Some(txn), ..Default::default() },
+        Response::Short,
+    );
     let Reply::Txn(reply) = proposed.await? else { unreachable!("a txn has a Txn reply") };
     if !reply.succeeded {
         return Ok(None);

@@ -26,7 +26,7 @@ use proto::etcdserverpb::InternalRaftRequest;
 use raft::Append;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
-use store::{AppliedEvents, IndexWriter, LeaseChange, Scrub, View};
+use store::{AppliedEvents, IndexWriter, LeaseChange, Scrub, SweepStep, View};
 
 pub use job::{Done, Job};
 pub use mutations::mutate_repair;
@@ -56,6 +56,8 @@ pub struct Member {
     pub store_busy: bool,
     /// Pending syncs of the revision log.
     syncs: VecDeque<Sync<SimFile>>,
+    /// A step of a sweep that has begun. Other jobs run before it is finished.
+    sweep: Option<SweepStep<SimDisk>>,
     /// The disk is syncing for Store.
     pub sync_busy: bool,
     /// A subtick is scheduled.
@@ -214,6 +216,7 @@ impl Member {
             store_jobs: VecDeque::new(),
             store_busy: false,
             syncs: VecDeque::new(),
+            sweep: None,
             sync_busy: false,
             awaits_subtick: false,
             index: None,

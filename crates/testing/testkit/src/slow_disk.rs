@@ -1,6 +1,6 @@
 //! Delays, blocks or fails the syncs and writes of a process below a directory. Needs no privileges.
 //!
-//! Reads, changes of directories and `write` are not affected. Quorate writes its data with `pwrite`, and etcd syncs
+//! Reads can be blocked on request. Changes of directories and `write` are not affected. Quorate writes its data with `pwrite`, and etcd syncs
 //! after each `write`. A blocked process can still be killed.
 
 use crate::seccomp::{Call, Listener};
@@ -22,6 +22,9 @@ const SYNCS_AND_WRITES: &[c_long] = &[
     libc::SYS_ftruncate,
 ];
 
+/// A read that may wait, and one that takes only what is cached.
+const READS: &[c_long] = &[libc::SYS_pread64, libc::SYS_preadv2];
+
 /// Controls the disk of the processes that [`SlowDisk::attach`] starts. It has at most one fault, and none at first.
 #[derive(Clone, Default)]
 pub struct SlowDisk(Arc<Shared>);
@@ -38,6 +41,7 @@ struct State {
     /// Counts the changes of `fault`.
     generation: u64,
     affected_calls: u64,
+    watches_reads: bool,
 }
 
 struct Fault {
@@ -53,7 +57,8 @@ impl SlowDisk {
     /// # Errors
     /// If the kernel refuses the seccomp filter.
     pub fn attach<T: Send>(&self, start: impl FnOnce() -> T + Send) -> io::Result<T> {
-        let filtered = || Listener::install(SYNCS_AND_WRITES).map(|listener| (listener, start()));
+        let calls = [SYNCS_AND_WRITES, if self.state().watches_reads { READS } else { &[] }].concat();
+        let filtered = || Listener::install(&calls).map(|listener| (listener, start()));
         let (listener, started) = thread::scope(|scope| scope.spawn(filtered).join().expect("`start` returns"))?;
         let disk = self.clone();
         thread::spawn(move || disk.supervise(&listener));
@@ -68,6 +73,16 @@ impl SlowDisk {
     /// Blocks each sync and write below an existing directory.
     pub fn hang(&self, directory: &Path) {
         self.set(Some(Fault::new(directory, SYNCS_AND_WRITES, Duration::MAX)));
+    }
+
+    /// Makes [`SlowDisk::hang_reads`] work for the processes that start later. It slows all their reads.
+    pub fn watch_reads(&self) {
+        self.state().watches_reads = true;
+    }
+
+    /// Blocks each read below an existing directory, and reports its files as not cached.
+    pub fn hang_reads(&self, directory: &Path) {
+        self.set(Some(Fault::new(directory, READS, Duration::MAX)));
     }
 
     /// Fails each sync below an existing directory.
@@ -97,7 +112,7 @@ impl SlowDisk {
 
     fn set(&self, fault: Option<Fault>) {
         let mut state = self.state();
-        *state = State { fault, generation: state.generation + 1, affected_calls: 0 };
+        *state = State { fault, generation: state.generation + 1, affected_calls: 0, ..*state };
         self.0.changed.notify_all();
     }
 
@@ -110,6 +125,10 @@ impl SlowDisk {
                     listener.resume(&call);
                     continue;
                 };
+                if c_long::from(call.data.nr) == libc::SYS_preadv2 {
+                    listener.fail(&call, libc::EAGAIN);
+                    continue;
+                }
                 let (delay, error, generation) = (fault.delay, fault.error, state.generation);
                 state.affected_calls += 1;
                 if let Some(error) = error {

@@ -21,6 +21,10 @@ use std::{
     sync::Arc,
 };
 
+use bytes::BufMut;
+
+use super::warm::warm;
+
 /// The size of a suffix's start, in bytes.
 const START_LEN: usize = 4;
 
@@ -106,14 +110,14 @@ impl Block {
             bytes.extend_from_slice(head);
             bytes.extend_from_slice(tail);
         }
-        Block::from_bytes(&bytes, prefix_len, strings.len(), wide)
+        Block::from_bytes(bytes.into(), prefix_len, strings.len(), wide)
     }
 
-    fn from_bytes(bytes: &[u8], prefix_len: usize, count: usize, wide: bool) -> Block {
+    fn from_bytes(bytes: Arc<[u8]>, prefix_len: usize, count: usize, wide: bool) -> Block {
         let narrow = |number: usize| u32::try_from(number).expect("a key is shorter than 4 GiB");
         assert!(narrow(bytes.len()) < u32::MAX, "the keys of a leaf fit 4 GiB");
         let count = u16::try_from(count).expect("a block holds few strings");
-        Block { bytes: Arc::from(bytes), prefix_len: narrow(prefix_len), count, wide }
+        Block { bytes, prefix_len: narrow(prefix_len), count, wide }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -236,24 +240,33 @@ impl Block {
         let suffix = suffix.map(|suffix| (suffix, span.start + suffix.len()));
         let shift = suffix.map_or(span.start, |(_, end)| end);
 
-        let mut bytes = Vec::with_capacity(self.bytes.len() + START_LEN + 4 + shift - span.start);
-        bytes.extend_from_slice(self.prefix());
-        bytes.extend_from_slice(&self.starts()[..replaced.start * START_LEN]);
+        let len = self.prefix().len() + count * (START_LEN + self.end_len()) + shift + after.len();
+        // The bytes are written in place, because a `Vec` would be copied once more.
+        let mut shared: Arc<[u8]> = std::iter::repeat_n(0, len).collect();
+        let mut bytes = Arc::get_mut(&mut shared).expect("it is new");
+        bytes.put_slice(self.prefix());
+        bytes.put_slice(&self.starts()[..replaced.start * START_LEN]);
         if let Some((suffix, _)) = suffix {
             push_start(&mut bytes, suffix);
         }
-        bytes.extend_from_slice(&self.starts()[replaced.end * START_LEN..]);
-        bytes.extend_from_slice(&self.ends()[..replaced.start * self.end_len()]);
+        bytes.put_slice(&self.starts()[replaced.end * START_LEN..]);
+        bytes.put_slice(&self.ends()[..replaced.start * self.end_len()]);
         if let Some((_, end)) = suffix {
             push_end(&mut bytes, end, self.wide);
         }
         for at in replaced.end..self.len() {
             push_end(&mut bytes, self.end(at) - span.end + shift, self.wide);
         }
-        bytes.extend_from_slice(before);
-        bytes.extend_from_slice(suffix.map_or(b"", |(suffix, _)| suffix));
-        bytes.extend_from_slice(after);
-        Block::from_bytes(&bytes, self.prefix_len as usize, count, self.wide)
+        bytes.put_slice(before);
+        bytes.put_slice(suffix.map_or(b"", |(suffix, _)| suffix));
+        bytes.put_slice(after);
+        assert!(bytes.is_empty(), "the block is filled");
+        Block::from_bytes(shared, self.prefix_len as usize, count, self.wide)
+    }
+
+    /// See [`warm`].
+    pub(super) fn warm(&self) {
+        warm(&self.bytes);
     }
 
     fn end_len(&self) -> usize {
@@ -299,16 +312,12 @@ fn start_of(suffix: &[u8]) -> u32 {
     }
 }
 
-fn push_start(bytes: &mut Vec<u8>, suffix: &[u8]) {
-    bytes.extend_from_slice(&start_of(suffix).to_le_bytes());
+fn push_start(bytes: &mut impl BufMut, suffix: &[u8]) {
+    bytes.put_u32_le(start_of(suffix));
 }
 
-fn push_end(bytes: &mut Vec<u8>, end: usize, wide: bool) {
-    if wide {
-        bytes.extend_from_slice(&(end as u32).to_le_bytes());
-    } else {
-        bytes.extend_from_slice(&(end as u16).to_le_bytes());
-    }
+fn push_end(bytes: &mut impl BufMut, end: usize, wide: bool) {
+    if wide { bytes.put_u32_le(end as u32) } else { bytes.put_u16_le(end as u16) }
 }
 
 #[cfg(test)]

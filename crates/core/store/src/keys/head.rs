@@ -1,5 +1,6 @@
-//! The in-memory metadata of a key. Values, leases and older revisions are on disk and are reached from here.
+//! The in-memory metadata of a key. Values and older revisions are on disk and are reached from here.
 
+use crate::ids::LeaseId;
 use crate::revision::Revision;
 
 /// The location in the revision log of one revision of one key.
@@ -22,6 +23,8 @@ pub struct Head {
     pub created: i64,
     /// How many times the key was put since it was created (`version`); 0 for a tombstone.
     pub version: i64,
+    /// The lease of the newest record, so that a write need not read it. It may be 0 if that lease does not exist.
+    pub lease: LeaseId,
     /// The location of the newest record.
     pub location: Location,
 }

@@ -66,22 +66,23 @@ impl Leaf {
         }
     }
 
-    /// Sets the head of `key`. Splits when the leaf is too large: `self` keeps the lower part.
-    pub(super) fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<LeafSplit>) {
-        let count = self.keys.len();
+    /// Sets the head of `key` to the result of `change`. Splits when the leaf is too large: `self` keeps the lower part.
+    pub(super) fn update(&mut self, key: &[u8], change: impl FnOnce(Option<Head>) -> Head) -> Option<LeafSplit> {
+        let (count, found) = (self.keys.len(), self.keys.search(key));
+        let old = found.ok().map(|at| self.heads.get(at));
+        let head = change(old);
         self.newest = self.newest.max(head.modified.main);
-        match self.keys.search(key) {
+        self.live -= u32::from(old.is_some_and(|old| !old.is_tombstone()));
+        self.live += u32::from(!head.is_tombstone());
+        match found {
             Ok(at) => {
-                let old = self.heads.replace(at, head, count);
-                self.live -= u32::from(!old.is_tombstone());
-                self.live += u32::from(!head.is_tombstone());
-                (Some(old), None)
+                self.heads.replace(at, &head, count);
+                None
             }
             Err(at) => {
                 self.keys = self.keys.inserted(at, key);
-                self.heads.insert(at, head, count);
-                self.live += u32::from(!head.is_tombstone());
-                (None, self.split_point(at).map(|point| self.split(point)))
+                self.heads.insert(at, &head, count);
+                self.split_point(at).map(|point| self.split(point))
             }
         }
     }

@@ -13,7 +13,7 @@
 //! as their values need. Changing a head copies neither keys nor pointers to them. Every pointer carries the counts of
 //! its subtree, so counting a range reads one path for each end.
 //!
-//! This module must never hold values or leases, read the disk, lock or wait.
+//! This module must never hold values, read the disk, lock or wait.
 //!
 //! Removing keys merges sparse neighbours and frees empty leaves, so the tree shrinks again.
 
@@ -27,6 +27,7 @@ mod records;
 mod scan;
 mod tally;
 mod tree;
+mod warm;
 
 use std::sync::Arc;
 
@@ -37,6 +38,9 @@ pub use scan::Scan;
 
 use leaf::Leaf;
 use tree::{Branch, Child, Edge, Split};
+
+/// A smaller tree is expected to be in the processor's cache.
+const CACHED_BYTES_MAX: usize = 2 << 20;
 
 /// An ordered map from keys to heads. Cloning takes a snapshot in constant time.
 #[derive(Clone, Debug)]
@@ -81,7 +85,16 @@ impl Keys {
 
     /// Sets the head of `key` and returns the previous one.
     pub fn insert(&mut self, key: &[u8], head: Head) -> Option<Head> {
-        let (old, split) = self.root.insert(key, &head);
+        self.update(key, |_| head)
+    }
+
+    /// Sets the head of `key` to the result of `change`, in one descent. Passes and returns the previous head.
+    pub(crate) fn update(&mut self, key: &[u8], change: impl FnOnce(Option<Head>) -> Head) -> Option<Head> {
+        let mut old = None;
+        let split = self.root.update(key, |head| {
+            old = head;
+            change(head)
+        });
         if let Some(Split { separator, right }) = split {
             let low = std::mem::replace(&mut self.root, Child::Leaf(Arc::new(Leaf::new())));
             let separators = block::Block::new().inserted(0, &separator);
@@ -89,6 +102,13 @@ impl Keys {
             self.root = Child::Branch(Arc::new(Branch::from_parts(separators, edges)));
         }
         old
+    }
+
+    /// Prepares for changes of these keys. It has no effect but on speed.
+    pub(crate) fn warm(&self, keys: &[&[u8]]) {
+        if keys.len() > 1 && self.memory_bytes() > CACHED_BYTES_MAX {
+            self.root.warm_paths(keys);
+        }
     }
 
     /// Removes `key` and returns its head. Used once its tombstone is compacted.

@@ -1,14 +1,14 @@
 //! The heads of one leaf as fixed-width records in one buffer.
 //!
 //! ```text
-//!   record 0                         record 1                            padding
-//!  ┌────┬───┬───────┬───────┬───┬───┬────┬─ ─
-//!  │main│sub│created│version│segment│offset│size│ …                       8 bytes
-//!  └────┴───┴───────┴───────┴───┴───┴────┴─ ─
+//!   record 0                                           record 1, …, 8 bytes of padding
+//!  ┌────┬───┬───────┬───────┬───────┬──────┬────┬─────┬─ ─
+//!  │main│sub│created│version│segment│offset│size│lease│ …
+//!  └────┴───┴───────┴───────┴───────┴──────┴────┴─────┴─ ─
 //! ```
 //!
 //! Every column has the width, in bytes, that the largest number in this leaf needs: revisions of a young store take
-//! three or four bytes rather than eight, `sub` usually none. All records of a leaf have the same [`Shape`], so a
+//! three or four bytes rather than eight, `sub` and `lease` usually none. All records of a leaf have the same [`Shape`], so a
 //! changed head is a write at a computed offset. When a number outgrows its column the leaf is rewritten once with a
 //! wider one; columns are not narrowed again, since that would rewrite leaves back and forth.
 //!
@@ -18,10 +18,11 @@
 use std::ops::Range;
 
 use super::head::{Head, Location};
+use super::warm::warm;
 use crate::revision::Revision;
 
-/// Columns of a record, in this order: main, sub, created, version, segment, offset, size.
-const COLUMNS: usize = 7;
+/// Columns of a record, in this order: main, sub, created, version, segment, offset, size, lease.
+const COLUMNS: usize = 8;
 const MAIN: usize = 0;
 const VERSION: usize = 3;
 /// Lets a word be read at the last column of the last record.
@@ -34,7 +35,7 @@ const MASKS: [u64; 9] =
 type Row = [u64; COLUMNS];
 
 fn row_of(head: &Head) -> Row {
-    // Signed numbers keep their bits: a negative one (which etcd never writes) takes eight bytes and round-trips.
+    // Signed numbers keep their bits: a negative one takes eight bytes and round-trips.
     [
         head.modified.main as u64,
         u64::from(head.modified.sub),
@@ -43,15 +44,17 @@ fn row_of(head: &Head) -> Row {
         u64::from(head.location.segment),
         head.location.offset,
         u64::from(head.location.size_bytes),
+        head.lease as u64,
     ]
 }
 
 fn head_of(row: Row) -> Head {
-    let [main, sub, created, version, segment, offset, size_bytes] = row;
+    let [main, sub, created, version, segment, offset, size_bytes, lease] = row;
     Head {
         modified: Revision { main: main as i64, sub: sub as u32 },
         created: created as i64,
         version: version as i64,
+        lease: lease as i64,
         location: Location { segment: segment as u32, offset, size_bytes: size_bytes as u32 },
     }
 }
@@ -98,10 +101,19 @@ impl Shape {
 }
 
 /// The packed heads of one leaf.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Records {
     shape: Shape,
     bytes: Vec<u8>,
+}
+
+impl Clone for Records {
+    /// A leaf is cloned to be changed. The copy has capacity for one more record.
+    fn clone(&self) -> Records {
+        let mut bytes = Vec::with_capacity(self.bytes.len() + self.stride());
+        bytes.extend_from_slice(&self.bytes);
+        Records { shape: self.shape, bytes }
+    }
 }
 
 impl Records {
@@ -123,13 +135,11 @@ impl Records {
         head_of(self.read(at))
     }
 
-    /// Overwrites the record at `at` and returns the previous one.
-    pub(super) fn replace(&mut self, at: usize, head: &Head, count: usize) -> Head {
-        let old = self.get(at);
+    /// Overwrites the record at `at`.
+    pub(super) fn replace(&mut self, at: usize, head: &Head, count: usize) {
         let row = row_of(head);
         self.widen_for(&row, count);
         self.write(at, &row);
-        old
     }
 
     /// Inserts a record before the one at `at`. `count` is the number of records before the call.
@@ -196,6 +206,11 @@ impl Records {
         self.bytes.len()
     }
 
+    /// See [`warm`].
+    pub(super) fn warm(&self) {
+        warm(&self.bytes);
+    }
+
     fn stride(&self) -> usize {
         usize::from(self.shape.stride)
     }
@@ -255,7 +270,8 @@ mod tests {
     use super::*;
 
     fn head(number: u64) -> Head {
-        head_of([number, number & 0xffff_ffff, number, number, number & 0xffff_ffff, number, number & 0xffff_ffff])
+        let narrow = number & 0xffff_ffff;
+        head_of([number, narrow, number, number, narrow, number, narrow, number])
     }
 
     #[test]
@@ -279,9 +295,9 @@ mod tests {
         let heads: Vec<Head> = (1..=20).map(|n| head(n * 1000)).collect();
         let mut records = Records::pack(&heads);
         let narrow = records.bytes.len();
-        assert_eq!(records.replace(7, &head(5), heads.len()), heads[7]);
+        records.replace(7, &head(5), heads.len());
         assert_eq!(records.bytes.len(), narrow, "a number that fits does not move anything");
-        assert_eq!(records.replace(8, &head(1 << 40), heads.len()), heads[8]);
+        records.replace(8, &head(1 << 40), heads.len());
         assert!(records.bytes.len() > narrow);
         for (at, old) in heads.iter().enumerate() {
             let now = match at {

@@ -12,7 +12,7 @@
 //! and nodes shared with a view are copied first. The copies share their separators. Copying a branch costs one atomic
 //! increment per child, which is why branches are narrow.
 
-use std::sync::Arc;
+use std::{hint::black_box, sync::Arc};
 
 use super::{
     block::Block,
@@ -48,7 +48,7 @@ pub(super) struct Edge {
     pub(super) tally: Tally,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Branch {
     /// `separators[i]` is above every key of child `i` and not above any key of child `i + 1`.
     pub(super) separators: Block,
@@ -57,6 +57,14 @@ pub(super) struct Branch {
     pub(super) sum: Tally,
     /// No key below was changed after this main revision.
     newest: i64,
+}
+
+impl Clone for Branch {
+    fn clone(&self) -> Branch {
+        // Atomic increments wait for their cache misses one by one. These plain loads overlap.
+        black_box(self.edges.iter().map(|edge| edge.child.references()).max());
+        Branch { separators: self.separators.clone(), edges: self.edges.clone(), ..*self }
+    }
 }
 
 impl Edge {
@@ -113,13 +121,46 @@ impl Child {
         }
     }
 
-    pub(super) fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<Split>) {
+    pub(super) fn update(&mut self, key: &[u8], change: impl FnOnce(Option<Head>) -> Head) -> Option<Split> {
         match self {
             Child::Leaf(leaf) => {
-                let (old, split) = Arc::make_mut(leaf).insert(key, head);
-                (old, split.map(|split| Split { separator: split.separator, right: Child::Leaf(split.right) }))
+                let split = Arc::make_mut(leaf).update(key, change)?;
+                Some(Split { separator: split.separator, right: Child::Leaf(split.right) })
             }
-            Child::Branch(branch) => Arc::make_mut(branch).insert(key, head),
+            Child::Branch(branch) => Arc::make_mut(branch).update(key, change),
+        }
+    }
+
+    /// Loads the paths of some keys into the processor's cache. The descents advance together, so their misses overlap.
+    pub(super) fn warm_paths(&self, keys: &[&[u8]]) {
+        let mut nodes = vec![self; keys.len()];
+        loop {
+            nodes.iter().for_each(|node| node.warm_buffers());
+            for (node, key) in nodes.iter_mut().zip(keys) {
+                let Child::Branch(branch) = node else { return };
+                *node = &branch.edges[branch.route(key)].child;
+            }
+            black_box(nodes.iter().map(|node| node.newest()).max());
+        }
+    }
+
+    fn warm_buffers(&self) {
+        match self {
+            Child::Leaf(leaf) => {
+                leaf.keys.warm();
+                leaf.heads.warm();
+            }
+            Child::Branch(branch) => {
+                branch.separators.warm();
+                black_box(branch.edges.iter().map(|edge| edge.tally.keys).max());
+            }
+        }
+    }
+
+    fn references(&self) -> usize {
+        match self {
+            Child::Leaf(leaf) => Arc::strong_count(leaf),
+            Child::Branch(branch) => Arc::strong_count(branch),
         }
     }
 
@@ -160,21 +201,19 @@ impl Branch {
         Tally { bytes: self.sum.bytes + own + self.separators.memory_bytes(), ..self.sum }
     }
 
-    fn insert(&mut self, key: &[u8], head: &Head) -> (Option<Head>, Option<Split>) {
+    fn update(&mut self, key: &[u8], change: impl FnOnce(Option<Head>) -> Head) -> Option<Split> {
         let at = self.route(key);
-        self.newest = self.newest.max(head.modified.main);
-        let (old, split) = self.edges[at].child.insert(key, head);
+        let split = self.edges[at].child.update(key, change);
+        self.newest = self.newest.max(self.edges[at].child.newest());
         self.recount(at);
-        let Some(Split { separator, right }) = split else {
-            return (old, None);
-        };
+        let Split { separator, right } = split?;
+        self.newest = self.newest.max(right.newest());
         let edge = Edge::new(right);
         self.sum += edge.tally;
         self.edges.reserve_exact(1);
         self.edges.insert(at + 1, edge);
         self.separators = self.separators.inserted(at, &separator);
-        let split = (self.edges.len() > BRANCH_CHILDREN_MAX).then(|| self.split(at + 1));
-        (old, split)
+        (self.edges.len() > BRANCH_CHILDREN_MAX).then(|| self.split(at + 1))
     }
 
     fn remove(&mut self, key: &[u8]) -> Option<Head> {

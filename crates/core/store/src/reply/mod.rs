@@ -12,6 +12,7 @@
 
 mod auth;
 pub mod key_value;
+mod unread;
 pub(crate) mod wire;
 
 use bytes::{BufMut, Bytes};
@@ -19,10 +20,12 @@ use prost::encoding::message;
 use proto::etcdserverpb;
 
 use crate::alarm::Alarm;
+use crate::fault::Fault;
 use crate::ids::{LeaseId, MemberId};
 use wire::{delimited_len, put_bytes, put_delimited, put_scalar, scalar_len};
 
 pub use auth::{AuthBody, AuthReply, LoginReply};
+pub use unread::UnreadReply;
 
 /// `etcdserverpb.ResponseHeader`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -213,9 +216,20 @@ pub enum Reply {
     Login(LoginReply),
     /// A command without a client response, such as setting the cluster version.
     Done,
+    /// A range, put, delete or txn, before its KeyValues are [read](UnreadReply::read). It cannot be encoded. Only
+    /// [`Store::apply_for`](crate::Store::apply_for) returns it.
+    Unread(Box<UnreadReply>),
 }
 
 impl Reply {
+    /// The reply with all its KeyValues. This may wait for the disk.
+    pub fn read(self) -> Result<Reply, Fault> {
+        match self {
+            Reply::Unread(unread) => unread.read(),
+            whole => Ok(whole),
+        }
+    }
+
     /// Length of the response message, without gRPC's prefix.
     pub fn encoded_len(&self, header: &Header) -> usize {
         match self {
@@ -232,6 +246,7 @@ impl Reply {
             Reply::Members(reply) => reply.encoded_len(header),
             Reply::Auth(reply) => reply.encoded_len(header),
             Reply::Login(_) | Reply::Done => 0,
+            Reply::Unread(_) => unreachable!("a reply is read before it is measured"),
         }
     }
 
@@ -251,6 +266,7 @@ impl Reply {
             Reply::Members(reply) => reply.encode_into(header, out),
             Reply::Auth(reply) => reply.encode_into(header, out),
             Reply::Login(_) | Reply::Done => {}
+            Reply::Unread(_) => unreachable!("a reply is read before it is encoded"),
         }
     }
 

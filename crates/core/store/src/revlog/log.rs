@@ -13,8 +13,7 @@ use super::skip::Skip;
 use crate::keys::Location;
 use crate::revision::Revision;
 
-/// Set in [`Location::offset`] if the record attaches its key to a lease. This saves a read for keys without a lease.
-/// Offsets are below 4 GiB.
+/// Set in [`Location::offset`] if the record attaches its key to a lease. Offsets are below 4 GiB.
 const LEASED: u64 = 1 << 32;
 
 /// The location of an item; `leased` when it attaches its key to a lease.

@@ -166,7 +166,14 @@ impl<F: DiskFile> Log<F> {
         self.source(location, revision)?.record(location.size_bytes as usize, revision)
     }
 
-    /// The encoded KeyValue of that record. It keeps no larger buffer alive.
+    /// The record at `location`, if it is in memory.
+    pub(crate) fn resident_record(&self, location: Location) -> Option<Record> {
+        let size = location.size_bytes as usize;
+        let (body, start) = self.resident.find(location.segment, offset_of(location), size)?;
+        Some(Record::new(body.slice(start..start + size)))
+    }
+
+    /// The encoded KeyValue of the record of `revision`. It keeps no larger buffer alive.
     pub(crate) fn owned_kv(&self, location: Location, revision: Revision) -> Result<Bytes, Fault> {
         let source = self.source(location, revision)?;
         let kv = source.record(location.size_bytes as usize, revision)?.kv();

@@ -59,6 +59,11 @@ impl<F: DiskFile> Iterator for Walk<F> {
 }
 
 impl<F: DiskFile> Walk<F> {
+    /// The log as it was when the walk started.
+    pub(crate) fn log(&self) -> &Log<F> {
+        &self.log
+    }
+
     /// Reads a record of this walk's log. It shares the read-ahead buffer.
     pub(crate) fn read(&mut self, found: &Found) -> Result<Record, Fault> {
         let (offset, size) = (u64::from(found.entry.offset), found.entry.size as usize);

@@ -4,13 +4,16 @@ use std::fmt;
 
 use disk::Disk;
 
-use super::rewrite::{Backoff, Sweep};
+use super::rewrite::{Backoff, SharedSweep};
 use crate::hashes::Hashes;
+use crate::ids::Index;
 
 /// The state of the rewrite and of the compaction hashes.
 pub(crate) struct Background<D: Disk> {
     /// The rewrite in progress.
-    pub(crate) sweep: Option<Box<Sweep<D>>>,
+    pub(crate) sweep: Option<SharedSweep<D>>,
+    /// An entry at or after the latest compaction. 0 if that was durable when the store was opened.
+    pub(crate) compacted_by: Index,
     /// Set if the last rewrite ran out of space.
     pub(crate) backoff: Option<Backoff>,
     /// The number of rewrites aborted for lack of space.
@@ -27,6 +30,7 @@ impl<D: Disk> Default for Background<D> {
     fn default() -> Background<D> {
         Background {
             sweep: None,
+            compacted_by: 0,
             backoff: None,
             aborted_sweeps: 0,
             is_defragmenting: false,

@@ -63,8 +63,8 @@ impl<D: Disk> Installer<D> {
         };
         let previous: Option<Revision> = self.keys.get(key).map(|head| head.modified);
         let location = self.part.change(tombstone, revision, previous, &fields)?;
-        let (created, version) = (fields.create_revision, fields.version);
-        self.keys.insert(key, Head { modified: revision, created, version, location });
+        let KeyValueRef { create_revision: created, version, lease, .. } = fields;
+        self.keys.insert(key, Head { modified: revision, created, version, lease, location });
         Ok(())
     }
 
@@ -85,8 +85,9 @@ impl<D: Disk> Installer<D> {
     /// Commits the new log and removes the old one. `state` has everything except the keys and the hash chain, which is
     /// `chain`.
     pub(crate) fn finish(self, mut state: State, chain: Chain, old: &Writer<D>) -> Result<(Writer<D>, State), Fault> {
-        let Installer { layout, base, part, name, mut names, next_id, keys } = self;
-        let log = part.finish()?;
+        let Installer { layout, base, mut part, name, mut names, next_id, keys } = self;
+        part.close()?;
+        let log = part.into_log();
         names.push(name);
         state.keys = keys;
         state.chain = chain;

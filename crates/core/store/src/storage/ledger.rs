@@ -6,13 +6,33 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::revlog::lookup::Found;
 use crate::revlog::segment::Segment;
+
+/// Records that are known to be dead, so that a rewrite need not read them: one bit for each, by segment id. Records
+/// that died before the store was opened are missing.
+#[derive(Debug, Default)]
+pub(super) struct KnownDead(BTreeMap<u32, Vec<u64>>);
+
+impl KnownDead {
+    pub(super) fn contains(&self, found: &Found) -> bool {
+        let word = self.0.get(&found.id).and_then(|words| words.get(found.number / 64));
+        word.is_some_and(|word| word & (1 << (found.number % 64)) != 0)
+    }
+
+    fn insert(&mut self, found: &Found) {
+        let words = self.0.entry(found.id).or_default();
+        words.resize(words.len().max(found.number / 64 + 1), 0);
+        words[found.number / 64] |= 1 << (found.number % 64);
+    }
+}
 
 /// Byte counts, updated incrementally so that reading them is cheap.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// The bytes of dead records, by segment id.
     dead: BTreeMap<u32, u64>,
+    known: KnownDead,
     sealed_bytes: u64,
     reclaimable_bytes: u64,
 }
@@ -41,14 +61,22 @@ impl Ledger {
     }
 
     /// Counts a dead record.
-    pub(super) fn record_dead(&mut self, segment: u32, bytes: u64) {
-        *self.dead.entry(segment).or_default() += bytes;
+    pub(super) fn record_dead(&mut self, found: &Found) {
+        let bytes = u64::from(found.entry.size);
+        *self.dead.entry(found.id).or_default() += bytes;
         self.reclaimable_bytes += bytes;
+        self.known.insert(found);
+    }
+
+    /// A copy of what is known about these segments.
+    pub(super) fn known_in<F>(&self, segments: &[Arc<Segment<F>>]) -> KnownDead {
+        KnownDead(segments.iter().filter_map(|it| Some((it.id, self.known.0.get(&it.id)?.clone()))).collect())
     }
 
     /// Drops the count of a removed segment.
     pub(super) fn forget(&mut self, segment: u32) {
         self.dead.remove(&segment);
+        self.known.0.remove(&segment);
     }
 
     /// The bytes of live records in a segment.

@@ -135,7 +135,7 @@ impl<D: Disk> Part<D> {
     }
 
     /// Writes the buffered records and syncs.
-    fn close(&mut self) -> Result<(), Fault> {
+    pub(super) fn close(&mut self) -> Result<(), Fault> {
         if self.body.len() > PRELUDE_BYTES || self.segment.is_empty() {
             self.flush()?;
         }
@@ -148,10 +148,10 @@ impl<D: Disk> Part<D> {
         Ok(())
     }
 
-    /// Closes the part and returns it as the active segment of a log. The caller renames the file if needed.
-    pub(super) fn finish(mut self) -> Result<Log<D::File>, Fault> {
-        self.close()?;
-        Ok(self.log)
+    /// The closed part as the active segment of a log. The caller renames the file if needed.
+    pub(super) fn into_log(self) -> Log<D::File> {
+        assert_eq!(self.log.active.written, self.segment.len(), "the part is closed");
+        self.log
     }
 
     /// The path of the file being written.

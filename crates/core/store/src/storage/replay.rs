@@ -217,6 +217,7 @@ impl Replay {
             modified: change.revision,
             created: if change.tombstone { 0 } else { kv.create_revision },
             version: if change.tombstone { 0 } else { kv.version },
+            lease: kv.lease,
             location,
         };
         let old = self.state.keys.insert(kv.key, head);

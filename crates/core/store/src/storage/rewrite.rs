@@ -3,20 +3,25 @@
 //! It never changes the log, so the writer can abort it whenever it needs the disk space. `sweep` chooses the segments,
 //! starts the rewrite and installs the result.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
 use disk::Disk;
 
 use super::layout::Layout;
+use super::ledger::KnownDead;
 use super::name::Name;
 use super::part::Part;
 use crate::fault::Fault;
+use crate::ids::Index;
 use crate::read_context::ReadContext;
 use crate::records::CompactionFilter;
-use crate::revlog::log::Log;
 use crate::revlog::walk::Walk;
-use crate::state::State;
 
 /// After a rewrite runs out of space, the next one waits until the log has grown by at least 1/N of a segment.
 const PAUSE_SHARE: u64 = 8;
+
+/// The cost of skipping a record, as a share of its size. The reads of its neighbours may include it.
+const SKIPPED_SHARE: u32 = 4;
 
 /// The conditions for retrying after a rewrite ran out of space. Without them, a disk that reports free space but
 /// rejects writes (quota, no inodes) would be filled repeatedly.
@@ -45,37 +50,82 @@ pub(crate) struct Sweep<D: Disk> {
     /// The revision that all older segments are cleaned to. Deletions up to it may be dropped.
     pub(super) droppable: i64,
     pub(super) compacted: i64,
-    /// Whether all records have been processed.
+    /// That compaction is durable when this entry is.
+    pub(super) compacted_by: Index,
+    pub(super) known_dead: KnownDead,
+    /// Whether the new file is complete and durable.
     pub(super) is_copied: bool,
     /// The hash chain contribution of the run.
     pub(super) sum: u64,
     pub(super) is_dead: bool,
 }
 
+/// A rewrite that the writer can abort while another thread runs its steps.
+pub(crate) struct SharedSweep<D: Disk>(Arc<Mutex<Option<Box<Sweep<D>>>>>);
+
+impl<D: Disk> Clone for SharedSweep<D> {
+    fn clone(&self) -> SharedSweep<D> {
+        SharedSweep(self.0.clone())
+    }
+}
+
+impl<D: Disk> SharedSweep<D> {
+    pub(crate) fn new(sweep: Box<Sweep<D>>) -> SharedSweep<D> {
+        SharedSweep(Arc::new(Mutex::new(Some(sweep))))
+    }
+
+    /// Processes about `budget_bytes` more, unless the rewrite was aborted. Returns the unused ones.
+    pub(crate) fn step(&self, context: &ReadContext<'_, D::File>, budget_bytes: u64) -> Result<u64, Fault> {
+        self.lock().as_mut().map_or(Ok(0), |sweep| sweep.step(context, budget_bytes))
+    }
+
+    /// Whether it replaces only segments that count as dead.
+    pub(super) fn is_dead(&self) -> bool {
+        self.lock().as_ref().is_some_and(|sweep| sweep.is_dead)
+    }
+
+    /// Takes the rewrite, after its running step.
+    pub(crate) fn take(&self) -> Option<Box<Sweep<D>>> {
+        self.lock().take()
+    }
+
+    /// Takes the rewrite if its file is complete.
+    pub(crate) fn take_if_copied(&self) -> Option<Box<Sweep<D>>> {
+        self.lock().take_if(|sweep| sweep.is_copied)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Box<Sweep<D>>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl<D: Disk> Sweep<D> {
-    /// Processes about `budget_bytes` more. Returns the number of bytes read, and whether the whole run has been
-    /// copied.
-    pub(crate) fn step(&mut self, log: &Log<D::File>, state: &State, budget_bytes: u64) -> Result<(u64, bool), Fault> {
-        let mut left = budget_bytes;
-        let context = ReadContext::new(state, log);
+    fn step(&mut self, context: &ReadContext<'_, D::File>, mut left: u64) -> Result<u64, Fault> {
         while !self.is_copied && left > 0 {
             let Some(found) = self.walk.next().filter(|found| found.segment <= self.last) else {
+                // Dropped records still contribute to the hash chain.
+                self.part.dropped(self.sum.wrapping_sub(self.part.sum()));
+                self.part.close()?;
                 self.is_copied = true;
                 break;
             };
+            // A dead deletion may still be needed, see `droppable`.
+            if !found.entry.tombstone && self.known_dead.contains(&found) {
+                left = left.saturating_sub(found.entry.size.div_ceil(SKIPPED_SHARE).into());
+                continue;
+            }
             left = left.saturating_sub(found.entry.size.into());
             let record = self.walk.read(&found)?;
             let change = record.change();
             let main = change.revision.main;
             // Use the compacted revision from the start of the sweep and ignore later compactions. A key may have
             // changed since, but its state at that revision has not.
-            let survives = self.filter.survives(&context, &change);
+            let survives = self.filter.survives(context, &change);
             if survives || (change.tombstone && main < self.compacted && main > self.droppable) {
                 self.part.copy(&found.entry, change.kv, record.item())?;
             }
         }
-        self.part.sync_some()?;
-        Ok((budget_bytes - left, self.is_copied))
+        self.part.sync_some().map(|()| left)
     }
 
     /// Aborts the rewrite and removes its file, best effort. `log_bytes` is the current size of the log.

@@ -21,6 +21,7 @@ use super::part::{Origin, Part};
 use super::rewrite::{Backoff, Sweep, abort};
 use super::writer::Writer;
 use crate::fault::Fault;
+use crate::ids::Index;
 use crate::records::CompactionFilter;
 use crate::revlog::segment::Segment;
 use crate::state::State;
@@ -118,27 +119,33 @@ impl<D: Disk> Sweep<D> {
         let filter = CompactionFilter::new(state.compacted);
         let compacted = state.compacted;
         let sums = sealed[first..=last].iter().flat_map(|segment| [segment.summary.sum, segment.summary.dropped]);
-        let (sum, is_copied) = (sums.fold(0, u64::wrapping_add), false);
-        let sweep =
-            Sweep { first, last, name, replaced, part, walk, filter, droppable, compacted, is_copied, sum, is_dead };
+        let sweep = Sweep {
+            first,
+            last,
+            name,
+            replaced,
+            part,
+            walk,
+            filter,
+            droppable,
+            compacted,
+            compacted_by: writer.background.compacted_by,
+            known_dead: writer.ledger.known_in(&sealed[first..=last]),
+            is_copied: false,
+            sum: sums.fold(0, u64::wrapping_add),
+            is_dead,
+        };
         Ok(SweepStart::Sweep(Box::new(sweep)))
-    }
-
-    /// Whether the disk has enough free space to continue.
-    pub(crate) fn has_space(&self, writer: &Writer<D>) -> bool {
-        writer.layout.free_bytes().is_none_or(|free| free > reserve_bytes(writer, self.is_dead))
     }
 
     /// Replaces the old segments with the new one and returns the number of bytes freed. If the disk is full, it leaves
     /// the log unchanged and returns the backoff.
     pub(crate) fn finish(self, writer: &mut Writer<D>) -> Result<Result<u64, Backoff>, Fault> {
         assert!(self.is_copied, "the whole run has been copied");
-        let Sweep { first, last, name, replaced, mut part, sum, is_dead, .. } = self;
-        // Dropped records still contribute to the hash chain.
-        part.dropped(sum.wrapping_sub(part.sum()));
+        let Sweep { first, last, name, replaced, part, compacted_by, is_dead, .. } = self;
         let (disk, dir) = (writer.layout.disk.clone(), writer.layout.dir.clone());
         let temporary = part.path().to_owned();
-        let mut segment = match complete(part, writer, &name.path(&dir)) {
+        let mut segment = match complete(part, writer, compacted_by, &name.path(&dir)) {
             Err(fault) if fault.is_full() => {
                 return Ok(Err(abort(&writer.layout, writer.size_bytes(), &temporary, is_dead)));
             }
@@ -165,14 +172,27 @@ impl<D: Disk> Sweep<D> {
     }
 }
 
-/// Makes a rewritten segment durable and renames it.
-fn complete<D: Disk>(part: Part<D>, writer: &mut Writer<D>, path: &str) -> Result<Segment<D::File>, Fault> {
+/// Whether the running rewrite has too little free space to continue.
+pub(crate) fn lacks_space<D: Disk>(writer: &Writer<D>) -> bool {
+    let Some(sweep) = &writer.background.sweep else { return false };
+    writer.layout.free_bytes().is_some_and(|free| free <= reserve_bytes(writer, sweep.is_dead()))
+}
+
+/// Renames a rewritten segment, which is durable.
+fn complete<D: Disk>(
+    part: Part<D>,
+    writer: &mut Writer<D>,
+    compacted_by: Index,
+    path: &str,
+) -> Result<Segment<D::File>, Fault> {
     let temporary = part.path().to_owned();
-    let segment = part.finish()?.active;
-    // The compaction and the superseding changes must be durable before the dead records are removed. The flush must
-    // not wait for space, because this rewrite may be holding it.
-    writer.try_flush()?;
-    writer.sync()?;
+    let segment = part.into_log().active;
+    // The compaction, and with it the superseding changes, must be durable before the dead records are removed.
+    if writer.durable() < compacted_by {
+        // The flush must not wait for space, because this rewrite may be holding it.
+        writer.try_flush()?;
+        writer.sync()?;
+    }
     writer.layout.disk.rename(&temporary, path).map_err(|error| Fault::disk(path, error))?;
     Ok(Segment { path: path.into(), ..segment })
 }

@@ -24,6 +24,7 @@ use crate::fault::{Fault, WaitForSpace};
 use crate::ids::Index;
 use crate::revlog::item::{PRELUDE_BYTES, Prelude, bind_items};
 use crate::revlog::log::Log;
+use crate::revlog::lookup::Found;
 use crate::revlog::resident::Resident;
 use crate::revlog::segment::Segment;
 use crate::state::State;
@@ -225,8 +226,12 @@ impl<D: Disk> Writer<D> {
 
     /// Aborts background work to free its disk space. Returns false if there was none.
     pub(crate) fn abort_background(&mut self) -> bool {
-        let had_hashes = self.background.hashes.abort();
-        let Some(sweep) = self.background.sweep.take() else { return had_hashes };
+        self.background.hashes.abort() | self.abort_rewrite()
+    }
+
+    /// Aborts the rewrite after its running step. Returns false if there was none.
+    pub(crate) fn abort_rewrite(&mut self) -> bool {
+        let Some(sweep) = self.background.sweep.take().and_then(|shared| shared.take()) else { return false };
         let backoff = sweep.abort(&self.layout, self.size_bytes());
         self.background.record_aborted(backoff);
         true
@@ -341,9 +346,14 @@ impl<D: Disk> Writer<D> {
         self.ledger.sealed_bytes() + self.log.active.summary.len
     }
 
-    /// Counts `bytes` of a segment as dead.
-    pub(crate) fn record_dead(&mut self, segment: u32, bytes: u64) {
-        self.ledger.record_dead(segment, bytes);
+    /// The number of the first valid segment. Installing a snapshot raises it.
+    pub(crate) fn base(&self) -> u64 {
+        self.base
+    }
+
+    /// Counts a record as dead.
+    pub(crate) fn record_dead(&mut self, found: &Found) {
+        self.ledger.record_dead(found);
     }
 
     /// The size of the log without reclaimable bytes.

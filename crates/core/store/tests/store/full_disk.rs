@@ -135,6 +135,7 @@ fn sweep_and_verify(mut store: Store<SimDisk>, disk: &SimDisk) {
         store.stats().size_bytes
     );
     assert_eq!(store.view().hash_kv(0).unwrap(), hash);
+    store.sync().unwrap();
     assert_eq!(reopened(store, disk).view().hash_kv(0).unwrap(), hash);
 }
 

@@ -24,6 +24,7 @@ fn random_head(rng: &mut Rng) -> Head {
     let (created, version) =
         if rng.usize(..4) == 0 { (0, 0) } else { (number(rng, 63) as i64, 1 + number(rng, 62) as i64) };
     Head {
+        lease: number(rng, 64) as i64,
         modified: Revision { main: number(rng, 63) as i64, sub: number(rng, 32) as u32 },
         created,
         version,
@@ -241,7 +242,7 @@ fn ascending_keys() {
 
 fn live(main: i64) -> Head {
     let location = Location { segment: 1, offset: main as u64 * 100, size_bytes: 90 };
-    Head { modified: Revision { main, sub: 0 }, created: main, version: 1, location }
+    Head { lease: 0, modified: Revision { main, sub: 0 }, created: main, version: 1, location }
 }
 
 #[test]

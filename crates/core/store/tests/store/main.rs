@@ -2,6 +2,7 @@
 
 mod auth;
 mod auth_storage;
+mod background;
 mod chain;
 mod crash;
 mod full_disk;

@@ -8,7 +8,13 @@ const PAGE: usize = 500;
 
 fn head(number: usize) -> Head {
     let location = Location { segment: 1, offset: number as u64 * 300, size_bytes: 300 };
-    Head { modified: Revision { main: number as i64 + 2, sub: 0 }, created: number as i64 + 2, version: 1, location }
+    Head {
+        lease: 0,
+        modified: Revision { main: number as i64 + 2, sub: 0 },
+        created: number as i64 + 2,
+        version: 1,
+        location,
+    }
 }
 
 /// The number of leaves visited for each page, when each page starts after the last key of the previous one. Each scan

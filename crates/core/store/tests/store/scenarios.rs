@@ -1,5 +1,7 @@
 //! Scenario tests: alarms, quota, members, leases, compaction, corruption.
 
+use crate::support::model::Model;
+use crate::support::random::random_command;
 use crate::support::*;
 use bytes::Bytes;
 use disk::{Disk, DiskFile};
@@ -542,26 +544,19 @@ fn cheap_entries_do_no_disk_io() {
     let disk = disk();
     let mut rng = Rng::with_seed(5);
     let mut store = Store::create(disk.clone(), "revisions", settings()).unwrap();
-    apply_all(&mut store, vec![grant(7, 60)]);
-    let mut cheap = 0;
-    for index in 2..2_000 {
-        let lease = if rng.u64(..5) == 0 { 7 } else { 0 };
-        let value = "v".repeat(rng.usize(..300));
-        let put = pb::PutRequest {
-            key: format!("k{}", rng.u64(..50)).into_bytes().into(),
-            value: value.into_bytes().into(),
-            lease,
-            ..Default::default()
-        };
-        let entries = [entry(index, pb::InternalRaftRequest { put: Some(put), ..request() })];
+    let (mut model, mut cheap) = (Model::default(), 0);
+    for index in 1..3_000 {
+        let command = random_command(&mut rng, &model);
+        let _ = model.apply(&command);
+        let entries = [entry(index, command)];
         let is_cheap = store.is_cheap(&entries);
         let before = disk.operations();
-        store.apply(&entries, &|_| true).unwrap();
+        store.apply_for(&entries, &|_| store::Interest::Response).unwrap();
         cheap += u64::from(is_cheap);
         assert!(!is_cheap || disk.operations() == before, "entry {index} accessed the disk");
         if rng.u64(..100) == 0 {
             store.flush().unwrap();
         }
     }
-    assert!(cheap > 1_000, "{cheap} were cheap");
+    assert!(cheap > 800, "{cheap} were cheap");
 }

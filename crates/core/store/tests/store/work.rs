@@ -231,7 +231,7 @@ fn the_work_of_a_filter_by_revision_counts_deleted_keys() {
 fn a_scan_skips_the_leaves_without_wanted_keys() {
     let head = |main, version| {
         let location = Location { segment: 1, offset: 100, size_bytes: 100 };
-        Head { modified: Revision { main, sub: 0 }, created: 1, version, location }
+        Head { lease: 0, modified: Revision { main, sub: 0 }, created: 1, version, location }
     };
     let mut keys = Keys::bulk((0..100_000).map(|number| (format!("{number:06}"), head(5, 0))));
     keys.insert(b"030000", head(4, 1));

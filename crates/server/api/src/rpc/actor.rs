@@ -8,7 +8,7 @@ use super::gate::Permit;
 use fair::Flow;
 use futures_util::FutureExt;
 use node::access::lasting;
-use node::{Error, Handle, Origin, View};
+use node::{Error, Handle, Origin, Response, View};
 use proto::etcdserverpb::InternalRaftRequest;
 use store::Reply;
 use store::auth::{Caller, Operation, ROOT};
@@ -62,7 +62,10 @@ impl Actor {
 
     fn submit(&self, mut command: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send {
         if self.is_scheduled {
-            return self.handle.propose_as(Origin { caller: &self.caller, flow: &self.flow }, command, 0).left_future();
+            return self
+                .handle
+                .propose_as(Origin { caller: &self.caller, flow: &self.flow }, command, Response::Short)
+                .left_future();
         }
         command.header = Some(self.caller.header());
         Box::pin(self.handle.propose(command)).right_future()

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use grpc::{Code, Status};
-use node::{Error, Handle, Origin, Unavailable};
+use node::{Error, Handle, Origin, Response, Unavailable};
 use prost::{DecodeError, Message};
 use proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
 use std::borrow::Cow;
@@ -36,7 +36,7 @@ pub(super) fn propose<'a>(
     origin: Origin<'_>,
     request: InternalRaftRequest,
 ) -> impl Future<Output = Result<Bytes, Status>> + Send + use<'a> {
-    let proposed = handle.propose_for_client(origin, request, 0);
+    let proposed = handle.propose_for_client(origin, request, Response::Short);
     async move {
         let reply = proposed.await.map_err(|error| status_of(&error))?;
         // A reply that has its own revision keeps it. Membership replies get 0, and all others the current revision.

@@ -202,8 +202,9 @@ async fn oldest(actor: &Actor, view: View, queue: &Queue, revision: i64) -> Resu
         limit: 1,
         ..Default::default()
     };
-    let found = actor.handle.shares().read(&actor.flow, is_long(&view, &request), move || view.range(&request));
-    Ok(found.await?.kvs.first().map(decoded))
+    let (shares, is_long) = (actor.handle.shares(), is_long(&view, &request));
+    let found = shares.read_records(&actor.flow, is_long, &mut None, move || view.range(&request)).await;
+    Ok(found?.kvs.first().map(decoded))
 }
 
 fn response(handle: &Handle, revision: i64, kv: KeyValue) -> Bytes {

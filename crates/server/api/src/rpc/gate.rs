@@ -205,6 +205,16 @@ impl<'a> Permit<'a> {
         self.handle().shares().read_reserved(self.flow(), is_long, reservation, work)
     }
 
+    /// See [`node::shares::Shares::read_records`].
+    pub(super) fn read_records<T: Send + 'static>(
+        &self,
+        is_long: bool,
+        reservation: &mut Option<Grant>,
+        work: impl Fn() -> T + Send + 'static,
+    ) -> impl Future<Output = T> + Send {
+        self.handle().shares().read_records(self.flow(), is_long, reservation, work)
+    }
+
     /// Whether the client calls through the JSON gateway.
     pub(super) fn uses_gateway(&self) -> bool {
         self.gate.client.uses_gateway

@@ -10,16 +10,16 @@ use super::gate::Permit;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use grpc::{Answer, Status};
-use node::{Error, Handle, View, metrics};
+use node::{Error, Handle, Response, View, metrics};
 use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest,
 };
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use store::auth::Operation;
 use store::keys::KeyRange;
-use store::{Refusal, Reply, check};
+use store::{ReadError, Refusal, Reply, check};
 
-/// The fast path for a small serializable range while authentication is off. Returns `None` in any other case.
+/// The fast path for a small, cached, serializable range while authentication is off. Returns `None` in any other case.
 pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Result<Bytes, Status>> {
     if !request.serializable {
         return None;
@@ -29,7 +29,10 @@ pub(super) fn range_now(handle: &Handle, request: &RangeRequest) -> Option<Resul
     if view.auth().is_enabled() || is_long(&view, request) {
         return None;
     }
-    let answer = check::range(request).map_err(refused).and_then(|()| read(handle, &view, request)).transpose()?;
+    let answer = match check::range(request) {
+        Ok(()) => counted(handle, disk::if_cached(|| read(handle, &view, request))?).transpose()?,
+        Err(refusal) => Err(refused(refusal)),
+    };
     metrics::read(metrics::Read::Range, started, answer.is_ok(), handle.settings().warning_apply_duration);
     Some(answer)
 }
@@ -55,19 +58,27 @@ async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<
         .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
-    if !is_long(&view, request) {
-        return read(handle, &view, request);
+    let is_long = is_long(&view, request);
+    // This attempt needs no copy of the request.
+    if !is_long && let Some(read) = disk::if_cached(|| read(handle, &view, request)) {
+        return counted(handle, read);
     }
-    let (handle, request) = (handle.clone(), Box::new(request.clone()));
-    Box::pin(permit.read(true, move || read(&handle, &view, &request))).await
+    let (reader, request) = (handle.clone(), Box::new(request.clone()));
+    counted(handle, Box::pin(permit.read_records(is_long, &mut None, move || read(&reader, &view, &request))).await)
 }
 
-/// Returns the encoded response if it is small. A large one is read again, and is counted in the metrics then.
-fn read(handle: &Handle, view: &View, request: &RangeRequest) -> Result<Option<Bytes>, Status> {
+/// The encoded response if it is small, and the time that reading it took.
+type SmallRange = (Result<Option<Bytes>, ReadError>, Duration);
+
+fn read(handle: &Handle, view: &View, request: &RangeRequest) -> SmallRange {
     let started = Instant::now();
-    let reply = view.range_within(request, &handle.header(view.revision()), inline_bytes_max());
+    (view.range_within(request, &handle.header(view.revision()), inline_bytes_max()), started.elapsed())
+}
+
+/// A large response is read again, and is counted in the metrics then.
+fn counted(handle: &Handle, (reply, took): SmallRange) -> Result<Option<Bytes>, Status> {
     if !matches!(reply, Ok(None)) {
-        metrics::range_read(started.elapsed(), reply.is_ok());
+        metrics::range_read(took, reply.is_ok());
     }
     reply.map_err(|error| read_error(handle, error))
 }
@@ -114,18 +125,21 @@ fn propose_with_budget<'a>(
     bytes: usize,
 ) -> impl Future<Output = Result<Answer, Status>> + Send + use<'a> {
     let handle = permit.handle();
-    let proposed = handle.propose_for_client(permit.origin(), command, bytes);
+    let response = if bytes <= INLINE_BYTES_MIN { Response::Short } else { Response::Long(bytes) };
+    let proposed = handle.propose_for_client(permit.origin(), command, response);
     let encode = |reply: Result<Reply, Error>| {
         let (reply, header) = (reply.map_err(|error| status_of(&error))?, handle.header(handle.revision()));
         Ok::<_, Status>(move || Bytes::from(reply.encode(&header)))
     };
-    if bytes <= INLINE_BYTES_MIN {
+    if let Response::Short = response {
         return proposed.map(move |reply| Ok(Answer::Whole(encode(reply)?()))).left_future();
     }
     // Boxed, to keep the future of a small write small.
     let reserved = Box::pin(async move {
         let mut reservation = reserve_response(&permit, bytes).await?;
-        let message = permit.read_reserved(bytes > INLINE_BYTES_MAX, &mut reservation, encode(proposed.await)?).await;
+        let reply = proposed.await.map_err(|error| status_of(&error))?;
+        let encode = encode(handle.read_reply(permit.flow(), &mut reservation, reply).await)?;
+        let message = permit.read_reserved(bytes > INLINE_BYTES_MAX, &mut reservation, encode).await;
         Ok(with_reservation(message, reservation, false))
     });
     reserved.right_future()
@@ -162,13 +176,12 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
     let mut reservation = reserve_response(&permit, bytes).await?;
     let view = permit.range_view(Operation::Txn(&request)).await.map_err(|error| status_of(&error))?;
     let is_long = bytes > INLINE_BYTES_MAX || view.txn_work(&request) > WORK_INLINE_MAX;
-    let handle = handle.clone();
-    let read = move || {
-        let reply = view.txn(&request).map_err(|error| read_error(&handle, error))?;
-        metrics::txn_read(request.compare.len() + reply.responses.len());
-        Ok(Bytes::from(reply.encode(&handle.header(reply.revision))))
-    };
-    Ok(with_reservation(permit.read_reserved(is_long, &mut reservation, read).await?, reservation, true))
+    let (compares, header) = (request.compare.len(), handle.header(view.revision()));
+    let read = move || view.txn(&request).map(|reply| (reply.responses.len(), Bytes::from(reply.encode(&header))));
+    let outcome = permit.read_records(is_long, &mut reservation, read).await;
+    let (ranges, message) = outcome.map_err(|error| read_error(handle, error))?;
+    metrics::txn_read(compares + ranges);
+    Ok(with_reservation(message, reservation, true))
 }
 
 pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> Result<Bytes, Status> {

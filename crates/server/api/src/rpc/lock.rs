@@ -6,6 +6,7 @@ use super::gate::Permit;
 use super::queue::{self, Candidate, Purpose, Queue};
 use bytes::Bytes;
 use grpc::Status;
+use node::Response;
 use proto::etcdserverpb::{DeleteRangeRequest, InternalRaftRequest};
 use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use store::Reply;
@@ -29,7 +30,7 @@ pub(super) async fn unlock(permit: Permit<'_>, request: UnlockRequest) -> Result
     let delete = DeleteRangeRequest { key: request.key, ..Default::default() };
     let command = InternalRaftRequest { delete_range: Some(delete), ..Default::default() };
     let Reply::DeleteRange(deleted) =
-        handle.propose_as(permit.origin(), command, 0).await.map_err(|error| without_code(&error))?
+        handle.propose_as(permit.origin(), command, Response::Short).await.map_err(|error| without_code(&error))?
     else {
         unreachable!("a deletion has a DeleteRange reply");
     };

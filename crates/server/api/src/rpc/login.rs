@@ -10,7 +10,7 @@ use bytes::Bytes;
 use fair::Flow;
 use grpc::Status;
 use node::access::{audit_password_check, log_failed_login};
-use node::{Error, Handle, Origin, Unavailable};
+use node::{Error, Handle, Origin, Response, Unavailable};
 use proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
 };
@@ -91,7 +91,7 @@ async fn log_in(
             InternalAuthenticateRequest { name: name.clone(), simple_token: prefix.clone(), ..Default::default() };
         let command = InternalRaftRequest { authenticate: Some(login), ..Default::default() };
         let origin = Origin { caller: &Caller::default(), flow };
-        let Reply::Login(reply) = handle.propose_for_client(origin, command, 0).await? else {
+        let Reply::Login(reply) = handle.propose_for_client(origin, command, Response::Short).await? else {
             unreachable!("a login has a Login reply");
         };
         // The password may have changed before the entry was applied. Other changes of users and roles do not matter.

@@ -58,7 +58,7 @@ pub(super) async fn range_stream(
             let (view, request, keys_max) = (view.clone(), request.clone(), keys_max.min(left));
             let is_short = keys_max <= FIRST_PART_KEYS && request.revision <= 0;
             let read = move || view.range_part(&request, &from, keys_max, PART_BYTES);
-            permit.read(!is_short, read).await.map_err(|error| read_error(handle, error))?
+            permit.read_records(!is_short, &mut None, read).await.map_err(|error| read_error(handle, error))?
         };
         left -= kvs.len();
         outbound.ready().await?;

@@ -26,6 +26,18 @@ const PUT_WORK: usize = 4;
 /// The work that [`Handle::turn`] assumes.
 const FEW_COMMANDS_WORK: usize = 4 * PUT_WORK;
 
+/// The most records of a reply, in bytes, that are read on the thread of its request.
+const INLINE_READ_BYTES_MAX: usize = 128 << 10;
+
+/// What a client expects in response to a proposal.
+#[derive(Clone, Copy)]
+pub enum Response {
+    /// A reply with all its KeyValues. It is short.
+    Short,
+    /// A reply of about this many bytes. The caller has reserved them, and calls [`Handle::read_reply`].
+    Long(usize),
+}
+
 /// The client of a proposal.
 #[derive(Clone, Copy)]
 pub struct Origin<'a> {
@@ -59,7 +71,7 @@ impl Handle {
     /// [`Error::Refused`] if the command is refused. [`Error::Unavailable`] on a temporary failure; the command may
     /// then still take effect later.
     pub fn propose(&self, request: InternalRaftRequest) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
-        self.propose_in_turn(request, None, 0)
+        self.propose_in_turn(request, None, Response::Short)
     }
 
     /// Inlined, because each call copies the command.
@@ -68,7 +80,7 @@ impl Handle {
         &self,
         request: InternalRaftRequest,
         flow: Option<Flow>,
-        response_bytes: usize,
+        response: Response,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + '_ {
         let cost = store::request_cost_bytes(&request);
         let work = if request.put.is_some() { PUT_WORK } else { self.0.view.load().command_work(&request) };
@@ -81,6 +93,7 @@ impl Handle {
                 self.check_space(cost, prepared.data.len()).await?;
             }
             let pending = metrics::Pending::begin(&prepared.data);
+            let response_bytes = if let Response::Long(bytes) = response { bytes } else { 0 };
             let work = write_cost(work, prepared.data.len(), response_bytes);
             let turn = match flow.as_ref().map(|flow| (flow, scheduler.try_acquire(flow, work))) {
                 None => Ok(Turn::unscheduled()),
@@ -110,12 +123,28 @@ impl Handle {
                     Box::pin(self.raise_no_space(quota, cost)).await?;
                 }
             }
-            outcome
+            match (outcome, response) {
+                (Ok(reply @ Reply::Unread(_)), Response::Short) => {
+                    Box::pin(self.read_reply(&flow.unwrap_or_default(), &mut None, reply)).await
+                }
+                (outcome, _) => outcome,
+            }
         }
     }
 
+    /// Reads the KeyValues that a reply lacks: on this thread if they are few and cached, otherwise on another one.
+    ///
+    /// # Errors
+    /// If a record is unreadable. The member then halts.
+    pub async fn read_reply(&self, flow: &Flow, reservation: &mut Option<Grant>, reply: Reply) -> Result<Reply, Error> {
+        let Reply::Unread(unread) = reply else { return Ok(reply) };
+        let is_long = unread.size_bytes() > INLINE_READ_BYTES_MAX;
+        let read = self.shares().read_records(flow, is_long, reservation, move || unread.read()).await;
+        read.map_err(|fault| self.fail(fault))
+    }
+
     /// Proposes a command in the turn and the name of a client. The future is boxed, because its size would otherwise be
-    /// added to every enclosing future. `response_bytes` is an estimate, and may be 0 for a short response.
+    /// added to every enclosing future.
     ///
     /// # Errors
     /// As [`Handle::propose`].
@@ -124,10 +153,10 @@ impl Handle {
         &'a self,
         Origin { caller, flow }: Origin<'_>,
         mut request: InternalRaftRequest,
-        response_bytes: usize,
+        response: Response,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
         request.header = Some(caller.header());
-        Box::pin(self.propose_in_turn(request, Some(flow.clone()), response_bytes))
+        Box::pin(self.propose_in_turn(request, Some(flow.clone()), response))
     }
 
     /// Like [`Handle::propose_as`], for a request that must not wait for a full disk.
@@ -139,12 +168,12 @@ impl Handle {
         &'a self,
         origin: Origin<'_>,
         request: InternalRaftRequest,
-        response_bytes: usize,
+        response: Response,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + use<'a> {
         // Commands with a cost wait in `propose`.
         let would_wait = self.is_full() && store::request_cost_bytes(&request) == 0;
         let waiting_bytes = would_wait.then(|| request.encoded_len());
-        let proposed = self.propose_as(origin, request, response_bytes);
+        let proposed = self.propose_as(origin, request, response);
         async move {
             if let Some(bytes) = waiting_bytes {
                 Box::pin(self.wait_for_space(bytes)).await?;

@@ -164,11 +164,10 @@ pub fn defragmented(since: Instant) {
     DISK.defragmentation.observe(since.elapsed());
 }
 
-/// Records one step of the sweep after a compaction.
-pub fn swept(since: Instant, has_more: bool, stats: &store::Stats, counted: &mut Counted) {
+/// Records one step of the sweep after a compaction. Store was `paused` for a part of the time that it `took`.
+pub fn swept(paused: Duration, took: Duration, has_more: bool, stats: &store::Stats, counted: &mut Counted) {
     let disk = &*DISK;
-    let took = since.elapsed();
-    disk.compaction_step.observe(took);
+    disk.compaction_step.observe(paused);
     add(counted, [(&disk.compaction_keys, stats.dropped)]);
     let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
     let total = disk.compacting.fetch_add(nanos, Ordering::Relaxed).saturating_add(nanos);

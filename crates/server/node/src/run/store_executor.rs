@@ -1,8 +1,8 @@
-//! Store's executor, and the store and sync threads.
+//! Store's executor, and the store, sync and sweep threads.
 //!
 //! Jobs run in order, on one thread at a time (see [`super::combiner`]). If Store is idle, the thread that runs Core
 //! applies cheap entries inline, so a single write is answered without a thread switch. That thread must stay
-//! responsive to peers. Large requests, snapshots, sweeps and anything else that may block on the disk are therefore
+//! responsive to peers. Large requests, snapshots and anything else that may block on the disk are therefore
 //! left to the store thread.
 
 use super::combiner::{Closed, Combiner, Queue};
@@ -10,14 +10,15 @@ use super::deferred_commits::DeferredCommits;
 use super::fail::Fatal;
 use super::inbox::Inbox;
 use super::store_worker::{FLUSH_EVERY, StoreJob, Worker};
-use disk::{DiskFile, OsFile};
-use member::boot;
+use disk::{DiskFile, OsDisk, OsFile};
 use member::core::Input;
 use member::store_driver::Sync;
+use member::{boot, limits};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
+use store::SweepStep;
 
 /// The shortest sleep of the store thread, and its polling interval if Store is busy when its timeout expires. A
 /// deferred commit interrupts any longer sleep.
@@ -89,7 +90,7 @@ impl StoreExecutor {
 
     /// The store thread. Runs until it receives [`StoreJob::End`], or the member halts.
     pub fn drive(&self, inbox: &Inbox) {
-        /// Drops Store, even after a panic. That ends the sync and index threads.
+        /// Drops Store, even after a panic. That ends the sync, sweep and index threads.
         struct Close<'a>(&'a StoreExecutor);
         impl Drop for Close<'_> {
             fn drop(&mut self) {
@@ -104,7 +105,7 @@ impl StoreExecutor {
         // The member must halt before Store is dropped.
         let _panics = os::threads::PanicGuard;
         let mut timeout = FLUSH_EVERY;
-        let (mut flushed, mut swept) = (Instant::now(), Instant::now());
+        let mut flushed = Instant::now();
         loop {
             let job = self.wait(timeout);
             if self.fatal.is_halted() {
@@ -116,9 +117,8 @@ impl StoreExecutor {
                 if let Some(job) = job {
                     worker.work(job);
                 }
-                if swept.elapsed() >= worker.sweep_pause(is_busy) && !is_last {
-                    worker.sweep();
-                    swept = Instant::now();
+                if !is_last {
+                    worker.sweep_if_due(is_busy);
                 }
                 if flushed.elapsed() >= FLUSH_EVERY {
                     worker.flush();
@@ -179,6 +179,24 @@ pub fn drive_syncs(jobs: &Receiver<Sync<OsFile>>, executor: &StoreExecutor) {
         if executor.put(StoreJob::Synced(job)).is_err() {
             return;
         }
+    }
+}
+
+/// The sweep thread: reads and copies records after a compaction, so that applying entries does not wait for it. Exits
+/// when Store stops.
+pub fn drive_sweeps(steps: &Receiver<SweepStep<OsDisk>>, executor: &StoreExecutor) {
+    while let Ok(mut step) = steps.recv()
+        && !executor.fatal.is_halted()
+    {
+        let started = Instant::now();
+        step.run(limits::SWEEP_BYTES);
+        if let Some(fault) = step.take_fault() {
+            return executor.fatal.stop(fault.into());
+        }
+        let Ok(mut queue) = executor.combiner.lock_open() else { return };
+        // Behind a backlog of entries, compactions would fall behind the writes.
+        queue.jobs.push_front(StoreJob::Swept(Box::new(step), started.elapsed()));
+        queue.wake_if_idle();
     }
 }
 

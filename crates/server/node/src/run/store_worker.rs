@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 use store::auth::AuthChange;
-use store::{IndexWriter, View};
+use store::{IndexWriter, SweepStep, View};
 use tokio::sync::oneshot;
 
 /// Work for Store.
@@ -30,6 +30,8 @@ pub enum StoreJob {
     Apply(Apply),
     /// A sync of the revision log has completed.
     Synced(Sync<OsFile>),
+    /// A step of a sweep has run for this long.
+    Swept(Box<SweepStep<OsDisk>>, Duration),
     /// Adopt the hash chain of another member.
     Adopt(Adoption),
     /// Reclaim as much disk space as possible, then notify the sender.
@@ -53,6 +55,7 @@ pub struct Context {
     pub fatal: Fatal,
     pub tokens: Arc<Tokens>,
     pub syncs: Sender<Sync<OsFile>>,
+    pub sweeps: Sender<SweepStep<OsDisk>>,
     pub indexes: Sender<IndexWriter<OsDisk>>,
     /// The threshold for logging a slow apply (`--warning-apply-duration`).
     pub slow_threshold: Duration,
@@ -74,8 +77,10 @@ pub struct Worker {
     has_changed_auth: bool,
     /// Whether the last sweep step has left work.
     has_sweeps: bool,
-    /// How long that step took.
+    /// How long that step took, or the beginning of the running one.
     sweep_took: Duration,
+    /// When that step ended, or when none was needed. `None` while the sweep thread has a step.
+    swept: Option<Instant>,
     counted_applies: Counted,
     counted_sweeps: Counted,
 }
@@ -92,6 +97,7 @@ impl Worker {
             has_changed_auth: false,
             has_sweeps: false,
             sweep_took: Duration::ZERO,
+            swept: Some(Instant::now()),
             counted_applies: Counted::default(),
             counted_sweeps: Counted::default(),
         }
@@ -121,6 +127,7 @@ impl Worker {
                 tracing::info!(snapshot_index = sync.1, "saved snapshot to disk");
                 Ok(())
             }
+            StoreJob::Swept(step, took) => self.finish_sweep(*step, took),
             StoreJob::Adopt(Adoption { base, index, link }) => {
                 if self.driver.store_mut().adopt_chain(base, index, link) {
                     tracing::info!(index, base = %format!("{base:x}"), "adopted the hash chain of the other members");
@@ -212,26 +219,53 @@ impl Worker {
         }
     }
 
-    /// Runs one step of reclaiming disk space, and reports the work that has finished.
-    pub fn sweep(&mut self) {
-        if self.context.fatal.is_halted() {
+    /// Begins a step of reclaiming disk space, if the pause after the last one has ended.
+    pub fn sweep_if_due(&mut self, is_busy: bool) {
+        if self.swept.is_some_and(|swept| swept.elapsed() >= self.sweep_pause(is_busy)) {
+            self.sweep();
+        }
+    }
+
+    /// Passes a step to the sweep thread, if that has none and there is work.
+    fn sweep(&mut self) {
+        if self.context.fatal.is_halted() || self.swept.is_none() {
             return;
         }
-        if self.driver.store().wants_sweep() {
-            let started = Instant::now();
-            match self.driver.sweep(&self.context.view.load_full()) {
-                Ok(Some(view)) => self.context.view.store(Arc::new(view)),
-                Ok(None) => {}
-                Err(fault) => return self.context.fatal.stop(fault),
-            }
-            self.sweep_took = started.elapsed();
-            crate::metrics::disk::swept(
-                started,
-                self.driver.store().wants_sweep(),
-                &self.driver.store().stats(),
-                &mut self.counted_sweeps,
-            );
+        if !self.driver.store().wants_sweep() {
+            return self.report_sweeps();
         }
+        self.swept = None;
+        let started = Instant::now();
+        let step = self.driver.store_mut().begin_sweep();
+        self.sweep_took = started.elapsed();
+        match step {
+            // The sweep thread outlives the worker.
+            Ok(step) => drop(self.context.sweeps.send(step)),
+            Err(fault) => self.context.fatal.stop(fault.into()),
+        }
+    }
+
+    fn finish_sweep(&mut self, step: SweepStep<OsDisk>, ran: Duration) -> Result<(), Fault> {
+        let started = Instant::now();
+        if let Some(view) = self.driver.finish_sweep(step, &self.context.view.load_full())? {
+            self.context.view.store(Arc::new(view));
+        }
+        let paused = self.sweep_took + started.elapsed();
+        self.sweep_took = paused + ran;
+        self.report_sweeps();
+        crate::metrics::disk::swept(
+            paused,
+            self.sweep_took,
+            self.has_sweeps,
+            &self.driver.store().stats(),
+            &mut self.counted_sweeps,
+        );
+        Ok(())
+    }
+
+    /// Reports the work that has finished.
+    fn report_sweeps(&mut self) {
+        self.swept = Some(Instant::now());
         self.reclaim.finish_compactions(self.driver.store());
         self.reclaim.finish_defragmentation(self.driver.store());
         self.has_sweeps = self.driver.store().wants_sweep();
@@ -253,9 +287,8 @@ impl Worker {
         }
     }
 
-    /// The minimum time between sweep steps. It leaves CPU time for other threads, and for further jobs if Store is
-    /// busy.
-    pub fn sweep_pause(&self, is_busy: bool) -> Duration {
+    /// The minimum time between sweep steps. It leaves the processors and the disk to requests.
+    fn sweep_pause(&self, is_busy: bool) -> Duration {
         let factor = match (self.reclaim.is_awaited(), is_busy) {
             (true, false) => 0,
             (true, true) | (false, false) => 1,
@@ -267,7 +300,7 @@ impl Worker {
 
     /// How long the store thread may wait for a job.
     pub fn idle_timeout(&self) -> Duration {
-        if self.driver.store().wants_sweep() { self.sweep_pause(false) } else { FLUSH_EVERY }
+        if self.swept.is_some() && self.driver.store().wants_sweep() { self.sweep_pause(false) } else { FLUSH_EVERY }
     }
 }
 
@@ -342,6 +375,7 @@ mod tests {
             fatal: Fatal::default(),
             tokens: Arc::new(Tokens::new(&auth::Settings::default())),
             syncs: mpsc::channel().0,
+            sweeps: mpsc::channel().0,
             indexes: mpsc::channel().0,
             slow_threshold: Duration::MAX,
         };
@@ -366,7 +400,8 @@ mod tests {
     fn reclaimed_space_is_published_without_a_write() {
         let (_directory, disk) = &scratch_disk("store-loop-sweep");
         let settings = store::Settings { segment_bytes: 4_096, ..store::Settings::default() };
-        let mut worker = worker(disk, settings);
+        let (mut worker, (sweeps, steps)) = (worker(disk, settings), mpsc::channel());
+        worker.context.sweeps = sweeps;
         for _ in 0..40 {
             let job = put(&worker);
             worker.work(job);
@@ -377,6 +412,9 @@ mod tests {
         let before = worker.context.view.load_full();
         while worker.driver.store().wants_sweep() {
             worker.sweep();
+            let mut step = steps.try_recv().expect("a step has begun");
+            step.run(limits::SWEEP_BYTES);
+            worker.work(StoreJob::Swept(Box::new(step), Duration::ZERO));
         }
         let after = worker.context.view.load_full();
         assert!(after.size_in_use_bytes() < before.size_in_use_bytes() / 10, "one of forty values is live");

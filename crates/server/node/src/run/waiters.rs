@@ -105,7 +105,13 @@ fn applied(reply: &Reply) -> Applied {
         Reply::LeaseGrant(reply) => Some(reply.revision),
         Reply::Auth(reply) => Some(reply.revision),
         Reply::Login(reply) => Some(reply.revision),
-        _ => None,
+        Reply::Unread(unread) => return applied(unread.partial()),
+        Reply::Range(_)
+        | Reply::LeaseCheckpoint(_)
+        | Reply::Alarm(_)
+        | Reply::MemberAdd(_)
+        | Reply::Members(_)
+        | Reply::Done => None,
     };
     Applied { revision, succeeded: None }
 }

@@ -158,6 +158,7 @@ impl Wiring {
         keeper: &Sender<KeeperInput>,
     ) -> io::Result<Arc<StoreExecutor>> {
         let (syncs, sync_jobs) = mpsc::channel();
+        let (sweeps, sweep_steps) = mpsc::channel();
         let (indexes, index_jobs) = mpsc::channel();
         let (disk, view, fatal) = (self.disk.clone(), self.view.clone(), self.fatal.clone());
         self.spawn_writer("index", move || index_loop::drive(&index_jobs, &disk, &view, &fatal))?;
@@ -173,6 +174,7 @@ impl Wiring {
             fatal: self.fatal.clone(),
             tokens: self.tokens.clone(),
             syncs,
+            sweeps,
             indexes,
             slow_threshold: self.options.settings.warning_apply_duration,
         };
@@ -183,6 +185,8 @@ impl Wiring {
         let (for_store, for_syncs, inbox) = (executor.clone(), executor.clone(), self.inbox.clone());
         self.spawn_writer("store", move || for_store.drive(&inbox))?;
         spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs))?;
+        let for_sweeps = executor.clone();
+        self.spawn_writer("sweep", move || store_executor::drive_sweeps(&sweep_steps, &for_sweeps))?;
         Ok(executor)
     }
 

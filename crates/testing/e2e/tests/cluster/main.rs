@@ -6,6 +6,7 @@ mod peer;
 mod records;
 
 mod catch_up;
+mod cold_reads;
 mod corruption;
 mod damage;
 mod discovery;

@@ -14,6 +14,9 @@ use store::{AppliedEvents, ClusterChange, EventKind, Refusal, Reply, View};
 /// The interval at which staged frames are written.
 const FLUSH_EVERY: Micros = limits::FLUSH_INTERVAL_MS * 1_000;
 
+/// How much a step of a sweep reads before other jobs run.
+const SWEEP_START_BYTES: u64 = 1 << 10;
+
 /// How much one step of a scrub reads.
 const SCRUB_BYTES: u64 = 2 << 10;
 
@@ -30,6 +33,22 @@ impl Member {
             sync.0.sync().map_err(|source| store::Fault::disk(boot::dirs::STORE, source))?;
         }
         self.store_jobs.push_back(Job::Synced(sync));
+        Ok(())
+    }
+
+    /// Finishes the pending step of a sweep and another one, and begins the next.
+    fn sweep(&mut self) -> Result<(), Fault> {
+        for _ in 0..2 {
+            if let Some(mut step) = self.sweep.take() {
+                step.run(limits::SWEEP_BYTES);
+                if let Some(view) = self.store.finish_sweep(step, &self.published)? {
+                    self.show_to_readers(view);
+                }
+            }
+            self.sweep = Some(self.store.store_mut().begin_sweep()?);
+        }
+        // Later entries and snapshots then meet a step that has results, and a rewrite that has a file.
+        self.sweep.iter_mut().for_each(|step| _ = step.run(SWEEP_START_BYTES));
         Ok(())
     }
 
@@ -131,9 +150,7 @@ impl Member {
             Effect::Durable(index) => self.core.step(Input::Synced(index)),
             Effect::Sync(sync) => {
                 self.syncs.push_back(sync);
-                if let Some(view) = self.store.sweep(&self.published)? {
-                    self.show_to_readers(view);
-                }
+                self.sweep()?;
             }
             // Nothing here waits for changes of the members or alarms.
             Effect::Notify | Effect::Answer(_) | Effect::Auth(_) => {}

@@ -119,7 +119,10 @@ impl World {
                         if self.is_killed_at_output(slot) {
                             return;
                         }
-                        self.answered_write(slot, id, outcome);
+                        match outcome.map_or_else(|refusal| Ok(Err(refusal)), |reply| reply.read().map(Ok)) {
+                            Ok(outcome) => self.answered_write(slot, id, outcome),
+                            Err(fault) => return self.failed(slot, &fault.to_string()),
+                        }
                     }
                     Ok(())
                 }

@@ -72,8 +72,13 @@ pub(crate) fn load<D: Disk>(layout: &Layout<D>, base: u64) -> Option<Loaded> {
         }
         if frame.kind == FRAME_END {
             // The id `count` is that of the segment which was active. It stays unused, so those records are looked up.
-            let (segments, leased) = (segments.into_iter().collect(), leased.into_iter().collect());
-            return Some(Loaded { revision, segments, keys: Keys::built(keys), leased, next_id: count + 1 });
+            let (segments, leased): (_, BTreeMap<_, _>) =
+                (segments.into_iter().collect(), leased.into_iter().collect());
+            let mut keys = Keys::built(keys);
+            for (key, &lease) in &leased {
+                keys.insert(key, Head { lease, ..keys.get(key)? });
+            }
+            return Some(Loaded { revision, segments, keys, leased, next_id: count + 1 });
         }
     }
 }
@@ -92,7 +97,13 @@ fn take_head(rest: &mut &[u8]) -> Option<Head> {
     let [segment, offset] = [u32::try_from(segment).ok()?, u32::try_from(offset).ok()?];
     let size = u32::try_from(size).ok().filter(|size| size >> 1 <= ITEM_BYTES_MAX as u32)?;
     let location = location_of(segment, offset.into(), (size >> 1) as usize, size & 1 == 1);
-    Some(Head { modified, created: modified.main.wrapping_sub(age as i64), version: version as i64, location })
+    Some(Head {
+        modified,
+        created: modified.main.wrapping_sub(age as i64),
+        version: version as i64,
+        lease: 0,
+        location,
+    })
 }
 
 fn take_numbers<const N: usize>(rest: &mut &[u8]) -> Option<[u64; N]> {

@@ -194,7 +194,7 @@ impl<D: Disk> IndexWriter<D> {
 
 /// Appends a head. Its location is the present one, and names the segment by its position.
 fn put_head<F: DiskFile>(out: &mut Vec<u8>, head: &Head, log: &Log<F>) {
-    let Head { modified, created, version, location } = *head;
+    let Head { modified, created, version, location, .. } = *head;
     let (segment, position) = log.segment_of(modified);
     let offset = match segment.id == location.segment {
         true => offset_of(location),
