@@ -174,6 +174,17 @@ test("a Secret is masked until its data is asked for", async (t) => {
   await sees(page.locator("del"), "password: aHVudGVyMg==");
 });
 
+test("an object that the member does not decode keeps its page, and its bytes are shown only on request", async (t) => {
+  await cluster.put("/objects/refused", stored("secret"));
+  const page = await open(t, "keys?prefix=/objects/");
+  await page.route("**/api/decode", (route) => route.fulfill({ status: 413 }));
+  await follow(page, "refused");
+  await sees(page, "The value cannot be decoded.");
+  assert.doesNotMatch(await page.content(), /hunter|6b 38 73 00/);
+  await follow(page, "Hex");
+  await sees(page, "6b 38 73 00");
+});
+
 test("live changes are bounded, and the watch ends with the view", async (t) => {
   const page = await open(t, "keys?prefix=/live/&tab=live");
   await sees(page, "Watching, 0 changes");

@@ -32,7 +32,8 @@ function metadata(kv, value, identity) {
 /** @param {Bytes} key @param {Bytes} value @param {string | undefined} wanted @param {Decoding} [decoding] */
 function valueCard(key, value, wanted, decoding) {
   const plain = formatsOf(value);
-  const { formats, best } = decoding?.value ? { formats: ["YAML", ...plain.formats], best: "YAML" } : plain;
+  const isObject = decoding ? decoding.value !== null : mayBeObject(value);
+  const { formats, best } = isObject ? { formats: ["YAML", ...plain.formats], best: "YAML" } : plain;
   const format = formats.find((format) => format.toLowerCase() === wanted) ?? best;
   const links = formats.map((format) => [format, link("key", { name: escapeKey(key), as: format.toLowerCase() })]);
   const content =
@@ -49,7 +50,10 @@ export async function keyPage({ root, params, signal }) {
   // Reading works without a quorum. Every change is guarded, so an old value does no harm.
   const { kvs: [kv] = [] } = await call("kv/range", { key: btoa(key), serializable: true }, signal);
   const value = decode(kv?.value);
-  const decoding = mayBeObject(value) ? await decodeObject({ key, value }, {}, signal) : undefined;
+  // After a failure the page still has its actions and the other formats. The YAML view tries again, and reports it.
+  const decoding = mayBeObject(value)
+    ? await decodeObject({ key, value }, {}, signal).catch(() => undefined)
+    : undefined;
   const isHistory = params.tab === "history";
   const tabs = { Value: keyLink(key), History: keyLink(key, "history") };
   const absent = empty(

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-/// `kubectl apply` copies the whole Secret into this annotation.
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// Begins the annotations that are shown. `kubectl apply` and other tools copy the data into others, in any encoding.
+const HARMLESS_ANNOTATIONS: &str = "kubernetes.io/service-account.";
 
 /// Masks all fields that are not known to be harmless. `earlier` is the same Secret before a change, or null.
 pub fn secret(secret: &mut Value, earlier: &Value) {
@@ -26,11 +26,8 @@ fn metadata(metadata: &mut Value, earlier: &Value) {
         if name.starts_with(|first: char| first.is_ascii_digit()) {
             mask(value, earlier);
         } else if name == "annotations" {
-            for (name, value) in entries(value) {
-                // Other tools keep such copies under other names.
-                if name == LAST_APPLIED || value.as_str().is_some_and(|text| text.starts_with('{')) {
-                    mask(value, &earlier[name]);
-                }
+            for (name, value) in entries(value).filter(|(name, _)| !name.starts_with(HARMLESS_ANNOTATIONS)) {
+                mask(value, &earlier[name]);
             }
         }
     }

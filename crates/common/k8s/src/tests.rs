@@ -90,6 +90,17 @@ fn a_secret_shows_only_the_names_of_its_entries() {
 }
 
 #[test]
+fn the_annotations_of_a_secret_are_masked_except_for_its_service_account() {
+    let annotations = json!({"example.com/token": "hunter2", "kubernetes.io/service-account.name": "robot"});
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"annotations": annotations}});
+    let masked = object(secret.to_string().as_bytes()).yaml(Secrets::Masked);
+    assert!(
+        masked.ends_with("example.com/token: (masked)\n    kubernetes.io/service-account.name: robot\n"),
+        "{masked}"
+    );
+}
+
+#[test]
 fn a_masked_entry_says_whether_it_has_changed() {
     let secret = |data| decode(json!({"apiVersion": "v1", "kind": "Secret", "data": data}).to_string().as_bytes());
     let (before, after) = (secret(json!({"a": "1", "b": "2"})), secret(json!({"a": "1", "b": "3", "c": "4"})));

@@ -6,6 +6,8 @@ use serde_json::Value;
 const KEY_BYTES_MAX: usize = 1000;
 /// Deeper text is quoted on one line, so that indentation cannot multiply its size.
 const BLOCK_INDENT_MAX: usize = 40;
+/// Indentation can make a document hundreds of times as long as its object. A longer one is written without it.
+const INDENTED_BYTES_MAX: usize = 4 << 20;
 /// Words that YAML 1.1 does not read as strings.
 const RESERVED: [&str; 12] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "~", "<<", "="];
 
@@ -13,7 +15,8 @@ const RESERVED: [&str; 12] = ["y", "n", "yes", "no", "on", "off", "true", "false
 pub fn document(value: &Value) -> String {
     let mut out = String::new();
     node(&mut out, value, 0);
-    out
+    // JSON is YAML too, and has the characters that need an escape only in strings.
+    if out.len() > INDENTED_BYTES_MAX { escape(&value.to_string()) + "\n" } else { out }
 }
 
 /// Writes whole lines. The first one continues the current line, and the others begin at `indent`.
@@ -63,7 +66,9 @@ fn entry(out: &mut String, key: &str, value: &Value, indent: usize) {
 }
 
 fn pad(out: &mut String, spaces: usize) {
-    out.extend(std::iter::repeat_n(' ', spaces));
+    if out.len() <= INDENTED_BYTES_MAX {
+        out.extend(std::iter::repeat_n(' ', spaces));
+    }
 }
 
 fn scalar(text: &str) -> String {
@@ -136,6 +141,15 @@ mod tests {
         let expected =
             "a:\n- b:\n  - 1\n  - - true\n    - null\n  c: {}\n- |\n  x\n\n   y\nd:\n  e: |-\n    x\n    y\nf: []\n";
         assert_eq!(document(&value), expected);
+    }
+
+    #[test]
+    fn a_document_that_indentation_makes_too_long_is_json_on_one_line() {
+        let value = (0..100).fold(json!(vec!["\u{9b}"; 30_000]), |inner, _| json!({ "a": inner }));
+        let text = document(&value);
+        assert!(text.len() < 300_000, "{}", text.len());
+        assert!(!text.trim_end().contains(char::is_control));
+        assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), value);
     }
 
     #[test]

@@ -19,9 +19,10 @@ pub fn view(matches: &ArgMatches) -> View {
 /// Replaces the values that Kubernetes has written by YAML. Without their keys, they form a stream of documents.
 pub fn replace_values(kvs: &mut [KeyValue], view: View, is_value_only: bool) {
     for (at, kv) in kvs.iter_mut().enumerate() {
-        if let Some(text) = k8s::decode(&kv.value).text(view, None) {
-            let separator = if is_value_only && at > 0 { "---\n" } else { "" };
-            kv.value = [separator, text.trim_end_matches('\n')].concat().into();
-        }
+        let text = k8s::decode(&kv.value).text(view, None);
+        let value = text.as_ref().map_or(&kv.value[..], |text| text.trim_end_matches('\n').as_bytes());
+        // Without a separator, another value would continue the object before it.
+        let separator = if is_value_only && at > 0 { "---\n" } else { "" };
+        kv.value = [separator.as_bytes(), value].concat().into();
     }
 }

@@ -1,5 +1,11 @@
 //! The path of a line in the YAML of a Kubernetes object, such as `spec.containers[0]`.
 
+use super::cut;
+
+/// The limits of a path. A diff repeats it for each place, and a line of text may look like a field of any length.
+const LEVELS_MAX: usize = 32;
+const NAME_CHARACTERS_MAX: usize = 80;
+
 /// The fields that enclose the lines read so far, outermost first.
 #[derive(Clone, Default)]
 pub struct Outline<'a>(Vec<Level<'a>>);
@@ -26,18 +32,20 @@ impl<'a> Outline<'a> {
     pub fn path(&self, line: &'a str) -> String {
         let mut outline = self.clone();
         outline.enter(line);
-        let step = |level: &Level| match level.items {
-            0 => level.name.to_owned(),
-            items => format!("{}[{}]", level.name, items - 1),
+        let step = |level: &Level| match (cut(level.name, NAME_CHARACTERS_MAX), level.items) {
+            (name, 0) => name,
+            (name, items) => format!("{name}[{}]", items - 1),
         };
-        outline.0.iter().map(step).collect::<Vec<_>>().join(".")
+        outline.0.iter().take(LEVELS_MAX).map(step).collect::<Vec<_>>().join(".")
     }
 
     /// Leaves the fields that end before this line. Returns the line without its indentation and its dash.
     fn enter(&mut self, line: &'a str) -> &'a str {
         let item = line.trim_start().strip_prefix("- ");
         let content = item.unwrap_or(line.trim_start());
-        self.0.retain(|level| content.is_empty() || level.column < line.len() - content.len());
+        if !content.is_empty() {
+            self.0.truncate(self.0.partition_point(|level| level.column < line.len() - content.len()));
+        }
         if let Some(list) = self.0.last_mut() {
             list.items += usize::from(item.is_some());
         }
@@ -68,5 +76,13 @@ mod tests {
             assert_eq!(outline.path(line), path, "{line}");
             outline.read(line);
         }
+    }
+
+    #[test]
+    fn a_path_is_bounded() {
+        let lines: Vec<_> = (0..100).map(|indent| format!("{}{}:", " ".repeat(indent), "k".repeat(1000))).collect();
+        let mut outline = Outline::default();
+        lines.iter().for_each(|line| outline.read(line));
+        assert_eq!(outline.path(""), vec!["k".repeat(NAME_CHARACTERS_MAX - 1) + "…"; LEVELS_MAX].join("."));
     }
 }

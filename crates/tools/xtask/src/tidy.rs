@@ -38,7 +38,10 @@ const LAYERS: &[(&str, &str)] = &[
     ("peer", "grpc net telemetry os syntax tls socket member store raft proto"),
     ("node", "peer auth fair traces net offline telemetry os v2keys syntax member store raft disk proto"),
     ("v2", "node peer fair net telemetry os v2keys syntax member store raft proto"),
-    ("api", "inspect k8s v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto"),
+    (
+        "api",
+        "inspect k8s v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto",
+    ),
     ("client", "os proto syntax tls socket"),
     ("proxy", "client grpc fair net telemetry os tls socket proto"),
     ("archive", "client offline store bolt proto"),

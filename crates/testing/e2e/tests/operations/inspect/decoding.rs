@@ -52,6 +52,7 @@ async fn objects_are_shown_as_yaml_and_scripts_get_their_bytes() {
     put(&client, "/other/b", "k8s\0damaged").await;
     let named = "# encrypted by Kubernetes with the provider aesgcm and the key key1\n";
     assert_eq!(stdout("get /other/ --prefix --decode").await, format!("/other/a\n{named}/other/b\nk8s\0damaged\n"));
+    assert_eq!(stdout("get /other/ --prefix --decode --print-value-only").await, format!("{named}---\nk8s\0damaged\n"));
     assert!(stdout("diff /other/a --from 5").await.starts_with(&format!("changed /other/a\n    {named}")));
 }
 
