@@ -48,7 +48,9 @@ pub fn owners(objects: &[Stored]) -> Vec<Vec<(Owner<'_>, Option<usize>)>> {
     };
     let mut all = Vec::new();
     for object in objects {
-        let found = object.owners().into_iter().map(|owner| (find(&owner), owner));
+        // A cluster-scoped object cannot be owned by one in a namespace.
+        let is_namespaced = object.resource != NAMESPACES;
+        let found = object.owners().into_iter().map(|owner| (find(&owner).filter(|_| is_namespaced), owner));
         all.push(found.map(|(at, owner)| (owner, at)).collect());
     }
     all

@@ -63,7 +63,8 @@ impl Outside {
         }
         let name = definition(object)?;
         let Some(found) = self.definitions.get(&name).filter(|found| !is_terminating(found)) else {
-            return Some("its CustomResourceDefinition is gone. Install that, and run the command again".to_owned());
+            let reason = "its CustomResourceDefinition is gone. Install that, and run the command again with --rev";
+            return Some(reason.to_owned());
         };
         if found.is_null() || object.json.is_null() {
             return None;

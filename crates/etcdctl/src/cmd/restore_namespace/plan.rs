@@ -118,8 +118,9 @@ fn existing(old: &Stored, now: &Stored) -> Option<Verdict> {
         "pods" if old.is_version_of(now) => return Some(Verdict::Unchanged),
         resource if resource != "pods" && old.has_content_of(now) => return Some(Verdict::Unchanged),
         NAMESPACES if !old.is_version_of(now) => "it was created again, and keeps its current labels and annotations",
-        _ if !old.is_version_of(now) => "a new object has its name. To get the old one, delete that with kubectl first",
+        // Deleting a new claim could destroy its volume, so that is not advised.
         "persistentvolumeclaims" => "an existing claim is not overwritten",
+        _ if !old.is_version_of(now) => "a new object has its name. To get the old one, delete that with kubectl first",
         _ => return None,
     };
     Some(Verdict::Refuse(reason.to_owned()))

@@ -9,7 +9,9 @@ use super::layout::{ENDPOINTS, Layout, NAMESPACES, SERVICES};
 /// The token controller deletes a Secret with this annotation if the ServiceAccount is missing.
 const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 /// The fields of `metadata` that the API server sets.
-const GENERATED: [&str; 5] = ["uid", "creationTimestamp", "generation", "resourceVersion", "selfLink"];
+const GENERATED: [&str; 6] = ["uid", "creationTimestamp", "generation", "resourceVersion", "selfLink", "managedFields"];
+/// The resources whose `spec` or `status` is examined.
+const EXAMINED: [&str; 3] = [SERVICES, "persistentvolumeclaims", "jobs"];
 
 /// The Namespace, or an object in it.
 pub struct Stored {
@@ -17,7 +19,8 @@ pub struct Stored {
     /// As in the key, such as `pods` or `example.com/widgets`.
     pub resource: String,
     pub name: String,
-    /// Null if the value cannot be decoded.
+    /// Null if the value cannot be decoded. Unless the resource is [`EXAMINED`], it has only `apiVersion` and
+    /// `metadata`, because a decoded object takes many times its size in memory.
     pub json: Value,
     /// The provider and the name of its key, if the value is encrypted.
     pub encryption: Option<String>,
@@ -42,8 +45,9 @@ impl Stored {
             };
             let mut json = json_of(&decoded);
             remove(json.get_mut("metadata"), &["managedFields"]);
-            // Pods are most of a namespace, and are never compared.
-            remove(Some(&mut json).filter(|_| resource == "pods"), &["spec", "status"]);
+            if let Some(object) = json.as_object_mut().filter(|_| !EXAMINED.contains(&resource.as_str())) {
+                object.retain(|name, _| name == "apiVersion" || name == "metadata");
+            }
             // Another cluster may have its prefix below this one.
             let belongs =
                 json.is_null() || resource == NAMESPACES || json["metadata"]["namespace"] == *layout.namespace;
@@ -96,7 +100,7 @@ impl Stored {
     /// Whether both are equal, except for their status and for what the API server sets.
     pub fn has_content_of(&self, other: &Stored) -> bool {
         let content = |object: &Stored| {
-            let mut json = object.json.clone();
+            let mut json = json_of(&k8s::decode(&object.kv.value));
             remove(Some(&mut json), &["status"]);
             remove(json.get_mut("metadata"), &GENERATED);
             json

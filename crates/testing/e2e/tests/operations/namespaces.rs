@@ -224,7 +224,7 @@ async fn the_preview_names_what_cannot_return() {
     ran.expect(
         0,
         &[
-            "widgets.example.com/w: its CustomResourceDefinition is gone",
+            "example.com/w: its CustomResourceDefinition is gone. Install that, and run the command again with --rev",
             "secrets/of-w: its owner Widget w does not return",
             "secrets/of-tenant: its owner Tenant t is not in the namespace",
             "configmaps/leaving: it was being deleted",
@@ -254,6 +254,7 @@ async fn an_existing_namespace_keeps_its_newer_objects() {
     }
     registry.store("replicasets/shop/of-replaced", owned_by("Deployment", "deployments/shop/replaced")).await;
     registry.store("persistentvolumeclaims/shop/grown", json!({})).await;
+    registry.store("persistentvolumeclaims/shop/replaced", json!({})).await;
     let good = registry.store("secrets/shop/leaving", json!({})).await;
     registry.remove("replicasets/shop/of-replaced").await;
     for (path, object) in [
@@ -262,6 +263,7 @@ async fn an_existing_namespace_keeps_its_newer_objects() {
         ("deployments/shop/busy", json!({"status": 2})),
         ("deployments/shop/replaced", json!({"metadata": {"uid": "new"}, "spec": 2})),
         ("persistentvolumeclaims/shop/grown", json!({"spec": 2})),
+        ("persistentvolumeclaims/shop/replaced", json!({"metadata": {"uid": "new"}, "spec": 2})),
         ("secrets/shop/leaving", json!({"metadata": {"deletionTimestamp": NOW}})),
         ("secrets/shop/new", json!({})),
     ] {
@@ -278,10 +280,12 @@ async fn an_existing_namespace_keeps_its_newer_objects() {
             "deployments/replaced",
             "replicasets/of-replaced",
             "persistentvolumeclaims/grown",
+            "persistentvolumeclaims/replaced",
             "secrets/leaving",
             NAMESPACE
         ]
     );
+    assert_eq!(report["not_restored"][3]["reason"], "an existing claim is not overwritten");
     expected.extend(registry.values(good).await.remove_entry("deployments/shop/changed"));
     assert_eq!(registry.values(0).await, expected);
 }
@@ -344,6 +348,7 @@ async fn encrypted_objects_and_cycles_of_owners_return_with_users() {
     registry.store("configmaps/shop/of-a", owned_by("Secret", "secrets/shop/a")).await;
     registry.store("configmaps/shop/x", owned_by("ConfigMap", "configmaps/shop/y")).await;
     registry.store("configmaps/shop/y", owned_by("ConfigMap", "configmaps/shop/x")).await;
+    registry.store(NAMESPACE, owned_by("ConfigMap", "configmaps/shop/x")).await;
     let good = registry.delete_namespace().await;
     let (member, deleted) = (&registry.cluster.members[0], revision(&registry.client).await);
 
