@@ -170,10 +170,13 @@ pub fn is_switch(global: &[Flag], path: &[&'static CommandSpec], word: &[u8]) ->
     }
 }
 
+/// Abbreviations that keep their meaning, although a newer command has the same prefix.
+const KEPT: [(&str, &str); 1] = [("re", "revert")];
+
 /// The subcommand of `path` with this name or unique prefix.
 fn named(program: &Program, path: &[&'static CommandSpec], word: &OsStr) -> Option<&'static CommandSpec> {
     let word = word.to_str()?;
-    if let Some(spec) = program.below(path).find(|spec| spec.name() == word) {
+    if let Some(spec) = program.below(path).find(|spec| spec.name() == word || KEPT.contains(&(word, spec.name()))) {
         return Some(spec);
     }
     let mut candidates = program.below(path).filter(|spec| spec.name().starts_with(word));
@@ -310,6 +313,7 @@ mod tests {
             ("--rev=2 get a", "get a"),
             ("--rev 2 get a", "get a"),
             ("--prefix a get b", "get a b"),
+            ("re a", "revert a"),
             ("-w json --keys-only=1 --rev 3 get a", "get a"),
             ("lease --keys=true timetolive 12", "lease timetolive 12"),
             ("--cluster=true endpoint health", "endpoint health"),
