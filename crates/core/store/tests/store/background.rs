@@ -92,6 +92,8 @@ fn steps_overlap_with_any_other_work() {
                 (0, running) => {
                     let view = store.view();
                     store.install(&image_of(&view)[..], view.applied(), view.term(), view.conf_state()).unwrap();
+                    // It aborts the unfinished hashes.
+                    expected.clear();
                     step = running;
                 }
                 (1, _) => {

@@ -48,8 +48,9 @@ impl Member {
             self.sweep = Some(self.store.store_mut().begin_sweep()?);
         }
         // Later entries and snapshots then meet a step that has results, and a rewrite that has a file.
-        self.sweep.iter_mut().for_each(|step| _ = step.run(SWEEP_START_BYTES));
-        Ok(())
+        let step = self.sweep.as_mut().expect("a step has begun");
+        step.run(SWEEP_START_BYTES);
+        step.take_fault().map_or(Ok(()), |fault| Err(fault.into()))
     }
 
     /// Runs one job of Store. [`Member::next_effect`] returns its effects.
