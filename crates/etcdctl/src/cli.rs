@@ -306,6 +306,13 @@ mod tests {
         }
     }
 
+    #[test]
+    fn an_abbreviation_survives_a_new_command() {
+        for (line, name) in [("re a", "revert"), ("res a", "restore-namespace")] {
+            assert!(matches!(parsed(line), Parsed::Run(path, _) if path[0].name() == name), "{line}");
+        }
+    }
+
     /// Matches cobra, as observed with etcdctl 3.7.4.
     #[test]
     fn flags_may_precede_their_command() {
@@ -313,7 +320,6 @@ mod tests {
             ("--rev=2 get a", "get a"),
             ("--rev 2 get a", "get a"),
             ("--prefix a get b", "get a b"),
-            ("re a", "revert a"),
             ("-w json --keys-only=1 --rev 3 get a", "get a"),
             ("lease --keys=true timetolive 12", "lease timetolive 12"),
             ("--cluster=true endpoint health", "endpoint health"),

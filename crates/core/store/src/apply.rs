@@ -31,7 +31,7 @@ use crate::read_error::ReadError;
 use crate::refusal::Refusal;
 use crate::reply::{
     AlarmReply, AuthReply, DeleteRangeReply, LeaseGrantReply, LoginReply, MemberAddReply, MembersReply, PlainReply,
-    PutReply, Reply, TxnReply, UnreadReply,
+    PutReply, Reply, TxnReply, UnreadKvs,
 };
 use crate::revlog::item::ItemKind;
 use crate::revlog::log::Log;
@@ -278,7 +278,7 @@ impl<F: DiskFile> Applier<'_, F> {
             log.prefetch(records.clone());
             records.map(|(location, revision)| Ok(log.record(location, revision)?.kv())).collect()
         };
-        Reply::Unread(Box::new(UnreadReply::new(reply, size_bytes, Arc::new(read))))
+        Reply::Unread(Box::new(reply), UnreadKvs { size_bytes, read: Arc::new(read) })
     }
 
     /// Whether a command fits in the quota.

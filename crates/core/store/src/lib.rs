@@ -87,7 +87,7 @@ pub use records::{Record, Records};
 pub use refusal::Refusal;
 pub use reply::{
     AlarmReply, AuthBody, AuthReply, DeleteRangeReply, Header, LeaseGrantReply, LoginReply, MemberAddReply,
-    MembersReply, OpReply, PlainReply, PutReply, RangePart, RangeReply, Reply, TxnReply, UnreadReply,
+    MembersReply, OpReply, PlainReply, PutReply, RangePart, RangeReply, Reply, TxnReply, UnreadKvs,
 };
 pub use restore::RestoredCluster;
 pub use revision::Revision;

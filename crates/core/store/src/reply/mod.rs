@@ -25,7 +25,7 @@ use crate::ids::{LeaseId, MemberId};
 use wire::{delimited_len, put_bytes, put_delimited, put_scalar, scalar_len};
 
 pub use auth::{AuthBody, AuthReply, LoginReply};
-pub use unread::UnreadReply;
+pub use unread::UnreadKvs;
 
 /// `etcdserverpb.ResponseHeader`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -216,18 +216,28 @@ pub enum Reply {
     Login(LoginReply),
     /// A command without a client response, such as setting the cluster version.
     Done,
-    /// A range, put, delete or txn, before its KeyValues are [read](UnreadReply::read). It cannot be encoded. Only
+    /// A range, put, delete or txn, before its KeyValues are [read](Reply::read). It cannot be encoded. Only
     /// [`Store::apply_for`](crate::Store::apply_for) returns it.
-    Unread(Box<UnreadReply>),
+    Unread(Box<Reply>, UnreadKvs),
 }
 
 impl Reply {
     /// The reply with all its KeyValues. This may wait for the disk.
     pub fn read(self) -> Result<Reply, Fault> {
-        match self {
-            Reply::Unread(unread) => unread.read(),
-            whole => Ok(whole),
+        let Reply::Unread(mut reply, unread) = self else { return Ok(self) };
+        let mut read = (unread.read)()?.into_iter();
+        let mut fill = |kvs: &mut [Bytes]| {
+            kvs.iter_mut().filter(|kv| kv.is_empty()).for_each(|kv| *kv = read.next().expect("a record for each gap"));
+        };
+        match &mut *reply {
+            Reply::Range(range) => fill(&mut range.kvs),
+            Reply::Put(put) => fill(put.prev_kv.as_mut_slice()),
+            Reply::DeleteRange(delete) => fill(&mut delete.prev_kvs),
+            Reply::Txn(txn) => each_kvs(txn, &mut fill),
+            other => unreachable!("{other:?} has no KeyValues"),
         }
+        assert!(read.next().is_none(), "a gap for each record");
+        Ok(*reply)
     }
 
     /// Length of the response message, without gRPC's prefix.
@@ -246,7 +256,7 @@ impl Reply {
             Reply::Members(reply) => reply.encoded_len(header),
             Reply::Auth(reply) => reply.encoded_len(header),
             Reply::Login(_) | Reply::Done => 0,
-            Reply::Unread(_) => unreachable!("a reply is read before it is measured"),
+            Reply::Unread(..) => unreachable!("a reply is read before it is measured"),
         }
     }
 
@@ -266,7 +276,7 @@ impl Reply {
             Reply::Members(reply) => reply.encode_into(header, out),
             Reply::Auth(reply) => reply.encode_into(header, out),
             Reply::Login(_) | Reply::Done => {}
-            Reply::Unread(_) => unreachable!("a reply is read before it is encoded"),
+            Reply::Unread(..) => unreachable!("a reply is read before it is encoded"),
         }
     }
 
@@ -275,6 +285,18 @@ impl Reply {
         let mut out = Vec::with_capacity(self.encoded_len(header));
         self.encode_into(header, &mut out);
         out
+    }
+}
+
+/// Visits the KeyValues of each operation, in order.
+fn each_kvs(txn: &mut TxnReply, visit: &mut dyn FnMut(&mut [Bytes])) {
+    for response in &mut txn.responses {
+        match response {
+            OpReply::Range(range) => visit(&mut range.kvs),
+            OpReply::Put(put) => visit(put.prev_kv.as_mut_slice()),
+            OpReply::DeleteRange(delete) => visit(&mut delete.prev_kvs),
+            OpReply::Txn(nested) => each_kvs(nested, visit),
+        }
     }
 }
 

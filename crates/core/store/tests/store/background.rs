@@ -199,7 +199,7 @@ fn replies_and_leases_need_no_read_while_entries_are_applied() {
         }
     });
     assert_eq!(bytes, 0);
-    assert!(matches!(replies[..], [Reply::Unread(_), Reply::Unread(_), Reply::LeaseRevoke(_)]), "{replies:?}");
+    assert!(matches!(replies[..], [Reply::Unread(..), Reply::Unread(..), Reply::LeaseRevoke(_)]), "{replies:?}");
 
     // The replies keep their records.
     apply(&mut store, compact(model.revision + 3)).unwrap();

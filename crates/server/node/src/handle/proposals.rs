@@ -124,7 +124,7 @@ impl Handle {
                 }
             }
             match (outcome, response) {
-                (Ok(reply @ Reply::Unread(_)), Response::Short) => {
+                (Ok(reply @ Reply::Unread(..)), Response::Short) => {
                     Box::pin(self.read_reply(&flow.unwrap_or_default(), &mut None, reply)).await
                 }
                 (outcome, _) => outcome,
@@ -137,9 +137,9 @@ impl Handle {
     /// # Errors
     /// If a record is unreadable. The member then halts.
     pub async fn read_reply(&self, flow: &Flow, reservation: &mut Option<Grant>, reply: Reply) -> Result<Reply, Error> {
-        let Reply::Unread(unread) = reply else { return Ok(reply) };
+        let Reply::Unread(_, unread) = &reply else { return Ok(reply) };
         let is_long = unread.size_bytes() > INLINE_READ_BYTES_MAX;
-        let read = self.shares().read_records(flow, is_long, reservation, move || unread.read()).await;
+        let read = self.shares().read_records(flow, is_long, reservation, move || reply.clone().read()).await;
         read.map_err(|fault| self.fail(fault))
     }
 

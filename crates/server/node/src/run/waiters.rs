@@ -105,7 +105,7 @@ fn applied(reply: &Reply) -> Applied {
         Reply::LeaseGrant(reply) => Some(reply.revision),
         Reply::Auth(reply) => Some(reply.revision),
         Reply::Login(reply) => Some(reply.revision),
-        Reply::Unread(unread) => return applied(unread.partial()),
+        Reply::Unread(partial, _) => return applied(partial),
         Reply::Range(_)
         | Reply::LeaseCheckpoint(_)
         | Reply::Alarm(_)

@@ -18,7 +18,7 @@ const VALUE_BYTES: [usize; 2] = [10, 10_000];
 enum Read {
     Get,
     SerializableGet,
-    ReadOnlyTxn,
+    TxnWithoutWrites,
     /// An update of Kubernetes that meets a conflict.
     FailedTxn,
     PutWithPrevious,
@@ -28,7 +28,7 @@ enum Read {
 const READS: [Read; 6] = [
     Read::Get,
     Read::SerializableGet,
-    Read::ReadOnlyTxn,
+    Read::TxnWithoutWrites,
     Read::FailedTxn,
     Read::PutWithPrevious,
     Read::DeleteWithPrevious,
@@ -47,7 +47,7 @@ async fn read(client: &Client, how: Read, key: String) -> KeyValue {
             let serializable = matches!(how, Read::SerializableGet);
             client.range(RangeRequest { serializable, ..get }).await.expect("a range").kvs.remove(0)
         }
-        Read::ReadOnlyTxn | Read::FailedTxn => {
+        Read::TxnWithoutWrites | Read::FailedTxn => {
             let is_absent = Compare {
                 key: get.key.clone(),
                 result: CompareResult::Equal.into(),
