@@ -40,6 +40,27 @@ pub fn prefetch(file: &File, offset: u64, len: NonZeroU64) {
     let _ = fadvise(file, offset, Some(len), Advice::WillNeed);
 }
 
+/// Whether any process has opened or mapped the file, apart from this descriptor and its duplicates. Fails if the file
+/// system cannot tell, or the file belongs to another user.
+pub fn is_open_elsewhere(file: &File) -> io::Result<bool> {
+    /// From asm-generic/fcntl.h. The crate `libc` has it for a few targets only.
+    const F_SETSIG: libc::c_int = 10;
+    let control = |command, argument: libc::c_int| {
+        // SAFETY: the descriptor is open, and the commands below take an integer and access no memory.
+        #[allow(unsafe_code, reason = "neither std nor rustix wraps leases")]
+        let status = unsafe { libc::fcntl(file.as_raw_fd(), command, argument) };
+        if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    };
+    // Only the sole user of a file gets a write lease. Its holder is signalled if another process opens the file. The
+    // default is SIGIO, which would end the process. SIGURG is ignored.
+    control(F_SETSIG, libc::SIGURG)?;
+    match control(libc::F_SETLEASE, libc::F_WRLCK) {
+        Ok(()) => control(libc::F_SETLEASE, libc::F_UNLCK).map(|()| false),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
 /// The path that an open file or directory has now.
 pub fn path_of(file: &File) -> Option<PathBuf> {
     fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()

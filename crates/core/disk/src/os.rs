@@ -4,6 +4,7 @@
 //! one that takes its place. Directories are created with mode 0700 and files with 0600, even if the umask allows more,
 //! so that only the owner can read keys. Methods are thin wrappers of system calls that add the path to errors.
 
+mod background;
 mod cached;
 mod changes;
 mod directory;
@@ -14,16 +15,18 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use rustix::fs::{AtFlags, OFlags};
 
 use crate::error_path::named;
 use crate::{Disk, DiskFile, OpenMode, check_path, parent};
+use background::{Background, UNSYNCED_BYTES_MAX};
 use changes::{KnownFiles, Sampled, directory_change, lock};
 use directory::{At, not_synced};
 
+pub use background::{BackgroundGuard, BackgroundWork};
 pub use cached::if_cached;
 pub use changes::Change;
 pub use directory::{DirectoryLock, is_same_directory};
@@ -41,19 +44,31 @@ pub struct OsDisk {
     /// False if syncs are skipped.
     syncs: bool,
     frozen: Frozen,
+    background: Arc<Background>,
 }
 
-/// An open file of an [`OsDisk`].
-#[derive(Debug)]
+/// An open file of an [`OsDisk`]. Clones share the descriptor.
+#[derive(Debug, Clone)]
 pub struct OsFile {
     open: Arc<Sampled>,
     root: Arc<PathBuf>,
     /// Relative to the root.
     path: String,
-    syncs: bool,
+    syncs: Arc<Syncs>,
     frozen: Frozen,
+    background: Arc<Background>,
+}
+
+/// The syncs of one open file.
+#[derive(Debug, Default)]
+struct Syncs {
+    are_skipped: bool,
     /// Locked during a sync. Linux reports lost pages to only one call, so later syncs repeat its error.
-    sync_error: Mutex<Option<(io::ErrorKind, String)>>,
+    error: Mutex<Option<(io::ErrorKind, String)>>,
+    /// The bytes that were written since the last sync began.
+    unsynced_bytes: AtomicU64,
+    /// Whether a sync is queued for the background.
+    is_queued: AtomicBool,
 }
 
 /// Set by [`OsDisk::freeze`].
@@ -82,6 +97,7 @@ impl OsDisk {
             names: Arc::default(),
             syncs: true,
             frozen: Frozen::default(),
+            background: Arc::default(),
         };
         disk.create_dir("")?;
         disk.hold("")?;
@@ -91,6 +107,12 @@ impl OsDisk {
     /// Disables syncs. A power loss may then lose any data.
     pub fn without_sync(self) -> OsDisk {
         OsDisk { syncs: false, ..self }
+    }
+
+    /// Returns work for a thread that keeps the device's operations short: it syncs files while they grow, and frees
+    /// removed files in steps. It applies to clones and open files too, until the guard is dropped.
+    pub fn background(&self) -> (BackgroundWork, BackgroundGuard) {
+        self.background.start()
     }
 
     /// Fails all later writes, syncs, creations and renames, also in clones and open files. Reads and removals still work.
@@ -251,7 +273,8 @@ impl Disk for OsDisk {
             self.frozen.check().map_err(self.with_path(path))?;
         }
         let stable_names = if writes { None } else { self.names.try_write().ok() };
-        let open = Arc::new(Sampled::new(open_file(&at, mode).map_err(self.with_path(path))?));
+        let file = self.background.open(|| open_file(&at, mode)).map_err(self.with_path(path))?;
+        let open = Arc::new(Sampled::new(file));
         if writes || stable_names.is_some() {
             self.files.opened(path, &open, writes);
         }
@@ -259,9 +282,9 @@ impl Disk for OsDisk {
             open,
             root: self.root.clone(),
             path: path.to_owned(),
-            syncs: self.syncs,
+            syncs: Arc::new(Syncs { are_skipped: !self.syncs, ..Syncs::default() }),
             frozen: self.frozen.clone(),
-            sync_error: Mutex::default(),
+            background: self.background.clone(),
         })
     }
 
@@ -273,7 +296,7 @@ impl Disk for OsDisk {
         }
         let _names = self.names.read();
         let (moved, replaced) = (self.files.take(from), self.files.take(to));
-        if let Err(error) = source.rename(&target) {
+        if let Err(error) = self.background.unlink(&target, parent(to), || source.rename(&target)) {
             self.files.put(from, moved);
             self.files.put(to, replaced);
             return Err(self.with_path(from)(error));
@@ -286,7 +309,7 @@ impl Disk for OsDisk {
         let at = self.locate(path, false)?;
         let _names = self.names.read();
         self.files.take(path);
-        at.remove().map_err(self.with_path(path))
+        self.background.unlink(&at, parent(path), || at.remove()).map_err(self.with_path(path))
     }
 
     fn free_bytes(&self, dir: &str) -> io::Result<Option<u64>> {
@@ -332,7 +355,8 @@ impl Disk for OsDisk {
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
         self.frozen.check().map_err(self.with_path(dir))?;
         let at = self.locate(dir, true)?;
-        if self.syncs { at.sync_directory().map_err(self.with_path(dir)) } else { Ok(()) }
+        let sync = || if self.syncs { at.sync_directory() } else { Ok(()) };
+        self.background.sync_dir(dir, sync).map_err(self.with_path(dir))
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
@@ -347,6 +371,14 @@ impl Disk for OsDisk {
 impl OsFile {
     fn with_path(&self, error: io::Error) -> io::Error {
         named(Some(&self.root), &self.path, error)
+    }
+
+    fn sync_in_background(&self) {
+        if self.syncs.unsynced_bytes.load(Ordering::Relaxed) >= UNSYNCED_BYTES_MAX {
+            // The owner's next sync repeats the error.
+            let _ = self.sync();
+        }
+        self.syncs.is_queued.store(false, Ordering::Relaxed);
     }
 }
 
@@ -393,18 +425,26 @@ impl DiskFile for OsFile {
 
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()> {
         self.frozen.check().map_err(|error| self.with_path(error))?;
-        self.open.write_at(offset, data).map_err(|error| self.with_path(error))
+        self.open.write_at(offset, data).map_err(|error| self.with_path(error))?;
+        let Syncs { are_skipped, unsynced_bytes, is_queued, .. } = &*self.syncs;
+        // Only earlier writes count, because the owner may sync this one itself.
+        let earlier = unsynced_bytes.fetch_add(data.iter().map(|part| part.len() as u64).sum(), Ordering::Relaxed);
+        if earlier >= UNSYNCED_BYTES_MAX && !are_skipped && !is_queued.swap(true, Ordering::Relaxed) {
+            self.background.sync(self);
+        }
+        Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut failed = lock(&self.sync_error);
+        let mut failed = lock(&self.syncs.error);
         if let Some((kind, message)) = &*failed {
             return Err(self.with_path(io::Error::new(*kind, message.clone())));
         }
         self.frozen.check().map_err(|error| self.with_path(error))?;
-        if !self.syncs {
+        if self.syncs.are_skipped {
             return Ok(());
         }
+        self.syncs.unsynced_bytes.store(0, Ordering::Relaxed);
         self.open.file.sync_data().map_err(not_synced).map_err(|error| {
             *failed = Some((error.kind(), error.to_string()));
             self.with_path(error)

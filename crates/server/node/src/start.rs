@@ -16,7 +16,7 @@ use crate::run::fail::Fatal;
 use crate::run::inbox::Inbox;
 use crate::run::log_executor::LogExecutor;
 use crate::run::waiters::AllWaiters;
-use disk::OsDisk;
+use disk::{BackgroundGuard, OsDisk};
 use member::boot::Opened;
 use member::core::Input;
 use os::threads::{self, guarded};
@@ -50,6 +50,7 @@ pub struct Running {
     /// Dropping these stops the links and appends threads.
     _links_stop: [oneshot::Sender<()>; 2],
     _file_check_stop: std::sync::mpsc::Sender<()>,
+    _disk_stop: BackgroundGuard,
     writers: watch::Sender<()>,
     fatal: Fatal,
 }
@@ -97,6 +98,7 @@ pub fn start(
     let (appends, appends_stop) = start_runtime("appends")?;
 
     let file_check_stop = wiring.start_file_check()?;
+    let disk_stop = wiring.start_disk()?;
     let keeper = wiring.start_keeper(store.view())?;
     let hub = wiring.start_hub()?;
     let store = wiring.start_store(store, committed_at_start, &hub, &keeper)?;
@@ -124,6 +126,7 @@ pub fn start(
         stopping: wiring.stopping,
         _links_stop: [links_stop, appends_stop],
         _file_check_stop: file_check_stop,
+        _disk_stop: disk_stop,
         writers: wiring.writers,
         fatal: wiring.fatal,
     })

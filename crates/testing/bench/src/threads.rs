@@ -10,7 +10,8 @@ use serde::Serialize;
 use crate::machine::{self, Thread};
 
 /// The threads of which a member has one, and which work for requests.
-const SERIAL: [&str; 10] = ["core", "log", "store", "sync", "sweep", "index", "hub", "keeper", "appends", "links"];
+const SERIAL: [&str; 11] =
+    ["core", "log", "store", "sync", "disk", "sweep", "index", "hub", "keeper", "appends", "links"];
 
 /// The threads that serve clients, and their number on a large machine.
 const EDGE: &str = "edge";

@@ -1,7 +1,7 @@
 //! Delays, blocks or fails the syncs and writes of a process below a directory. Needs no privileges.
 //!
-//! Reads can be blocked on request. Changes of directories and `write` are not affected. Quorate writes its data with `pwrite`, and etcd syncs
-//! after each `write`. A blocked process can still be killed.
+//! Reads can be blocked on request. Changes of directories and `write` are not affected. Quorate writes its data
+//! with `pwrite`, and etcd syncs after each `write`. A blocked process can still be killed.
 
 use crate::seccomp::{Call, Listener};
 use libc::c_long;

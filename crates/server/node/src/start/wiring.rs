@@ -15,7 +15,7 @@ use crate::settings::Settings;
 use crate::shares::Shares;
 use arc_swap::ArcSwap;
 use auth::{self, Passwords, Tokens};
-use disk::OsDisk;
+use disk::{BackgroundGuard, OsDisk};
 use member::core::{Core, Status};
 use member::hub;
 use member::ids::{IdGenerator, Index};
@@ -119,6 +119,13 @@ impl Wiring {
         let (fatal, (stop, stopped)) = (self.fatal.clone(), mpsc::channel());
         spawn("file-check", move || fatal.check_files(&stopped))?;
         Ok(stop)
+    }
+
+    /// Starts the disk thread. Dropping the guard ends it.
+    pub fn start_disk(&self) -> io::Result<BackgroundGuard> {
+        let (work, guard) = self.disk.background();
+        self.spawn_writer("disk", move || work.run())?;
+        Ok(guard)
     }
 
     /// Starts the keeper thread with the leases in `view`.
