@@ -272,13 +272,13 @@ impl<F: DiskFile> Applier<'_, F> {
     fn with_unread(&self, reply: Reply, unread: Vec<Version>) -> Reply {
         // A reply that waits for the disk must not keep old frames in memory.
         let log = Log { resident: Resident::default(), ..self.log.clone() };
-        let size_bytes = unread.iter().map(Version::size_bytes).sum();
+        let (count, size_bytes) = (unread.len(), unread.iter().map(Version::size_bytes).sum());
         let read = move || {
             let records = unread.iter().map(|version| (version.location, version.modified));
             log.prefetch(records.clone());
             records.map(|(location, revision)| Ok(log.record(location, revision)?.kv())).collect()
         };
-        Reply::Unread(Box::new(reply), UnreadKvs { size_bytes, read: Arc::new(read) })
+        Reply::Unread(Box::new(reply), UnreadKvs { count, size_bytes, read: Arc::new(read) })
     }
 
     /// Whether a command fits in the quota.

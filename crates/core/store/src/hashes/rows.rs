@@ -94,6 +94,7 @@ impl Rows {
                 chunk.rows.iter().for_each(|&(position, crc)| joined.push(chunk.revision(position), crc));
             }
         }
+        joined.chunks.iter_mut().for_each(|chunk| chunk.rows.shrink_to_fit());
         joined.chunks.shrink_to_fit();
         joined
     }

@@ -13,12 +13,18 @@ use crate::fault::Fault;
 /// Records to read. They pin the log.
 #[derive(Clone)]
 pub struct UnreadKvs {
+    pub(crate) count: usize,
     pub(crate) size_bytes: usize,
     /// Returns the KeyValues in the order of the reply.
     pub(crate) read: Arc<dyn Fn() -> Result<Vec<Bytes>, Fault> + Send + Sync>,
 }
 
 impl UnreadKvs {
+    /// The number of records.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
     /// The size of the records.
     pub fn size_bytes(&self) -> usize {
         self.size_bytes

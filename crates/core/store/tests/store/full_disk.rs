@@ -116,7 +116,7 @@ fn set_free_bytes(disk: &SimDisk, bytes: u64) {
     disk.set_faults(SimFaults { capacity_bytes: Some(used + bytes), ..SimFaults::default() });
 }
 
-/// Runs up to `times` sweep steps, as the store thread does when idle.
+/// Runs up to `times` sweep steps.
 fn idle(store: &mut Store<SimDisk>, times: u32, budget_bytes: u64) {
     for _ in 0..times {
         if store.wants_sweep() {

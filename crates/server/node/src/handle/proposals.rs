@@ -26,8 +26,9 @@ const PUT_WORK: usize = 4;
 /// The work that [`Handle::turn`] assumes.
 const FEW_COMMANDS_WORK: usize = 4 * PUT_WORK;
 
-/// The most records of a reply, in bytes, that are read on the thread of its request.
-const INLINE_READ_BYTES_MAX: usize = 128 << 10;
+/// The most records of a reply that are read on the thread of its request, and their size.
+const INLINE_RECORDS_MAX: usize = 256;
+const INLINE_READ_BYTES_MAX: usize = 1 << 20;
 
 /// What a client expects in response to a proposal.
 #[derive(Clone, Copy)]
@@ -138,7 +139,7 @@ impl Handle {
     /// If a record is unreadable. The member then halts.
     pub async fn read_reply(&self, flow: &Flow, reservation: &mut Option<Grant>, reply: Reply) -> Result<Reply, Error> {
         let Reply::Unread(_, unread) = &reply else { return Ok(reply) };
-        let is_long = unread.size_bytes() > INLINE_READ_BYTES_MAX;
+        let is_long = unread.count() > INLINE_RECORDS_MAX || unread.size_bytes() > INLINE_READ_BYTES_MAX;
         let read = self.shares().read_records(flow, is_long, reservation, move || reply.clone().read()).await;
         read.map_err(|fault| self.fail(fault))
     }
