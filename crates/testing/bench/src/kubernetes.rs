@@ -81,7 +81,13 @@ fn largest_pass(settings: &Settings, side: Side, program: &Path) -> Result<usize
     let mut kept = None;
     let mut passes = |nodes| {
         let mut trial = kept.take().map_or_else(|| Trial::start(program, &directory, &flags), Ok)?;
-        let outcome = trial.run(sized(nodes), timing)?;
+        let outcome = match trial.run(sized(nodes), timing) {
+            Err(error) if error.is::<model::Overload>() => {
+                println!("\n{side:?}, {} nodes: MISSED: {error:#}", thousands(nodes as u64));
+                return Ok(false);
+            }
+            outcome => outcome?,
+        };
         print(side, &sized(nodes), &outcome);
         kept = outcome.miss.is_none().then_some(trial);
         Ok(kept.is_some())

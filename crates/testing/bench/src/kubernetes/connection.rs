@@ -41,10 +41,10 @@ const IN_FLIGHT_MAX: usize = 1000;
 const READ_PERIOD: Duration = Duration::from_secs(1);
 const READS_PER_COUNT: usize = 60;
 
-/// Events share a lease until it has this many, or this age. They outlast the run.
+/// Events share a lease until it has this many, or this age. They outlast a whole search.
 const EVENTS_PER_LEASE: usize = 1000;
 const LEASE_REUSE: Duration = Duration::from_secs(60);
-const EVENT_TTL_SECONDS: i64 = 3660;
+const EVENT_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
 /// What the connections have measured.
 #[derive(Default)]

@@ -85,7 +85,7 @@ impl Trial {
     /// Adds the objects that are missing for this size, and runs its load. Another run may follow only if it passes.
     ///
     /// # Errors
-    /// When a response or an event is wrong, or a member exits.
+    /// When a response or an event is wrong, or a member exits. An [`Overload`] if the objects cannot be added.
     pub fn run(&mut self, size: Size, timing: Timing) -> Result<Outcome> {
         let outcome = on_this_thread(self.fill(&size)).context("filling").and_then(|revision| {
             self.cluster.settle();
@@ -106,8 +106,8 @@ impl Trial {
             let create = async |client: &Client, index: usize| {
                 let success =
                     batches[index].iter().map(|it| RequestOp { request: Some(objects.put(*it, 0)) }).collect();
-                let revision =
-                    revision_of(client.txn(TxnRequest { success, ..Default::default() }).await?.header.as_ref())?;
+                let response = client.txn(TxnRequest { success, ..Default::default() }).await;
+                let revision = revision_of(response.map_err(|error| Overload(error.to_string()))?.header.as_ref())?;
                 batches[index].iter().for_each(|write| stock.borrow_mut().release(write.number, revision));
                 Ok(())
             };
@@ -122,7 +122,7 @@ impl Trial {
     async fn load(&mut self, size: Size, timing: Timing, revision: i64, leader: usize) -> Result<Outcome> {
         let Self { cluster, stocks } = self;
         let objects = |resource| stocks.iter().filter(|it| it.resource == resource).map(Stock::len).sum();
-        let (compactions, begin) = (compactions(cluster).await?, Instant::now());
+        let begin = Instant::now();
         let run = Run {
             size,
             revision,
@@ -142,7 +142,7 @@ impl Trial {
             let client = connect(cluster, 0)?;
             sleep_until(run.measured_from).await;
             before = Costs::of(cluster);
-            let requested = compact_as_api_server(&client, timing.measured / 4).await?;
+            let (compactions, requested) = compact_as_api_server(cluster, &client, timing.measured / 4).await?;
             sleep_until(run.measured_from + timing.measured).await;
             wait_for_compaction(cluster, &compactions, requested).await?;
             run.end.set(Some(Instant::now()));
@@ -194,14 +194,16 @@ fn judge(latencies: &Latencies) -> Option<String> {
     }
 }
 
-/// Two turns of the API server's compactor: the second compacts up to the revision of the first. Returns its time.
-async fn compact_as_api_server(client: &Client, pause: Duration) -> Result<Instant> {
+/// Two turns of the API server's compactor: the second compacts up to the revision of the first. Returns the
+/// [`compactions`] before it, and its time.
+async fn compact_as_api_server(cluster: &Cluster, client: &Client, pause: Duration) -> Result<(Vec<f64>, Instant)> {
     let turns = async {
         let revision = mark(client, 0).await?;
         sleep(pause).await;
         mark(client, revision).await?;
+        let before = compactions(cluster).await?;
         client.compact(CompactionRequest { revision, physical: false }).await?;
-        anyhow::Ok(Instant::now())
+        anyhow::Ok((before, Instant::now()))
     };
     Ok(turns.await.map_err(|error| Overload(format!("compacting: {error:#}")))?)
 }
