@@ -12,6 +12,7 @@ use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Limited};
 use k8s::{Decoded, Secrets, View};
 use net::page::{error, full_body, json, method_not_allowed};
+use net::{Allowance, FairShare};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -22,7 +23,10 @@ pub(super) const PATH: &str = "/decode";
 /// A request has a key and two values in base64.
 const REQUEST_SIZE_FACTOR: usize = 4;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+const BODIES_BYTES_MAX: usize = 64 << 20;
 
+/// The memory for requests that are incomplete, or wait for the decoder.
+static BODIES: Allowance = Allowance::new(BODIES_BYTES_MAX);
 /// One request is decoded at a time, because an object takes many times its size in memory.
 static DECODER: Semaphore = Semaphore::const_new(1);
 
@@ -49,9 +53,16 @@ pub(super) async fn answer(
         return method_not_allowed("POST").map(full_body);
     }
     let invalid = |cause: String| error(StatusCode::BAD_REQUEST, &format!("invalid request: {cause}")).map(full_body);
-    let arguments = match read(body, request_bytes_max.saturating_mul(REQUEST_SIZE_FACTOR)).await {
-        Ok(arguments) => arguments,
-        Err(cause) => return invalid(cause),
+    let mut share = BODIES.fair_share();
+    let reading = read(body, request_bytes_max.saturating_mul(REQUEST_SIZE_FACTOR), &mut share);
+    let arguments = match tokio::time::timeout(BODY_TIMEOUT, reading).await {
+        Ok(Ok(Some(arguments))) => arguments,
+        Ok(Ok(None)) => {
+            let text = "too many bytes wait for decoding on all connections; try again later";
+            return error(StatusCode::TOO_MANY_REQUESTS, text).map(full_body);
+        }
+        Ok(Err(cause)) => return invalid(cause),
+        Err(_) => return invalid("the body arrives too slowly".to_owned()),
     };
     head.uri = Uri::from_static("/v3/kv/range");
     let range = json!({ "key": arguments.key, "count_only": true, "serializable": true });
@@ -61,16 +72,22 @@ pub(super) async fn answer(
     }
     let permit = DECODER.acquire().await;
     let decoded = net::blocking(move || {
-        let _permit = permit;
+        let _held = (permit, share);
         decode(&arguments)
     });
     decoded.await.map_or_else(|cause| invalid(cause.to_string()), |answer| json(answer).map(full_body))
 }
 
-async fn read(body: HttpBody, bytes_max: usize) -> Result<Arguments, String> {
-    let body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, bytes_max).collect()).await;
-    let body = body.map_err(|_| "the body arrives too slowly")?.map_err(|cause| cause.to_string())?;
-    serde_json::from_slice(&body.to_bytes()).map_err(|cause| cause.to_string())
+/// Returns `None` if `share` cannot grow to the size of the body.
+async fn read(body: HttpBody, bytes_max: usize, share: &mut FairShare) -> Result<Option<Arguments>, String> {
+    let (mut body, mut received) = (Limited::new(body, bytes_max), Vec::new());
+    while let Some(frame) = body.frame().await {
+        received.extend_from_slice(&frame.map_err(|cause| cause.to_string())?.into_data().unwrap_or_default());
+        if !share.set(received.len()) {
+            return Ok(None);
+        }
+    }
+    serde_json::from_slice(&received).map(Some).map_err(|cause| cause.to_string())
 }
 
 fn decode(arguments: &Arguments) -> Result<String, base64::DecodeError> {
@@ -103,4 +120,19 @@ fn identity(decoded: &Decoded) -> Value {
 
 fn has_managed_fields(decoded: &Decoded) -> bool {
     matches!(decoded, Decoded::Object(object) if !object.json()["metadata"]["managedFields"].is_null())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn bodies_are_refused_while_others_hold_the_memory() {
+        let body = || full_body(json!({ "value": "A".repeat(2 << 20) }).to_string().into());
+        let is_read = async || read(body(), usize::MAX, &mut BODIES.fair_share()).await.unwrap().is_some();
+        let mut others = BODIES.share();
+        assert!(others.set(BODIES_BYTES_MAX) && !is_read().await);
+        drop(others);
+        assert!(is_read().await);
+    }
 }
