@@ -153,11 +153,6 @@ impl Object {
         &self.0
     }
 
-    /// The object as YAML, without `metadata.managedFields`.
-    pub fn yaml(&self, secrets: Secrets) -> String {
-        self.text(View { secrets, managed_fields: false }, None)
-    }
-
     fn is_secret(&self) -> bool {
         self.kind() == "Secret" && !self.api_version().contains('/')
     }

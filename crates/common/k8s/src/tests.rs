@@ -19,6 +19,12 @@ fn envelope(version: &str, kind: &str, fields: &[Vec<u8>]) -> Vec<u8> {
     [b"k8s\0".to_vec(), field(1, [field(1, version), field(2, kind)].concat()), field(2, fields.concat())].concat()
 }
 
+impl Object {
+    fn yaml(&self, secrets: Secrets) -> String {
+        self.text(View { secrets, managed_fields: false }, None)
+    }
+}
+
 #[track_caller]
 fn object(value: &[u8]) -> Object {
     match decode(value) {
@@ -147,4 +153,16 @@ fn depth_and_size_are_bounded() {
         assert_eq!(decode(format!(r#"{{"apiVersion":"v1","kind":"A","spec":{spec}}}"#).as_bytes()), Decoded::Other);
     }
     assert_eq!(decode(&envelope("v1", "Secret", &[field(3, vec![0; VALUE_BYTES_MAX])])), Decoded::UnreadableSecret);
+}
+
+#[test]
+fn commas_in_a_string_and_a_distant_time_do_not_prevent_decoding() {
+    let custom = json!({"apiVersion": "v1", "kind": "A", "spec": "\",".repeat(300_000)});
+    assert_eq!(*object(custom.to_string().as_bytes()).json(), custom);
+
+    const LAST_SECOND: u64 = 253_402_300_799;
+    let mut time = vec![1 << 3];
+    encode_varint(LAST_SECOND, &mut time);
+    let pod = object(&envelope("v1", "Pod", &[field(1, field(8, time))]));
+    assert_eq!(pod.json()["metadata"]["creationTimestamp"], json!({"1": LAST_SECOND}));
 }

@@ -109,7 +109,7 @@ impl Decoder {
     }
 
     fn json(&mut self, text: &[u8]) -> Option<Value> {
-        self.spend(memchr::memchr3_iter(b'{', b'[', b',', text).count())?;
+        self.spend(json_values(text))?;
         serde_json::from_slice(text).ok()
     }
 
@@ -170,8 +170,11 @@ impl Decoder {
             (Type::Bytes, Raw::Bytes(bytes)) => BASE64_STANDARD.encode(bytes).into(),
             (Type::Json | Type::Time | Type::MicroTime, Raw::Bytes([])) => Value::Null,
             (Type::Json, Raw::Bytes(text)) => self.json(text).unwrap_or_else(|| BASE64_STANDARD.encode(text).into()),
-            (Type::Time, Raw::Bytes(message)) => format!("{:.0}", time(message)?).into(),
-            (Type::MicroTime, Raw::Bytes(message)) => format!("{:.6}", time(message)?).into(),
+            (Type::Time | Type::MicroTime, Raw::Bytes(message)) => match time(message) {
+                Some(time) => format!("{time:.*}", if matches!(element, Type::Time) { 0 } else { 6 }).into(),
+                // Go has a few more days than jiff, such as the last of the year 9999.
+                None => self.unknown(raw, depth),
+            },
             (Type::IntOrString, Raw::Bytes(message)) => {
                 let [is_string, number, text] = first_fields(message)?;
                 match int_or_zero(is_string)? {
@@ -205,6 +208,20 @@ impl Decoder {
         let message = self.message(&[], bytes, depth + 1).map(Value::from);
         message.or_else(|| text.map(Value::from)).unwrap_or_else(|| BASE64_STANDARD.encode(bytes).into())
     }
+}
+
+/// About the number of values in JSON.
+fn json_values(text: &[u8]) -> usize {
+    let (mut count, mut in_string, mut bytes) = (0, false, text.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => in_string = !in_string,
+            b'\\' => _ = bytes.next(),
+            b'{' | b'[' | b',' if !in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 /// Appends to a list. Any other value is replaced by a new list.
