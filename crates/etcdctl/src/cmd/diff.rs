@@ -88,8 +88,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     while let Some(mut change) = changes.next().await? {
         found += 1;
         if !is_json {
-            let lines = if KEYS_ONLY.is_on(matches) { String::new() } else { change.lines(decoding::view(matches)) };
-            out::write((change.text(true) + &lines).as_bytes())?;
+            out::write(change.text((!KEYS_ONLY.is_on(matches)).then(|| decoding::view(matches))).as_bytes())?;
             continue;
         }
         if KEYS_ONLY.is_on(matches) {

@@ -66,7 +66,7 @@ pub struct Writer {
     /// The end of `3 of 5 keys were reverted`.
     of_all: String,
     /// The advice after an interruption.
-    again: String,
+    pub again: String,
     keys_max: usize,
 }
 

@@ -41,6 +41,8 @@ const REV: Flag = Flag::int("rev", "The revision to return to (default: the last
 const ETCD_PREFIX: Flag = Flag::text("etcd-prefix", "/registry", "The --etcd-prefix of the API server");
 const PAUSE: Flag =
     Flag::new("pause", Kind::Duration, "2s", "The time for controllers to see owners before their dependents follow");
+const ALLOW_UNUSED_KEYS: Flag =
+    Flag::switch("allow-unused-keys", "Also restore objects whose encryption key no current object uses");
 
 /// The shortest time between txns. Controllers that fall far behind would need a longer pause.
 const TXN_INTERVAL: Duration = Duration::from_millis(2);
@@ -50,7 +52,7 @@ pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Shows the objects that return and those that cannot, asks for confirmation, and writes their old values. Without a
 terminal it needs --yes. It stops if an object has changed since the preview. After an interruption, the same command
-with --rev does the rest.
+with --rev does the rest, until that revision is compacted.
 
 Pods of controllers, endpoints, events and leases are skipped, because Kubernetes creates new ones. Nothing is deleted.
 No other namespace is changed, and no cluster-scoped object but the Namespace. Volumes and their data do not return.
@@ -59,7 +61,20 @@ Kubernetes compacts the history every five minutes. With --archive the old objec
 file. If that ends before the deletion, --rev defaults to its last revision.
 ",
     ..CommandSpec::new("restore-namespace [options] <name>", "Puts back a deleted or changed Kubernetes namespace")
-        .flags(&[REV, DRY_RUN, YES, ETCD_PREFIX, PAUSE, ARCHIVE, TIME, IDENTITY, TIMELINE, TEMP_DIR, CLOUD_CREDENTIALS])
+        .flags(&[
+            REV,
+            DRY_RUN,
+            YES,
+            ETCD_PREFIX,
+            PAUSE,
+            ALLOW_UNUSED_KEYS,
+            ARCHIVE,
+            TIME,
+            IDENTITY,
+            TIMELINE,
+            TEMP_DIR,
+            CLOUD_CREDENTIALS,
+        ])
 };
 
 /// Runs the command.
@@ -84,7 +99,11 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     revisions.check(old.iter().find(|kv| kv.key == layout.namespace_key()), &point).await?;
     let current = layout.list(&client, 0).await?;
     let [old, current] = [old, current].map(|keys| Stored::all(&layout, keys));
-    let plan = Plan::new(&old, &current, &Outside::read(&client, &layout, &old).await?);
+    let mut outside = Outside::read(&client, &layout, &old).await?;
+    if !ALLOW_UNUSED_KEYS.is_on(matches) {
+        outside.check_encryption(&client, &layout, &old).await?;
+    }
+    let (plan, is_from_history) = (Plan::new(&old, &current, &outside), revisions.source.is_none());
     drop((progress, revisions));
 
     if !is_json {
@@ -93,6 +112,13 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let mut writer = Writer::new(client, matches, point.revision, plan.written.len(), "restored");
     // The Namespace may be created or deleted meanwhile.
     writer.guards.push(unchanged(&layout.namespace_key(), namespace.as_ref()));
+    if is_from_history && namespace.is_none() {
+        writer.again += &format!(
+            ". If that revision is compacted by then, add --archive, or keep what was restored with `kubectl create \
+             namespace {}`",
+            layout.namespace
+        );
+    }
     let mut result = Ok(());
     if !is_dry && !plan.written.is_empty() {
         result = confirm(matches, is_json, plan.written.len());

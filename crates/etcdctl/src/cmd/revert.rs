@@ -12,6 +12,7 @@ use inspect::words::count;
 use proto::etcdserverpb::LeaseTimeToLiveRequest;
 use serde_json::{Value, json};
 
+use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
 use super::diff::{Changes, is_json};
 use super::guarded::{DRY_RUN, Writer, YES, confirm, excerpt};
 use super::history;
@@ -48,6 +49,8 @@ revision.
         DELETE_NEW,
         DRY_RUN,
         YES,
+        SHOW_SECRETS,
+        SHOW_MANAGED_FIELDS,
         ARCHIVE,
         TIME,
         IDENTITY,
@@ -100,7 +103,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let revision = plan.point.revision;
     drop(progress);
     if !is_json {
-        out::write(preview(&plan, is_prefix, is_dry).as_bytes())?;
+        out::write(preview(&plan, decoding::view(matches), is_prefix, is_dry).as_bytes())?;
     }
     plan.warnings.iter().for_each(|warning| out::warning(warning));
     let mut writer = Writer::new(session.timed(), matches, revision, plan.changes.len(), "reverted");
@@ -225,7 +228,7 @@ async fn plan(
     Ok(plan)
 }
 
-fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
+fn preview(plan: &Plan, view: k8s::View, is_prefix: bool, is_dry: bool) -> String {
     let mut text = match plan.changes.len() {
         0 => format!("Nothing to revert to revision {}.\n", describe(&plan.point)),
         keys => format!(
@@ -234,7 +237,7 @@ fn preview(plan: &Plan, is_prefix: bool, is_dry: bool) -> String {
             describe(&plan.point)
         ),
     };
-    text += &excerpt(plan.changes.iter().map(|change| change.text(false)), is_dry);
+    text += &excerpt(plan.changes.iter().map(|change| change.text(Some(view))), is_dry);
     if plan.kept > 0 {
         text +=
             &format!("Kept: {} that did not exist then. --delete-new deletes such keys.\n", count(plan.kept, "key"));

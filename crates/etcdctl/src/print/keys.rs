@@ -98,9 +98,9 @@ impl Change {
         json!({ "key": base64(self.key()), "change": self.kind(), "before": before, "after": after })
     }
 
-    /// The key, and unless `is_short` the lines that differ. Secrets of Kubernetes are masked.
-    pub fn text(&self, is_short: bool) -> String {
-        let lines = if is_short { String::new() } else { self.lines(View::default()) };
+    /// The key, and with a view the lines that differ.
+    pub fn text(&self, view: Option<View>) -> String {
+        let lines = view.map(|view| self.lines(view)).unwrap_or_default();
         format!("{} {}\n{lines}", self.kind(), name(self.key()))
     }
 
@@ -186,14 +186,14 @@ mod tests {
         let [before, after] =
             [old, new].map(|value| Some(KeyValue { key: "k".into(), value: value.into(), ..KeyValue::default() }));
         let expected = "changed k\n  @ line 2\n  - <2>\n  + two\n  @ line 4999\n  - <4999>\n";
-        assert_eq!(Change { before, after }.text(false), expected);
+        assert_eq!(Change { before, after }.text(Some(View::default())), expected);
     }
 
     #[test]
     fn a_change_shows_only_the_lines_that_differ_and_no_control_characters() {
         let kv =
             |value: &'static [u8]| Some(KeyValue { key: "k\n".into(), value: value.into(), ..KeyValue::default() });
-        let text = |before, after| Change { before, after }.text(false);
+        let text = |before, after| Change { before, after }.text(Some(View::default()));
         assert_eq!(text(kv(b"a\nb\nc"), kv(b"a\n\x1b[2J\nc")), "changed k\\n\n  - b\n  + \\x1b[2J\n");
         assert_eq!(text(kv(b"a"), kv(b"a\na")), "changed k\\n\n  + a\n");
         assert_eq!(

@@ -1,4 +1,5 @@
-//! What the objects of a namespace need from outside it: definitions, addresses and volumes. These are only read.
+//! What the objects of a namespace need from outside it: definitions, addresses, volumes and encryption keys.
+//! These are only read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use client::range::range_of;
 use serde_json::Value;
 
 use super::layout::{Layout, SERVICES};
-use super::stored::{Stored, is_terminating, items, json_of, text};
+use super::stored::{Stored, encryption_of, is_terminating, items, json_of, text};
 use crate::cmd::past::Keys;
 use crate::fail::Result;
 
@@ -23,6 +24,8 @@ pub struct Outside {
     volumes: BTreeMap<String, Value>,
     /// For each of [`allocations`], the key of its Service and `NAMESPACE/NAME`.
     allocated: BTreeMap<String, (Bytes, String)>,
+    /// For each resource that has objects now, the encryption keys of old objects that none of them uses.
+    unused_keys: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Outside {
@@ -38,7 +41,7 @@ impl Outside {
         let mut outside = Outside {
             definitions: read(DEFINITIONS, old.iter().filter_map(definition).collect()).await?,
             volumes: read("persistentvolumes", old.iter().filter_map(volume).map(str::to_owned).collect()).await?,
-            allocated: BTreeMap::new(),
+            ..Outside::default()
         };
         // The Services are the authority. The API server repairs IPAddress objects and its bitmaps from them.
         if old.iter().any(|object| object.resource == SERVICES) {
@@ -53,8 +56,38 @@ impl Outside {
         Ok(outside)
     }
 
+    /// Looks for the encryption keys of the old objects among the current objects of all namespaces.
+    pub async fn check_encryption(&mut self, client: &Client, layout: &Layout, old: &[Stored]) -> Result<()> {
+        let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
+        for object in old.iter().filter(|object| object.encryption.is_some()) {
+            wanted.entry(object.resource.clone()).or_default().extend(object.encryption.clone());
+        }
+        for (resource, mut unused) in wanted {
+            let mut current = Keys::list(client, &range_of(&layout.key(&resource, ""), true), 0).await?;
+            if current.peek().await?.is_none() {
+                continue;
+            }
+            while !unused.is_empty()
+                && let Some(kv) = current.next().await?
+            {
+                unused.remove(&encryption_of(&k8s::decode(&kv.value)).unwrap_or_default());
+            }
+            self.unused_keys.insert(resource, unused);
+        }
+        Ok(())
+    }
+
     /// Why the object must not be written.
     pub fn obstacle(&self, object: &Stored) -> Option<String> {
+        // One object that cannot be decrypted fails every list of its resource, in all namespaces.
+        if let Some((key, unused)) = object.encryption.as_ref().zip(self.unused_keys.get(&object.resource))
+            && unused.contains(key)
+        {
+            return Some(format!(
+                "it is encrypted with {key}, which no current object of its kind uses. If the API server still has that \
+                 key, add --allow-unused-keys"
+            ));
+        }
         if object.resource == SERVICES {
             return allocations(&object.json).iter().find_map(|allocation| {
                 let (_, holder) = self.allocated.get(allocation).filter(|(key, _)| *key != object.kv.key)?;

@@ -39,6 +39,14 @@ enum Verdict {
     Refuse(String),
 }
 
+/// Why an old object will not exist, so that Kubernetes would delete its dependents.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Absence {
+    Skipped,
+    Replaced,
+    Refused,
+}
+
 impl Plan {
     /// Both states include the Namespace, if it exists.
     pub fn new(old: &[Stored], current: &[Stored], outside: &Outside) -> Plan {
@@ -49,26 +57,31 @@ impl Plan {
         let (selecting, mut newer) =
             (selecting_services(old), BTreeMap::from_iter(current.iter().map(|it| (&it.kv.key, it))));
         let (mut plan, mut writes) = (Plan::default(), Vec::new());
-        // For each object that will be missing, whether it is only skipped.
-        let mut missing = BTreeMap::new();
+        let mut absent = BTreeMap::new();
         for at in sorted {
             let (object, now) = (&old[at], newer.remove(&old[at].kv.key));
-            let missing_owners: Option<Vec<bool>> =
-                owners[at].iter().map(|(_, owner)| missing.get(&(*owner)?).copied()).collect();
-            let verdict = match now.and_then(|now| existing(object, now)) {
+            let absent_owners: Option<Vec<Absence>> =
+                owners[at].iter().map(|(_, owner)| absent.get(&(*owner)?).copied()).collect();
+            let orphaned =
+                absent_owners.filter(|all| !all.is_empty()).map(|all| orphan(object, &owners[at][0].0, &all));
+            let is_replaced = now.is_some_and(|now| !object.is_version_of(now));
+            let verdict = match (now.and_then(|now| existing(object, now)), orphaned) {
                 _ if is_transient(object, &selecting) => Verdict::Skip,
-                Some(verdict) => verdict,
-                None if is_terminating(&object.json) => Verdict::Refuse("it was being deleted then".to_owned()),
-                None => match missing_owners.filter(|owners| !owners.is_empty()) {
-                    Some(are_skipped) if are_skipped.iter().all(|is_skipped| *is_skipped) => Verdict::Skip,
-                    Some(_) => Verdict::Refuse(format!("its owner {} does not return", describe(&owners[at][0].0))),
-                    None => outside.obstacle(object).map_or(Verdict::Write, Verdict::Refuse),
-                },
+                // Deleting the new object would not bring the old one back.
+                (Some(Verdict::Refuse(_)), Some(verdict)) if is_replaced => verdict,
+                (Some(verdict), _) => verdict,
+                _ if is_terminating(&object.json) => Verdict::Refuse("it was being deleted then".to_owned()),
+                (None, Some(verdict)) => verdict,
+                (None, None) => outside.obstacle(object).map_or(Verdict::Write, Verdict::Refuse),
             };
-            let stays = now.is_some_and(|now| object.is_version_of(now) && !is_terminating(&now.json));
-            if !stays && !matches!(verdict, Verdict::Write) {
-                missing.insert(at, matches!(verdict, Verdict::Skip));
-            }
+            let absence = match verdict {
+                Verdict::Write => None,
+                _ if !is_replaced && now.is_some_and(|now| !is_terminating(&now.json)) => None,
+                Verdict::Skip => Some(Absence::Skipped),
+                _ if is_replaced => Some(Absence::Replaced),
+                _ => Some(Absence::Refused),
+            };
+            absent.extend(absence.map(|absence| (at, absence)));
             match verdict {
                 Verdict::Write => {
                     writes.push(Write { rank: ranks[at], old: object, current: now });
@@ -92,6 +105,7 @@ impl Plan {
         if object.json.is_null() && !matches!(object.resource.as_str(), "secrets" | "configmaps") {
             self.unchecked.insert(object.kubectl_resource());
         }
+        let mut cautions = vec![effect(object, exists).map(str::to_owned)];
         if !exists {
             let foreign = owners.first().filter(|_| owners.iter().all(|(_, at)| at.is_none())).map(|(owner, _)| {
                 format!(
@@ -99,14 +113,25 @@ impl Plan {
                     describe(owner)
                 )
             });
-            let cautions = [foreign, outside.lost_volume(object), effect(object).map(str::to_owned)];
-            self.cautions.extend(cautions.into_iter().flatten().map(|caution| (object.label(), caution)));
+            cautions.extend([foreign, outside.lost_volume(object)]);
         }
+        self.cautions.extend(cautions.into_iter().flatten().map(|caution| (object.label(), caution)));
     }
 }
 
 fn describe(owner: &Owner<'_>) -> String {
     format!("{} {}", owner.kind, owner.name)
+}
+
+/// The verdict for an object whose owners are all absent. `first` is the first of them.
+fn orphan(object: &Stored, first: &Owner<'_>, absences: &[Absence]) -> Verdict {
+    let has_data = matches!(object.resource.as_str(), "persistentvolumeclaims" | "secrets" | "configmaps");
+    let fate = match absences[0] {
+        _ if !has_data && absences.iter().all(|absence| *absence == Absence::Skipped) => return Verdict::Skip,
+        Absence::Replaced => "was created again, and is another object now",
+        Absence::Skipped | Absence::Refused => "does not return",
+    };
+    Verdict::Refuse(format!("its owner {} {fate}", describe(first)))
 }
 
 /// The verdict for an object whose key exists, unless it may be overwritten.
@@ -152,17 +177,22 @@ fn is_transient(object: &Stored, selecting_services: &BTreeSet<&str>) -> bool {
 }
 
 /// What the return of an object sets off outside the namespace.
-fn effect(object: &Stored) -> Option<&'static str> {
+fn effect(object: &Stored, exists: bool) -> Option<&'static str> {
     let has_finished = items(&object.json["status"]["conditions"])
         .iter()
         .any(|condition| matches!(text(&condition["type"]), "Complete" | "Failed") && condition["status"] == "True");
     match object.resource.as_str() {
         _ if object.json.is_null() => None,
         "jobs" if !has_finished => Some("it had not finished then, so its pods run again"),
+        "cronjobs" if object.json["spec"]["suspend"] != true => {
+            Some("it starts a Job at once if a run was due since then, even if that run has taken place")
+        }
         "pods" => {
             Some("it returns to its old node with its old status. If the node is gone, Kubernetes deletes it again")
         }
-        SERVICES if object.json["spec"]["type"] == "LoadBalancer" => Some("its load balancer may get another address"),
+        SERVICES if !exists && object.json["spec"]["type"] == "LoadBalancer" => {
+            Some("its load balancer may get another address")
+        }
         _ => None,
     }
 }

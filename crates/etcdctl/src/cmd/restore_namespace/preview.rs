@@ -52,7 +52,7 @@ fn notes(plan: &Plan) -> Vec<String> {
     let mut notes = Vec::new();
     if !plan.encryption.is_empty() {
         notes.push(format!(
-            "Objects are encrypted with {}. Without that, the API server cannot list their resources in any namespace",
+            "Objects are encrypted with {}. If the API server lacks a key, it cannot list their kind in any namespace",
             list(&Vec::from_iter(&plan.encryption))
         ));
     }

@@ -61,7 +61,8 @@ impl Revisions<'_> {
         }
         let versions = self.versions(Target::Newest).await?;
         let (namespace, newest) = (&self.layout.namespace, phase(versions.first()));
-        let is_file = self.source.as_ref().is_some_and(Source::is_file);
+        let ends_active = self.source.is_some() && matches!(newest, Phase::Active | Phase::Unknown);
+        let is_backup = ends_active && self.source.as_ref().is_some_and(Source::is_file);
         let problem = match (current, before_deletion(&versions)) {
             (Phase::Terminating, _) => {
                 let save = crate::advice::command("etcdctl snapshot save history.db");
@@ -75,12 +76,10 @@ impl Revisions<'_> {
                 )
             }
             // A repeated command must not undo what has happened since the restore.
-            (Phase::Active | Phase::Unknown, _) if !is_file => {
+            (Phase::Active | Phase::Unknown, _) if !is_backup => {
                 format!("the namespace {namespace} exists, so give --rev, or --time with --archive")
             }
-            _ if self.source.is_some() && matches!(newest, Phase::Active | Phase::Unknown) => {
-                return Ok(Target::Newest);
-            }
+            _ if ends_active => return Ok(Target::Newest),
             (_, Some(revision)) => return Ok(Target::Revision(revision)),
             _ if versions.iter().any(|kv| phase(Some(kv)) == Phase::Unknown) => format!(
                 "the Namespace {namespace} cannot be decoded, so the start of its deletion is unknown. Give --rev a \

@@ -11,7 +11,7 @@ const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 /// The fields of `metadata` that the API server sets.
 const GENERATED: [&str; 6] = ["uid", "creationTimestamp", "generation", "resourceVersion", "selfLink", "managedFields"];
 /// The resources whose `spec` or `status` is examined.
-const EXAMINED: [&str; 3] = [SERVICES, "persistentvolumeclaims", "jobs"];
+const EXAMINED: [&str; 4] = [SERVICES, "persistentvolumeclaims", "jobs", "cronjobs"];
 
 /// The Namespace, or an object in it.
 pub struct Stored {
@@ -22,7 +22,7 @@ pub struct Stored {
     /// Null if the value cannot be decoded. Unless the resource is [`EXAMINED`], it has only `apiVersion` and
     /// `metadata`, because a decoded object takes many times its size in memory.
     pub json: Value,
-    /// The provider and the name of its key, if the value is encrypted.
+    /// See [`encryption_of`].
     pub encryption: Option<String>,
 }
 
@@ -39,11 +39,7 @@ impl Stored {
         let decode = |kv: KeyValue| {
             let (resource, name) = layout.locate(&kv.key)?;
             let (resource, name, decoded) = (resource.to_owned(), name.to_owned(), k8s::decode(&kv.value));
-            let encryption = match &decoded {
-                Decoded::Encrypted { provider, key_name } => Some(format!("{provider}:{key_name}")),
-                _ => None,
-            };
-            let mut json = json_of(&decoded);
+            let (encryption, mut json) = (encryption_of(&decoded), json_of(&decoded));
             remove(json.get_mut("metadata"), &["managedFields"]);
             if let Some(object) = json.as_object_mut().filter(|_| !EXAMINED.contains(&resource.as_str())) {
                 object.retain(|name, _| name == "apiVersion" || name == "metadata");
@@ -114,6 +110,14 @@ pub fn json_of(decoded: &Decoded) -> Value {
     match decoded {
         Decoded::Object(object) => object.json().clone(),
         _ => Value::Null,
+    }
+}
+
+/// The provider and the name of its key, if the value is encrypted.
+pub fn encryption_of(decoded: &Decoded) -> Option<String> {
+    match decoded {
+        Decoded::Encrypted { provider, key_name } => Some(format!("{provider}:{key_name}")),
+        _ => None,
     }
 }
 

@@ -139,7 +139,8 @@ async fn owners_return_first_and_the_namespace_last(program: PathBuf) {
     let preview = registry.restore("").await;
     preview.expect(1, &[&title, "  created secrets/password\n", "  pods: 1\n", "pods/bare: it returns", "add --yes"]);
     let report = registry.restore("--dry-run -w json").await.json();
-    assert_eq!(report["skipped"], json!({"endpoints": 1, "events": 1, "persistentvolumeclaims": 1, "pods": 1}));
+    assert_eq!(report["skipped"], json!({"endpoints": 1, "events": 1, "pods": 1}));
+    assert_eq!(objects(&report, "not_restored"), ["persistentvolumeclaims/scratch"]);
     assert!(!format!("{preview:?}{report}").contains("hunter2"));
     assert_eq!(revision(&registry.client).await, deleted);
 
@@ -291,6 +292,44 @@ async fn an_existing_namespace_keeps_its_newer_objects() {
 }
 
 #[tokio::test]
+async fn jobs_that_run_again_and_owners_that_were_created_again_are_named() {
+    let registry = Registry::start(our_program(), &[]).await;
+    let owner = "deployments/shop/web";
+    for path in ["jobs/shop/once", "cronjobs/shop/nightly", owner] {
+        registry.store(path, json!({})).await;
+    }
+    let good = registry.store("secrets/shop/owned", owned_by("Deployment", owner)).await;
+    registry.remove("cronjobs/shop/nightly").await;
+    registry.store("jobs/shop/once", json!({"spec": 2})).await;
+    for path in [owner, "secrets/shop/owned"] {
+        registry.store(path, json!({"metadata": {"uid": "new"}})).await;
+    }
+
+    let report = registry.restore(&format!("--rev {good} --dry-run -w json")).await.json();
+    assert_eq!(objects(&report, "cautions"), ["cronjobs/nightly", "jobs/once"]);
+    let reason = "its owner Deployment web was created again, and is another object now";
+    assert_eq!(report["not_restored"], json!([{"object": "secrets/owned", "reason": reason}]));
+}
+
+#[tokio::test]
+async fn an_object_under_a_retired_encryption_key_returns_only_on_request() {
+    let registry = Registry::start(our_program(), &[]).await;
+    let encrypted = |key: &str| format!("k8s:enc:aescbc:v1:{key}:data");
+    registry.put("secrets/shop/deleted", encrypted("old")).await;
+    registry.put("secrets/shop/recent", encrypted("new")).await;
+    let good = registry.put("secrets/shop/rotated", encrypted("old")).await;
+    registry.remove("secrets/shop/deleted").await;
+    registry.remove("secrets/shop/recent").await;
+    registry.put("secrets/shop/rotated", encrypted("new")).await;
+
+    let report = registry.restore(&format!("--rev {good} --yes -w json")).await.json();
+    assert_eq!(objects(&report, "changes"), ["secrets/recent"]);
+    assert_eq!(objects(&report, "not_restored"), ["secrets/deleted", "secrets/rotated"]);
+    registry.restore(&format!("--rev {good} --yes --allow-unused-keys")).await.expect(0, &["Restored 2 objects"]);
+    assert_eq!(registry.values(0).await, registry.values(good).await);
+}
+
+#[tokio::test]
 async fn a_deployment_shares_a_txn_with_its_newest_replica_set_in_an_existing_namespace() {
     let registry = Registry::start(our_program(), &[]).await;
     let web = "deployments/shop/web";
@@ -398,6 +437,7 @@ async fn a_compacted_namespace_returns_from_an_archive_or_a_snapshot_file() {
     refused.expect(1, &["was already Terminating", &format!("--rev {good}")]);
     etcdctl(&line("--archive \"$ARCHIVE\" --yes")).await.expect(0, &[&format!("3 objects to revision {good}.")]);
     assert_eq!(registry.txns_after(deleted).await.concat(), ["secrets/shop/a", "secrets/shop/b", NAMESPACE]);
+    etcdctl(&line("--archive late.db --yes")).await.expect(1, &["shop exists", &format!("--rev {good}")]);
 }
 
 mod with_etcd {

@@ -71,9 +71,7 @@ async fn secrets_are_masked_until_asked_for() {
     ] {
         let masked = etcdctl(member, line).await.stdout;
         assert!(masked.contains(expected) && !masked.contains("hunter") && !masked.contains("aHVudGVy"), "{masked}");
-        if !line.starts_with("revert") {
-            etcdctl(member, &format!("{line} --show-secrets")).await.expect(0, &["password: aHVudGVyMw=="]);
-        }
+        etcdctl(member, &format!("{line} --show-secrets")).await.expect(0, &["password: aHVudGVyMw=="]);
     }
 }
 
