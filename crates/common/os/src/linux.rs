@@ -40,6 +40,12 @@ pub fn prefetch(file: &File, offset: u64, len: NonZeroU64) {
     let _ = fadvise(file, offset, Some(len), Advice::WillNeed);
 }
 
+/// Whether the file is on ext4, XFS or Btrfs. Other file systems can have readers that [`is_open_elsewhere`] does not see.
+pub fn is_on_local_disk(file: &File) -> bool {
+    const TYPES: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+    rustix::fs::fstatfs(file).is_ok_and(|found| TYPES.contains(&(found.f_type as u32)))
+}
+
 /// Whether any process has opened or mapped the file, apart from this descriptor and its duplicates. Fails if the file
 /// system cannot tell, or the file belongs to another user.
 pub fn is_open_elsewhere(file: &File) -> io::Result<bool> {

@@ -22,6 +22,10 @@ pub fn read_cached(_file: &File, _offset: u64, _buffer: &mut [u8]) -> io::Result
 
 pub fn prefetch(_file: &File, _offset: u64, _len: NonZeroU64) {}
 
+pub fn is_on_local_disk(_file: &File) -> bool {
+    false
+}
+
 pub fn is_open_elsewhere(_file: &File) -> io::Result<bool> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -13,7 +13,9 @@ pub mod segment;
 mod sim;
 
 pub use error_path::{PathAndReason, path_and_reason};
-pub use os::{BackgroundGuard, BackgroundWork, Change, DirectoryLock, OsDisk, OsFile, if_cached, is_same_directory};
+pub use os::{
+    BackgroundGuard, BackgroundJob, BackgroundWork, Change, DirectoryLock, OsDisk, OsFile, if_cached, is_same_directory,
+};
 pub use overlay::{Overlay, OverlayFile};
 pub use segment::{
     Ending, Frame, Gap, LogKind, Lost, Scanned, SegmentError, SegmentHeader, SegmentPosition, SegmentReader,

@@ -8,6 +8,7 @@ mod background;
 mod cached;
 mod changes;
 mod directory;
+mod syncs;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,18 +16,19 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use rustix::fs::{AtFlags, OFlags};
 
 use crate::error_path::named;
 use crate::{Disk, DiskFile, OpenMode, check_path, parent};
-use background::{Background, UNSYNCED_BYTES_MAX};
+use background::Background;
 use changes::{KnownFiles, Sampled, directory_change, lock};
 use directory::{At, not_synced};
+use syncs::Syncs;
 
-pub use background::{BackgroundGuard, BackgroundWork};
+pub use background::{BackgroundGuard, BackgroundJob, BackgroundWork};
 pub use cached::if_cached;
 pub use changes::Change;
 pub use directory::{DirectoryLock, is_same_directory};
@@ -47,28 +49,17 @@ pub struct OsDisk {
     background: Arc<Background>,
 }
 
-/// An open file of an [`OsDisk`]. Clones share the descriptor.
-#[derive(Debug, Clone)]
+/// An open file of an [`OsDisk`].
+#[derive(Debug)]
 pub struct OsFile {
     open: Arc<Sampled>,
     root: Arc<PathBuf>,
     /// Relative to the root.
     path: String,
-    syncs: Arc<Syncs>,
+    /// `None` if syncs are skipped.
+    syncs: Option<Arc<Syncs>>,
     frozen: Frozen,
     background: Arc<Background>,
-}
-
-/// The syncs of one open file.
-#[derive(Debug, Default)]
-struct Syncs {
-    are_skipped: bool,
-    /// Locked during a sync. Linux reports lost pages to only one call, so later syncs repeat its error.
-    error: Mutex<Option<(io::ErrorKind, String)>>,
-    /// The bytes that were written since the last sync began.
-    unsynced_bytes: AtomicU64,
-    /// Whether a sync is queued for the background.
-    is_queued: AtomicBool,
 }
 
 /// Set by [`OsDisk::freeze`].
@@ -282,7 +273,7 @@ impl Disk for OsDisk {
             open,
             root: self.root.clone(),
             path: path.to_owned(),
-            syncs: Arc::new(Syncs { are_skipped: !self.syncs, ..Syncs::default() }),
+            syncs: self.syncs.then(Arc::default),
             frozen: self.frozen.clone(),
             background: self.background.clone(),
         })
@@ -315,8 +306,10 @@ impl Disk for OsDisk {
     fn free_bytes(&self, dir: &str) -> io::Result<Option<u64>> {
         let stats = self.locate(dir, true)?.directory().and_then(|dir| Ok(rustix::fs::fstatvfs(&dir)?));
         let stats = stats.map_err(self.with_path(dir))?;
+        // Callers expect that a removal frees space at once.
+        let free = stats.f_bavail.saturating_mul(stats.f_frsize).saturating_add(self.background.held_bytes(dir));
         // Some file systems report no block counts.
-        Ok((stats.f_blocks > 0).then(|| stats.f_bavail.saturating_mul(stats.f_frsize)))
+        Ok((stats.f_blocks > 0).then_some(free))
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
@@ -373,12 +366,17 @@ impl OsFile {
         named(Some(&self.root), &self.path, error)
     }
 
-    fn sync_in_background(&self) {
-        if self.syncs.unsynced_bytes.load(Ordering::Relaxed) >= UNSYNCED_BYTES_MAX {
-            // The owner's next sync repeats the error.
-            let _ = self.sync();
-        }
-        self.syncs.is_queued.store(false, Ordering::Relaxed);
+    /// The queued sync does not keep the file open.
+    fn sync_in_background(&self, syncs: Arc<Syncs>) {
+        let (open, frozen, background) = (Arc::downgrade(&self.open), self.frozen.clone(), self.background.clone());
+        self.background.sync(move || {
+            if syncs.dequeue()
+                && let Some(open) = open.upgrade().filter(|open| background.has_space(&open.file))
+            {
+                // The owner's next write or sync repeats the error.
+                let _ = syncs.run(&open.file, || frozen.check());
+            }
+        });
     }
 }
 
@@ -425,30 +423,20 @@ impl DiskFile for OsFile {
 
     fn write_at(&self, offset: u64, data: &[&[u8]]) -> io::Result<()> {
         self.frozen.check().map_err(|error| self.with_path(error))?;
+        self.syncs.iter().try_for_each(|syncs| syncs.check()).map_err(|error| self.with_path(error))?;
         self.open.write_at(offset, data).map_err(|error| self.with_path(error))?;
-        let Syncs { are_skipped, unsynced_bytes, is_queued, .. } = &*self.syncs;
-        // Only earlier writes count, because the owner may sync this one itself.
-        let earlier = unsynced_bytes.fetch_add(data.iter().map(|part| part.len() as u64).sum(), Ordering::Relaxed);
-        if earlier >= UNSYNCED_BYTES_MAX && !are_skipped && !is_queued.swap(true, Ordering::Relaxed) {
-            self.background.sync(self);
+        if let Some(syncs) = &self.syncs
+            && syncs.record_write(data.iter().map(|part| part.len()).sum())
+        {
+            self.sync_in_background(syncs.clone());
         }
         Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut failed = lock(&self.syncs.error);
-        if let Some((kind, message)) = &*failed {
-            return Err(self.with_path(io::Error::new(*kind, message.clone())));
-        }
-        self.frozen.check().map_err(|error| self.with_path(error))?;
-        if self.syncs.are_skipped {
-            return Ok(());
-        }
-        self.syncs.unsynced_bytes.store(0, Ordering::Relaxed);
-        self.open.file.sync_data().map_err(not_synced).map_err(|error| {
-            *failed = Some((error.kind(), error.to_string()));
-            self.with_path(error)
-        })
+        let is_allowed = || self.frozen.check();
+        let synced = self.syncs.as_ref().map_or_else(is_allowed, |syncs| syncs.run(&self.open.file, is_allowed));
+        synced.map_err(|error| self.with_path(error))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {

@@ -6,6 +6,7 @@ mod auth_log;
 mod combiner;
 pub mod core_loop;
 pub mod deferred_commits;
+pub mod disk_loop;
 pub mod fail;
 mod file_check;
 pub mod hub_loop;

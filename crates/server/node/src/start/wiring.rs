@@ -124,7 +124,7 @@ impl Wiring {
     /// Starts the disk thread. Dropping the guard ends it.
     pub fn start_disk(&self) -> io::Result<BackgroundGuard> {
         let (work, guard) = self.disk.background();
-        self.spawn_writer("disk", move || work.run())?;
+        spawn("disk", move || crate::run::disk_loop::drive(&work))?;
         Ok(guard)
     }
 
