@@ -21,7 +21,7 @@ use inspect::words::count;
 use proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
-use self::layout::Layout;
+use self::layout::{Layout, NAMESPACES};
 use self::outside::Outside;
 use self::plan::Plan;
 use self::revision::Revisions;
@@ -30,7 +30,7 @@ use super::diff::is_json;
 use super::guarded::{DRY_RUN, Writer, YES, confirm, unchanged};
 use super::past::{self, TIME};
 use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
-use crate::fail::{Failure, Result};
+use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
 use crate::out;
@@ -105,6 +105,10 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     }
     let (plan, is_from_history) = (Plan::new(&old, &current, &outside), revisions.source.is_none());
     drop((progress, revisions));
+    let label = format!("{NAMESPACES}/{}", layout.namespace);
+    if let Some((_, reason)) = plan.not_restored.iter().find(|(object, _)| *object == label && namespace.is_none()) {
+        return Err(Failure::new(Exit::Error, format!("the Namespace cannot return, so nothing is written: {reason}")));
+    }
 
     if !is_json {
         out::write(preview::text(&plan, &layout.namespace, &point, is_dry).as_bytes())?;
@@ -114,14 +118,17 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     writer.guards.push(unchanged(&layout.namespace_key(), namespace.as_ref()));
     if is_from_history && namespace.is_none() {
         writer.again += &format!(
-            ". If that revision is compacted by then, add --archive, or keep what was restored with `kubectl create \
-             namespace {}`",
+            ". If that revision is compacted by then, add --archive. Without one, `kubectl create namespace {}` makes \
+             a restored part usable",
             layout.namespace
         );
     }
     let mut result = Ok(());
     if !is_dry && !plan.written.is_empty() {
         result = confirm(matches, is_json, plan.written.len());
+        if result.is_ok() && !is_json {
+            out::line(&format!("If this is interrupted, run it again soon with --rev {}.", point.revision))?;
+        }
         if result.is_ok() {
             result = write(&mut writer, &plan, &layout, PAUSE.duration(matches).to_std()).await;
         }
@@ -130,6 +137,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         out::line(&preview::json(&plan, &point, writer.applied).to_string())?;
     } else if writer.applied > 0 && result.is_ok() {
         out::line(&format!("Restored {} to revision {}.", count(writer.applied as u64, "object"), point.revision))?;
+        if !plan.not_restored.is_empty() {
+            out::line(&format!("Not restored: {}, as listed above.", count(plan.not_restored.len() as u64, "object")))?;
+        }
     }
     result
 }

@@ -24,8 +24,8 @@ pub struct Outside {
     volumes: BTreeMap<String, Value>,
     /// For each of [`allocations`], the key of its Service and `NAMESPACE/NAME`.
     allocated: BTreeMap<String, (Bytes, String)>,
-    /// For each resource that has objects now, the encryption keys of old objects that none of them uses.
-    unused_keys: BTreeMap<String, BTreeSet<String>>,
+    /// For each resource, the encryption keys of old objects that no current one uses. `None` is no encryption.
+    unused_keys: BTreeMap<String, BTreeSet<Option<String>>>,
 }
 
 impl Outside {
@@ -58,34 +58,37 @@ impl Outside {
 
     /// Looks for the encryption keys of the old objects among the current objects of all namespaces.
     pub async fn check_encryption(&mut self, client: &Client, layout: &Layout, old: &[Stored]) -> Result<()> {
-        let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
-        for object in old.iter().filter(|object| object.encryption.is_some()) {
-            wanted.entry(object.resource.clone()).or_default().extend(object.encryption.clone());
+        let mut without_objects = Vec::new();
+        for object in old {
+            self.unused_keys.entry(object.resource.clone()).or_default().insert(object.encryption.clone());
         }
-        for (resource, mut unused) in wanted {
-            let mut current = Keys::list(client, &range_of(&layout.key(&resource, ""), true), 0).await?;
+        for (resource, unused) in &mut self.unused_keys {
+            let mut current = Keys::list(client, &range_of(&layout.key(resource, ""), true), 0).await?;
             if current.peek().await?.is_none() {
-                continue;
+                unused.clear();
+                without_objects.push(resource.clone());
             }
             while !unused.is_empty()
                 && let Some(kv) = current.next().await?
             {
-                unused.remove(&encryption_of(&k8s::decode(&kv.value)).unwrap_or_default());
+                unused.remove(&encryption_of(&k8s::decode(&kv.value)));
             }
-            self.unused_keys.insert(resource, unused);
         }
+        // Resources usually share their keys.
+        let retired: BTreeSet<_> = self.unused_keys.values().flatten().filter(|key| key.is_some()).cloned().collect();
+        self.unused_keys.extend(without_objects.into_iter().map(|resource| (resource, retired.clone())));
         Ok(())
     }
 
     /// Why the object must not be written.
     pub fn obstacle(&self, object: &Stored) -> Option<String> {
         // One object that cannot be decrypted fails every list of its resource, in all namespaces.
-        if let Some((key, unused)) = object.encryption.as_ref().zip(self.unused_keys.get(&object.resource))
-            && unused.contains(key)
-        {
+        if self.unused_keys.get(&object.resource).is_some_and(|unused| unused.contains(&object.encryption)) {
+            let state =
+                object.encryption.as_ref().map_or("not encrypted".to_owned(), |key| format!("encrypted with {key}"));
             return Some(format!(
-                "it is encrypted with {key}, which no current object of its kind uses. If the API server still has that \
-                 key, add --allow-unused-keys"
+                "it is {state}, unlike all current objects of its kind. If the API server can still read that, run the \
+                 command again with --rev and --allow-unused-keys"
             ));
         }
         if object.resource == SERVICES {

@@ -77,7 +77,9 @@ impl Revisions<'_> {
             }
             // A repeated command must not undo what has happened since the restore.
             (Phase::Active | Phase::Unknown, _) if !is_backup => {
-                format!("the namespace {namespace} exists, so give --rev, or --time with --archive")
+                format!(
+                    "the namespace {namespace} exists, so give --rev, or --time with --archive, and try --dry-run first"
+                )
             }
             _ if ends_active => return Ok(Target::Newest),
             (_, Some(revision)) => return Ok(Target::Revision(revision)),

@@ -53,8 +53,9 @@ pub(super) async fn answer(
         return method_not_allowed("POST").map(full_body);
     }
     let invalid = |cause: String| error(StatusCode::BAD_REQUEST, &format!("invalid request: {cause}")).map(full_body);
+    let bytes_max = request_bytes_max.saturating_mul(REQUEST_SIZE_FACTOR).min(BODIES_BYTES_MAX / 4);
     let mut share = BODIES.fair_share();
-    let reading = read(body, request_bytes_max.saturating_mul(REQUEST_SIZE_FACTOR), &mut share);
+    let reading = read(body, bytes_max, &mut share);
     let arguments = match tokio::time::timeout(BODY_TIMEOUT, reading).await {
         Ok(Ok(Some(arguments))) => arguments,
         Ok(Ok(None)) => {

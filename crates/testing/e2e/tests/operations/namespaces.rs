@@ -234,7 +234,8 @@ async fn the_preview_names_what_cannot_return() {
             "deleted: its volume a has been deleted",
             "deleting: its volume b is being deleted",
             "taken: its volume d now belongs to another claim",
-            "Restored 7 objects",
+            &format!("run it again soon with --rev {good}.\nRestored 7 objects"),
+            "Not restored: 5 objects",
         ],
     );
     assert!(!ran.stdout.contains("retained:"), "{ran:?}");
@@ -317,16 +318,26 @@ async fn an_object_under_a_retired_encryption_key_returns_only_on_request() {
     let encrypted = |key: &str| format!("k8s:enc:aescbc:v1:{key}:data");
     registry.put("secrets/shop/deleted", encrypted("old")).await;
     registry.put("secrets/shop/recent", encrypted("new")).await;
+    registry.put("configmaps/shop/last", encrypted("old")).await;
+    registry.store("secrets/shop/plain", json!({})).await;
     let good = registry.put("secrets/shop/rotated", encrypted("old")).await;
-    registry.remove("secrets/shop/deleted").await;
-    registry.remove("secrets/shop/recent").await;
+    for path in ["secrets/shop/deleted", "secrets/shop/recent", "secrets/shop/plain", "configmaps/shop/last"] {
+        registry.remove(path).await;
+    }
     registry.put("secrets/shop/rotated", encrypted("new")).await;
 
     let report = registry.restore(&format!("--rev {good} --yes -w json")).await.json();
     assert_eq!(objects(&report, "changes"), ["secrets/recent"]);
-    assert_eq!(objects(&report, "not_restored"), ["secrets/deleted", "secrets/rotated"]);
-    registry.restore(&format!("--rev {good} --yes --allow-unused-keys")).await.expect(0, &["Restored 2 objects"]);
+    assert_eq!(
+        objects(&report, "not_restored"),
+        ["configmaps/last", "secrets/deleted", "secrets/plain", "secrets/rotated"]
+    );
+    registry.restore(&format!("--rev {good} --yes --allow-unused-keys")).await.expect(0, &["Restored 4 objects"]);
     assert_eq!(registry.values(0).await, registry.values(good).await);
+
+    let good = registry.delete_namespace().await;
+    registry.put("namespaces/other", encrypted("new")).await;
+    registry.restore(&format!("--rev {good} --yes")).await.expect(1, &["nothing is written: it is not encrypted"]);
 }
 
 #[tokio::test]
