@@ -330,7 +330,7 @@ async fn an_object_under_a_retired_encryption_key_returns_only_on_request() {
     assert_eq!(objects(&report, "changes"), ["secrets/recent"]);
     assert_eq!(
         objects(&report, "not_restored"),
-        ["configmaps/last", "secrets/deleted", "secrets/plain", "secrets/rotated"]
+        ["secrets/plain", "configmaps/last", "secrets/deleted", "secrets/rotated"]
     );
     registry.restore(&format!("--rev {good} --yes --allow-unused-keys")).await.expect(0, &["Restored 4 objects"]);
     assert_eq!(registry.values(0).await, registry.values(good).await);
