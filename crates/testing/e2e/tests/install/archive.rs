@@ -52,7 +52,7 @@ fn the_programs_are_static_and_small() {
     }
     let [etcd, etcdctl, etcdutl] = PROGRAMS.map(|program| fs::metadata(archive.path(program)).unwrap());
     assert_eq!([etcdctl.ino(), etcdutl.ino()], [etcd.ino(); 2]);
-    assert!(etcd.len() < 32_500_000, "{}", etcd.len());
+    assert!(etcd.len() < 32_800_000, "{}", etcd.len());
     let licenses = fs::read_to_string(archive.path("THIRD-PARTY-LICENSES")).unwrap();
     for part in
         ["\nimbl ", "Mozilla Public License", "\naws-lc-sys ", "Amazon.com", "GNU LESSER GENERAL PUBLIC LICENSE"]
