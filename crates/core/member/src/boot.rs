@@ -16,7 +16,7 @@ pub mod rollback;
 use crate::core::{self, Core};
 use crate::ids::Index;
 use crate::log::{Identity, Log, Recovered, Unopened};
-use crate::{Fault, files, limits};
+use crate::{Fault, files, history, limits};
 use bytes::Bytes;
 use disk::Disk;
 use raft::{
@@ -52,6 +52,8 @@ pub struct Opened<D: Disk> {
     pub store: Store<D>,
     /// The member and cluster that the data belongs to.
     pub identity: Identity,
+    /// The entries that are known to be committed. Store may not have applied all of them yet.
+    pub lineage: store::Lineage,
     /// The file and offset at which a torn tail of the log was truncated.
     pub torn_tail: Option<(String, u64)>,
     /// A description of the damage, if the revision log has lost an end that was durable. The write-ahead log has
@@ -144,6 +146,7 @@ pub fn open_sized<D: Disk>(
     install_pending(&disk, &mut store, &recovered)?;
     if is_forced {
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
+        history::unconfirmed::confirm(&disk)?;
     }
     rollback::clear(&disk)?;
     [dirs::STOPPED, dirs::REJOINING].iter().try_for_each(|record| files::remove(&disk, record))?;
@@ -154,7 +157,8 @@ pub fn open_sized<D: Disk>(
     let has_unconfirmed_restriction = entries.iter().any(|entry| {
         entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
     });
-    Ok(Opened { core, log, store, identity, torn_tail, lost_store_end, has_unconfirmed_restriction })
+    let lineage = history::committed(store.view().lineage(), &entries, commit);
+    Ok(Opened { core, log, store, identity, lineage, torn_tail, lost_store_end, has_unconfirmed_restriction })
 }
 
 /// An orderly stop syncs the store, so a store that is torn or behind after one has lost durable data.

@@ -42,6 +42,14 @@ pub fn write<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> Result<(), Fault> {
     written.and_then(|()| disk.sync_dir(disk::parent(path))).map_err(at(path))
 }
 
+/// Like [`write()`], but a crash leaves the old contents or the new ones.
+pub fn replace<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> Result<(), Fault> {
+    let new = format!("{path}.tmp");
+    let file = create(disk, &new)?;
+    file.write_at(0, &[bytes]).and_then(|()| file.sync()).map_err(at(&new))?;
+    rename(disk, &new, path)
+}
+
 /// Renames a file within its directory.
 pub fn rename<D: Disk>(disk: &D, from: &str, to: &str) -> Result<(), Fault> {
     disk.rename(from, to).and_then(|()| disk.sync_dir(disk::parent(to))).map_err(at(from))

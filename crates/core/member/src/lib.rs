@@ -32,6 +32,8 @@ pub mod core;
 pub mod corruption;
 pub mod fault;
 mod files;
+pub mod first_start;
+pub mod history;
 pub mod hub;
 pub mod ids;
 pub mod keeper;

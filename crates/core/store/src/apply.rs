@@ -116,7 +116,11 @@ fn apply_batch<'a, D: Disk>(
     while let Some((entry, rest)) = entries.split_first() {
         assert_eq!(entry.index, applier.state.applied + 1, "entries are applied in index order without gaps");
         assert!(entry.term >= applier.state.term, "terms never decrease");
+        if applier.state.lineage.push(entry) {
+            applier.store_roster();
+        }
         applier.entry(entry, wanted)?;
+        applier.state.lineage.revision = applier.state.revision;
         applier.state.applied = entry.index;
         applier.state.term = entry.term;
         applier.state.chain.keys = keys.wrapping_add(applier.batch.sum());
@@ -445,10 +449,15 @@ impl<F: DiskFile> Applier<'_, F> {
         self.write_roster(entry, change);
     }
 
+    /// The item of the roster also holds the lineage.
+    fn store_roster(&mut self) {
+        let State { roster, lineage, .. } = &*self.state;
+        self.batch.item(ItemKind::Roster, |out| put_roster(out, roster, lineage));
+    }
+
     fn write_roster(&mut self, entry: &Entry, change: ClusterChange) {
-        let roster = &self.state.roster;
-        self.batch.item(ItemKind::Roster, |out| put_roster(out, roster));
-        self.state.chain.set_roster(roster);
+        self.store_roster();
+        self.state.chain.set_roster(&self.state.roster);
         self.applied.roster.push(RosterChange { index: entry.index, change });
     }
 

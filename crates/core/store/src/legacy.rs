@@ -15,7 +15,7 @@ use serde::Deserialize;
 use crate::ids::{MemberId, RequestId};
 use crate::roster::Malformed;
 
-pub(crate) use json::{chain_in_store, store_with};
+pub(crate) use json::{chain_in_store, lineage_in_store, store_with};
 pub use keys::V2Keys;
 pub use request::Request;
 

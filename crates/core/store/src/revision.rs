@@ -11,3 +11,6 @@ pub struct Revision {
     /// The position of the change in its transaction.
     pub sub: u32,
 }
+
+/// The revision of a store without changes.
+pub(crate) const FIRST_REVISION: i64 = 1;

@@ -10,11 +10,9 @@ use crate::ids::{Index, Term};
 use crate::keys::Keys;
 use crate::lease::Leases;
 use crate::legacy::V2Keys;
-use crate::revision::NEVER_COMPACTED;
+use crate::lineage::Lineage;
+use crate::revision::{FIRST_REVISION, NEVER_COMPACTED};
 use crate::roster::Roster;
-
-/// The revision of a store without changes.
-pub(crate) const FIRST_REVISION: i64 = 1;
 
 /// The replicated state at one applied index. Cloning takes constant time.
 #[derive(Clone, Debug)]
@@ -31,6 +29,8 @@ pub(crate) struct State {
     pub(crate) applied: Index,
     pub(crate) term: Term,
     pub(crate) chain: Chain,
+    /// At the same position. Members may know different parts of it, so it is in no hash.
+    pub(crate) lineage: Lineage,
     /// Not replicated or stored: it covers only the snapshot and the entries since the store was opened.
     pub(crate) etcd_v2_keys: Arc<V2Keys>,
     /// Not replicated or stored: a cache that the views of one history share.
@@ -62,6 +62,7 @@ impl State {
             applied: 0,
             term: 0,
             chain: Chain::default(),
+            lineage: Lineage::default(),
             etcd_v2_keys: Arc::default(),
             counts: Counts::default(),
         }

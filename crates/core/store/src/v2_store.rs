@@ -177,7 +177,7 @@ mod tests {
     fn the_v2_store_corrects_the_members_of_3_5_only() {
         let true_one = roster(&[(0x1f, false), (0x2f, false), (0x4f, true)], &[0x3f], "3.5.0");
         let chain = SnapshotChain { base: 5, dropped: u64::MAX, link: Link { keys: 1 << 63, rest: 9 } };
-        let data = store_with(&true_one, Some(chain));
+        let data = store_with(&true_one, Some((chain, &crate::Lineage::default())));
         assert_eq!((chain_in_store(&data), chain_in_store(&store_with(&true_one, None))), (Some(chain), None));
         let store = V2Store::parse(&data, ConfState::default()).unwrap();
         let stale = [(0x1f, false), (0x2f, true), (0x3f, false)];

@@ -22,6 +22,7 @@ use crate::history::{self, History};
 use crate::ids::{Index, LeaseId, MemberId, Term};
 use crate::keys::KeyRange;
 use crate::lease::Lease;
+use crate::lineage::Lineage;
 use crate::read_context::ReadContext;
 use crate::read_error::ReadError;
 use crate::records::{Records, Survivors};
@@ -61,13 +62,13 @@ impl<D: Disk> ImagePlan<D> {
         &self.view
     }
 
-    /// The raft snapshot data to send with the image: the v2 store that etcd expects, with the hash chain in an extra
-    /// field that etcd ignores.
+    /// The raft snapshot data to send with the image: the v2 store that etcd expects, with the hash chain and the lineage
+    /// in extra fields that etcd ignores.
     pub fn snapshot_data(&self) -> Result<Vec<u8>, Fault> {
         let chain = &self.view.inner.state.chain;
         let dropped = chain.keys.wrapping_sub(self.survivors.sum()?);
         let sent = SnapshotChain { base: chain.base, dropped, link: self.view.link() };
-        Ok(legacy::store_with(self.view.roster(), Some(sent)))
+        Ok(legacy::store_with(self.view.roster(), Some((sent, self.view.lineage()))))
     }
 
     /// Writes the image from its first byte to its last.
@@ -155,6 +156,11 @@ impl<D: Disk> View<D> {
             revision: self.revision(),
             raft_term: self.term(),
         }
+    }
+
+    /// How this store has reached its position.
+    pub fn lineage(&self) -> &Lineage {
+        &self.inner.state.lineage
     }
 
     /// The samples of the hash chain that are sent to peers.

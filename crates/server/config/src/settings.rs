@@ -119,6 +119,10 @@ pub struct Config {
     pub auto_rejoin: bool,
     /// The minimum time between two such replacements.
     pub auto_rejoin_interval: Duration,
+    /// Begin a new cluster only when all initial members have answered that they have never run.
+    pub strict_first_start: bool,
+    /// How long a member with a torn write-ahead log waits for its peers to show that no acknowledged write is lost.
+    pub torn_tail_timeout: Duration,
     /// The location of a continuous backup that the members run.
     pub archive_location: Option<String>,
     /// Further arguments of `etcdctl archive run`.

@@ -57,12 +57,13 @@ pub(super) fn remove_others(
     }
     // A crash can keep the entries of a new term and lose the hard state that follows them.
     let last_term = entries.last().map_or(*base_term, |entry| entry.term).max(hard_state.term);
-    // Index and term identify an entry, so the rewritten ones get a new term.
-    let term = last_term + u64::from(first_changed < entries.len());
+    let roster = roster_after(roster.clone(), entries.iter().filter(|entry| entry.index > applied), learners_max);
+    let changes = changes(&roster, me)?;
+    // Index and term identify an entry, and the former peers may have others here. So a new term begins.
+    let term = last_term + u64::from(first_changed < entries.len() || !changes.is_empty());
     entries[first_changed..].iter_mut().for_each(|entry| entry.term = term);
     let vote = if term == hard_state.term { hard_state.vote } else { 0 };
-    let roster = roster_after(roster.clone(), entries.iter().filter(|entry| entry.index > applied), learners_max);
-    for data in changes(&roster, me)? {
+    for data in changes {
         let index = *base + entries.len() as u64 + 1;
         entries.push(Entry { kind: EntryKind::ConfChange, term, index, data: data.into() });
     }

@@ -4,12 +4,13 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::chain::{Link, SnapshotChain, VERSION};
+use crate::lineage::Lineage;
 use crate::roster::Roster;
 
 /// Builds the v2 store for a raft snapshot's data. etcd up to 3.7 exits if it is missing. It holds the cluster's
-/// members and no keys. `chain` goes into an extra field, which etcd ignores: the version, then base, dropped
-/// sum and link in hexadecimal.
-pub(crate) fn store_with(roster: &Roster, chain: Option<SnapshotChain>) -> Vec<u8> {
+/// members and no keys. The hash chain and the lineage go into extra fields, which etcd ignores. That of the chain has
+/// the version, then base, dropped sum and link in hexadecimal.
+pub(crate) fn store_with(roster: &Roster, extra: Option<(SnapshotChain, &Lineage)>) -> Vec<u8> {
     let members = roster.members().map(|member| {
         let path = format!("/0/members/{:x}", member.id);
         let mut raft = json!({ "peerURLs": member.peer_urls });
@@ -33,7 +34,8 @@ pub(crate) fn store_with(roster: &Roster, chain: Option<SnapshotChain>) -> Vec<u
     }
     let top = [("0".to_owned(), directory("/0", cluster)), ("1".to_owned(), directory("/1", []))];
     let mut store = json!({ "Root": directory("/", top), "CurrentIndex": 0, "CurrentVersion": 2 });
-    if let Some(SnapshotChain { base, dropped, link: Link { keys, rest } }) = chain {
+    if let Some((SnapshotChain { base, dropped, link: Link { keys, rest } }, lineage)) = extra {
+        store["QuorateLineage"] = lineage.to_string().into();
         store["QuorateChain"] = format!("{VERSION}:{base:016x}:{dropped:016x}:{keys:016x}:{rest:016x}").into();
     }
     store.to_string().into_bytes()
@@ -52,6 +54,16 @@ pub(crate) fn chain_in_store(data: &[u8]) -> Option<SnapshotChain> {
     let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
     let sent = SnapshotChain { base: number()?, dropped: number()?, link: Link { keys: number()?, rest: number()? } };
     (version == VERSION).then_some(sent)
+}
+
+/// The lineage sent with a snapshot, if any.
+pub(crate) fn lineage_in_store(data: &[u8]) -> Option<Lineage> {
+    #[derive(Deserialize)]
+    struct Extension {
+        #[serde(rename = "QuorateLineage")]
+        lineage: String,
+    }
+    serde_json::from_slice::<Extension>(data).ok()?.lineage.parse().ok()
 }
 
 /// A file of the v2 store.

@@ -1,14 +1,20 @@
-//! The encoding of the roster in the revision log.
+//! The encoding of the roster and the lineage in the revision log.
 
 use bytes::BytesMut;
 
 use super::item::{put_bytes, put_varint, take_bytes, take_varint};
+use crate::lineage::Lineage;
 use crate::roster::{self, Roster};
 
+/// The field of raft's configuration that holds the lineage.
+const LINEAGE: &str = "QuorateLineage";
+
 /// The body of [`ItemKind::Roster`](super::item::ItemKind::Roster): length-prefixed lists, with structures in etcd's
-/// JSON. The successors come last, where older versions ignore them.
-pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
-    put_replicated(out, roster);
+/// JSON. The lineage and the successors are in places where older versions ignore them.
+pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster, lineage: &Lineage) {
+    put_cluster(out, roster);
+    let conf_state = roster::conf_state_to_json(roster.conf_state());
+    put_bytes(out, &[format!("{{\"{LINEAGE}\":\"{lineage}\",").as_bytes(), &conf_state[1..]].concat());
     for successor in roster.successors() {
         put_bytes(out, &roster::member_to_json(successor));
     }
@@ -16,6 +22,11 @@ pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster) {
 
 /// The part that is the same on all members. The hash chain hashes these bytes.
 pub(crate) fn put_replicated(out: &mut BytesMut, roster: &Roster) {
+    put_cluster(out, roster);
+    put_bytes(out, &roster::conf_state_to_json(roster.conf_state()));
+}
+
+fn put_cluster(out: &mut BytesMut, roster: &Roster) {
     put_varint(out, roster.members().len() as u64);
     for member in roster.members() {
         put_bytes(out, &roster::member_to_json(member));
@@ -26,10 +37,10 @@ pub(crate) fn put_replicated(out: &mut BytesMut, roster: &Roster) {
     }
     put_bytes(out, roster.cluster_version().unwrap_or_default().as_bytes());
     put_bytes(out, &roster.downgrade().map(roster::downgrade_to_json).unwrap_or_default());
-    put_bytes(out, &roster::conf_state_to_json(roster.conf_state()));
 }
 
-pub(crate) fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
+/// The lineage is that of an empty store if the item has none.
+pub(crate) fn take_roster(mut body: &[u8]) -> Result<(Roster, Lineage), String> {
     let truncated = || "truncated roster".to_owned();
     let message = |malformed: roster::Malformed| malformed.to_string();
     let mut members = Vec::new();
@@ -49,11 +60,13 @@ pub(crate) fn take_roster(mut body: &[u8]) -> Result<Roster, String> {
         json => Some(roster::downgrade_from_json(json).map_err(message)?),
     };
     let conf_state = take_bytes(&mut body).ok_or_else(truncated)?;
+    let fields: serde_json::Value = serde_json::from_slice(conf_state).unwrap_or_default();
+    let lineage = fields[LINEAGE].as_str().and_then(|text| text.parse().ok()).unwrap_or_default();
     let conf_state = roster::conf_state_from_json(conf_state).map_err(message)?;
     let mut roster = Roster::restore(members, removed, version, downgrade, conf_state);
     while !body.is_empty() {
         let json = take_bytes(&mut body).ok_or_else(truncated)?;
         roster.successors.push(roster::member_from_json(json).map_err(message)?);
     }
-    Ok(roster)
+    Ok((roster, lineage))
 }

@@ -10,11 +10,10 @@ use super::chunk::{Piece, UNKNOWN_BYTES};
 use crate::fault::Fault;
 use crate::ids::{Index, MemberId};
 use crate::records::{Record, row_of};
-use crate::revision::{NEVER_COMPACTED, Revision};
+use crate::revision::{FIRST_REVISION, NEVER_COMPACTED, Revision};
 use crate::revlog::item::{Item, ItemKind, Prelude, kv_start_of};
 use crate::revlog::log;
 use crate::revlog::roster_item::take_roster;
-use crate::state::FIRST_REVISION;
 use crate::storage::{FRAME_CHANGES, FRAME_CHECKPOINT};
 
 /// A place in the history: a key change, or the end of a batch.
@@ -202,7 +201,7 @@ impl<'a, D: Disk> Cursor<'a, D> {
             return Some((point, Content::Change { row: row_of(log::Record::new(bytes)), bytes: size }));
         }
         if item.kind == ItemKind::Roster
-            && let Ok(roster) = take_roster(item.body)
+            && let Ok((roster, _)) = take_roster(item.body)
         {
             self.members.extend(roster.members().map(|member| member.id).chain(roster.removed()));
         }

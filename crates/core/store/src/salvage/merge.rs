@@ -10,9 +10,9 @@ use super::cursor::{Between, Content, Cursor, Point, Step};
 use super::deletions::{Deletions, Logs};
 use crate::fault::Fault;
 use crate::records::Record;
-use crate::revision::NEVER_COMPACTED;
+use crate::revision::{FIRST_REVISION, NEVER_COMPACTED};
 use crate::revlog::item::{ITEM_HEADER_BYTES, Item, ItemKind, Prelude, kv_start_of};
-use crate::state::{FIRST_REVISION, State};
+use crate::state::State;
 use crate::storage::replay_item;
 
 /// Why logs cannot be merged.

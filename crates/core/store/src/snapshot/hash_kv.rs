@@ -13,8 +13,7 @@ use crate::ids::{Index, Term};
 use crate::read_error::ReadError;
 use crate::records::Record;
 use crate::refusal::Refusal;
-use crate::revision::Revision;
-use crate::state::FIRST_REVISION;
+use crate::revision::{FIRST_REVISION, Revision};
 
 /// The newest row of a key up to the hashed revision.
 struct Newest {

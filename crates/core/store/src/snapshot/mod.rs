@@ -43,6 +43,7 @@ use crate::fault::Fault;
 use crate::ids::{Index, Term};
 use crate::keys::Keys;
 use crate::legacy;
+use crate::lineage::Lineage;
 use crate::state::State;
 use crate::v2_store::V2Store;
 
@@ -71,7 +72,27 @@ pub(crate) fn state(
     }
     Arc::make_mut(&mut roster).set_conf_state(conf_state);
     let (keys, chain, counts) = (Keys::new(), Chain::default(), Counts::default());
-    State { keys, leases, roster, alarms, auth, revision, compacted, applied, term, chain, etcd_v2_keys, counts }
+    let lineage = lineage(snapshot_data).unwrap_or_default().at(applied, term, revision);
+    State {
+        keys,
+        leases,
+        roster,
+        alarms,
+        auth,
+        revision,
+        compacted,
+        applied,
+        term,
+        chain,
+        lineage,
+        etcd_v2_keys,
+        counts,
+    }
+}
+
+/// The lineage that was sent with a snapshot. etcd and older builds send none.
+pub fn lineage(snapshot_data: &[u8]) -> Option<Lineage> {
+    legacy::lineage_in_store(snapshot_data)
 }
 
 /// Raft's configuration in a received snapshot whose message is lost.

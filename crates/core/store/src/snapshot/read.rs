@@ -21,9 +21,8 @@ use crate::ids::LeaseId;
 use crate::lease::{Leases, NO_LEASE};
 use crate::records::Record;
 use crate::reply::key_value::KeyValueRef;
-use crate::revision::{NEVER_COMPACTED, Revision};
+use crate::revision::{FIRST_REVISION, NEVER_COMPACTED, Revision};
 use crate::roster::{Roster, conf_state_from_json, downgrade_from_json, member_from_json};
-use crate::state::FIRST_REVISION;
 
 /// An open image. Its metadata has been read, and its rows can be streamed.
 #[derive(Debug)]

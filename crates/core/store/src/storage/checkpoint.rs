@@ -25,7 +25,7 @@ pub(crate) fn encode_state(out: &mut BytesMut, state: &State, base: u64) {
             put_lease(out, id, lease.ttl_seconds(), lease.remaining_seconds());
         });
     }
-    encode_item(out, ItemKind::Roster, |out| put_roster(out, &state.roster));
+    encode_item(out, ItemKind::Roster, |out| put_roster(out, &state.roster, &state.lineage));
     encode_item(out, ItemKind::Alarms, |out| put_alarms(out, &state.alarms));
     for edit in state.auth.edits() {
         encode_item(out, ItemKind::Auth, |out| edit.encode(out));
@@ -73,8 +73,8 @@ pub(crate) fn replay_item(state: &mut State, item: &Item<'_>) -> Result<(), Stri
         ItemKind::Alarms => take_alarms(item.body).map(|alarms| state.alarms = Arc::new(alarms)),
         ItemKind::Auth => Edit::decode(item.body).map(|edit| Arc::make_mut(&mut state.auth).edit(edit)),
         ItemKind::Roster => {
-            let roster = take_roster(item.body)?;
-            state.roster = Arc::new(roster);
+            let (roster, lineage) = take_roster(item.body)?;
+            (state.roster, state.lineage) = (Arc::new(roster), lineage);
             Some(())
         }
         ItemKind::Base | ItemKind::Origin | ItemKind::Put | ItemKind::Delete | ItemKind::Dropped | ItemKind::Chain => {

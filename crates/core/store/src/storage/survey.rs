@@ -12,6 +12,7 @@ use super::name::{INDEX, Name};
 use super::replay::prelude_in;
 use crate::fault::Fault;
 use crate::ids::{Index, Term};
+use crate::lineage::Lineage;
 use crate::revlog::item::{Item, ItemKind, PRELUDE_BYTES, take_varint};
 use crate::revlog::roster_item::take_roster;
 use crate::roster::Roster;
@@ -25,6 +26,8 @@ pub struct Survey {
     pub damage: Option<String>,
     /// The highest applied index in any intact frame, and its term.
     pub applied: (Index, Term),
+    /// The lineage at that index, as far as the intact frames show it.
+    pub lineage: Lineage,
     /// The last roster in any intact frame.
     pub roster: Arc<Roster>,
 }
@@ -81,6 +84,8 @@ impl Survey {
 #[derive(Default)]
 struct Walk {
     survey: Survey,
+    /// The lineage in the last intact roster.
+    marked: Lineage,
     /// The segments from this one on are intact and consecutive.
     intact_from: u64,
     /// The highest compacted revision for which a sweep has dropped records.
@@ -138,7 +143,10 @@ impl Walk {
             let mut body = item.body;
             match item.kind {
                 ItemKind::Base => self.base = take_varint(&mut body),
-                ItemKind::Roster => self.survey.roster = Arc::new(take_roster(body).map_err(|_| unknown())?),
+                ItemKind::Roster => {
+                    let (roster, lineage) = take_roster(body).map_err(|_| unknown())?;
+                    (self.survey.roster, self.marked) = (Arc::new(roster), lineage);
+                }
                 ItemKind::Origin => {
                     self.origin = take_varint(&mut body).map(|chain| chain as u32);
                     self.cleaned = self.cleaned.max(take_varint(&mut body).map(|cleaned| cleaned as i64));
@@ -148,7 +156,10 @@ impl Walk {
             rest = &rest[item.size..];
         }
         let applied = (prelude.applied, prelude.term);
-        self.survey.applied = self.survey.applied.max(applied);
+        if applied >= self.survey.applied {
+            self.survey.applied = applied;
+            self.survey.lineage = self.marked.at(prelude.applied, prelude.term, prelude.revision);
+        }
         match frame.kind {
             FRAME_PART | FRAME_UNFINISHED => {}
             FRAME_CHANGES | FRAME_CHECKPOINT => {

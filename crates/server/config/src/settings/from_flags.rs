@@ -79,10 +79,9 @@ impl Config {
             auto_disarm_nospace: values.boolean("auto-disarm-nospace"),
             auto_promote_learners: values.boolean("auto-promote-learners"),
             auto_rejoin: values.boolean("auto-rejoin"),
-            auto_rejoin_interval: match values.get("auto-rejoin-interval") {
-                Value::Duration(..0) => Err("--auto-rejoin-interval must not be negative".to_owned()),
-                _ => Ok(values.duration("auto-rejoin-interval")),
-            }?,
+            auto_rejoin_interval: non_negative(values, "auto-rejoin-interval")?,
+            strict_first_start: values.boolean("strict-first-start"),
+            torn_tail_timeout: non_negative(values, "torn-tail-timeout")?,
             archive_location: Some(values.text("archive-location")).filter(|location| !location.is_empty()),
             archive_args: security::list(values, "archive-args"),
             discard_v2_keys: values.boolean("discard-v2-keys"),
@@ -267,6 +266,13 @@ fn quota(given: i64) -> Option<u64> {
     match given {
         0 => Some(QUOTA_BYTES_DEFAULT),
         _ => u64::try_from(given).ok(),
+    }
+}
+
+fn non_negative(values: &Values, flag: &str) -> Result<Duration, String> {
+    match values.get(flag) {
+        Value::Duration(..0) => Err(format!("--{flag} must not be negative")),
+        _ => Ok(values.duration(flag)),
     }
 }
 

@@ -1,0 +1,58 @@
+//! The first start of a member: it has an id, but may have run under it before and lost its data
+//! (`docs/decisions/006-lost-data.md`).
+//!
+//! While the marker `member/first-start` exists, the member ignores its peers as far as [`Check`] says. This also holds
+//! after restarts, because the log may so far contain only entries from peers that did not know.
+
+mod check;
+
+use crate::boot::dirs::{FIRST_START, HAS_RUN};
+use crate::history::unconfirmed;
+use crate::ids::MemberId;
+use crate::{Fault, files};
+use disk::Disk;
+
+pub use check::{Answer, Check};
+
+const CONTENTS: &str = "This member has not been through its first start yet. It removes this file itself.\n";
+
+/// Creates the marker durably. Call this before writing anything else. `is_founder` says whether the member begins a
+/// cluster, whose history is then [unconfirmed].
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn begin<D: Disk>(disk: &D, is_founder: bool) -> Result<(), Fault> {
+    files::write(disk, FIRST_START, CONTENTS.as_bytes())?;
+    if is_founder { unconfirmed::record(disk, 0) } else { unconfirmed::confirm(disk) }
+}
+
+/// Records durably that a peer has reported that `id` has run. That peer may be unreachable at the next start.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn remember_run<D: Disk>(disk: &D, id: MemberId) -> Result<(), Fault> {
+    if has_run(disk, id)? { Ok(()) } else { files::replace(disk, HAS_RUN, format!("{id:x}\n").as_bytes()) }
+}
+
+fn has_run<D: Disk>(disk: &D, id: MemberId) -> Result<bool, Fault> {
+    Ok(files::exists(disk, HAS_RUN)? && files::read(disk, HAS_RUN)? == format!("{id:x}\n").as_bytes())
+}
+
+/// The check that the member `id` must make, if its first start is in progress. `is_strict` is `--strict-first-start`,
+/// which concerns only the members that begin a cluster.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<Check>, Fault> {
+    let needs_all = has_run(disk, id)? || (is_strict && unconfirmed::minutes(disk)?.is_some());
+    Ok(files::exists(disk, FIRST_START)?.then(|| Check::new(needs_all)))
+}
+
+/// Removes the marker durably. Call this after a read through a leader, and before peers can learn that this member
+/// has run.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn end<D: Disk>(disk: &D) -> Result<(), Fault> {
+    [FIRST_START, HAS_RUN].iter().try_for_each(|marker| files::remove(disk, marker))
+}

@@ -1,0 +1,131 @@
+//! What a member tells its peers about its history.
+
+use crate::ids::MemberId;
+use std::fmt;
+use store::roster::Member;
+use store::{Lineage, Relation, Roster};
+
+/// The marks in the text of a card. The member that is ahead compares them with all of its own.
+const SENT_MARKS: usize = 16;
+
+/// The history of one member.
+///
+/// Its text has five words: the id, `has_run` and `has_leader` as 0 or 1, the awaited ids after a `-` each, and the
+/// lineage. Later versions may add words.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Card {
+    /// The member.
+    pub id: MemberId,
+    /// The entries that it knows to be committed.
+    pub lineage: Lineage,
+    /// Whether it knows a leader.
+    pub has_leader: bool,
+    /// Whether it has served in this history.
+    has_run: bool,
+    /// The initial members that have not. Empty while this member itself catches up.
+    awaited: Vec<MemberId>,
+}
+
+impl Card {
+    /// The card of the member `id`, whose store has this roster.
+    pub fn new(id: MemberId, lineage: Lineage, roster: &Roster, has_leader: bool) -> Card {
+        let has_run = roster.get(id).is_some_and(Member::has_run);
+        // Only an initial member has a name before it has run.
+        let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
+        let awaited = awaited.filter(|_| has_run || lineage.is_fresh_restore()).map(|member| member.id).collect();
+        Card { id, lineage, has_leader, has_run, awaited }
+    }
+
+    /// Compares the histories of two members with the same cluster id.
+    ///
+    /// A cluster that began before an upgrade or an import has no marks as early as those of a new one. An initial
+    /// member that has served, although the other side still waits for its first start, then counts as apart.
+    pub fn relation(&self, other: &Card) -> Relation {
+        let surprises = |one: &Card, other: &Card| {
+            one.lineage.has_origin() && !other.lineage.has_origin() && other.has_run && one.awaited.contains(&other.id)
+        };
+        match self.lineage.relation(&other.lineage) {
+            Relation::Unknown if surprises(self, other) || surprises(other, self) => Relation::Apart { shared: None },
+            relation => relation,
+        }
+    }
+
+    /// Reads the text of a card. Returns `None` if it is malformed.
+    pub fn parse(text: &str) -> Option<Card> {
+        let mut words = text.split(' ');
+        let id = |hex| MemberId::from_str_radix(hex, 16).ok();
+        Some(Card {
+            id: id(words.next()?)?,
+            has_run: words.next()? == "1",
+            has_leader: words.next()? == "1",
+            awaited: words.next()?.split('-').filter(|hex| !hex.is_empty()).map(id).collect::<Option<_>>()?,
+            lineage: words.next()?.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Card {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let awaited: Vec<String> = self.awaited.iter().map(|id| format!("{id:x}")).collect();
+        let (has_run, has_leader) = (u8::from(self.has_run), u8::from(self.has_leader));
+        write!(
+            out,
+            "{:x} {has_run} {has_leader} -{} {}",
+            self.id,
+            awaited.join("-"),
+            self.lineage.shortened(SENT_MARKS)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use store::{Entry, EntryKind};
+
+    /// Three initial members, of which these have run, and member 4, which was added and has not.
+    fn roster(ran: &[MemberId]) -> Roster {
+        let member = |id| Member {
+            id,
+            name: if id < 4 { format!("m{id}") } else { String::new() },
+            client_urls: ran.contains(&id).then(|| "http://client".to_owned()).into_iter().collect(),
+            ..Member::default()
+        };
+        Roster::restore((1..=4).map(member), [], None, None, Default::default())
+    }
+
+    fn new_history() -> Lineage {
+        let mut lineage = Lineage::unmarked(3, 1, 1);
+        lineage.push(&Entry { index: 4, term: 2, kind: EntryKind::Normal, data: "request".into() });
+        lineage
+    }
+
+    fn upgraded(id: MemberId) -> Card {
+        Card::new(id, Lineage::unmarked(98, 2, 90), &roster(&[1, 2, 3, 4]), false)
+    }
+
+    #[test]
+    fn an_upgraded_survivor_is_apart_from_a_history_that_still_waits_for_it() {
+        let restored = Card::new(1, Lineage::unmarked(3, 1, 50), &roster(&[]), false);
+        for new in [Card::new(1, new_history(), &roster(&[1, 2]), true), restored] {
+            assert_eq!(new.relation(&upgraded(3)), Relation::Apart { shared: None });
+            assert_eq!(upgraded(3).relation(&new), Relation::Apart { shared: None });
+        }
+    }
+
+    #[test]
+    fn a_member_that_catches_up_with_an_upgraded_cluster_is_not_apart() {
+        let joining = Card::new(4, new_history(), &roster(&[]), true);
+        assert_eq!(joining.relation(&upgraded(3)), Relation::Unknown);
+        let lagging = Card::new(1, new_history(), &roster(&[1, 2, 3]), true);
+        assert_eq!(lagging.relation(&upgraded(4)), Relation::Unknown);
+    }
+
+    #[test]
+    fn the_text_is_parsed_again() {
+        for card in [Card::new(1, new_history(), &roster(&[1]), true), upgraded(3)] {
+            assert_eq!(Card::parse(&format!("{card} later")), Some(card));
+        }
+        assert_eq!(Card::parse("1 0 0 -x 0.0.1,1.0"), None);
+    }
+}

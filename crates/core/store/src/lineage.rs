@@ -1,0 +1,222 @@
+//! Tells whether two members have applied the same entries, however long ago.
+//!
+//! Cluster and member ids follow from the flags, so a second bootstrap, a restore and a fork after a rollback all have
+//! the ids of the original. Their indexes and terms repeat too. But every request carries an id that its proposer has
+//! drawn at its start, and logs can only part where a term begins. The store therefore keeps a mark for the entries at
+//! the beginning of each term, up to the first request, and compares those.
+//!
+//! The marks are derived from the applied entries. They need no entry of their own, also cover the terms of etcd's
+//! leaders, and are in no hash. This module never decides which history is the right one.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use twox_hash::XxHash3_64;
+
+use crate::entry::{Entry, EntryKind};
+use crate::ids::{Index, Term};
+use crate::revision::FIRST_REVISION;
+
+/// How many marks are kept. A term usually has two.
+const MARKS_MAX: usize = 512;
+/// The term of a bootstrap and of a restore. It has no leader, and its entries may differ between members.
+const FOUNDING_TERM: Term = 1;
+
+/// The position of a store, and how it got there. The default is that of an empty store.
+///
+/// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID`, then each mark as
+/// `INDEX.TERM.REVISION.TAG`, separated by commas. An unknown origin is `0.0`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lineage {
+    /// The last applied entry.
+    pub applied: Index,
+    /// Its term.
+    pub term: Term,
+    /// The revision after it.
+    pub revision: i64,
+    origin: Origin,
+    /// Ascending, and complete from the first one on.
+    marks: Arc<[Mark]>,
+}
+
+/// The beginning of a history. A field is 0 if this store has not seen it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Origin {
+    /// The revision before the first election. It is above 1 after a restore.
+    revision: i64,
+    /// The tag of the first request.
+    id: u64,
+}
+
+/// An entry at the beginning of a term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Mark {
+    index: Index,
+    term: Term,
+    /// The revision before the entry. It is only reported.
+    revision: i64,
+    /// The hash of a request, or 0 for any other entry.
+    tag: u64,
+}
+
+/// How two stores are related.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relation {
+    /// One has applied all entries of the other.
+    Same,
+    /// They have different histories. Neither may replace the other.
+    Apart {
+        /// The last revision that both have, if they are known to have one.
+        shared: Option<i64>,
+    },
+    /// Their marks do not overlap. etcd and older builds keep none.
+    Unknown,
+}
+
+impl Default for Lineage {
+    fn default() -> Lineage {
+        Lineage::unmarked(0, 0, FIRST_REVISION)
+    }
+}
+
+impl Lineage {
+    /// The lineage of a store at this position that has kept no marks.
+    pub fn unmarked(applied: Index, term: Term, revision: i64) -> Lineage {
+        let origin = Origin { revision: if term <= FOUNDING_TERM { revision } else { 0 }, id: 0 };
+        Lineage { applied, term, revision, origin, marks: Arc::default() }
+    }
+
+    /// This lineage at a later position of the same store. An older build may have applied the entries in between. If
+    /// one of them needed a mark, all marks are dropped.
+    pub(crate) fn at(&self, applied: Index, term: Term, revision: i64) -> Lineage {
+        match self.marks.last() {
+            Some(last) if last.term == term && (last.tag != 0 || last.index == applied) => {
+                Lineage { applied, term, revision, ..self.clone() }
+            }
+            _ => Lineage::unmarked(applied, term, revision),
+        }
+    }
+
+    /// Advances over the next entry, except for the revision. Returns whether the entry got a mark.
+    pub fn push(&mut self, entry: &Entry) -> bool {
+        let is_open = self.marks.last().is_some_and(|last| last.tag == 0);
+        let is_marked = entry.term > FOUNDING_TERM && (entry.term != self.term || is_open);
+        if self.term <= FOUNDING_TERM {
+            self.origin.revision = self.revision;
+        }
+        (self.applied, self.term) = (entry.index, entry.term);
+        if is_marked {
+            let is_request = entry.kind == EntryKind::Normal && !entry.data.is_empty();
+            let tag = if is_request { XxHash3_64::oneshot(&entry.data).max(1) } else { 0 };
+            if self.origin.revision != 0 && self.origin.id == 0 {
+                self.origin.id = tag;
+            }
+            let mark = Mark { index: entry.index, term: entry.term, revision: self.revision, tag };
+            self.marks = newest(&self.marks, MARKS_MAX - 1).iter().copied().chain([mark]).collect();
+        }
+        is_marked
+    }
+
+    /// The same lineage with only its newest `count` marks.
+    #[must_use]
+    pub fn shortened(&self, count: usize) -> Lineage {
+        Lineage { marks: newest(&self.marks, count).into(), ..self.clone() }
+    }
+
+    /// The number that identifies the bootstrap or restore that began this history, if this store has seen it.
+    pub fn id(&self) -> Option<u64> {
+        Some(self.origin.id).filter(|&id| id != 0)
+    }
+
+    /// Whether this store knows how its history began. It does not if that was before an upgrade or an import.
+    pub fn has_origin(&self) -> bool {
+        self.origin.revision != 0
+    }
+
+    /// Whether this is a restored backup to which no leader has added anything.
+    pub fn is_fresh_restore(&self) -> bool {
+        self.term == FOUNDING_TERM && self.revision > FIRST_REVISION
+    }
+
+    /// Whether `other` provably has everything that this store has applied.
+    pub fn is_ancestor_of(&self, other: &Lineage) -> bool {
+        self.applied <= other.applied && self.relation(other) == Relation::Same
+    }
+
+    /// Compares two stores. The result is the same in both directions.
+    pub fn relation(&self, other: &Lineage) -> Relation {
+        let (behind, ahead) = if self.applied <= other.applied { (self, other) } else { (other, self) };
+        let (one, two) = (behind.origin, ahead.origin);
+        let differs = |one: u64, two: u64| one != 0 && two != 0 && one != two;
+        if behind.term <= FOUNDING_TERM && behind.revision == FIRST_REVISION {
+            // It has nothing to lose.
+            return Relation::Same;
+        }
+        if differs(one.revision.cast_unsigned(), two.revision.cast_unsigned()) || differs(one.id, two.id) {
+            return Relation::Apart { shared: None };
+        }
+        let start = behind.marks.first().zip(ahead.marks.first()).map(|(one, two)| one.index.max(two.index));
+        let [own, others] = [behind, ahead].map(|it| it.marks_in(start.unwrap_or(Index::MAX), behind.applied));
+        let is_equal = |(one, two): &(&Mark, &Mark)| (one.index, one.term, one.tag) == (two.index, two.term, two.tag);
+        let equal = own.iter().zip(others).take_while(is_equal).count();
+        let has_common_request = own[..equal].iter().any(|mark| mark.tag != 0);
+        if let Some(fork) = own.get(equal).into_iter().chain(others.get(equal)).min_by_key(|mark| mark.index) {
+            return Relation::Apart { shared: has_common_request.then_some(fork.revision) };
+        }
+        // Marks are complete from the first one on, so they give the term at every later index.
+        let covering = ahead.marks.iter().rfind(|mark| mark.index <= behind.applied).map(|mark| mark.term);
+        let term_there = covering.or((ahead.applied == behind.applied).then_some(ahead.term));
+        if behind.term > ahead.term || term_there.is_some_and(|term| term != behind.term) {
+            return Relation::Apart { shared: None };
+        }
+        if has_common_request { Relation::Same } else { Relation::Unknown }
+    }
+
+    fn marks_in(&self, first: Index, last: Index) -> &[Mark] {
+        let marks = &self.marks[self.marks.partition_point(|mark| mark.index < first)..];
+        &marks[..marks.partition_point(|mark| mark.index <= last)]
+    }
+}
+
+fn newest(marks: &[Mark], count: usize) -> &[Mark] {
+    &marks[marks.len().saturating_sub(count)..]
+}
+
+impl fmt::Display for Lineage {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Lineage { applied, term, revision, origin, marks } = self;
+        write!(out, "{applied:x}.{term:x}.{revision:x},{:x}.{:x}", origin.revision, origin.id)?;
+        marks.iter().try_for_each(|it| write!(out, ",{:x}.{:x}.{:x}.{:x}", it.index, it.term, it.revision, it.tag))
+    }
+}
+
+/// The text is not that of a [`Lineage`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("malformed lineage")]
+pub struct Malformed;
+
+impl FromStr for Lineage {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Lineage, Malformed> {
+        let mut parts = text.split(',');
+        let [applied, term, revision] = numbers(parts.next())?;
+        let [origin_revision, id] = numbers(parts.next())?;
+        let mark = |[index, term, revision, tag]: [u64; 4]| Mark { index, term, revision: revision.cast_signed(), tag };
+        let marks: Arc<[Mark]> = parts.map(|part| numbers(Some(part)).map(mark)).collect::<Result<_, _>>()?;
+        if marks.len() > MARKS_MAX || !marks.is_sorted_by(|one, two| one.index < two.index) {
+            return Err(Malformed);
+        }
+        let origin = Origin { revision: origin_revision.cast_signed(), id };
+        Ok(Lineage { applied, term, revision: revision.cast_signed(), origin, marks })
+    }
+}
+
+fn numbers<const N: usize>(part: Option<&str>) -> Result<[u64; N], Malformed> {
+    let parsed = part.ok_or(Malformed)?.split('.').map(|number| u64::from_str_radix(number, 16).map_err(|_| Malformed));
+    parsed.collect::<Result<Vec<u64>, _>>()?.try_into().map_err(|_| Malformed)
+}
+
+#[cfg(test)]
+mod tests;

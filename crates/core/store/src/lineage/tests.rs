@@ -1,0 +1,108 @@
+use super::*;
+
+const APART: Relation = Relation::Apart { shared: None };
+
+/// After a bootstrap of three members.
+fn founded() -> Lineage {
+    Lineage::unmarked(3, 1, 1)
+}
+
+/// After a put for each of the request ids, in the current term.
+fn puts(from: &Lineage, requests: impl IntoIterator<Item = u32>) -> Lineage {
+    let mut lineage = from.clone();
+    for request in requests {
+        let data = request.to_le_bytes().to_vec().into();
+        lineage.push(&Entry { index: lineage.applied + 1, term: lineage.term, kind: EntryKind::Normal, data });
+        lineage.revision += 1;
+    }
+    lineage
+}
+
+/// After an election and such puts.
+fn term(from: &Lineage, term: Term, requests: impl IntoIterator<Item = u32>) -> Lineage {
+    let mut lineage = from.clone();
+    lineage.push(&Entry { index: from.applied + 1, term, kind: EntryKind::Normal, data: Default::default() });
+    puts(&lineage, requests)
+}
+
+#[track_caller]
+fn relation(one: &Lineage, other: &Lineage) -> Relation {
+    assert_eq!(one.relation(other), other.relation(one));
+    one.relation(other)
+}
+
+#[test]
+fn a_member_that_lags_is_an_ancestor() {
+    let early = term(&founded(), 2, 0..5);
+    let late = term(&puts(&early, 5..9), 4, 9..20);
+    for behind in [Lineage::default(), founded(), early] {
+        assert!(behind.is_ancestor_of(&late), "{behind}");
+        assert!(!late.is_ancestor_of(&behind), "{behind}");
+    }
+}
+
+#[test]
+fn a_second_bootstrap_is_apart_whichever_log_is_longer() {
+    let first = term(&founded(), 2, 0..50);
+    for count in [1, 50, 500] {
+        assert_eq!(relation(&first, &term(&founded(), 2, 1_000..1_000 + count)), APART);
+    }
+}
+
+#[test]
+fn a_fork_names_the_last_shared_revision() {
+    let shared = term(&founded(), 2, 0..10);
+    let fork = term(&shared, 3, 100..200);
+    // The other side has continued the old term, by one entry or by many, or has used the same new term.
+    for other in [puts(&shared, 10..11), puts(&shared, 10..500), term(&shared, 3, 10..20)] {
+        assert_eq!(relation(&fork, &other), Relation::Apart { shared: Some(11) }, "{other}");
+    }
+}
+
+#[test]
+fn a_restore_is_apart_from_its_source_and_never_an_ancestor() {
+    let source = term(&founded(), 2, 0..50);
+    let restored = Lineage::unmarked(3, 1, 40);
+    assert!(restored.is_fresh_restore() && !founded().is_fresh_restore());
+    assert_eq!(relation(&source, &restored), APART);
+    let (once, twice) = (term(&restored, 2, 60..70), term(&restored, 2, 70..80));
+    assert_eq!(relation(&restored, &once), Relation::Unknown);
+    assert_eq!(relation(&once, &twice), APART);
+}
+
+#[test]
+fn an_upgraded_member_is_compared_from_its_next_term_on() {
+    let complete = term(&founded(), 2, 0..50);
+    let upgraded = puts(&Lineage::unmarked(30, 2, 27), 26..50);
+    assert_eq!(relation(&complete, &upgraded), Relation::Unknown);
+    assert_eq!(relation(&term(&complete, 3, 50..60), &term(&upgraded, 3, 50..55)), Relation::Same);
+    assert_eq!(relation(&term(&complete, 3, 50..60), &term(&upgraded, 3, 70..75)), APART);
+    assert_eq!(relation(&term(&founded(), 3, 100..200), &upgraded), APART, "the terms contradict each other");
+}
+
+#[test]
+fn the_marks_are_bounded_and_the_origin_outlasts_them() {
+    let early = term(&founded(), 2, 0..1);
+    let late = (3..1_000).fold(early.clone(), |lineage, number| term(&lineage, number, [number as u32]));
+    assert_eq!((late.marks.len(), late.id()), (MARKS_MAX, early.id()));
+    assert_eq!(relation(&early, &late), Relation::Unknown);
+    assert_eq!(relation(&term(&founded(), 2, 7..8), &late.shortened(2)), APART);
+}
+
+#[test]
+fn marks_that_an_older_build_has_not_continued_are_dropped() {
+    let (open, closed) = (term(&founded(), 2, []), term(&founded(), 2, 0..1));
+    assert_eq!(closed.at(54, 2, 51), puts(&closed, 1..50));
+    assert_eq!(closed.at(54, 3, 51), Lineage::unmarked(54, 3, 51));
+    assert_eq!(open.at(4, 2, 1), open);
+    assert_eq!(open.at(5, 2, 2), Lineage::unmarked(5, 2, 2));
+}
+
+#[test]
+fn the_text_is_parsed_again() {
+    let lineage = term(&term(&founded(), 2, 0..3), 5, 3..9);
+    assert_eq!(lineage.to_string().parse(), Ok(lineage));
+    for text in ["", "1.2.3", "1.2,0.0", "1.2.3,0.0,", "1.2.3,0.0,5.2.1.0,4.2.1.0", "1.2.x,0.0"] {
+        assert_eq!(text.parse::<Lineage>(), Err(Malformed), "{text}");
+    }
+}
