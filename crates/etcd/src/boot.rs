@@ -28,17 +28,18 @@ pub use discovery::{Discovered, discover};
 pub use errors::{lost_data, unreadable};
 pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
-pub use refusals::check_directory;
+pub use refusals::{check_directory, remember_run};
 pub use rejoin::check_replaced;
 pub use repair::repair;
 
 use crate::StartError;
 use config::Config;
 use disk::{DirectoryLock, OsDisk};
-use errors::{refused, unusable};
+use errors::{refused, unwritable};
 use learners::refuse_many_learners;
-use member::boot::Opened;
-use node::{Settings, first_start};
+use member::boot::{Opened, Start};
+use member::first_start;
+use node::Settings;
 use refusals::resolve;
 use store::roster::Member;
 use tuning::{core_config, store_settings};
@@ -55,9 +56,9 @@ pub struct Booted {
     pub settings: Settings,
     /// Whether the data directory already contained this member.
     pub is_initialized: bool,
-    /// Whether the first start is incomplete. The member may have lost its data while no peer was reachable to detect
-    /// that.
-    pub is_first_start: bool,
+    /// Present if the first start is incomplete. The member may have lost its data while no peer was reachable to
+    /// detect that.
+    pub first_start: Option<first_start::Check>,
     /// The members of the cluster being joined, as fetched from a peer. Empty if the member is not joining.
     pub join_members: Vec<Member>,
 }
@@ -77,11 +78,13 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
     let settings = crate::options::settings(config, plan.identity.member_id, plan.identity.cluster_id);
     import::import(config, &disk, store_settings(config, plan.identity))?;
-    let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk) };
-    let is_first_start = marked.and_then(|()| first_start::is_in_progress(&disk));
-    let is_first_start = is_first_start.map_err(|error| unusable(config, error))?;
+    let is_founder = matches!(plan.start, Start::New(_));
+    let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk, is_founder) };
+    let first_start =
+        marked.and_then(|()| first_start::check(&disk, plan.identity.member_id, config.strict_first_start));
+    let first_start = first_start.map_err(|fault| unwritable(config, fault))?;
     if plan.is_initialized {
-        writable::check_directories(config, &disk, is_first_start)?;
+        writable::check_directories(config, &disk, first_start.is_some())?;
     }
     let opened = member::boot::open(
         disk.clone(),
@@ -108,7 +111,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
         opened,
         settings,
         is_initialized: plan.is_initialized,
-        is_first_start,
+        first_start,
         join_members: plan.join_members,
     })
 }

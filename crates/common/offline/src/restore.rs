@@ -144,7 +144,7 @@ fn stage(
     Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted(), damage }))
 }
 
-/// Refuses a data directory that has more than stray files.
+/// Refuses a data directory that has more than stray files, and the record of a start that was refused.
 fn check_free(data_dir: &Path) -> Result<(), Error> {
     let taken =
         || Error::Refused(format!("data-dir {:?} not empty or could not be read", data_dir.display().to_string()));
@@ -153,7 +153,7 @@ fn check_free(data_dir: &Path) -> Result<(), Error> {
     }
     for entry in fs::read_dir(data_dir).map_err(|_| taken())? {
         let name = entry.map_err(|_| taken())?.file_name();
-        if name != PARTIAL && !dirs::is_stray(&name.to_string_lossy()) {
+        if name != PARTIAL && name != dirs::HAS_RUN && !dirs::is_stray(&name.to_string_lossy()) {
             return Err(taken());
         }
     }
@@ -228,6 +228,8 @@ impl Partial {
         }
         fs::rename(&from, &to).map_err(Error::file("rename", &from))?;
         self.created.clear();
+        // It is usually absent, and has no effect on a member with data.
+        let _ = fs::remove_file(self.data_dir.join(dirs::HAS_RUN));
         if let Some(dir) = self.wal_dir.take() {
             dir.keep();
         }

@@ -90,7 +90,8 @@ impl ChainDriver {
     }
 }
 
-fn alarm_request(member_id: MemberId) -> Box<InternalRaftRequest> {
+/// The request that raises the alarm CORRUPT for this member.
+pub fn alarm_request(member_id: MemberId) -> Box<InternalRaftRequest> {
     let alarm = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: AlarmKind::CORRUPT.0 };
     Box::new(InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() })
 }

@@ -27,6 +27,14 @@ pub fn unusable(config: &Config, error: io::Error) -> StartError {
     inaccessible(config, message, error)
 }
 
+/// Like [`unusable`], for a marker that cannot be written.
+pub fn unwritable(config: &Config, fault: Fault) -> StartError {
+    match fault {
+        Fault::File { source, .. } => unusable(config, source),
+        other => unreadable(config, other),
+    }
+}
+
 /// Like [`unusable`], with another message.
 pub fn inaccessible(config: &Config, message: String, error: io::Error) -> StartError {
     StartError::Directory { path: config.data_dir.clone(), source: Some(Arc::new(error)), message }

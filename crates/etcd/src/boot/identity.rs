@@ -1,12 +1,12 @@
 //! Determines the member id, the cluster id, and whether the member bootstraps, joins or restarts.
 //!
-//! Nothing is written, unless the member gets a new id (`rejoin`).
+//! Nothing is written, unless the member learns that it has run before, or gets a new id (`rejoin`).
 
 use super::errors::{advice_to_add, unreadable, with_cluster_hint};
 use super::learners::refuse_many_learners;
 use super::old_etcd::refuse_old_etcd;
 use super::plan::Plan;
-use super::refusals::{check_directory, refuse_exchanged, refuse_lost, resolve};
+use super::refusals::{check_directory, refuse_exchanged, refuse_lost, remember_run, resolve};
 use super::rejoin::{self, Survey};
 use super::tuning::store_settings;
 use super::{data_dir, import, wal_path};
@@ -14,10 +14,9 @@ use crate::StartError;
 use config::{ClusterError, ClusterState, Config, Discovery, InitialCluster};
 use disk::Overlay;
 use futures_util::future::{FutureExt, try_join};
-use member::boot::Start;
+use member::boot::{Start, dirs};
 use member::log::Identity;
 use net::Dialer;
-use node::first_start;
 use prost::Message;
 use proto::raftpb;
 use std::collections::BTreeMap;
@@ -32,7 +31,7 @@ pub fn pending_discovery(config: &Config) -> Result<Option<&Discovery>, StartErr
     let Some(discovery) = &config.discovery else { return Ok(None) };
     let Some(identity) = stored_identity(config)? else { return Ok(Some(discovery)) };
     // See `restart_mode`.
-    if config.initial_cluster_state == ClusterState::New && first_start::is_marked(&config.data_dir) {
+    if config.initial_cluster_state == ClusterState::New && is_first_start(config) {
         let _lock = data_dir::lock(config)?;
         let roster = member::boot::roster(Overlay::new(data_dir::open(config)?), store_settings(config, identity));
         if roster.is_ok_and(|roster| roster.members().len() == 0) {
@@ -63,7 +62,7 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             Ok(Plan { identity, start: Start::ForceNewCluster, is_initialized: true, join_members: Vec::new() })
         }
         Some(identity) => {
-            if first_start::is_marked(&config.data_dir)
+            if is_first_start(config)
                 && let Some(plan) = rejoin::instead_of_restart(config, dialer, identity).await?
             {
                 return Ok(plan);
@@ -78,6 +77,10 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
             (None, ClusterState::Existing) => plan_join(config, dialer, discovered).await,
         },
     }
+}
+
+fn is_first_start(config: &Config) -> bool {
+    config.data_dir.join(dirs::FIRST_START).exists()
 }
 
 /// The start mode of a member that already has a log.
@@ -181,7 +184,7 @@ fn best_join_plan(config: &Config, cluster: &InitialCluster, survey: &Survey) ->
     let plans = remotes.iter().map(|(_, remote)| join_plan(config, cluster, remote));
     let best = plans.min_by_key(|plan| (plan.is_err(), plan.as_ref().is_ok_and(|plan| check_lost(plan).is_err())));
     if let Some(plan) = best.transpose()? {
-        check_lost(&plan)?;
+        check_lost(&plan).inspect_err(|_| remember_run(config, plan.identity.member_id))?;
         return Ok(plan);
     }
     Err(StartError::Join(format!(

@@ -1,8 +1,8 @@
 //! Checks that refuse a start because the data directory, the flags and the peers contradict each other.
 //!
-//! No check writes anything. A member that has data is never refused because of a peer alone.
+//! No check writes anything, but a refusal may be remembered. A member that has data is never refused because of a peer alone.
 
-use super::errors::{advice, inaccessible, lost_data, refused, with_flag};
+use super::errors::{advice, inaccessible, lost_data, refused, unwritable, with_flag};
 use super::tuning::store_settings;
 use super::{data_dir, import, v2_keys, wal_dir};
 use crate::StartError;
@@ -72,6 +72,16 @@ fn refuse_foreign_directory(config: &Config) -> Result<(), StartError> {
 /// Refuses a start without data if the peer at `url` reports that this member has run before.
 pub fn refuse_lost(config: &Config, identity: Identity, remote: &peer::Cluster, url: &str) -> Result<(), StartError> {
     remote.has_run(identity.member_id).map_or(Ok(()), |me| Err(lost_data(config, me, url)))
+}
+
+/// Records that the member `id` has run before, although this directory lacks its data. The reason for the refusal
+/// matters more than an error here.
+pub fn remember_run(config: &Config, id: u64) {
+    let remembered = data_dir::open(config)
+        .and_then(|disk| member::first_start::remember_run(&disk, id).map_err(|fault| unwritable(config, fault)));
+    if let Err(error) = remembered {
+        tracing::warn!(%error, "cannot record that this member has run before; do not start it while its peers are down");
+    }
 }
 
 /// Refuses one member's data at another member's address. Both would be unreachable, and would have the same name.

@@ -8,7 +8,7 @@ mod survey;
 
 pub use survey::Survey;
 
-use super::errors::{refused, unreadable, unusable};
+use super::errors::{refused, unreadable, unwritable};
 use super::plan::Plan;
 use super::tuning::store_settings;
 use super::{data_dir, repair_log};
@@ -17,10 +17,11 @@ use config::{ClusterState, Config};
 use disk::{OsDisk, Overlay};
 use member::boot::dirs;
 use member::boot::repair::{Peers, last_archive, set_aside};
+use member::first_start;
 use member::log::Identity;
 use member::rejoin::{Data, is_successor};
 use net::Dialer;
-use node::{Handle, first_start};
+use node::Handle;
 use requester::{Admitted, Requester};
 use std::collections::BTreeSet;
 use store::roster::{Member, Roster};
@@ -141,7 +142,9 @@ pub async fn check_replaced(
 ) -> Result<(), StartError> {
     let node::Settings { member_id, cluster_id, .. } = *handle.settings();
     let is_first_start = handle.peers().is_checking_first_start();
-    if !is_first_start && !config.auto_rejoin {
+    if is_first_start {
+        super::refusals::remember_run(config, member_id);
+    } else if !config.auto_rejoin {
         return Ok(());
     }
     // A member that has bootstrapped its removed id again may be ahead of the addition.
@@ -153,7 +156,7 @@ pub async fn check_replaced(
         }
     }
     if !is_first_start {
-        first_start::begin(disk).map_err(|error| unusable(config, error))?;
+        first_start::begin(disk, false).map_err(|fault| unwritable(config, fault))?;
     }
     let message = format!(
         "--data-dir {} holds member {member_id:x}, which was removed: start again to join in place of it",

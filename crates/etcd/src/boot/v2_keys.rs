@@ -4,7 +4,7 @@
 //! The keys are known only once the leader has sent its data. Store counts them in memory, so a file keeps their number
 //! for the next start.
 
-use super::errors::inaccessible;
+use super::errors::{inaccessible, unreadable};
 use crate::StartError;
 use config::Config;
 use disk::OsDisk;
@@ -35,8 +35,12 @@ pub async fn complete_first_start(config: &Config, handle: &Handle, disk: &OsDis
             .map(|()| count)
             .map_err(|error| inaccessible(config, format!("{}: {error}", marker.display()), error)),
     };
-    let unremoved =
-        |error| inaccessible(config, format!("cannot remove member/first-start in --data-dir: {error}"), error);
+    let unremoved = |fault| match fault {
+        member::Fault::File { path, source } => {
+            inaccessible(config, format!("cannot remove {path} in --data-dir: {source}"), source)
+        }
+        other => unreadable(config, other),
+    };
     let mut completed = std::pin::pin!(tasks::complete_first_start(handle, disk));
     tokio::select! {
         outcome = &mut completed => outcome.map_err(unremoved)?,

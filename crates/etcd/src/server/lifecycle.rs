@@ -106,7 +106,7 @@ async fn run_member(
         _ = requested(request) => return Ok(()),
         opened = opening::open(config, &secure.dialer, discovered.as_ref(), plan) => opened?,
     };
-    let Booted { lock, disk, opened, mut settings, is_initialized, is_first_start, join_members } = booted;
+    let Booted { lock, disk, opened, mut settings, is_initialized, first_start, join_members } = booted;
     held.lock = Some(lock);
     if request.borrow().is_some() {
         return Ok(());
@@ -146,8 +146,9 @@ async fn run_member(
     }
     let (stop, stopped) = watch::channel(false);
     let handle = running.handle.clone();
-    if is_first_start {
-        handle.peers().begin_first_start_check();
+    let is_first_start = first_start.is_some();
+    if let Some(check) = first_start {
+        handle.peers().begin_first_start_check(check);
     }
     tasks::create_initial_links(&handle, running.roster_changes.clone(), running.committed_at_start, join_members)
         .await;
@@ -169,6 +170,7 @@ async fn run_member(
     }
     lifecycle_log::serving(config, &handle);
     spawn(tasks::follow_roster(handle.clone(), running.roster_changes.clone()));
+    spawn(tasks::report_awaited(handle.clone()));
     spawn(tasks::maintain_version(handle.clone()));
     if !host.is_passive {
         spawn_upkeep(config, &running);
@@ -345,7 +347,10 @@ async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>
 /// Resolves with an error if this member started without data and a peer reports that it has run before.
 async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Option<(String, Member)>>) -> StartError {
     match has_run.wait_for(Option::is_some).await.as_deref() {
-        Ok(Some((url, me))) => boot::lost_data(config, me, url),
+        Ok(Some((url, me))) => {
+            boot::remember_run(config, me.id);
+            boot::lost_data(config, me, url)
+        }
         _ => std::future::pending().await,
     }
 }
@@ -365,6 +370,7 @@ async fn serve_clients(
     if let Err(reason) = boot::v2_keys::complete_first_start(config, handle, disk).await {
         return reason;
     }
+    spawn(tasks::confirm_history(handle.clone(), disk.clone()));
     spawn(boot::v2_keys::warn_of_keys(handle.clone()));
     let mut published = pin!(async {
         tasks::publish(handle, &config.name, advertised).await;

@@ -5,6 +5,7 @@
 
 mod auth;
 mod error;
+mod history;
 mod lease;
 mod maintenance;
 mod members;
@@ -97,6 +98,8 @@ pub struct Parts {
     /// Shared with Store's worker, which reports logins and revocations.
     pub tokens: Arc<Tokens>,
     pub passwords: Passwords,
+    /// See [`Handle::is_unconfirmed`].
+    pub is_unconfirmed: AtomicBool,
     /// See [`Handle::extension`].
     pub extensions: [OnceLock<Box<dyn Any + Send + Sync>>; EXTENSIONS_MAX],
 }
@@ -246,7 +249,7 @@ impl Handle {
     /// increase to a counter.
     pub fn refresh_metrics(&self) {
         let view = self.view();
-        metrics::refresh(&self.status(), &view, self.settings());
+        metrics::refresh(&self.status(), &view, self.settings(), self.other_histories().len());
         self.peers().refresh_metrics(view.roster().members().map(|member| member.id));
     }
 

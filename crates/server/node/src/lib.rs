@@ -9,7 +9,6 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod access;
-pub mod first_start;
 mod halt;
 mod handle;
 pub mod metrics;

@@ -4,15 +4,16 @@
 //! refused peer retries ten times a second, so the log lines with its id, address and the reason are rate-limited.
 
 use super::frame::StreamKind;
-use super::headers::{BOUND_TERM_HEADER, PROCESS_HEADER, header, lacks_auth, set, set_versions};
+use super::headers::{BOUND_TERM_HEADER, PROCESS_HEADER, header, lacks_auth, peer_urls, set, set_versions};
 use super::outbox::StreamBody;
 use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
 use super::transport::Transport;
-use super::{links, remote};
+use super::{links, other_histories, remote};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
+use proto::quoratepb::OtherHistory;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -33,6 +34,7 @@ enum Refusal {
     Removed,
     Unknown,
     Diverged,
+    History,
     Receiver,
 }
 
@@ -46,6 +48,7 @@ impl Refusal {
             Refusal::Sender => (StatusCode::NOT_FOUND, "invalid from"),
             Refusal::Removed => (StatusCode::GONE, "removed member"),
             Refusal::Unknown | Refusal::Diverged => (StatusCode::NOT_FOUND, "error sender not found"),
+            Refusal::History => (StatusCode::PRECONDITION_FAILED, other_histories::MISMATCH),
             Refusal::Receiver => (StatusCode::PRECONDITION_FAILED, "to field mismatch"),
         }
     }
@@ -72,10 +75,10 @@ impl Refusal {
             Refusal::Unknown => "the peer is unknown: this member has not applied its addition yet, or it is not a \
                                  member (etcdctl member list)"
                 .to_owned(),
-            Refusal::Diverged => "this member is the only voter of its cluster, but an unknown peer has the same cluster id: \
-                                  they serve separate data. If this member was wiped by mistake, stop it and replace it \
-                                  (docs/guides/repair.md, \"A member has lost its data\"). If it was restored, stop the peer"
-                .to_owned(),
+            Refusal::Diverged => {
+                format!("this member is the only voter, and does not know the peer: {}", other_histories::EXPLANATION)
+            }
+            Refusal::History => other_histories::EXPLANATION.to_owned(),
             Refusal::Receiver => wrong_member(peer_header("x-raft-to"), &me),
         }
     }
@@ -83,7 +86,11 @@ impl Refusal {
 
 /// Handles a peer's request for a stream, on which this member then sends messages to it.
 pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
-    let mut response = match open_stream(transport, path, request.headers()) {
+    let opened = check_cluster(transport, request).map_or_else(
+        || open_stream(transport, path, request.headers()).map_err(|refusal| refused(transport, request, refusal)),
+        Err,
+    );
+    let mut response = match opened {
         Ok(body) => {
             let mut response = Response::new(Either::Right(Either::Left(body)));
             let remotes = transport.remotes.load();
@@ -93,14 +100,13 @@ pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<I
             set(response.headers_mut(), PROCESS_HEADER, &transport.process.to_string());
             response
         }
-        Err(refusal) => refused(transport, request, refusal),
+        Err(refusal) => refusal,
     };
     set(response.headers_mut(), "x-server-version", version::SERVER);
     response
 }
 
 fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> Result<StreamBody, Refusal> {
-    compatible(transport, headers)?;
     let (prefix, from) = path.rsplit_once('/').unwrap_or((path, ""));
     let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == prefix).ok_or(Refusal::Path)?;
     let from = u64::from_str_radix(from, 16).map_err(|_| Refusal::Sender)?;
@@ -159,9 +165,27 @@ pub(super) fn sender(headers: &HeaderMap) -> Option<u64> {
 
 /// Returns a refusal if the sender is in another cluster or history, or has an incompatible version.
 fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<Reply> {
-    let diverged =
-        || sender(request.headers()).filter(|from| has_diverged(transport, *from)).map(|_| Refusal::Diverged);
-    compatible(transport, request.headers()).err().or_else(diverged).map(|refusal| refused(transport, request, refusal))
+    let headers = request.headers();
+    if let Err(refusal) = compatible(transport, headers) {
+        return Some(refused(transport, request, refusal));
+    }
+    let id = sender(headers)?;
+    let (other, refusal) = match other_histories::of_sender(transport, headers) {
+        Some(other) => (OtherHistory { id, ..other }, Refusal::History),
+        // etcd and older builds show no card.
+        None if has_diverged(transport, id) => {
+            (OtherHistory { id, peer_urls: peer_urls(headers), ..OtherHistory::default() }, Refusal::Diverged)
+        }
+        None => return None,
+    };
+    transport.other_histories.record_caller(other.clone());
+    // A member that returns after `--force-new-cluster` must learn of its removal, and exit.
+    if transport.local.is_removed(id) {
+        return None;
+    }
+    let mut response = refused(transport, request, refusal);
+    other_histories::tell(response.headers_mut(), &other);
+    Some(response)
 }
 
 fn compatible(transport: &Transport, headers: &HeaderMap) -> Result<(), Refusal> {
@@ -206,9 +230,4 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
         );
     }
     text(status, message)
-}
-
-fn peer_urls(headers: &HeaderMap) -> Vec<String> {
-    let list = header(headers, "x-peerurls").unwrap_or("");
-    list.split(',').filter(|url| !url.is_empty()).map(str::to_owned).collect()
 }

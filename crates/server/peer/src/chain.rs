@@ -10,6 +10,7 @@ use http::{Method, StatusCode};
 use store::chain::Report;
 use tokio::task::JoinSet;
 
+use super::other_histories;
 use super::remote::{Remote, lock};
 use super::transport::Transport;
 use net::http_client::{self, Connection, RequestError};
@@ -55,10 +56,14 @@ async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>,
         None => Connection::open(&transport.dialer, &url, transport.timeouts.dial, transport.timeouts.write).await?,
     };
     let mut request = http_client::request(Method::GET, &url, PATH, http_client::no_body());
-    transport.add_identity(request.headers_mut(), Some(remote.id));
+    transport.add_identity_and_card(request.headers_mut(), Some(remote.id));
     let response = connection.request(request).await?;
-    let (status, _, body) = http_client::read_response(&url, response).await?;
+    let (status, headers, body) = http_client::read_response(&url, response).await?;
     remote.keep_connection(connection);
+    // The chain of another history would raise an alarm against the member that may have the only copy of its writes.
+    if other_histories::record_answer(transport, remote, &url, &headers) {
+        return Ok(None);
+    }
     if status != StatusCode::OK {
         *lock(&remote.no_chain_until) = Some(Instant::now() + UNSUPPORTED_BACKOFF);
         return Ok(None);

@@ -6,12 +6,13 @@
 //! lacks entries which it once acknowledged.
 //!
 //! Raft messages from a peer are therefore dropped until the peer's member list has been fetched. If the list shows
-//! that this member has run, the member exits, and does so at every later start (`node/src/first_start.rs`). The check
+//! that this member has run, the member exits, and does so at every later start (`member/src/first_start.rs`). The check
 //! ends when there is a leader, because that leader has been checked. It must end before this member publishes its
 //! client URLs, since the lists then show that it has run.
 
 use super::remote::Remote;
 use super::transport::Transport;
+use member::first_start::Answer;
 use std::sync::{Arc, Weak};
 
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
@@ -20,7 +21,7 @@ pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
     }
 }
 
-/// Retries until the peer responds or the check has ended.
+/// Retries until the peer is accepted or the check has ended.
 async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
     loop {
         let Some(transport) = transport.upgrade() else { return };
@@ -32,11 +33,14 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                 // The check has ended meanwhile, so the list may already reflect the current run.
                 _ if transport.sender_filter.accepts(remote.id) => return,
                 Ok(cluster) if cluster.id == transport.identity.cluster_id => {
-                    match cluster.has_run(transport.identity.member_id) {
-                        None => transport.sender_filter.accept(remote.id),
-                        Some(me) => transport.local.has_run(&url, me.clone()),
+                    let (me, has_leader) =
+                        (transport.identity.member_id, cluster.card.as_ref().map(|it| it.has_leader));
+                    transport
+                        .sender_filter
+                        .record(remote.id, Answer::of(me, &cluster.members, has_leader == Some(true)));
+                    if let Some(me) = cluster.has_run(me) {
+                        return transport.local.has_run(&url, me.clone());
                     }
-                    return;
                 }
                 // The peer belongs to another cluster, and its messages are refused anyway.
                 Ok(_) => remote.mark_url_failed(&url),

@@ -1,6 +1,7 @@
 //! HTTP headers of requests and responses between members.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use member::history::Card;
 use syntax::{Version, hex};
 
 use super::settings::Identity;
@@ -18,6 +19,25 @@ const VERSIONS_HEADER: &str = "x-quorate-versions";
 
 /// In the response that opens a stream: a number that differs at each start of the sender.
 pub(super) const PROCESS_HEADER: &str = "x-quorate-process";
+
+/// The [`Card`] of the sender. It is in the requests that carry raft's messages or ask for the hash chain, in their
+/// responses, and in that with the member list.
+const CARD_HEADER: &str = "x-quorate-history";
+
+pub(super) fn set_card(headers: &mut HeaderMap, card: &Card) {
+    set(headers, CARD_HEADER, &card.to_string());
+}
+
+/// `None` if the sender is etcd or an older Quorate.
+pub(super) fn card(headers: &HeaderMap) -> Option<Card> {
+    Card::parse(header(headers, CARD_HEADER)?)
+}
+
+/// The URLs that the sender of a request claims.
+pub(super) fn peer_urls(headers: &HeaderMap) -> Vec<String> {
+    let list = header(headers, "x-peerurls").unwrap_or("");
+    list.split(',').filter(|url| !url.is_empty()).map(str::to_owned).collect()
+}
 
 /// Sets the headers that identify the sender of a request.
 pub(super) fn set_identity(headers: &mut HeaderMap, identity: &Identity) {

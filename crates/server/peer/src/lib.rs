@@ -18,7 +18,7 @@
 //! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
 //! - other requests: `snapshot`, `image`, `lease`, `promotion`, `rejoin`, `chain`, `hashes`, `membership`, `inspection`
-//! - the peer listener: `server`, `admission`
+//! - the peer listener: `server`, `admission`, `other_histories`
 //! - explanations for the operator: `refusals`, `tls_errors`
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -38,6 +38,7 @@ mod links;
 mod local;
 mod membership;
 mod metrics;
+mod other_histories;
 mod outbox;
 mod pipeline;
 mod probe;
@@ -113,6 +114,7 @@ impl Peers {
             remotes: ArcSwap::default(),
             changing: std::sync::Mutex::default(),
             sender_filter: SenderFilter::default(),
+            other_histories: Default::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             rejections: net::Rejections::for_peers(),
             receiving: std::sync::Mutex::default(),
@@ -123,8 +125,8 @@ impl Peers {
 
     /// Drops each peer's messages until its member list shows that this member has not run before. Must be called
     /// before the first link is added.
-    pub fn begin_first_start_check(&self) {
-        self.transport.sender_filter.begin();
+    pub fn begin_first_start_check(&self, check: member::first_start::Check) {
+        self.transport.sender_filter.begin(check);
     }
 
     /// Whether the first-start check is in progress.
@@ -142,11 +144,28 @@ impl Peers {
         self.transport.sender_filter.drop_reason(id)
     }
 
+    /// The members whose answer a strict first start still needs.
+    pub fn awaited(&self) -> Vec<u64> {
+        self.transport.sender_filter.awaited()
+    }
+
+    /// The peers with this cluster's id and another history. `is_older` is not set.
+    pub fn other_histories(&self) -> Vec<proto::quoratepb::OtherHistory> {
+        other_histories::list(&self.transport)
+    }
+
+    /// Resolves when such a peer is refused, or has been since the last call.
+    pub async fn until_other_history_calls(&self) {
+        self.transport.other_histories.called.notified().await;
+    }
+
     /// Applies a new member list: starts links to new members, stops those to removed members and updates URLs.
     pub fn set_remotes(&self, roster: Vec<(u64, Vec<String>)>) {
         let _changing = remote::lock(&self.transport.changing);
         let before = self.transport.remotes.load_full();
         let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone() };
+        let others = roster.iter().map(|(id, _)| *id).filter(|&id| id != self.transport.identity.member_id);
+        self.transport.sender_filter.set_peers(others.collect());
         for (id, urls) in roster {
             // A member that rejoins passes the lists of all peers. A second link to one id would never be stopped.
             if id == self.transport.identity.member_id || after.members.contains_key(&id) {
@@ -171,6 +190,7 @@ impl Peers {
                 tracing::info!("remote-peer-id" = %hex(*id), "stopped remote peer");
             }
         }
+        self.transport.other_histories.retain(|id| after.members.contains_key(&id));
         self.transport.remotes.store(Arc::new(after));
     }
 
@@ -188,7 +208,7 @@ impl Peers {
     fn queue(&self, remotes: &Remotes, messages: impl Iterator<Item = Message>) {
         for message in messages {
             let to = message.to;
-            let Some(remote) = remotes.get(to) else {
+            let Some(remote) = remotes.get(to).filter(|_| !self.transport.other_histories.excludes(to)) else {
                 tracing::debug!(to = %hex(to), kind = ?message.kind, "ignored message send request; unknown remote peer target");
                 if message.kind == MessageKind::Snap {
                     self.transport.local.snapshot_sent(to, false);
@@ -285,6 +305,9 @@ impl Peers {
     /// Fetches HashKV at `revision` from a member, after it has applied all committed entries. Returns `None` if that
     /// fails. The caller sets the timeout.
     pub async fn hash_kv(&self, id: u64, revision: i64) -> Option<PeerHash> {
+        if self.transport.other_histories.excludes(id) {
+            return None;
+        }
         hashes::fetch(&self.transport, id, revision).await
     }
 

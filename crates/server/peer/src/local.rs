@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::{fmt, io};
 
 use bytes::Bytes;
+use member::history::Card;
 use member::rejoin::{Refusal, Request};
 use proto::etcdserverpb::Member;
 use raft::{Message, SnapshotMeta};
@@ -54,6 +55,10 @@ pub trait Local: Send + Sync + 'static {
     fn discard_snapshot(&self, index: u64);
     /// The member list, sorted by id.
     fn members(&self) -> Vec<Member>;
+    /// What this member tells its peers about its history.
+    fn card(&self) -> Card {
+        Card::default()
+    }
     /// Whether a member was removed from the cluster.
     fn is_removed(&self, id: u64) -> bool;
     /// All removed ids.

@@ -1,5 +1,6 @@
 //! Fetches the member list and the versions of a cluster from one of its members.
 
+use member::history::Card;
 use net::{Dialer, http_client};
 use std::time::Duration;
 use store::roster::{self, Member};
@@ -12,6 +13,8 @@ pub struct Cluster {
     pub id: u64,
     /// The member list, which may be out of date.
     pub members: Vec<Member>,
+    /// The history of that member. `None` if it runs etcd or an older Quorate.
+    pub card: Option<Card>,
 }
 
 impl Cluster {
@@ -45,7 +48,8 @@ pub async fn fetch_cluster(dialer: &Dialer, url: &str, timeout: Duration) -> Res
         .map_err(|error| FetchError::Invalid(format!("cannot parse the member list: {error}")))?;
     let members: Result<Vec<Member>, _> =
         list.iter().map(|one| roster::member_from_json(one.get().as_bytes())).collect();
-    Ok(Cluster { id, members: members.map_err(|error| FetchError::Invalid(error.to_string()))? })
+    let members = members.map_err(|error| FetchError::Invalid(error.to_string()))?;
+    Ok(Cluster { id, members, card: super::headers::card(response.headers()) })
 }
 
 /// The versions that a member reports.

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::frame::{Decoder, FrameError, Received, StreamKind};
 use super::remote::{Remote, count};
 use super::transport::Transport;
-use super::{headers, refusals};
+use super::{headers, other_histories, refusals};
 use net::http_client::{self, Connection, RequestError};
 use syntax::hex;
 
@@ -39,6 +39,8 @@ enum StreamError {
     Frame(#[from] FrameError),
     #[error("the peer ended the stream")]
     End,
+    #[error("{}", other_histories::EXPLANATION)]
+    OtherHistory,
     #[error("no URL is known")]
     NoUrl,
 }
@@ -109,12 +111,14 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
         Connection::open(&transport.dialer, url, transport.timeouts.dial, transport.timeouts.write).await?;
     let path = format!("{}/{}", kind.path(), hex(transport.identity.member_id));
     let mut request = http_client::request(Method::GET, url, &path, http_client::no_body());
-    transport.add_identity(request.headers_mut(), Some(remote.id));
+    transport.add_identity_and_card(request.headers_mut(), Some(remote.id));
     let response = match tokio::time::timeout(transport.timeouts.read, connection.request(request)).await {
         Ok(response) => response?,
         Err(_) => return Err(StreamError::Timeout(transport.timeouts.read)),
     };
+    let is_apart = other_histories::record_answer(transport, remote, url, response.headers());
     match response.status() {
+        status if is_apart && status != StatusCode::GONE => Err(StreamError::OtherHistory),
         StatusCode::OK => {
             remote.set_reported_versions(headers::versions(response.headers()));
             let process = headers::header(response.headers(), headers::PROCESS_HEADER);
@@ -147,6 +151,10 @@ async fn read(transport: &Transport, remote: &Remote, kind: StreamKind, mut body
             Ok(Some(Err(error))) => return RequestError::failed(&hex(remote.id), error).into(),
             Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
         };
+        // The histories may have parted since the stream was opened.
+        if transport.other_histories.excludes(remote.id) {
+            return StreamError::OtherHistory;
+        }
         count(&remote.counters.received_bytes, chunk.len());
         decoder.push(chunk);
         let mut read = Ok(());

@@ -5,8 +5,8 @@ use std::time::Instant;
 use http::HeaderMap;
 
 use super::headers::header;
-use super::remote;
 use super::transport::{Rejected, Transport};
+use super::{other_histories, remote};
 use syntax::hex;
 
 /// etcd's error text for a request from another cluster.
@@ -53,6 +53,7 @@ pub(super) fn explain(error_text: &str) -> String {
             "the peer is in another cluster; compare --initial-cluster, --initial-cluster-token and --data-dir"
         }
         "to field mismatch" => "its peer URL leads to another member: were data directories or addresses swapped?",
+        other_histories::MISMATCH => other_histories::EXPLANATION,
         "incompatible version" => "the two versions cannot run in one cluster",
         _ => return error_text.to_owned(),
     };

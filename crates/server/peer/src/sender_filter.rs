@@ -1,6 +1,7 @@
 //! The members whose raft messages are accepted during a first start. `first_start_check` explains why.
 
-use super::remote;
+use super::remote::lock;
+use member::first_start::{Answer, Check};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,12 +10,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Default)]
 pub(super) struct SenderFilter {
     is_enabled: AtomicBool,
-    /// The result of the check for each peer, with the reason if the request failed.
-    checked: Mutex<BTreeMap<u64, Result<(), String>>>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    check: Option<Check>,
+    /// The other members. Nobody is accepted before they are known.
+    peers: Vec<u64>,
+    /// Why the last request to a peer has failed.
+    failures: BTreeMap<u64, String>,
 }
 
 impl SenderFilter {
-    pub fn begin(&self) {
+    pub fn begin(&self, check: Check) {
+        lock(&self.state).check = Some(check);
         self.is_enabled.store(true, Ordering::Release);
     }
 
@@ -26,23 +36,39 @@ impl SenderFilter {
         self.is_enabled.load(Ordering::Acquire)
     }
 
+    pub fn set_peers(&self, peers: Vec<u64>) {
+        lock(&self.state).peers = peers;
+    }
+
     pub fn accepts(&self, id: u64) -> bool {
-        !self.is_enabled() || matches!(remote::lock(&self.checked).get(&id), Some(Ok(())))
+        !self.is_enabled() || {
+            let State { check, peers, .. } = &*lock(&self.state);
+            !peers.is_empty() && check.as_ref().is_some_and(|check| check.accepts(id, peers.iter().copied()))
+        }
     }
 
-    /// Why a peer's messages are dropped, once a request to it has failed.
+    /// See [`Check::awaited`].
+    pub fn awaited(&self) -> Vec<u64> {
+        let State { check, peers, .. } = &*lock(&self.state);
+        check.iter().filter(|_| self.is_enabled()).flat_map(|check| check.awaited(peers.iter().copied())).collect()
+    }
+
+    /// Why a peer's messages are dropped, once a request has failed.
     pub fn drop_reason(&self, id: u64) -> Option<String> {
-        let checked = remote::lock(&self.checked);
-        checked.get(&id).filter(|_| self.is_enabled())?.clone().err()
+        let failure = lock(&self.state).failures.get(&id).cloned();
+        let others = || "its messages are ignored until all initial members have answered".to_owned();
+        failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
     }
 
-    pub fn accept(&self, id: u64) {
-        remote::lock(&self.checked).insert(id, Ok(()));
+    pub fn record(&self, id: u64, answer: Answer) {
+        let State { check, failures, .. } = &mut *lock(&self.state);
+        failures.remove(&id);
+        check.iter_mut().for_each(|check| check.record(id, answer));
     }
 
     pub fn record_failure(&self, id: u64, url: &str, error: &str) {
         let reason =
             format!("its messages are ignored until {url}/members shows whether this member has run before: {error}");
-        remote::lock(&self.checked).insert(id, Err(reason));
+        lock(&self.state).failures.insert(id, reason);
     }
 }

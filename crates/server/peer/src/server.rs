@@ -14,6 +14,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use member::history::Relation;
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, ResponseHeader};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -26,13 +27,15 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
-use super::headers::{header, set};
+use super::headers::{header, set, set_card};
 use super::local::LeaseError;
 use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
-use super::{admission, chain, hashes, image, inspection, pipeline, promotion, refusals, rejoin, wire};
+use super::{
+    admission, chain, hashes, image, inspection, other_histories, pipeline, promotion, refusals, rejoin, wire,
+};
 use net::connections::{PEERS, PEERS_MAX, SlotId};
 use net::http1::{self, HalfClose};
 use net::inline_poll::InlineConnection;
@@ -149,6 +152,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         other if other.starts_with(promotion::PREFIX) => (Method::POST, Path::Promotion),
         _ => return text(StatusCode::NOT_FOUND, "404 page not found"),
     };
+    let shows_card = matches!(route, Path::Stream | Path::Members | Path::Chain);
     let mut response = if *request.method() != method {
         let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
         set(response.headers_mut(), "allow", method.as_str());
@@ -177,6 +181,9 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         }
     };
     set(response.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
+    if shows_card {
+        set_card(response.headers_mut(), &transport.local.card());
+    }
     response
 }
 
@@ -277,6 +284,14 @@ async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Rep
     }
     if !transport.sender_filter.accepts(message.from) {
         return text(StatusCode::SERVICE_UNAVAILABLE, "this member has just started");
+    }
+    // A snapshot has all marks of its sender, and a card only the newest.
+    let lineage = message.snapshot.as_ref().and_then(|snapshot| store::snapshot::lineage(&snapshot.data));
+    if lineage
+        .is_some_and(|lineage| matches!(transport.local.card().lineage.relation(&lineage), Relation::Apart { .. }))
+    {
+        tracing::error!("remote-snapshot-sender-id" = %from, reason = other_histories::EXPLANATION, "refused a database snapshot of another history");
+        return text(StatusCode::PRECONDITION_FAILED, other_histories::MISMATCH);
     }
     let Some(receiving) = ReceivePermit::begin(transport, message.from) else {
         tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "refused a database snapshot; one is already being received");

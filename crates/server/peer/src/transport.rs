@@ -7,8 +7,9 @@ use arc_swap::ArcSwap;
 use http::HeaderMap;
 use raft::{Message, MessageKind};
 
-use super::headers::{header, set, set_identity};
+use super::headers::{header, set, set_card, set_identity};
 use super::local::Local;
+use super::other_histories::OtherHistories;
 use super::remote::Remote;
 use super::sender_filter::SenderFilter;
 use super::settings::{Identity, Runtimes, Timeouts};
@@ -30,6 +31,7 @@ pub(super) struct Transport {
     pub changing: Mutex<()>,
     /// Drops the messages of unchecked peers during a first start.
     pub sender_filter: SenderFilter,
+    pub other_histories: OtherHistories,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
     /// The connections that the peer listeners have rejected.
@@ -93,6 +95,12 @@ impl Transport {
         }
     }
 
+    /// Like [`Transport::add_identity`], for a request that a member with another history must refuse.
+    pub fn add_identity_and_card(&self, headers: &mut HeaderMap, to: Option<u64>) {
+        self.add_identity(headers, to);
+        set_card(headers, &self.local.card());
+    }
+
     /// Whether the headers of a request or response carry the id of this cluster. `None` if they carry no id.
     pub fn is_same_cluster(&self, headers: &HeaderMap) -> Option<bool> {
         header(headers, "x-etcd-cluster-id").map(|id| id == hex(self.identity.cluster_id))
@@ -119,7 +127,7 @@ impl Transport {
 
     fn deliver_checked(&self, mut message: Message) -> Result<(), Rejected> {
         self.check(&message)?;
-        if !self.sender_filter.accepts(message.from) {
+        if !self.sender_filter.accepts(message.from) || self.other_histories.excludes(message.from) {
             // Raft tolerates lost messages.
             return Ok(());
         }

@@ -12,8 +12,8 @@ pub const SNAPSHOTS: &str = "member/snap";
 pub const EXPECTED: [&str; 2] = [SNAPSHOTS, "member/wal"];
 /// The marker of an incomplete first start.
 pub const FIRST_START: &str = "member/first-start";
-/// The record of a member without data that a peer has seen run.
-pub const HAS_RUN: &str = "member/has-run";
+/// The record of a member without data that a peer has seen run. Start scripts would take `member` for data.
+pub const HAS_RUN: &str = "has-run";
 /// The marker of a member that has begun a history which may have replaced an older one.
 pub const UNCONFIRMED: &str = "member/unconfirmed";
 /// The marker of a member that lacks entries which it has acknowledged.

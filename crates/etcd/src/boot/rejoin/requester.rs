@@ -1,10 +1,10 @@
-//! Executes the steps of [`member::rejoin::next`] until this member has an id. Writes nothing.
+//! Executes the steps of [`member::rejoin::next`] until this member has an id. Changes no data.
 
 use super::survey::Survey;
 use crate::boot::errors::{advice_to_add, lost_data};
 use crate::boot::learners::refuse_many_learners;
 use crate::boot::plan::Plan;
-use crate::boot::refusals::resolve;
+use crate::boot::refusals::{remember_run, resolve};
 use crate::{StartError, notify};
 use config::Config;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -146,6 +146,10 @@ impl<'a> Requester<'a> {
             };
             let old = request.old.or(request.stored);
             let ran = survey.lists.iter().find_map(|(url, list)| Some((list.has_run(old?)?, url)));
+            if let (Data::FirstStart(id), _) | (Data::Empty, Some(&(&Member { id, .. }, _))) = (self.data, ran.as_ref())
+            {
+                remember_run(self.config, id);
+            }
             // The peer that has shown the loss may be unreachable in the next round.
             self.data = request.stored.or(ran.map(|(me, _)| me.id)).map_or(Data::Empty, Data::Lost);
             has_replaced |= ran.is_some();

@@ -59,7 +59,7 @@ impl Survey {
         own_urls: &[String],
         token: &str,
     ) -> Option<u64> {
-        for (url, Cluster { id, members }) in &self.lists {
+        for (url, Cluster { id, members, .. }) in &self.lists {
             if *id != derived && members.iter().any(|member| member.is_at(own_urls)) {
                 let mut ids = peer::fetch_removed(dialer, url, PEER_TIMEOUT).await;
                 ids.extend(members.iter().map(|member| member.id));

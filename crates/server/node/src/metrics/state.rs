@@ -12,7 +12,7 @@ use syntax::{hex, version};
 use telemetry::metrics::{raise, saturating_i64};
 
 /// Sets them for a scrape.
-pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings) {
+pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings, other_histories: usize) {
     let table = &*TABLE;
     let me = hex(settings.member_id);
 
@@ -44,6 +44,7 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings)
     table.auth_revision.set(saturating_i64(view.auth().revision()));
     raise(&table.ranges, table.ranges_applied.get() + table.ranges_read.get());
     raise(&table.txns, table.txns_applied.get() + table.txns_read.get());
+    table.other_histories.set(saturating_i64(other_histories as u64));
     table.last_repair.reset();
     for kind in Kind::ALL {
         let mut repairs = settings.repairs.iter().filter(|repair| repair.kind == kind);

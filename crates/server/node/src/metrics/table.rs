@@ -18,6 +18,7 @@ pub(super) struct Table {
     pub(super) leader_changes: IntCounter,
     pub(super) transfers: IntCounterVec,
     pub(super) stalled: IntGaugeVec,
+    pub(super) other_histories: IntGauge,
     pub(super) repairs: IntGaugeVec,
     pub(super) last_repair: IntGaugeVec,
     pub(super) promoted: IntCounter,
@@ -79,6 +80,10 @@ impl Table {
                 "quorate_member_stalled",
                 "1 while this member makes no progress for this cause, although a majority does.",
                 &["cause"],
+            ),
+            other_histories: registry.gauge(
+                "quorate_peer_other_histories",
+                "The number of peers with this cluster's id and another history. No entries are exchanged with them.",
             ),
             repairs: registry.gauges(
                 "quorate_recorded_repairs",

@@ -9,7 +9,8 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OsDisk};
 use member::boot::{self, ReceivedSnapshots};
-use member::core::Input;
+use member::core::{Input, Status};
+use member::history::{Card, Lineage};
 use peer::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
 };
@@ -37,6 +38,9 @@ pub struct LocalMember {
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
     /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
+    /// The entries that were known to be committed at the start. Store may take some time to apply them.
+    pub lineage_at_start: Lineage,
+    pub status: Arc<ArcSwap<Status>>,
     /// Serves the lease, promotion and downgrade requests of peers.
     pub handle: WeakHandle,
 }
@@ -138,6 +142,13 @@ impl Local for LocalMember {
 
     fn members(&self) -> Vec<proto::etcdserverpb::Member> {
         self.view().roster().to_wire()
+    }
+
+    fn card(&self) -> Card {
+        let (view, status) = (self.view.load(), self.status.load());
+        let lineage =
+            if view.applied() < self.lineage_at_start.applied { &self.lineage_at_start } else { view.lineage() };
+        Card::new(status.id, lineage.clone(), view.roster(), status.leader != 0 && !status.leader_is_silent)
     }
 
     fn is_removed(&self, id: u64) -> bool {

@@ -29,8 +29,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use store::Store;
 use store::roster::Member;
+use store::{Lineage, Store};
 use tokio::runtime;
 use tokio::sync::{oneshot, watch};
 
@@ -214,7 +214,7 @@ impl Wiring {
     }
 
     /// Creates the peer transport, without any links yet.
-    pub fn peers(&self, queues: &Queues, runtimes: Runtimes, handle: WeakHandle) -> Peers {
+    pub fn peers(&self, queues: &Queues, runtimes: Runtimes, handle: WeakHandle, lineage: Lineage) -> Peers {
         let local = LocalMember {
             inbox: self.inbox.clone(),
             log: queues.log.clone(),
@@ -225,6 +225,8 @@ impl Wiring {
             has_run: self.has_run.clone(),
             parts: AtomicU64::new(0),
             received: Arc::default(),
+            lineage_at_start: lineage,
+            status: self.latest_status.clone(),
             handle,
         };
         let Settings { member_id, cluster_id, election_timeout, raft_timeouts: (read, write), .. } =
@@ -265,6 +267,7 @@ impl Wiring {
             retry_buffer: RetryBuffer::default(),
             tokens: self.tokens.clone(),
             passwords: Passwords::new(&self.options.auth),
+            is_unconfirmed: AtomicBool::default(),
             extensions: Default::default(),
         }
     }

@@ -1,9 +1,9 @@
 //! This member's place in the cluster: publishing it, keeping its links in sync with the roster, and its removal.
 
 use super::leaderless::has_live_leader;
-use crate::first_start;
 use crate::handle::Handle;
 use disk::OsDisk;
+use member::{Fault, first_start};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// If the marker cannot be removed. A failed sync is not retried.
-pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> std::io::Result<()> {
+pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> Result<(), Fault> {
     let mut changes = handle.status_changes();
     while handle.peers().is_checking_first_start() {
         match handle.linearizable().await {
@@ -36,7 +36,8 @@ pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> std::io::Re
             Ok(_) => {
                 let disk = disk.clone();
                 let ended = tokio::task::spawn_blocking(move || first_start::end(&disk)).await;
-                ended.map_err(std::io::Error::other).flatten()?;
+                let Ok(ended) = ended else { return std::future::pending().await };
+                ended?;
                 handle.peers().end_first_start_check();
             }
             Err(_) if handle.is_stopping() => return std::future::pending().await,

@@ -12,6 +12,29 @@ use syntax::hex;
 const GRACE_TIMEOUTS: u32 = 3;
 /// The pause between log lines doubles up to this limit.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The time in which members that start together usually answer each other.
+const ANSWER_TIME: Duration = Duration::from_millis(300);
+
+/// Says for whom a strict first start waits, and again when that changes.
+pub async fn report_awaited(handle: Handle) {
+    let mut logged = Vec::new();
+    loop {
+        tokio::time::sleep(ANSWER_TIME).await;
+        let awaited: Vec<String> = handle.peers().awaited().into_iter().map(|id| name_of(&handle, id)).collect();
+        if awaited.is_empty() {
+            return;
+        }
+        if awaited != logged {
+            tracing::warn!(
+                awaited = awaited.join(","),
+                advice =
+                    "start them. If one has data of this cluster, see docs/guides/repair.md, \"The majority is lost\"",
+                "waiting for all initial members to confirm that this member has never run"
+            );
+        }
+        logged = awaited;
+    }
+}
 
 /// Runs until the member stops. `peer_urls` are its advertised peer URLs.
 pub async fn report_missing_leader(handle: Handle, peer_urls: Vec<String>) {

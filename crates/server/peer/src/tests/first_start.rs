@@ -1,6 +1,7 @@
 //! Which messages a member accepts during its first start.
 
 use super::*;
+use member::first_start::Check;
 
 /// In the mock's member list, the first member has run before, and the second has only been added.
 const HAS_RUN: u64 = 9372538179322589801;
@@ -9,7 +10,7 @@ const ADDED: u64 = 2;
 #[tokio::test]
 async fn a_new_member_accepts_messages_from_checked_peers() {
     let (one, mut two) = (node(1).await, node(ADDED).await);
-    two.peers.begin_first_start_check();
+    two.peers.begin_first_start_check(Check::new(false));
     // A pipeline message from an unknown sender that cannot be checked.
     let posted = wire::encode(&message(MessageKind::Heartbeat, 1, ADDED, 4));
     assert_eq!(send_request(&two, "POST /raft", VALID_HEADERS, posted).await.0, 204);
@@ -26,7 +27,7 @@ async fn a_new_member_accepts_messages_from_checked_peers() {
 #[tokio::test]
 async fn a_member_that_has_run_is_notified_and_drops_messages() {
     let (one, mut lost) = (node(1).await, node(HAS_RUN).await);
-    lost.peers.begin_first_start_check();
+    lost.peers.begin_first_start_check(Check::new(false));
     lost.set_peers(&[&one]);
     lost.expect(Event::HasRun(one.url.clone())).await;
     for (index, ends_check) in [(5, false), (6, true)] {

@@ -14,6 +14,7 @@ mod embedded;
 mod fair_shares;
 mod first_quorum;
 mod full_disk;
+mod histories;
 mod invalid_peers;
 mod joining;
 mod leader_loss;

@@ -71,6 +71,10 @@ async fn members_restart_while_the_wiped_first_member_runs_alone() {
     assert_eq!(chain_status(&cluster.members[0], from, cluster_id).await, 404);
     let after = cluster.members[0].status().await.expect("it is running");
     assert_eq!((after.leader, after.raft_term), (alone.leader, alone.raft_term));
+    // Its history is unconfirmed, and the others prove an older one.
+    let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+    let refusal = async || cluster.members[0].client().put(put.clone()).await.err();
+    assert!(testkit::until("it stops serving", refusal).await.has_message("etcdserver: corrupt cluster"));
 }
 
 /// Asks for the hash chain of a member. One that differs would raise an alarm that stops all writes.

@@ -1,0 +1,25 @@
+//! What this member knows about its history and those of its peers.
+
+use super::Handle;
+use proto::quoratepb::OtherHistory;
+use std::sync::atomic::Ordering;
+use store::roster::Member;
+
+impl Handle {
+    /// The peers with this cluster's id and another history.
+    pub fn other_histories(&self) -> Vec<OtherHistory> {
+        let view = self.view();
+        let is_known = |id| view.roster().is_removed(id) || view.roster().get(id).is_some_and(Member::has_run);
+        let others = self.0.peers.other_histories().into_iter();
+        others.map(|other| OtherHistory { is_older: !is_known(other.id), ..other }).collect()
+    }
+
+    /// Whether this member has begun a history that may have replaced an older one.
+    pub fn is_unconfirmed(&self) -> bool {
+        self.0.is_unconfirmed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_unconfirmed(&self, is_unconfirmed: bool) {
+        self.0.is_unconfirmed.store(is_unconfirmed, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,73 @@
+//! Histories that begin with older data of the same cluster.
+
+use super::*;
+use testkit::{command, ours};
+
+/// The members before `away` are a majority. The first of them is rolled back, and the others have missed its writes.
+async fn a_rollback_forks(title: &str, size: u16) {
+    let mut cluster = start(title, size, &[]).await;
+    let away = usize::from(size) / 2 + 1;
+    write(&cluster.members[0], "shared", 5).await;
+    stop_all(&mut cluster).await;
+    let image = cluster.directory.join("image");
+    damage::copy(&cluster.members[0].data, &image);
+
+    cluster.members[0].start();
+    cluster.members[away..].iter_mut().for_each(Member::start);
+    write(&cluster.members[0], "lost", 10).await;
+    stop_all(&mut cluster).await;
+
+    damage::copy(&image, &cluster.members[0].data);
+    cluster.members[..away].iter_mut().for_each(Member::start);
+    write(&cluster.members[0], "later", SNAPSHOT_WRITES).await;
+    cluster.start_all();
+
+    for keeper in &cluster.members[away..] {
+        logged(keeper, "\"last-shared-revision\":6").await;
+        assert_eq!((stored(keeper, "lost").await, stored(keeper, "later").await), (10, 0));
+        assert_eq!(http1::get(keeper.client_port, "/readyz").await.status, 503);
+    }
+    for member in &cluster.members[..away] {
+        reports(member, usize::from(size) - away).await;
+        write(member, "last", 1).await;
+    }
+}
+
+#[tokio::test]
+async fn the_last_copy_outlasts_a_rollback_of_three() {
+    a_rollback_forks("histories-fork-3", 3).await;
+}
+
+#[tokio::test]
+async fn the_last_copies_outlast_a_rollback_of_five() {
+    a_rollback_forks("histories-fork-5", 5).await;
+}
+
+#[tokio::test]
+async fn a_restore_of_one_member_after_the_other_takes_effect() {
+    const TITLE: &str = "histories-restore";
+    let mut cluster = start(TITLE, 3, &crate::rejoin::REJOIN).await;
+    write(&cluster.members[0], "saved", 5).await;
+    let backup = cluster.directory.join("backup.db");
+    let mut save = command::new(ours("etcdctl"));
+    command::succeed(save.args(["--endpoints", &cluster.members[0].endpoint(), "snapshot", "save"]).arg(&backup), b"");
+    write(&cluster.members[0], "unsaved", 5).await;
+    cluster.wait_until_consistent().await;
+
+    let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    for (number, member) in cluster.members.iter_mut().enumerate() {
+        wipe(member);
+        let mut restore = command::new(ours("etcdutl"));
+        restore.args(["snapshot", "restore", "--initial-cluster", &pairs, "--initial-cluster-token", TITLE]);
+        restore.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
+        command::succeed(restore.arg("--data-dir").arg(&member.data).arg(&backup), b"");
+        member.start();
+        // The last one has no peer with the old data.
+        logged(member, if number < 2 { APART } else { "serving peer traffic" }).await;
+    }
+    for member in &cluster.members {
+        write(member, "later", 1).await;
+        reports(member, 0).await;
+        assert_eq!((stored(member, "saved").await, stored(member, "unsaved").await), (5, 0));
+    }
+}
