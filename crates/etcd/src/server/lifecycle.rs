@@ -93,11 +93,8 @@ async fn run_member(
         _ = requested(request) => Ok(None),
         plan = boot::plan(config, &secure.dialer, discovered.clone()) => plan.map(Some),
     };
-    if !matches!(plan, Ok(Some(_)))
-        && !had_directory
-        && fs::read_dir(&config.data_dir).is_ok_and(|entries| entries.count() == 1)
-    {
-        // Only generated certificates have been written. The reason for the refusal matters more than an error here.
+    if !matches!(plan, Ok(Some(_))) && !had_directory && !config.data_dir.join("member").exists() {
+        // Generated certificates must not stay. The reason for the refusal matters more than an error here.
         let _ = fs::remove_dir_all(config.data_dir.join("fixtures")).and_then(|()| fs::remove_dir(&config.data_dir));
     }
     let Some(plan) = plan.transpose() else { return Ok(()) };

@@ -76,7 +76,7 @@ impl Refusal {
                                  member (etcdctl member list)"
                 .to_owned(),
             Refusal::Diverged => {
-                format!("this member is the only voter, and does not know the peer: {}", other_histories::EXPLANATION)
+                format!("the peer is unknown, although this member is the only voter: {}", other_histories::EXPLANATION)
             }
             Refusal::History => other_histories::EXPLANATION.to_owned(),
             Refusal::Receiver => wrong_member(peer_header("x-raft-to"), &me),

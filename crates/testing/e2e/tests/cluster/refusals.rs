@@ -303,7 +303,8 @@ async fn an_empty_directory_in_a_running_cluster() {
         for expected in ["has already been bootstrapped", "--data-dir", &shown, "not mounted", &remove, &add] {
             assert!(stderr[0].contains(expected), "{expected:?} is not in {:?}", stderr[0]);
         }
-        assert!(!member.data.exists(), "something was written");
+        std::fs::remove_file(member.data.join("has-run")).expect("the member remembers that it has run");
+        std::fs::remove_dir(&member.data).expect("nothing else was written");
         // With its data restored, it rejoins.
         std::fs::rename(&aside, &member.data).unwrap();
         member.start();

@@ -49,7 +49,7 @@ async fn assert_rejoins(mut cluster: Cluster) {
     }
 }
 
-/// Starts a member with further flags. It must exit with this cause, and create no data directory.
+/// Starts a member with further flags. It must exit with this cause, and create no data.
 async fn assert_refused(member: &mut Member, flags: &[&str], cause: &str) {
     let (arguments, logged) = (member.arguments.len(), member.output().len());
     member.flags(flags);
@@ -58,6 +58,10 @@ async fn assert_refused(member: &mut Member, flags: &[&str], cause: &str) {
     member.arguments.truncate(arguments);
     let output = member.output().split_off(logged);
     assert!(code == Some(1) && output.lines().last().unwrap().contains(cause), "{code:?}, not {cause:?}: {output}");
+    if cause == "has already been bootstrapped" {
+        std::fs::remove_file(member.data.join("has-run")).expect("the member remembers that");
+        std::fs::remove_dir(&member.data).expect("nothing else was written");
+    }
     assert!(!member.data.exists(), "{cause}");
 }
 
