@@ -11,6 +11,7 @@ mod ignored;
 mod import;
 mod learners;
 mod old_etcd;
+mod peer_ports;
 mod plan;
 mod refusals;
 mod rejoin;

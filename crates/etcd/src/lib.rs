@@ -15,6 +15,7 @@
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod bind;
 mod boot;
 pub mod embed;
 mod error;

@@ -3,7 +3,6 @@
 //! This module and its children must never exit the process, print, or change a setting of the process.
 
 pub(crate) mod archiver;
-pub(crate) mod bind;
 pub(crate) mod host;
 mod lifecycle;
 pub(crate) mod lifecycle_log;

@@ -23,7 +23,7 @@ use store::roster::Member;
 use syntax::url;
 
 /// Repairs the damage that `error` reports. Returns a plan if the member must continue under a new id. No port may be
-/// bound, because peers and clients would wait for it.
+/// bound, because peers and clients would wait for it, and the repair may open the peer ports itself.
 ///
 /// # Errors
 /// `error` itself if no repair applies. Otherwise the cause and the remedy.

@@ -1,6 +1,6 @@
 //! The flags that both proxies have: where they listen, and their endpoints.
 
-use crate::server::bind;
+use crate::bind;
 use clap::ArgMatches;
 use etcdctl::commands::{Flag, Kind};
 use srv::Endpoint;

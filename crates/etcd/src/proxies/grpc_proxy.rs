@@ -2,8 +2,8 @@
 
 use super::common::{self, DISCOVERY_SRV, DISCOVERY_SRV_NAME, ENDPOINTS, INSECURE_DISCOVERY, LISTEN_ADDR};
 use super::security;
+use crate::bind;
 use crate::notify;
-use crate::server::bind;
 use crate::signals::Signals;
 use clap::ArgMatches;
 use client::{Client, Config};

@@ -1,10 +1,10 @@
 //! The main thread of a member: boot, run, publish, serve, stop. It also accepts connections and runs background tasks.
 
 use super::archiver::Archiver;
-use super::bind::{self, Bound};
 use super::host::{Event, Host, Started, State, Stop};
 use super::lifecycle_log;
 use super::opening::{self, Listeners};
+use crate::bind::{self, Bound};
 use crate::boot::{self, Booted, Discovered};
 use crate::options;
 use crate::secure::renewal::Renewals;

@@ -1,6 +1,6 @@
 //! Log lines for startup and shutdown. They match etcd's, because tools wait for them.
 
-use super::bind::Bound;
+use crate::bind::Bound;
 use api::Protocols;
 use config::{Config, InitialCluster, Side};
 use node::{Handle, Settings};

@@ -1,8 +1,8 @@
 //! Binds the ports and opens the data of a member. If that finds damage, the data is repaired and opened again.
 
-use super::bind::{self, Bound};
 use super::lifecycle_log;
 use crate::StartError;
+use crate::bind::{self, Bound};
 use crate::boot::{self, Booted, Plan};
 use crate::seed::seed;
 use config::{Config, InitialCluster};

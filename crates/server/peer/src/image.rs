@@ -1,39 +1,58 @@
 //! The snapshot that a member requests before its start, to replace its damaged store. Only Quorate has these paths.
 //!
-//! The response has the body of raft's snapshot request, followed by the CRC-32C of that body in four little-endian
-//! bytes. Applied entries are committed, so the sender needs no quorum. A snapshot has all keys and users: it must go
-//! only to a listed member that does not run.
+//! A snapshot has the body of raft's snapshot request, followed by the CRC-32C of that body in four little-endian
+//! bytes. Applied entries are committed, so the sender needs no quorum. It has all keys and users: it must go only to a
+//! listed member that does not run. A requester with a verified peer certificate gets it as the response. For any other,
+//! it is pushed to the URL in the sender's member list.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Either, Limited};
 use hyper::body::Incoming;
 use net::Dialer;
 use net::http_client::{self, Connection, RequestError};
 use raft::{Message, MessageKind, Snapshot};
 use syntax::hex;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
+use super::callback::{Callback, DELIVERY_PATH, Delivery};
 use super::frame::{self, Decoder, Received};
 use super::headers::{header, set, set_identity};
 use super::local::{SnapshotBody, SnapshotWriter};
 use super::remote::Remote;
 use super::reply::{Reply, empty, text};
 use super::settings::Identity;
+use super::snapshot::PiecesBody;
+use super::tokens::TOKEN_HEADER;
 use super::transport::Transport;
-use super::{admission, snapshot};
+use super::{admission, proof, snapshot};
 
+/// GET: responds with a snapshot.
 pub(super) const PATH: &str = "/quorate/image";
-/// Makes the checks of [`PATH`], and sends nothing.
+/// POST: sends a snapshot to [`DELIVERY_PATH`] of the requester.
+pub(super) const PUSH_PATH: &str = "/quorate/image/push";
+/// GET: says whether there is a snapshot for the requester, and sends nothing.
 pub(super) const CHECK_PATH: &str = "/quorate/image/check";
 /// In the request: the lowest index of a usable snapshot.
 const INDEX_HEADER: &str = "x-quorate-min-index";
-/// In the response: the length of the database.
+/// With a snapshot: the length of the database.
 const SIZE_HEADER: &str = "x-quorate-size";
 /// The size limit of the text of a refusal.
 const REFUSAL_BYTES_MAX: usize = 1024;
+/// The status of [`PATH`] that makes a requester use [`PUSH_PATH`].
+const NEEDS_CERTIFICATE: StatusCode = StatusCode::UNAUTHORIZED;
+/// Only older builds show this text.
+const NO_CERTIFICATE: &str = "this peer responds with a snapshot only to a verified peer certificate: upgrade the \
+                              requester, which then receives it at its peer URL";
+/// The status of [`PUSH_PATH`] if the requester was not found at its URLs.
+const NOT_REACHED: StatusCode = StatusCode::FAILED_DEPENDENCY;
+
+/// The status and the text of a response.
+type Refusal = (StatusCode, String);
 
 /// Allows one transfer to a member. The thread that reads the store holds it, because it outlives a cancelled request.
 struct SendPermit(Arc<Remote>);
@@ -44,31 +63,30 @@ impl Drop for SendPermit {
     }
 }
 
-/// Serves both paths.
+/// Serves all three paths.
 pub(super) async fn handle(transport: &Transport, request: Request<Incoming>) -> Reply {
     if let Some(refusal) = admission::check_member(transport, &request) {
         return refusal;
     }
-    let permit = match admit(transport, &request) {
-        Ok(_) if request.uri().path() == CHECK_PATH => return empty(StatusCode::OK),
-        Ok(permit) => permit,
-        Err((status, reason)) => return text(status, reason),
+    let (has_certificate, (head, _)) = (proof::has_certificate(&request), request.into_parts());
+    let result = match head.uri.path() {
+        CHECK_PATH => admit(transport, &head.headers).map(|_| empty(StatusCode::OK)),
+        PUSH_PATH => push(transport, &head.headers).await,
+        _ if has_certificate => respond(transport, &head.headers).await,
+        _ => Err((NEEDS_CERTIFICATE, NO_CERTIFICATE.to_owned())),
     };
-    let local = transport.local.clone();
-    let created = tokio::task::spawn_blocking(move || local.snapshot().map(|snapshot| (snapshot, permit))).await;
-    match created.unwrap_or_else(|error| Err(error.into())) {
-        Ok((snapshot, permit)) => respond(snapshot, permit),
-        Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, &format!("cannot create a snapshot: {error}")),
-    }
+    result.unwrap_or_else(|(status, reason)| text(status, &reason))
 }
 
-fn admit(transport: &Transport, request: &Request<Incoming>) -> Result<SendPermit, (StatusCode, &'static str)> {
-    let index_min = header(request.headers(), INDEX_HEADER).and_then(|index| index.parse::<u64>().ok());
-    let index_min = index_min.ok_or((StatusCode::BAD_REQUEST, "the request names no index"))?;
-    let remote = admission::sender(request.headers()).and_then(|id| transport.member(id));
-    let remote = remote.ok_or((StatusCode::FORBIDDEN, "the requester is not in the peer's member list"))?;
+fn admit(transport: &Transport, headers: &HeaderMap) -> Result<SendPermit, Refusal> {
+    let refusal = |status, reason: &str| (status, reason.to_owned());
+    let index_min = header(headers, INDEX_HEADER).and_then(|index| index.parse::<u64>().ok());
+    let index_min = index_min.ok_or_else(|| refusal(StatusCode::BAD_REQUEST, "the request names no index"))?;
+    let remote = admission::sender(headers).and_then(|id| transport.member(id));
+    let remote =
+        remote.ok_or_else(|| refusal(StatusCode::FORBIDDEN, "the requester is not in the peer's member list"))?;
     if remote.active_since().is_some() {
-        return Err((StatusCode::CONFLICT, "a member with the requester's id is connected to the peer"));
+        return Err(refusal(StatusCode::CONFLICT, "a member with the requester's id is connected to the peer"));
     }
     let reason = match transport.local.trusted_index() {
         None => "a CORRUPT alarm concerns the peer",
@@ -76,10 +94,51 @@ fn admit(transport: &Transport, request: &Request<Incoming>) -> Result<SendPermi
         Some(_) if remote.is_sending_snapshot.swap(true, Ordering::Relaxed) => "a snapshot is already being sent",
         Some(_) => return Ok(SendPermit(remote)),
     };
-    Err((StatusCode::SERVICE_UNAVAILABLE, reason))
+    Err(refusal(StatusCode::SERVICE_UNAVAILABLE, reason))
 }
 
-fn respond(SnapshotBody { meta, data, size_bytes, write }: SnapshotBody, permit: SendPermit) -> Reply {
+/// Sends the snapshot as the response.
+async fn respond(transport: &Transport, headers: &HeaderMap) -> Result<Reply, Refusal> {
+    let (headers, body, _) = create(transport, admit(transport, headers)?).await?;
+    let mut response = Response::new(Either::Right(Either::Right(body)));
+    *response.headers_mut() = headers;
+    Ok(response)
+}
+
+/// Begins to send the snapshot to the listed URL at which the requester answers.
+async fn push(transport: &Transport, headers: &HeaderMap) -> Result<Reply, Refusal> {
+    // The proof comes first, so that a stranger cannot hold the permit.
+    let url = proof::locate_sender(transport, headers).await.map_err(|reason| (NOT_REACHED, reason))?;
+    let (permit, timeouts) = (admit(transport, headers)?, transport.timeouts);
+    let connection = Connection::open(&transport.dialer, &url, timeouts.dial, timeouts.snapshot).await;
+    let mut connection = connection.map_err(|error| (NOT_REACHED, error.to_string()))?;
+    let (image_headers, body, done) = create(transport, permit).await?;
+    let mut request = http_client::request(Method::POST, &url, DELIVERY_PATH, body.boxed());
+    request.headers_mut().extend(image_headers);
+    set(request.headers_mut(), TOKEN_HEADER, header(headers, TOKEN_HEADER).unwrap_or_default());
+    transport.runtimes.links.spawn(os::threads::guarded(async move {
+        // The receiver closes the connection when it has read the end, which may still be in a buffer.
+        let abandoned = async {
+            let _ended = done.await;
+            tokio::time::sleep(timeouts.snapshot).await;
+        };
+        tokio::select! {
+            _ = connection.request(request) => {}
+            () = abandoned => {}
+        }
+    }));
+    Ok(empty(StatusCode::ACCEPTED))
+}
+
+/// The headers and the body of a snapshot. The receiver resolves when the body has ended.
+async fn create(
+    transport: &Transport,
+    permit: SendPermit,
+) -> Result<(HeaderMap, PiecesBody, oneshot::Receiver<()>), Refusal> {
+    let local = transport.local.clone();
+    let created = tokio::task::spawn_blocking(move || local.snapshot().map(|snapshot| (snapshot, permit))).await;
+    let (SnapshotBody { meta, data, size_bytes, write }, permit) = (created.unwrap_or_else(|error| Err(error.into())))
+        .map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, format!("cannot create a snapshot: {error}")))?;
     let to = permit.0.id;
     tracing::warn!("remote-peer-id" = %hex(to), "snapshot-index" = meta.index, bytes = size_bytes, "sending database snapshot to a member that repairs its data");
     let mut message = Message::new(MessageKind::Snap, to);
@@ -94,11 +153,11 @@ fn respond(SnapshotBody { meta, data, size_bytes, write }: SnapshotBody, permit:
         })?;
         sink(&checksum.to_le_bytes()).map(|()| transfer.end())
     });
-    let (body, _) = snapshot::stream(head, write);
-    let mut response = Response::new(Either::Right(Either::Right(body)));
-    set(response.headers_mut(), "content-type", "application/octet-stream");
-    set(response.headers_mut(), SIZE_HEADER, &size_bytes.to_string());
-    response
+    let (body, done) = snapshot::stream(head, write);
+    let mut headers = HeaderMap::new();
+    set(&mut headers, "content-type", "application/octet-stream");
+    set(&mut headers, SIZE_HEADER, &size_bytes.to_string());
+    Ok((headers, body, done))
 }
 
 /// Why a peer has not provided a snapshot. The message does not include the URL.
@@ -110,6 +169,12 @@ pub enum ImageError {
     /// The requester is no longer a member.
     #[error("the peer reports that this member was removed")]
     Removed,
+    /// The connection has no verified certificate, so only [`ImageRequest::open_pushed`] can succeed.
+    #[error("the peer has not verified a certificate of this member")]
+    NeedsPush,
+    /// The peer has not found this member at its listed URLs, and has read no data. A name may resolve later.
+    #[error("{0}")]
+    NotReached(String),
     /// Any other refusal or failure. Another attempt may succeed.
     #[error("{0}")]
     Failed(String),
@@ -142,7 +207,7 @@ impl ImageRequest<'_> {
     /// # Errors
     /// If it would not.
     pub async fn check(&self, url: &str) -> Result<(), ImageError> {
-        self.send(url, CHECK_PATH).await.map(drop)
+        self.send(url, CHECK_PATH, None).await.map(drop)
     }
 
     /// Begins the transfer. Returns the position and the data of the snapshot message, and the database.
@@ -150,8 +215,31 @@ impl ImageRequest<'_> {
     /// # Errors
     /// If the peer refuses, or its response is invalid.
     pub async fn open(&self, url: &str) -> Result<(Snapshot, ImageBody), ImageError> {
-        let (head, mut body) = self.send(url, PATH).await?.into_parts();
-        let size_bytes = header(&head.headers, SIZE_HEADER).and_then(|size| size.parse().ok());
+        let (head, body) = self.send(url, PATH, None).await?.into_parts();
+        self.begin(&head.headers, body, JoinSet::new()).await
+    }
+
+    /// Like [`ImageRequest::open`], but the peer sends the snapshot to `callback`. Its ports close when that begins.
+    ///
+    /// # Errors
+    /// If the peer refuses, or its snapshot is invalid.
+    pub async fn open_pushed(&self, url: &str, callback: Callback) -> Result<(Snapshot, ImageBody), ImageError> {
+        let Delivery { request, connections } = tokio::select! {
+            Err(error) = self.send(url, PUSH_PATH, Some(&callback.token)) => return Err(error),
+            delivery = callback.delivery() => delivery,
+        };
+        drop(callback);
+        let (head, body) = request.into_parts();
+        self.begin(&head.headers, body, connections).await
+    }
+
+    async fn begin(
+        &self,
+        headers: &HeaderMap,
+        mut body: Incoming,
+        connections: JoinSet<()>,
+    ) -> Result<(Snapshot, ImageBody), ImageError> {
+        let size_bytes = header(headers, SIZE_HEADER).and_then(|size| size.parse().ok());
         let left_bytes = size_bytes.ok_or_else(|| failed("the response has no size"))?;
         let (mut decoder, mut received) = (Decoder::before_snapshot(), Vec::new());
         let snapshot = loop {
@@ -168,25 +256,33 @@ impl ImageRequest<'_> {
         let snapshot = snapshot.ok_or_else(|| failed("the response has no usable snapshot"))?;
         let unread = Bytes::from(decoder.rest().concat());
         let checksum = crc32c::crc32c(&received[..received.len() - unread.len()]);
-        Ok((snapshot, ImageBody { body, unread, left_bytes, checksum }))
+        Ok((snapshot, ImageBody { body, unread, left_bytes, checksum, _connections: connections }))
     }
 
-    async fn send(&self, url: &str, path: &str) -> Result<Response<Incoming>, ImageError> {
-        let mut request = http_client::request(Method::GET, url, path, http_client::no_body());
+    async fn send(&self, url: &str, path: &str, token: Option<&str>) -> Result<Response<Incoming>, ImageError> {
+        let method = if path == PUSH_PATH { Method::POST } else { Method::GET };
+        let mut request = http_client::request(method, url, path, http_client::no_body());
+        if let Some(token) = token {
+            set(request.headers_mut(), TOKEN_HEADER, token);
+        }
         set_identity(request.headers_mut(), &self.identity);
         set(request.headers_mut(), INDEX_HEADER, &self.index_min.to_string());
         let stream = self.dialer.dial(url).await.map_err(failed)?;
         let response = Connection::over(url, stream).await?.request(request).await?;
         let cluster = header(response.headers(), "x-etcd-cluster-id");
         match (response.status(), cluster.map(|id| id == hex(self.identity.cluster_id))) {
-            (StatusCode::OK, Some(true)) => Ok(response),
+            (StatusCode::OK | StatusCode::ACCEPTED, Some(true)) => Ok(response),
+            (NEEDS_CERTIFICATE, Some(true)) => Err(ImageError::NeedsPush),
             (StatusCode::GONE, Some(true)) => Err(ImageError::Removed),
             (StatusCode::NOT_FOUND, None) => Err(ImageError::Unsupported),
             (status, _) => {
                 let body = Limited::new(response.into_body(), REFUSAL_BYTES_MAX).collect().await;
                 let body = body.map(|body| body.to_bytes()).unwrap_or_default();
                 let reason = String::from_utf8_lossy(&body).trim().replace(char::is_control, " ");
-                Err(failed(format!("status {}: {reason}", status.as_u16())))
+                Err(match status {
+                    NOT_REACHED => ImageError::NotReached(reason),
+                    _ => failed(format!("status {}: {reason}", status.as_u16())),
+                })
             }
         }
     }
@@ -198,6 +294,8 @@ pub struct ImageBody {
     unread: Bytes,
     left_bytes: u64,
     checksum: u32,
+    /// The tasks that receive a pushed snapshot.
+    _connections: JoinSet<()>,
 }
 
 impl ImageBody {

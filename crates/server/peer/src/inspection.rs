@@ -1,12 +1,15 @@
 //! Asks another member for its state or activity, through a path on the peer port that only Quorate has.
 
 use bytes::Bytes;
-use http::{Method, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use net::http_client;
 use prost::Message as _;
 use proto::quoratepb::PeerRequest;
 
 use super::exchange::exchange;
+use super::headers::set;
+use super::proof;
+use super::tokens::TOKEN_HEADER;
 use super::transport::Transport;
 
 /// The body of the request is a [`PeerRequest`].
@@ -23,14 +26,25 @@ pub enum InspectError {
     Refused(String),
 }
 
+/// Checks a request without a peer certificate. The activity has keys, users and the addresses of clients, for whichever
+/// user the request names, so only a member gets it. An observation has none of these.
+pub(super) async fn admit(transport: &Transport, request: &PeerRequest, headers: &HeaderMap) -> Result<(), String> {
+    if request.activity.is_some() {
+        proof::locate_sender(transport, headers).await?;
+    }
+    Ok(())
+}
+
 /// See [`Peers::inspect`](crate::Peers::inspect).
 pub(super) async fn ask(transport: &Transport, id: u64, request: &PeerRequest) -> Result<Option<Bytes>, InspectError> {
     let Some(remote) = transport.member(id) else { return Ok(None) };
     let Some(url) = remote.url() else { return Ok(None) };
+    let issued = transport.tokens.issue();
     let build = || {
         let body = http_client::full_body(request.encode_to_vec().into());
         let mut request = http_client::request(Method::POST, &url, PATH, body);
         transport.add_identity(request.headers_mut(), Some(id));
+        set(request.headers_mut(), TOKEN_HEADER, &issued.token);
         request
     };
     match exchange(transport, &remote, &url, build).await? {

@@ -20,10 +20,12 @@
 //! - other requests: `snapshot`, `image`, `lease`, `promotion`, `rejoin`, `chain`, `hashes`, `membership`, `inspection`
 //! - the peer listener: `server`, `admission`, `other_histories`
 //! - explanations for the operator: `refusals`, `tls_errors`
+//! - who has sent a request: `proof`, `tokens`; the listener of a member that has not started: `callback`
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod admission;
+mod callback;
 mod chain;
 mod chunks;
 mod exchange;
@@ -43,6 +45,7 @@ mod outbox;
 mod pipeline;
 mod probe;
 mod promotion;
+mod proof;
 mod reader;
 mod refusals;
 mod rejoin;
@@ -54,6 +57,7 @@ mod settings;
 mod snapshot;
 mod stats;
 mod tls_errors;
+mod tokens;
 mod transport;
 mod wire;
 
@@ -67,6 +71,7 @@ use proto::quoratepb::PeerRequest;
 use raft::{Message, MessageKind};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use callback::Callback;
 pub use hashes::PeerHash;
 pub use image::{ImageBody, ImageError, ImageRequest};
 pub use inspection::InspectError;
@@ -119,6 +124,7 @@ impl Peers {
             rejections: net::Rejections::for_peers(),
             receiving: std::sync::Mutex::default(),
             inspections: std::sync::OnceLock::new(),
+            tokens: tokens::Tokens::default(),
         };
         Peers { transport: Arc::new(transport) }
     }
@@ -294,7 +300,7 @@ impl Peers {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let stream = WriteTimeout::over(stream, self.transport.timeouts.write);
-        server::serve_connection(self.transport.clone(), stream, Some(address), None).await;
+        server::serve_connection(self.transport.clone(), stream, Some(address), None, false).await;
     }
 
     /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.

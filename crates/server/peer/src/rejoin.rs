@@ -1,12 +1,15 @@
 //! The requests of a member that has lost its data ([`member::rejoin`]). It has no id, and therefore no transport.
 //!
-//! Both routes carry JSON. etcd answers them with 404.
+//! Both routes carry JSON. etcd answers them with 404. The leader must never remove a member for a requester that it
+//! has not found at that member's URLs: a copy of a configuration would replace the original whenever that restarts.
 
+use super::callback::Callback;
 use super::local::RejoinError;
+use super::proof;
 use super::reply::{self, Reply, text};
 use super::transport::Transport;
 use http::{Method, StatusCode};
-use member::rejoin::Request;
+use member::rejoin::{Refusal, Request};
 use net::Dialer;
 use net::http_client::{self, Connection};
 use serde::{Deserialize, Serialize};
@@ -23,15 +26,42 @@ struct Body {
     peer_urls: Vec<String>,
     old: Option<u64>,
     stored: Option<u64>,
+    /// See `proof`. Older builds neither send nor read it.
+    token: Option<String>,
 }
 
 pub(super) async fn handle(transport: &Transport, body: &[u8]) -> Reply {
     match serde_json::from_slice(body) {
-        Ok(Body { cluster_id, peer_urls, old, stored }) if cluster_id == transport.identity.cluster_id => {
-            reply::json(to_json(&transport.local.rejoin(Request { peer_urls, old, stored }).await))
+        Ok(Body { cluster_id, peer_urls, old, stored, token }) if cluster_id == transport.identity.cluster_id => {
+            reply::json(to_json(&decide(transport, Request { peer_urls, old, stored }, token).await))
         }
         Ok(_) => text(StatusCode::PRECONDITION_FAILED, "the request is for another cluster"),
         Err(error) => text(StatusCode::BAD_REQUEST, &format!("invalid request to rejoin: {error}")),
+    }
+}
+
+async fn decide(transport: &Transport, request: Request, token: Option<String>) -> Result<u64, RejoinError> {
+    let outdated = RejoinError::from(Refusal::Outdated);
+    // A request that names no old id removes nobody, and is outdated if a removal is the next step. Only the leader gets
+    // that far, so the refusals of the others cannot hide its answer.
+    let (id, successor) = match transport.local.rejoin(Request { old: None, ..request.clone() }).await {
+        Ok(successor) => (successor, Some(successor)),
+        Err(error) if error == outdated => (request.old.ok_or(error)?, None),
+        Err(error) => return Err(error),
+    };
+    let Some(token) = token else {
+        let reason =
+            "the requester runs an older Quorate, which cannot prove that it is at these peer URLs: upgrade it";
+        return successor.ok_or_else(|| RejoinError::Refused { reason: reason.to_owned(), is_final: true });
+    };
+    // The link to a successor that was just added may not exist yet. The requester then asks again.
+    let remote = transport.member(id).ok_or(outdated)?;
+    // The refusal is not final, because the name of a new machine may resolve only later.
+    let located = proof::locate(transport, &remote, &token).await;
+    located.map_err(|error| RejoinError::Refused { reason: error.to_string(), is_final: false })?;
+    match successor {
+        Some(id) => Ok(id),
+        None => transport.local.rejoin(request).await,
     }
 }
 
@@ -49,19 +79,22 @@ pub async fn fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Vec
     response.and_then(|response| serde_json::from_slice(response.body()).ok()).unwrap_or_default()
 }
 
-/// Asks the peer at `url` for the id under which this member may join. The request is safe to repeat.
+/// Asks the peer at `url` for the id under which this member may join. The request is safe to repeat. It must be
+/// awaited within [`Callback::during`].
 ///
 /// # Errors
 /// If that peer is not the leader, refuses, or does not respond.
 pub async fn request_rejoin(
     dialer: &Dialer,
+    callback: &Callback,
     url: &str,
     cluster_id: u64,
     Request { peer_urls, old, stored }: Request,
     timeout: Duration,
 ) -> Result<u64, RejoinError> {
     let failed = |error: &dyn std::fmt::Display| RejoinError::Failed(format!("{url}: {error}"));
-    let body = http_client::full_body(to_json(&Body { cluster_id, peer_urls, old, stored }).into());
+    let token = Some(callback.token.to_string());
+    let body = http_client::full_body(to_json(&Body { cluster_id, peer_urls, old, stored, token }).into());
     let exchange = async {
         let mut connection = Connection::open(dialer, url, timeout, timeout).await?;
         let response = connection.request(http_client::request(Method::POST, url, PATH, body)).await?;

@@ -144,6 +144,11 @@ impl Remote {
         (remote, inbox)
     }
 
+    /// All URLs of the peer.
+    pub fn urls(&self) -> Vec<String> {
+        lock(&self.urls).all.clone()
+    }
+
     /// Whether the peer last connected as a version of Quorate without authentication.
     pub fn lacks_auth(&self) -> bool {
         self.lacks_auth.load(Ordering::Relaxed)

@@ -29,6 +29,7 @@ use tokio::time::timeout;
 use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
 use super::headers::{header, set, set_card};
 use super::local::LeaseError;
+use super::proof::{self, HasCertificate};
 use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
@@ -84,8 +85,9 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
                 let _slower = socket.set_nodelay();
                 match timeout(HEAD_TIMEOUT, open_stream(&security, socket, &transport.rejections)).await {
                     Ok(Ok(stream)) => {
+                        let has_certificate = stream.peer_certificate().is_some();
                         let stream = WriteTimeout::over(stream, transport.timeouts.write);
-                        serve_connection(transport.clone(), stream, address, Some(id)).await;
+                        serve_connection(transport.clone(), stream, address, Some(id), has_certificate).await;
                     }
                     Ok(Err(rejected)) => transport.rejections.log(&rejected),
                     Err(_) => {}
@@ -102,6 +104,7 @@ pub(super) async fn serve_connection<S>(
     stream: WriteTimeout<S>,
     address: Option<SocketAddr>,
     slot: Option<SlotId>,
+    has_certificate: bool,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -117,6 +120,7 @@ pub(super) async fn serve_connection<S>(
             slot.confirm();
         }
         request.extensions_mut().insert(admission::RemoteAddr(address));
+        request.extensions_mut().insert(HasCertificate(has_certificate));
         async move { Ok::<_, Infallible>(handle(&transport, request).await) }
     });
     let connection = http1::builder(HEAD_TIMEOUT).serve_connection(TokioIo::new(stream), service);
@@ -137,6 +141,8 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
         pipeline::PATH | pipeline::BOUND_PATH => (Method::POST, Path::Pipeline),
         "/raft/snapshot" => (Method::POST, Path::Snapshot),
         image::PATH | image::CHECK_PATH => (Method::GET, Path::Image),
+        image::PUSH_PATH => (Method::POST, Path::Image),
+        proof::PATH => (Method::GET, Path::Proof),
         "/raft/probing" => (Method::GET, Path::Probing),
         "/members" => (Method::GET, Path::Members),
         rejoin::PATH => (Method::POST, Path::Rejoin),
@@ -162,6 +168,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
             Path::Pipeline => pipeline_message(transport, request).await,
             Path::Snapshot => snapshot(transport, request).await,
             Path::Image => image::handle(transport, request).await,
+            Path::Proof => proof::answer(transport.tokens.contain(request.headers())),
             Path::Stream => admission::stream(transport, &path, &request),
             Path::Probing => probing(),
             Path::Members => members(transport.local.members()),
@@ -191,6 +198,7 @@ enum Path {
     Pipeline,
     Snapshot,
     Image,
+    Proof,
     Stream,
     Probing,
     Members,
@@ -403,10 +411,16 @@ async fn inspect(transport: &Transport, request: Request<Incoming>) -> Reply {
     if let Some(refusal) = admission::check_member(transport, &request) {
         return refusal;
     }
+    let unverified = (!proof::has_certificate(&request)).then(|| request.headers().clone());
     let query = match read_message(transport, request).await {
         Ok(query) => query,
         Err(refusal) => return *refusal,
     };
+    if let Some(headers) = unverified
+        && let Err(reason) = inspection::admit(transport, &query, &headers).await
+    {
+        return text(StatusCode::FORBIDDEN, &reason);
+    }
     let (sender, answer) = tokio::sync::oneshot::channel();
     // Without a queue, or if it is full, the sender is dropped.
     drop(transport.inspections.get().map(move |queue| queue.try_send((query, sender))));

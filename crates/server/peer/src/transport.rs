@@ -13,6 +13,7 @@ use super::other_histories::OtherHistories;
 use super::remote::Remote;
 use super::sender_filter::SenderFilter;
 use super::settings::{Identity, Runtimes, Timeouts};
+use super::tokens::Tokens;
 use net::Dialer;
 use syntax::hex;
 use telemetry::logging::throttle::Throttle;
@@ -39,6 +40,8 @@ pub(super) struct Transport {
     /// The senders of the snapshots that are being received.
     pub receiving: Mutex<BTreeSet<Sender>>,
     pub inspections: std::sync::OnceLock<tokio::sync::mpsc::Sender<Inspection>>,
+    /// The tokens of this member's requests in progress.
+    pub tokens: Tokens,
 }
 
 /// The request of another member for this member's state or activity, and where the encoded answer goes.

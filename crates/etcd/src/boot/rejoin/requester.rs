@@ -3,6 +3,7 @@
 use super::survey::Survey;
 use crate::boot::errors::{advice_to_add, lost_data};
 use crate::boot::learners::refuse_many_learners;
+use crate::boot::peer_ports::PeerPorts;
 use crate::boot::plan::Plan;
 use crate::boot::refusals::{remember_run, resolve};
 use crate::{StartError, notify};
@@ -12,7 +13,7 @@ use member::boot::Start;
 use member::log::Identity;
 use member::rejoin::{self, Data, Refusal, Request, Step};
 use net::Dialer;
-use peer::RejoinError;
+use peer::{Callback, RejoinError};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use store::roster::{Member, identity};
@@ -44,6 +45,7 @@ pub struct Admitted {
 pub struct Requester<'a> {
     config: &'a Config,
     dialer: &'a Dialer,
+    ports: PeerPorts<'a>,
     data: Data,
     /// It never changes once it is known.
     cluster_id: Option<u64>,
@@ -61,7 +63,7 @@ impl<'a> Requester<'a> {
         let named = config.join_cluster().ok().and_then(|mut cluster| cluster.members.remove(&config.name));
         let own_urls = named.as_ref().filter(|_| !is_advertised).unwrap_or(&config.initial_advertise_peer_urls);
         let (own_urls, peers) = (url::to_strings(own_urls), peers.iter().cloned().collect());
-        Requester { config, dialer, data, cluster_id, own_urls, peers }
+        Requester { config, dialer, ports: PeerPorts::new(config), data, cluster_id, own_urls, peers }
     }
 
     /// Asks all known peers.
@@ -177,10 +179,10 @@ impl<'a> Requester<'a> {
         }
     }
 
-    /// Sends `request` to all peers in `survey`. Returns the leader's answer, or else the most specific error.
+    /// Sends `request`, and listens at the peer URLs meanwhile, where the leader looks for its sender.
     ///
     /// # Errors
-    /// If this member's URLs are in use. A copy that waited would replace the original at its next restart.
+    /// If this member's URLs are in use, or its ports cannot be opened.
     async fn ask(&self, survey: &Survey, request: &Request) -> Result<Result<u64, RejoinError>, StartError> {
         if let Some((url, _)) = Survey::take(self.dialer, &self.own_urls).await.lists.first() {
             return Err(StartError::Config(format!(
@@ -188,23 +190,29 @@ impl<'a> Requester<'a> {
                  give it its own --name and --initial-advertise-peer-urls, and add it with `etcdctl member add`"
             )));
         }
+        let (callback, _files) = self.ports.open().await?;
+        Ok(callback.during(self.ask_all(&callback, survey, request)).await)
+    }
+
+    /// Asks all peers in `survey`. Returns the leader's answer, or else the most specific error.
+    async fn ask_all(&self, callback: &Callback, survey: &Survey, request: &Request) -> Result<u64, RejoinError> {
         let timeout = 2 * member::limits::request_timeout(self.config.election_timeout);
         let mut answers: FuturesUnordered<_> = (survey.lists.iter())
-            .map(|(url, list)| peer::request_rejoin(self.dialer, url, list.id, request.clone(), timeout))
+            .map(|(url, list)| peer::request_rejoin(self.dialer, callback, url, list.id, request.clone(), timeout))
             .collect();
         let mut errors = Vec::new();
         while let Some(answer) = answers.next().await {
             match answer {
-                Ok(_) | Err(RejoinError::Refused { .. }) => return Ok(answer),
+                Ok(_) | Err(RejoinError::Refused { .. }) => return answer,
                 Err(error) => errors.push(error),
             }
         }
-        Ok(Err(errors.into_iter().min().unwrap_or_else(|| {
+        Err(errors.into_iter().min().unwrap_or_else(|| {
             RejoinError::Failed(format!(
                 "no other member responds ({}): start them, or see docs/guides/repair.md, \"The majority is lost\"",
                 survey.failures.join("; ")
             ))
-        })))
+        }))
     }
 
     /// `survey` has a list, because an id comes only from a peer in it.

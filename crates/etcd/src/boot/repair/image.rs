@@ -3,6 +3,8 @@
 //! All peers are asked at once, and those that agree send in turn. A slow one loses its turn, and has more time in the
 //! next. The disk is used on the calling thread, so that no write outlives a cancelled start and its locks.
 
+use crate::StartError;
+use crate::boot::peer_ports::PeerPorts;
 use config::Config;
 use disk::{Disk, DiskFile, OsDisk, OsFile};
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -49,6 +51,8 @@ enum PeerError {
     Local(#[from] Fault),
     #[error(transparent)]
     Request(#[from] ImageError),
+    #[error(transparent)]
+    Ports(#[from] StartError),
     #[error("timed out")]
     TimedOut(#[from] tokio::time::error::Elapsed),
 }
@@ -71,7 +75,7 @@ pub async fn fetch(
     let peer_urls = syntax::url::to_strings(&config.initial_advertise_peer_urls);
     let request = ImageRequest { dialer, identity: peer::Identity { member_id, cluster_id, peer_urls }, index_min };
     let deadline = Instant::now() + (config.election_timeout * RETRY_ELECTIONS).min(RETRY_TIME_MAX);
-    let fetch = &Fetch { request, disk, options, deadline, turn: Mutex::default() };
+    let fetch = &Fetch { request, ports: PeerPorts::new(config), disk, options, deadline, turn: Mutex::default() };
     let mut peers: FuturesUnordered<_> =
         urls.iter().map(|url| async move { (url, fetch.try_peer(url).await) }).collect();
     let (mut reasons, mut is_removed) = (Vec::new(), false);
@@ -90,6 +94,7 @@ pub async fn fetch(
 
 struct Fetch<'a> {
     request: ImageRequest<'a>,
+    ports: PeerPorts<'a>,
     disk: &'a OsDisk,
     options: &'a Options,
     /// A peer that still refuses at this time is not asked again.
@@ -100,13 +105,21 @@ struct Fetch<'a> {
 
 impl Fetch<'_> {
     async fn try_peer(&self, url: &str) -> Result<Report, PeerError> {
-        let mut transfers = 0;
+        let (mut transfers, mut warnings) = (0, Throttle::new(LOG_INTERVAL));
         loop {
             // The peer needs a moment to end a transfer that this member has abandoned.
             let grace = if transfers == 0 { Duration::ZERO } else { STEP_TIMEOUTS[transfers] };
             self.await_consent(url, self.deadline.max(Instant::now() + grace.min(RETRY_TIME_MAX))).await?;
-            let _turn = self.turn.lock().await;
+            let turn = self.turn.lock().await;
             let result = self.transfer(url, STEP_TIMEOUTS[transfers]).await;
+            drop(turn);
+            // The name of a machine that has just started may not resolve yet.
+            if let Err(PeerError::Request(error @ ImageError::NotReached(_))) = &result
+                && Instant::now() < self.deadline
+            {
+                pause(url, error, &mut warnings).await;
+                continue;
+            }
             transfers += 1;
             match result {
                 Err(error) if transfers < STEP_TIMEOUTS.len() && !matches!(error, PeerError::Local(_)) => {
@@ -129,15 +142,21 @@ impl Fetch<'_> {
             if Instant::now() >= deadline {
                 return Err(error);
             }
-            if warnings.due(&error.to_string(), Instant::now().into()).is_some() {
-                tracing::warn!("remote-peer-url" = url, %error, "a peer provides no snapshot for the repair; will retry");
-            }
-            sleep(RETRY_PAUSE).await;
+            pause(url, &error, &mut warnings).await;
         }
     }
 
     async fn transfer(&self, url: &str, step_timeout: Duration) -> Result<Report, PeerError> {
-        let (snapshot, body) = timeout(step_timeout, self.request.open(url)).await??;
+        let opening = async {
+            match self.request.open(url).await {
+                Err(ImageError::NeedsPush) => {
+                    let (callback, _files) = self.ports.open().await?;
+                    Ok::<_, PeerError>(self.request.open_pushed(url, callback).await?)
+                }
+                opened => Ok(opened?),
+            }
+        };
+        let (snapshot, body) = timeout(step_timeout, opening).await??;
         let (index, bytes) = (snapshot.meta.index, body.left_bytes());
         tracing::info!("remote-peer-url" = url, "snapshot-index" = index, bytes, "receiving a snapshot for the repair");
         // The name is constant, so that interrupted starts leave at most one file.
@@ -156,6 +175,13 @@ impl Fetch<'_> {
             fault => fault.into(),
         })
     }
+}
+
+async fn pause(url: &str, error: &impl std::fmt::Display, warnings: &mut Throttle) {
+    if warnings.due(&error.to_string(), Instant::now().into()).is_some() {
+        tracing::warn!("remote-peer-url" = url, %error, "a peer provides no snapshot for the repair; will retry");
+    }
+    sleep(RETRY_PAUSE).await;
 }
 
 async fn receive(mut body: ImageBody, file: OsFile, step_timeout: Duration) -> Result<(), PeerError> {

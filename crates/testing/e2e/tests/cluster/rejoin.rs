@@ -118,6 +118,33 @@ async fn guards_leave_the_members_unchanged() {
 }
 
 #[tokio::test]
+async fn a_copy_of_the_configuration_does_not_replace_a_member_that_restarts() {
+    let mut cluster = Cluster::start("rejoin-copy", 3, &REJOIN).await;
+    cluster.make_leader(0).await;
+    cluster.wait_for_membership().await;
+    let before = ids(&cluster.members[0]).await;
+    let header = cluster.members[2].status().await.and_then(|status| status.header).expect("a header");
+    let (ports, original) = (&cluster.ports, &mut cluster.members[2]);
+    let mut copy = Member::new("copy", testkit::our_program(), &cluster.directory, ports.port(6), ports.port(7));
+    copy.arguments.clone_from(&original.arguments);
+    copy.flags(&["--data-dir", &copy.data.display().to_string(), "--listen-peer-urls", &copy.peer_url()]);
+    original.terminate().await;
+    start_until(&mut copy, "the requester does not answer at the peer URLs").await;
+
+    // An older build sends no token.
+    let (cluster_id, old, url) = (header.cluster_id, header.member_id, original.peer_url());
+    let request = format!(r#"{{"cluster_id":{cluster_id},"peer_urls":["{url}"],"old":{old}}}"#);
+    let answer = http1::post(cluster.members[0].peer_port, "/quorate/rejoin", &request).await;
+    assert!(answer.text().contains("runs an older Quorate"), "{answer:?}");
+    assert_eq!(answer.json()["Err"]["Refused"]["is_final"], true);
+
+    start_until(&mut cluster.members[2], "ready to serve").await;
+    assert_eq!(copy.ended().await.code(), Some(1));
+    assert!(copy.log_tail(1).contains("a member is still running at"), "{}", copy.log_tail(5));
+    assert_eq!((cluster.id(2).await, ids(&cluster.members[0]).await), (old, before));
+}
+
+#[tokio::test]
 async fn the_leader_must_opt_in_and_a_removed_member_stays_out() {
     let mut cluster = Cluster::plan("rejoin-opt-in", 3, &[]);
     cluster.members[1..].iter_mut().for_each(|member| member.flags(&REJOIN));

@@ -2,17 +2,28 @@
 
 use super::support::{await_log, expect_refusal, expect_values, fill, flip, repairs};
 use crate::SHORT;
+use crate::rejoin::{REJOIN, expect_voter};
+use prost::Message;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType};
+use proto::quoratepb::PeerRequest;
 use rustix::process::Signal;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use testkit::certificates::{self, authority, sign};
 use testkit::damage::Log;
 use testkit::{Cluster, Member, http1, in_time, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
+const SENDING: &str = "sending database snapshot to a member that repairs";
+
 /// Returns the indexes of a stopped follower with a damaged store, and of the two other members.
 async fn damaged(title: &str) -> (Cluster, usize, Vec<usize>) {
-    let mut cluster = Cluster::start(title, 3, &["--strict-reconfig-check=false"]).await;
+    damage(Cluster::start(title, 3, &["--strict-reconfig-check=false"]).await).await
+}
+
+async fn damage(mut cluster: Cluster) -> (Cluster, usize, Vec<usize>) {
     fill(&cluster).await;
     let follower = cluster.others(cluster.leader().await)[0];
     let others = cluster.others(follower);
@@ -69,28 +80,39 @@ async fn next_request(listener: &TcpListener) -> (TcpStream, Vec<u8>) {
         while !request.ends_with(b"\r\n\r\n") {
             request.push(client.read_u8().await.ok()?);
         }
-        request.starts_with(b"GET /quorate/image").then_some((client, request))
+        String::from_utf8_lossy(&request).contains(" /quorate/image").then_some((client, request))
     })
     .await
 }
 
-/// Forwards the requests at `listener` to `port`. It changes a byte of the first snapshot, and cuts the second.
+/// Forwards the connections at `listener` to `port`. It changes a byte of the first snapshot, and cuts the second.
 async fn faulty_proxy(listener: TcpListener, port: u16) {
-    let mut snapshots = 0;
-    while snapshots < 3 {
-        let (mut client, request) = next_request(&listener).await;
-        let (mut server, mut response) = (TcpStream::connect(("127.0.0.1", port)).await.unwrap(), Vec::new());
-        server.write_all(&[&request[..request.len() - 2], b"connection: close\r\n\r\n"].concat()).await.unwrap();
-        server.read_to_end(&mut response).await.unwrap();
-        if let Some(offset) = response.windows(6).position(|bytes| bytes == b"value ") {
-            snapshots += 1;
-            match snapshots {
-                1 => response[offset] ^= 1,
-                2 => response.truncate(offset),
-                _ => {}
+    let snapshots = Arc::new(AtomicUsize::new(0));
+    while let Ok((mut client, _)) = listener.accept().await {
+        let Ok(mut server) = TcpStream::connect(("127.0.0.1", port)).await else { continue };
+        let snapshots = snapshots.clone();
+        tokio::spawn(async move {
+            let ((mut requests, mut to_client), (mut responses, mut to_server)) = (client.split(), server.split());
+            let forward = async {
+                let (mut buffer, mut number) = (vec![0; 1 << 16], None);
+                while let Ok(length @ 1..) = requests.read(&mut buffer).await {
+                    let offset = buffer[..length].windows(6).position(|bytes| bytes == b"value ");
+                    if let Some(offset) = offset.filter(|_| number.is_none()) {
+                        match *number.insert(snapshots.fetch_add(1, Ordering::Relaxed)) {
+                            0 => buffer[offset] ^= 1,
+                            1 => return to_server.write_all(&buffer[..offset]).await,
+                            _ => {}
+                        }
+                    }
+                    to_server.write_all(&buffer[..length]).await?;
+                }
+                Ok(())
+            };
+            tokio::select! {
+                _ = forward => {}
+                _ = tokio::io::copy(&mut responses, &mut to_client) => {}
             }
-        }
-        client.write_all(&response).await.unwrap();
+        });
     }
 }
 
@@ -98,15 +120,16 @@ async fn faulty_proxy(listener: TcpListener, port: u16) {
 async fn a_snapshot_that_is_changed_or_cut_in_transit_is_fetched_again() {
     let (mut cluster, follower, others) = damaged("image-transit").await;
     cluster.kill_all();
-    let (source, hidden) = (&mut cluster.members[others[0]], cluster.ports.port(6));
-    source.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{hidden}")]);
-    source.start();
-    until("the peer serves", async || http1::try_get(hidden, "/version").await.ok()).await;
-    let listener = TcpListener::bind(("127.0.0.1", source.peer_port)).await.unwrap();
+    let hidden = cluster.ports.port(6);
+    cluster.members[others[0]].start();
     let member = &mut cluster.members[follower];
-    member.flags(&SHORT);
+    member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{hidden}")]);
     member.start();
-    in_time("three snapshots", faulty_proxy(listener, hidden)).await;
+    // Until the proxy runs, the member is not at its listed URL.
+    await_log(member, "the requester does not answer at the peer URLs").await;
+    assert!(!cluster.members[others[0]].output().contains(SENDING));
+    let member = &mut cluster.members[follower];
+    tokio::spawn(faulty_proxy(TcpListener::bind(("127.0.0.1", member.peer_port)).await.unwrap(), hidden));
     expect_values(member).await;
     let output = member.output();
     assert!(output.contains("corrupted in transit") && output.contains("the transfer was interrupted"), "{output}");
@@ -127,16 +150,146 @@ async fn a_member_that_was_replaced_meanwhile_joins_as_its_successor() {
     assert_eq!(cluster.id(follower).await, successor);
 }
 
+/// Three members whose peer URLs have the scheme `https`.
+fn plan_with_peer_tls(title: &str, flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::plan(title, 3, flags);
+    for url in cluster.members.iter().map(Member::peer_url).collect::<Vec<_>>() {
+        let arguments = cluster.members.iter_mut().flat_map(|member| &mut member.arguments);
+        arguments.for_each(|argument| *argument = argument.replace(&url, &url.replace("http:", "https:")));
+    }
+    cluster
+}
+
+#[tokio::test]
+async fn a_snapshot_is_pushed_with_generated_certificates() {
+    let mut cluster = plan_with_peer_tls("image-auto-tls", &["--peer-auto-tls"]);
+    cluster.start_all();
+    let (mut cluster, follower, _) = damage(cluster).await;
+    cluster.members[follower].start();
+    expect_values(&mut cluster.members[follower]).await;
+    assert_eq!(repairs(&cluster.members[follower]), ["wal", "store-from-peer"]);
+}
+
+#[tokio::test]
+async fn a_verified_certificate_suffices_for_a_snapshot_but_not_for_a_rejoin() {
+    let mut cluster = plan_with_peer_tls("image-certificate", &REJOIN);
+    let authority = authority(&cluster.directory);
+    let pair = sign(&authority, "member", &["127.0.0.1"]);
+    for member in &mut cluster.members {
+        member.arguments.extend(certificates::flags("peer-", &pair));
+        member.flags(&[&format!("--peer-trusted-ca-file={}", authority.certificate().display())]);
+    }
+    cluster.start_all();
+    let (mut cluster, follower, others) = damage(cluster).await;
+    let old = cluster.members[others[0]].client().member_list(Default::default()).await.unwrap().members;
+    let old = old.iter().find(|member| member.name == cluster.members[follower].name).unwrap().id;
+    // Nothing that is pushed could arrive.
+    let elsewhere = format!("--listen-peer-urls=https://127.0.0.1:{}", cluster.ports.port(6));
+    cluster.members[follower].flags(&[&elsewhere]);
+    cluster.members[follower].start();
+    expect_values(&mut cluster.members[follower]).await;
+    assert_eq!(repairs(&cluster.members[follower]), ["wal", "store-from-peer"]);
+
+    let member = &mut cluster.members[follower];
+    member.kill();
+    testkit::damage::wipe(&member.data);
+    member.start();
+    await_log(member, "the requester does not answer at the peer URLs").await;
+    member.kill();
+    member.flags(&[&format!("--listen-peer-urls=https://127.0.0.1:{}", member.peer_port)]);
+    member.start();
+    expect_voter(&cluster, follower, old).await;
+}
+
+#[tokio::test]
+async fn a_stranger_gets_no_keys_while_a_member_is_down() {
+    let mut cluster = Cluster::start("image-stranger", 3, &[]).await;
+    fill(&cluster).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(leader)[0];
+    let from = cluster.id(follower).await;
+    cluster.members[follower].kill();
+    let source = &cluster.members[leader];
+    let id = source.status().await.unwrap().header.unwrap().cluster_id;
+    until("it is disconnected", async || (ask(source, id, from, "1").await == 200).then_some(())).await;
+
+    let own = TcpListener::bind("127.0.0.1:0").await.unwrap().into_std().unwrap();
+    let own_url = format!("http://{}", own.local_addr().unwrap());
+    let headers = [("x-quorate-min-index", "1"), ("x-quorate-token", "a guess"), ("x-peerurls", &own_url)];
+    let activity = PeerRequest { activity: Some(Default::default()), user: "root".to_owned() }.encode_to_vec();
+    for (line, body, status, text) in [
+        ("GET /quorate/image", &[][..], 401, "only to a verified peer certificate"),
+        ("POST /quorate/image/push", &[], 424, "does not answer at the peer URLs"),
+        ("POST /quorate/inspect", &activity, 403, "does not answer at the peer URLs"),
+    ] {
+        let answer = send(source, line, (id, from), &headers, body).await;
+        assert!(answer.status == status && answer.text().contains(text), "{line}: {answer:?}");
+    }
+    let running = cluster.id(cluster.others(leader)[1]).await;
+    let answer = send(source, "POST /quorate/inspect", (id, running), &headers, &activity).await;
+    assert!(answer.status == 403 && answer.text().contains("another process answers"), "{answer:?}");
+    assert_eq!(send(source, "POST /quorate/inspect", (id, running), &[], &activity).await.status, 403);
+    assert!(own.accept().is_err(), "the URL in a request is never called");
+    assert!(!source.output().contains(SENDING));
+
+    let activity = http1::post(source.client_port, "/v3/inspect/activity", "{}").await.json();
+    assert_eq!(activity["missing"], serde_json::json!([cluster.members[follower].name]), "a member gets it");
+}
+
+#[tokio::test]
+async fn the_port_of_a_repair_serves_only_its_own_request() {
+    let (mut cluster, follower, others) = damaged("image-port").await;
+    let id = cluster.members[others[0]].status().await.unwrap().header.unwrap().cluster_id;
+    cluster.kill_all();
+    let listener = TcpListener::bind(("127.0.0.1", cluster.members[others[0]].peer_port)).await.unwrap();
+    let member = &mut cluster.members[follower];
+    member.start();
+    for status in ["200 OK", "401 Unauthorized"] {
+        let (mut client, _) = next_request(&listener).await;
+        assert!(http1::connect(member.peer_port).await.is_err(), "the port is closed until it is needed");
+        let response = format!("HTTP/1.1 {status}\r\nx-etcd-cluster-id: {id:x}\r\ncontent-length: 0\r\n\r\n");
+        client.write_all(response.as_bytes()).await.unwrap();
+    }
+    let (_client, push) = next_request(&listener).await;
+    let push = String::from_utf8(push).unwrap();
+    let token = push.lines().find_map(|line| line.strip_prefix("x-quorate-token: ")).unwrap();
+    let call = async |method, path, token| {
+        let request = http1::request(method, path, &[("x-quorate-token", token), ("x-quorate-size", "0")], "");
+        http1::try_ask(member.peer_port, request).await.ok().map(|answer| answer.status.as_u16())
+    };
+    for path in ["/members", "/version", "/raft/probing", "/raft/stream/message/1"] {
+        assert_eq!(call("GET", path, token).await, None, "{path}");
+    }
+    for path in ["/raft", "/raft/snapshot", "/quorate/image/delivery"] {
+        assert_eq!(call("POST", path, "a guess").await, None, "{path}");
+    }
+    assert_eq!(call("GET", "/quorate/proof", "a guess").await, Some(403));
+    assert_eq!(call("GET", "/quorate/proof", token).await, Some(200), "it still waits for its snapshot");
+}
+
+/// Whether there is a snapshot for this requester.
 async fn ask(source: &Member, cluster_id: u64, from: u64, index_min: &str) -> u16 {
+    let headers = [("x-quorate-min-index", index_min)];
+    send(source, "GET /quorate/image/check", (cluster_id, from), &headers, b"").await.status.as_u16()
+}
+
+/// Sends a request such as `GET /members` in the name of a member.
+async fn send(
+    source: &Member,
+    line: &str,
+    (cluster_id, from): (u64, u64),
+    more: &[(&str, &str)],
+    body: &[u8],
+) -> http1::Answer {
+    let (method, path) = line.split_once(' ').unwrap();
     let (cluster_id, from) = (format!("{cluster_id:x}"), format!("{from:x}"));
     let headers = [
         ("x-etcd-cluster-id", &*cluster_id),
         ("x-server-from", &from),
         ("x-server-version", syntax::version::SERVER),
         ("x-min-cluster-version", syntax::version::MIN_CLUSTER),
-        ("x-quorate-min-index", index_min),
     ];
-    http1::ask(source.peer_port, http1::request("GET", "/quorate/image", &headers, "")).await.status.as_u16()
+    http1::ask(source.peer_port, http1::request(method, path, &[&headers[..], more].concat(), body)).await
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpSocket, UnixListener};
 const BACKLOG: u32 = 4096;
 
 /// A bound listener.
-pub(super) struct Bound {
+pub(crate) struct Bound {
     pub listener: Listener,
     /// The address to show in the log.
     pub address: String,
@@ -39,7 +39,7 @@ impl Bound {
 }
 
 /// The URLs of listeners, with the ports that were assigned.
-pub(super) fn urls(listeners: &[Bound]) -> Vec<String> {
+pub(crate) fn urls(listeners: &[Bound]) -> Vec<String> {
     let mut urls = Vec::new();
     for Bound { listener, address, is_plain, is_secure } in listeners {
         let scheme = if matches!(listener, Listener::Unix(_)) { "unix" } else { "http" };
@@ -51,7 +51,7 @@ pub(super) fn urls(listeners: &[Bound]) -> Vec<String> {
 
 /// The socket files that this member has created. They are removed on drop.
 #[derive(Default)]
-pub(super) struct Files(Vec<File>);
+pub(crate) struct Files(Vec<File>);
 
 struct File {
     path: PathBuf,
@@ -69,7 +69,7 @@ impl Drop for File {
 }
 
 /// Binds each address once: `http` and `https` URLs may share a port. An error names the flag and the URL.
-pub(super) async fn shared(
+pub(crate) async fn shared(
     config: &Config,
     urls: &[Url],
     flag: &str,
@@ -88,7 +88,7 @@ pub(super) async fn shared(
 }
 
 /// Binds one listener for each URL. An error names the flag and the URL.
-pub(super) async fn each(
+pub(crate) async fn each(
     config: &Config,
     urls: &[Url],
     flag: &str,
