@@ -42,7 +42,10 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
             _ if ids.contains(&0) || !names_minority => {
                 ("Find the member whose hash differs, replace it, and run `etcdctl alarm disarm`", HASHES)
             }
-            (_, Some(replace)) => ("Its data differs. Replace it, and disarm the alarm afterwards", replace.as_str()),
+            (_, Some(replace)) => (
+                "Its data differs. Replace it, and disarm the alarm afterwards. Keep its old data: it may have writes that the majority lacks",
+                replace.as_str(),
+            ),
             (_, None) => ("That member was removed. Disarm the alarm", "etcdctl alarm disarm"),
         };
         let summary = format!("the alarm {} is active, so writes are refused", kind.as_str_name());
