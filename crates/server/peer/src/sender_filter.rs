@@ -16,7 +16,8 @@ pub(super) struct SenderFilter {
 #[derive(Default)]
 struct State {
     check: Option<Check>,
-    /// The other members. Nobody is accepted before they are known.
+    /// The other members. Until they are known, they count as one that has not answered. A joining member that has
+    /// restarted before its first entries learns them only from the leader.
     peers: Vec<u64>,
     /// Why the last request to a peer has failed.
     failures: BTreeMap<u64, String>,
@@ -43,7 +44,8 @@ impl SenderFilter {
     pub fn accepts(&self, id: u64) -> bool {
         !self.is_enabled() || {
             let State { check, peers, .. } = &*lock(&self.state);
-            !peers.is_empty() && check.as_ref().is_some_and(|check| check.accepts(id, peers.iter().copied()))
+            let unknown = peers.is_empty().then_some(0);
+            check.as_ref().is_some_and(|check| check.accepts(id, peers.iter().copied().chain(unknown)))
         }
     }
 
