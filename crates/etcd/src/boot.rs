@@ -103,6 +103,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
     if let Some(cause) = &opened.lost_store_end {
         repair_log::record(config, repair_log::Kind::StoreFromLog, cause, None);
     }
+    repair_log::kept_folders(&disk);
     let settings = Settings { repairs: node::repairs::read(&disk), ..settings };
     refuse_many_learners(config, opened.store.view().roster().members())?;
     data_dir::claim(config, &disk)?;

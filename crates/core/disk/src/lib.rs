@@ -7,12 +7,14 @@
 //! This crate must never start a thread, read a clock, use the system's random source, or interpret frames.
 
 mod error_path;
+mod lenient;
 mod os;
 mod overlay;
 pub mod segment;
 mod sim;
 
 pub use error_path::{PathAndReason, path_and_reason};
+pub use lenient::LenientFile;
 pub use os::{
     BackgroundGuard, BackgroundJob, BackgroundWork, Change, DirectoryLock, OsDisk, OsFile, if_cached, is_same_directory,
 };
@@ -29,6 +31,13 @@ use std::io;
 /// other code classifies these errors.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether a read has failed because the data is lost: the device reports a bad sector, or the file system a wrong
+/// checksum. For a write or a sync, the same errors say nothing about the data in the file.
+pub fn is_unreadable(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    matches!(Errno::from_io_error(path_and_reason("", error).reason), Some(Errno::IO | Errno::BADMSG))
 }
 
 /// How [`Disk::open`] opens a file.

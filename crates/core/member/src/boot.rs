@@ -5,6 +5,7 @@
 //! end` therefore holds. The exception is a snapshot that is being installed; its file is then still on disk.
 
 pub(crate) mod archive;
+mod before_snapshot;
 pub mod dirs;
 pub(crate) mod force_new;
 pub(crate) mod received;
@@ -25,6 +26,7 @@ use raft::{
 use received::{open_snapshot, read_sidecar, sweep_snapshots};
 use store::Store;
 
+pub use before_snapshot::{Kept, keep_before_snapshot};
 pub use received::{ReceivedSnapshots, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
 pub use repair::repair;
 pub use repaired_copy::RepairedCopy;
@@ -143,8 +145,12 @@ pub fn open_sized<D: Disk>(
     {
         bootstrap(&mut log, &mut recovered, changes)?;
     }
+    if recovered.base.0 > store.applied().0 {
+        keep_before_snapshot(&disk, &store.view(), recovered.base.0)?;
+    }
     install_pending(&disk, &mut store, &recovered)?;
     if is_forced {
+        repair::aside::keep_all(&disk)?;
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;
         history::unconfirmed::confirm(&disk)?;
     }
@@ -158,6 +164,7 @@ pub fn open_sized<D: Disk>(
         entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
     });
     let lineage = history::committed(store.view().lineage(), &entries, commit);
+    repair::aside::prune(&disk, &lineage);
     Ok(Opened { core, log, store, identity, lineage, torn_tail, lost_store_end, has_unconfirmed_restriction })
 }
 
@@ -255,6 +262,16 @@ pub(crate) fn check<D: Disk>(disk: &impl Disk, store: &Store<D>, recovered: &Rec
     let ((base, _), (last, _)) = (recovered.base, recovered.end());
     if store.applied().0 < base {
         open_snapshot(disk, base)?;
+    } else if history::of_log(recovered.base, &recovered.entries, recovered.hard_state.commit)
+        .is_apart_from(store.view().lineage())
+    {
+        let what = format!(
+            "{} and {} have different histories: one of them comes from another cluster, or from before a restore. \
+             Put this member's own files back",
+            dirs::STORE,
+            dirs::LOG
+        );
+        return Err(Fault::incomplete(disk::parent(dirs::LOG), what));
     }
     let (applied, term) = store.applied().max(recovered.base);
     if applied > last {

@@ -8,7 +8,7 @@ mod card;
 pub mod unconfirmed;
 
 use crate::core::entry::store_entry;
-use crate::ids::Index;
+use crate::ids::{Index, Term};
 use raft::Entry;
 
 pub use card::Card;
@@ -22,4 +22,10 @@ pub fn committed(store: &Lineage, entries: &[Entry], commit: Index) -> Lineage {
         lineage.push(&store_entry(entry.clone()));
     }
     lineage
+}
+
+/// The lineage that a write-ahead log shows by itself, from the position before `entries` up to `commit`.
+pub(crate) fn of_log((index, term): (Index, Term), entries: &[Entry], commit: Index) -> Lineage {
+    // Only a log from the very beginning tells the revision with which its history began.
+    committed(&if index == 0 { Lineage::default() } else { Lineage::unmarked(index, term, 0) }, entries, commit)
 }

@@ -134,6 +134,16 @@ impl Lineage {
         self.origin.revision != 0
     }
 
+    /// Whether it has marks. Without them, it is provably an ancestor only if it [is blank](Lineage::is_blank).
+    pub fn has_marks(&self) -> bool {
+        !self.marks.is_empty()
+    }
+
+    /// Whether this store has applied nothing but a bootstrap, and so has nothing to lose.
+    pub fn is_blank(&self) -> bool {
+        self.term <= FOUNDING_TERM && self.revision == FIRST_REVISION
+    }
+
     /// Whether this is a restored backup to which no leader has added anything.
     pub fn is_fresh_restore(&self) -> bool {
         self.term == FOUNDING_TERM && self.revision > FIRST_REVISION
@@ -144,13 +154,17 @@ impl Lineage {
         self.applied <= other.applied && self.relation(other) == Relation::Same
     }
 
+    /// Whether the two stores provably have different histories.
+    pub fn is_apart_from(&self, other: &Lineage) -> bool {
+        matches!(self.relation(other), Relation::Apart { .. })
+    }
+
     /// Compares two stores. The result is the same in both directions.
     pub fn relation(&self, other: &Lineage) -> Relation {
         let (behind, ahead) = if self.applied <= other.applied { (self, other) } else { (other, self) };
         let (one, two) = (behind.origin, ahead.origin);
         let differs = |one: u64, two: u64| one != 0 && two != 0 && one != two;
-        if behind.term <= FOUNDING_TERM && behind.revision == FIRST_REVISION {
-            // It has nothing to lose.
+        if behind.is_blank() {
             return Relation::Same;
         }
         if differs(one.revision.cast_unsigned(), two.revision.cast_unsigned()) || differs(one.id, two.id) {

@@ -13,4 +13,4 @@ pub struct Revision {
 }
 
 /// The revision of a store without changes.
-pub(crate) const FIRST_REVISION: i64 = 1;
+pub const FIRST_REVISION: i64 = 1;

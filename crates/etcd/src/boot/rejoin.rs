@@ -111,7 +111,8 @@ pub async fn instead_of_restart(
     // Damage is reported when the data is opened.
     let roster = member::boot::roster(Overlay::new(disk.clone()), store_settings(config, identity)).unwrap_or_default();
     let peer_urls = known_urls(config, &roster);
-    let requester = Requester::new(config, dialer, Data::FirstStart(member_id), Some(cluster_id), &peer_urls);
+    let mut requester = Requester::new(config, dialer, Data::FirstStart(member_id), Some(cluster_id), &peer_urls);
+    requester.files = Some(&disk);
     let (survey, cause) = (requester.survey().await, format!("the files of member {member_id:x} are out of date"));
     requester.run(survey, &cause).await?.map(|admitted| finish(config, admitted, Some(&disk), &cause)).transpose()
 }
@@ -126,7 +127,8 @@ pub async fn replace_damaged(
     cause: &str,
 ) -> Result<Plan, StartError> {
     let data = identity.map_or(Data::Empty, |identity| Data::Lost(identity.member_id));
-    let requester = Requester::new(config, dialer, data, identity.map(|identity| identity.cluster_id), peer_urls);
+    let mut requester = Requester::new(config, dialer, data, identity.map(|identity| identity.cluster_id), peer_urls);
+    requester.files = Some(disk);
     let survey = requester.survey().await;
     let admitted = requester.run(survey, cause).await?.expect("a member without usable data never keeps its id");
     finish(config, admitted, Some(disk), cause)

@@ -14,6 +14,7 @@ use crate::{StartError, notify};
 use config::{Config, Discovery};
 use disk::OsDisk;
 use image::FetchError;
+use member::Fault;
 use member::boot::repair::{self, Options, Outcome, Report};
 use member::boot::rollback;
 use member::log::Identity;
@@ -45,7 +46,7 @@ pub async fn repair(config: &Config, dialer: &Dialer, error: StartError) -> Resu
 
     let options = options(config);
     let outcome = if has_log { repair::repair(&disk, &options) } else { Ok(without_log(&disk, &options)) };
-    let (identity, urls, cause, can_force) = match outcome.map_err(|fault| unreadable(config, fault))? {
+    let (identity, urls, cause, can_force) = match outcome.map_err(|fault| failed(config, &disk, fault))? {
         Outcome::NotDamage => return Err(error),
         Outcome::Repaired(report) => {
             record(config, &report);
@@ -62,7 +63,7 @@ pub async fn repair(config: &Config, dialer: &Dialer, error: StartError) -> Resu
                     record(config, &report);
                     return Ok(None);
                 }
-                Err(FetchError::Local(fault)) => return Err(unreadable(config, fault)),
+                Err(FetchError::Local(fault)) => return Err(failed(config, &disk, fault)),
                 // An operator may be replacing this member.
                 Err(FetchError::Peers { is_removed: true, .. }) if may_rejoin => (Some(identity), urls, cause, false),
                 Err(FetchError::Peers { reasons, .. }) => {
@@ -79,6 +80,22 @@ pub async fn repair(config: &Config, dialer: &Dialer, error: StartError) -> Resu
     } else {
         refusal(errors::beyond_repair(config, identity, &cause, !urls.is_empty(), can_force))
     })
+}
+
+/// The error for a repair that has failed. If space is short, it names the files that were not deleted to make some.
+fn failed(config: &Config, disk: &OsDisk, fault: Fault) -> StartError {
+    let kept = if fault.is_full() { repair::kept_folders(disk).unwrap_or_default() } else { Vec::new() };
+    let mut error = unreadable(config, fault);
+    if let StartError::Directory { message, .. } = &mut error
+        && !kept.is_empty()
+    {
+        *message = format!(
+            "{message}. The repair has not deleted {}, which may hold the last copy of acknowledged writes: you can \
+             move all of these to another file system",
+            kept.join(", ")
+        );
+    }
+    error
 }
 
 fn options(config: &Config) -> Options {

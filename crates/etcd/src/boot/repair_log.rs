@@ -24,6 +24,14 @@ pub fn record(config: &Config, kind: Kind, cause: &str, files: Option<&str>) {
     }
 }
 
+/// Lists the copies of earlier data, which take space until an operator deletes them.
+pub fn kept_folders(disk: &OsDisk) {
+    let folders = member::boot::repair::kept_folders(disk).unwrap_or_default();
+    if !folders.is_empty() {
+        tracing::info!(?folders, "the data directory has copies of earlier data");
+    }
+}
+
 /// The cause of the last recorded repair.
 pub fn last_cause(config: &Config) -> Option<String> {
     Some(repairs::read(&OsDisk::new(&config.data_dir).ok()?).pop()?.cause)

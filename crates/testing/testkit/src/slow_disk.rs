@@ -6,6 +6,7 @@
 use crate::seccomp::{Call, Listener};
 use libc::c_long;
 use rustix::io::Errno;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
@@ -49,6 +50,8 @@ struct Fault {
     calls: &'static [c_long],
     delay: Duration,
     error: Option<Errno>,
+    /// Limits the fault to one file.
+    inode: Option<u64>,
 }
 
 impl SlowDisk {
@@ -83,6 +86,12 @@ impl SlowDisk {
     /// Blocks each read below an existing directory, and reports its files as not cached.
     pub fn hang_reads(&self, directory: &Path) {
         self.set(Some(Fault::new(directory, READS, Duration::MAX)));
+    }
+
+    /// Fails each read of an existing file, until it is renamed or replaced. Needs [`SlowDisk::watch_reads`].
+    pub fn fail_reads(&self, file: &Path, error: Errno) {
+        let inode = Some(file.metadata().expect("the file exists").ino());
+        self.set(Some(Fault { error: Some(error), inode, ..Fault::new(file, READS, Duration::ZERO) }));
     }
 
     /// Fails each sync below an existing directory.
@@ -147,12 +156,19 @@ impl SlowDisk {
 
 impl Fault {
     fn new(directory: &Path, calls: &'static [c_long], delay: Duration) -> Fault {
-        Fault { directory: directory.canonicalize().expect("the directory exists"), calls, delay, error: None }
+        Fault {
+            directory: directory.canonicalize().expect("the directory exists"),
+            calls,
+            delay,
+            error: None,
+            inode: None,
+        }
     }
 
     fn affects(&self, call: &Call) -> bool {
         let file = format!("/proc/{}/fd/{}", call.pid, call.data.args[0] as u32);
         self.calls.contains(&call.data.nr.into())
-            && fs::read_link(file).is_ok_and(|path| path.starts_with(&self.directory))
+            && self.inode.is_none_or(|inode| fs::metadata(&file).is_ok_and(|file| file.ino() == inode))
+            && fs::read_link(&file).is_ok_and(|path| path.starts_with(&self.directory))
     }
 }

@@ -49,3 +49,14 @@ pub enum SegmentError {
         what: String,
     },
 }
+
+impl SegmentError {
+    /// The error of a read at `offset`. [Unreadable](crate::is_unreadable) bytes count as corrupt.
+    pub fn of_read(file: &str, offset: u64, source: io::Error) -> SegmentError {
+        if !crate::is_unreadable(&source) {
+            return SegmentError::Io { file: file.into(), source };
+        }
+        let what = format!("a read from there has failed: {}", crate::path_and_reason(file, &source).reason);
+        SegmentError::Corrupt { file: file.into(), offset, what }
+    }
+}

@@ -1,6 +1,5 @@
 //! Reads a segment from front to back in bounded memory, verifying every byte, and classifies its end.
 
-use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -84,7 +83,7 @@ impl<F: DiskFile> SegmentReader<F> {
         path: &str,
         position: SegmentPosition,
     ) -> Result<SegmentReader<F>, SegmentError> {
-        let file = disk.open(path, OpenMode::Read).map_err(|source| SegmentError::Io { file: path.into(), source })?;
+        let file = disk.open(path, OpenMode::Read).map_err(|source| SegmentError::of_read(path, 0, source))?;
         SegmentReader::of(Arc::new(file), path, position)
     }
 
@@ -316,9 +315,7 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     pub(super) fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<usize, SegmentError> {
-        self.file
-            .read_at(offset, buffer)
-            .map_err(|source: io::Error| SegmentError::Io { file: self.path.clone(), source })
+        self.file.read_at(offset, buffer).map_err(|source| SegmentError::of_read(&self.path, offset, source))
     }
 
     fn corrupt(&self, offset: u64, what: impl Into<String>) -> SegmentError {

@@ -1,7 +1,8 @@
 //! Reads the intact frames of a damaged segment, and reports the gaps between them.
 //!
 //! A frame header is valid only at its own offset of its own segment, so reading can continue at the next one after any
-//! damage. The scanner never returns a body that does not match its checksum.
+//! damage. The scanner never returns a body that does not match its checksum. Bytes that the disk cannot read are
+//! damage too.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use super::SegmentError;
 use super::layout::{FRAME_HEADER_BYTES, FrameHeader, HEADER_BYTES, MARK_KIND, SegmentHeader, salt_of_frame};
 use super::reader::{Frame, SegmentPosition, SegmentReader, Tail};
-use crate::{Disk, DiskFile, OpenMode};
+use crate::{Disk, DiskFile, LenientFile, OpenMode};
 
 /// This many consecutive frames confirm the salt of a segment without a header. Two suffice at the end of the file.
 const SALT_FRAMES: usize = 8;
@@ -50,7 +51,7 @@ pub enum Lost {
 /// Iterates over the frames and gaps of one segment, in bounded memory.
 #[derive(Debug)]
 pub struct SegmentScanner<F: DiskFile> {
-    reader: SegmentReader<F>,
+    reader: SegmentReader<LenientFile<F>>,
     header: Option<SegmentHeader>,
     has_salt: bool,
     queued: VecDeque<Scanned>,
@@ -61,7 +62,7 @@ impl<F: DiskFile> SegmentScanner<F> {
     /// The result is [`SegmentError::Corrupt`] only for a file that this version cannot have written.
     pub fn open<D: Disk<File = F>>(disk: &D, path: &str, position: SegmentPosition) -> Result<Self, SegmentError> {
         let file = disk.open(path, OpenMode::Read).map_err(|source| SegmentError::Io { file: path.into(), source })?;
-        let reader = SegmentReader::before_header(Arc::new(file), path, position)?;
+        let reader = SegmentReader::before_header(Arc::new(LenientFile::new(file)), path, position)?;
         let mut scanner = SegmentScanner { reader, header: None, has_salt: true, queued: VecDeque::new() };
         let mut bytes = [0; HEADER_BYTES as usize];
         let is_complete = scanner.reader.read_at(0, &mut bytes)? == bytes.len();
@@ -88,6 +89,10 @@ impl<F: DiskFile> SegmentScanner<F> {
         if self.queued.is_empty() {
             match self.reader.next() {
                 Err(SegmentError::Corrupt { .. }) => self.skip_damage()?,
+                // What looks like a torn tail may hide frames that were durable.
+                Ok(None) if self.has_unreadable_tail() => {
+                    self.skip(self.reader.tail().offset, self.reader.file_len, Lost::Unknown, self.chain());
+                }
                 read => return Ok(read?.map(Scanned::Frame)),
             }
         }
@@ -110,8 +115,13 @@ impl<F: DiskFile> SegmentScanner<F> {
     }
 
     /// The file, for reading a gap.
-    pub fn file(&self) -> Arc<F> {
+    pub fn file(&self) -> Arc<LenientFile<F>> {
         self.reader.file()
+    }
+
+    fn has_unreadable_tail(&self) -> bool {
+        let end = self.reader.tail().offset;
+        end < self.reader.file_len && self.file().has_failed_after(end)
     }
 
     /// Queues a gap, and continues at `end` after a frame with this chain value.

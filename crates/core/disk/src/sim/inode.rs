@@ -22,6 +22,8 @@ pub(super) struct Inode {
     sync_failed: bool,
     /// The previous contents of overwritten sectors, for stale reads.
     stale: BTreeMap<u64, Vec<u8>>,
+    /// The offsets of bad sectors.
+    pub unreadable: Vec<u64>,
     /// The number of open handles.
     pub handles: u64,
 }
@@ -83,6 +85,7 @@ impl Inode {
 
     pub fn truncate(&mut self, len: u64) {
         self.visible.resize(len as usize, 0);
+        self.unreadable.retain(|offset| *offset < len);
         self.pending.push(Change::Truncate { len });
     }
 

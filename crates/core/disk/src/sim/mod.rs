@@ -153,6 +153,14 @@ impl SimDisk {
         Ok(())
     }
 
+    /// Makes each read of the byte at `offset` of a file fail with EIO, until a truncation removes it.
+    pub fn make_unreadable(&self, path: &str, offset: u64) -> io::Result<()> {
+        let mut state = self.locked();
+        let inode = state.names.inode(path).ok_or(io::ErrorKind::NotFound)?;
+        state.inode(inode).unreadable.push(offset);
+        Ok(())
+    }
+
     fn locked(&self) -> MutexGuard<'_, State> {
         locked(&self.state)
     }
@@ -296,6 +304,9 @@ impl DiskFile for SimFile {
         if state.rng.happens(faults.read_error) {
             state.stats.read_errors += 1;
             return Err(io::Error::other("simulated read error"));
+        }
+        if state.inode(self.inode).unreadable.iter().any(|bad| (offset..offset + buffer.len() as u64).contains(bad)) {
+            return Err(rustix::io::Errno::IO.into());
         }
         let mut place = offset;
         if state.rng.happens(faults.misdirected_read) {

@@ -9,6 +9,9 @@ use disk::Disk;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 
+/// The file that describes the others.
+const RECORD: &str = "lineage";
+
 /// A directory for replaced files.
 pub struct Archive {
     name: String,
@@ -17,9 +20,11 @@ pub struct Archive {
 impl Archive {
     /// Creates the next directory, or reuses an empty one.
     pub fn begin<D: Disk>(disk: &D, base: &str) -> Result<Archive, Fault> {
-        let number = highest(disk, base)?;
-        let is_used = list(disk, &Archive::new(base, number).path())?.is_some_and(|names| !names.is_empty());
-        let archive = Archive::new(base, number + u32::from(is_used));
+        let mut number = highest(disk, base)?;
+        while Archive::new(base, number).is_used(disk)? {
+            number += 1;
+        }
+        let archive = Archive::new(base, number);
         disk.create_dir(&archive.path()).map_err(at(&archive.path()))?;
         Ok(archive)
     }
@@ -41,6 +46,18 @@ impl Archive {
     /// Its path in the data directory.
     pub fn path(&self) -> String {
         format!("member/{}", self.name)
+    }
+
+    /// The path of the file in which its user may describe it.
+    pub fn record(&self) -> String {
+        format!("{}/{RECORD}", self.path())
+    }
+
+    /// Whether it has files. Those on another file system can outlast its directory.
+    pub fn is_used<D: Disk>(&self, disk: &D) -> Result<bool, Fault> {
+        let [[_, log], [_, store]] = [dirs::LOG, dirs::STORE].map(|dir| self.places_of(dir));
+        let names = [list(disk, &self.path())?, list(disk, &log)?, list(disk, &store)?];
+        Ok(names.iter().flatten().flatten().any(|name| name != RECORD))
     }
 
     /// Moves the files of `dir` here. Files on another file system go to a subdirectory of `dir` with the same name as

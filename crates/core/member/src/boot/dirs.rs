@@ -8,6 +8,8 @@ pub const LOG: &str = "member/log";
 pub const STORE: &str = "member/store";
 /// Snapshots that have been received and not yet installed.
 pub const SNAPSHOTS: &str = "member/snap";
+/// Copies of the store from before a snapshot that may lack some of its writes.
+pub const BEFORE_SNAPSHOT: &str = "member/before-snapshot";
 /// Start scripts take a data directory without these for an empty one. The second is the place of etcd's log.
 pub const EXPECTED: [&str; 2] = [SNAPSHOTS, "member/wal"];
 /// The marker of an incomplete first start.

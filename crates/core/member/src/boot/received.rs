@@ -7,7 +7,7 @@
 use super::dirs;
 use crate::Fault;
 use crate::ids::Index;
-use disk::{Disk, DiskFile, OpenMode};
+use disk::{Disk, DiskFile, LenientFile, OpenMode};
 use std::collections::BTreeMap;
 
 /// The file of a received snapshot.
@@ -113,7 +113,7 @@ pub(super) fn read_sidecar<D: Disk>(disk: &D, index: Index) -> Result<Vec<u8>, F
     }
     let file = disk.open(&path, OpenMode::Read).map_err(fault)?;
     let mut bytes = vec![0; file.len().map_err(fault)? as usize];
-    let read = file.read_at(0, &mut bytes).map_err(fault)?;
+    let read = LenientFile::new(file).read_at(0, &mut bytes).map_err(fault)?;
     bytes.truncate(read);
     let check = bytes.split_off(bytes.len().saturating_sub(4));
     if check != crc32c::crc32c(&bytes).to_le_bytes() {

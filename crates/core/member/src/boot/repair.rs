@@ -8,9 +8,11 @@
 //! No step removes data that a later one needs. An interrupted repair is therefore simply planned again.
 
 pub(super) mod aside;
+mod contents;
 mod outcome;
 mod peers;
 mod plan;
+mod proof;
 pub(crate) mod stop;
 mod suffix;
 
@@ -19,13 +21,15 @@ use super::received::sweep_snapshots;
 use super::{check, dirs, force_new, install_pending};
 use crate::Fault;
 use crate::files::{self, at};
+use crate::history::Lineage;
 use crate::ids::{Index, Term};
 use crate::log::Log;
 use disk::{Disk, DiskFile, OpenMode};
-use plan::{Evidence, Plan};
+use plan::{Decision, Evidence, Plan};
 use store::{Prefix, Store, Survey};
 
-pub use aside::{check_complete, free_space, last_archive, set_aside};
+pub use aside::{check_complete, free_space, kept_folders, last_archive, set_aside};
+pub use contents::Contents;
 pub use outcome::{Kind, Options, Outcome, Report};
 pub use peers::Peers;
 pub use stop::{check_stop, check_stopped_store, record_stop};
@@ -44,7 +48,7 @@ pub fn is_needed_after(fault: &Fault) -> bool {
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
 pub fn repair<D: Disk>(disk: &D, options: &Options) -> Result<Outcome, Fault> {
-    let outcome = retry_if_full(disk, || attempt(disk, options, None))?;
+    let outcome = run(disk, options, None)?;
     if matches!(outcome, Outcome::NeedsImage { .. }) {
         // Those of interrupted attempts would fill the disk.
         sweep_snapshots(disk, Index::MAX)?;
@@ -58,7 +62,7 @@ pub fn repair<D: Disk>(disk: &D, options: &Options) -> Result<Outcome, Fault> {
 /// # Errors
 /// [`store::Fault::Image`] if the image cannot be used. It is then removed. Otherwise as [`repair`].
 pub fn install_image<D: Disk>(disk: &D, options: &Options, index: Index, term: Term) -> Result<Report, Fault> {
-    match retry_if_full(disk, || attempt(disk, options, Some((index, term)))) {
+    match run(disk, options, Some((index, term))) {
         Ok(Outcome::Repaired(report)) => Ok(report),
         Ok(Outcome::BeyondRepair { cause, .. }) => Err(Fault::incomplete(dirs::LOG, cause)),
         Ok(_) => Err(Fault::Mismatch("the member's files have changed during their repair".to_owned())),
@@ -67,20 +71,31 @@ pub fn install_image<D: Disk>(disk: &D, options: &Options, index: Index, term: T
     }
 }
 
-/// Gives up the files of earlier repairs if the disk is full, and then the damaged store.
-fn retry_if_full<D: Disk>(disk: &D, attempt: impl Fn() -> Result<Outcome, Fault>) -> Result<Outcome, Fault> {
-    let mut result = attempt();
-    if result.as_ref().is_err_and(Fault::is_full) && free_space(disk)? {
-        result = attempt();
+/// If the disk is full, gives up the redundant files of earlier repairs, and then those of this one.
+fn run<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Result<Outcome, Fault> {
+    let mut remedies = [free_space::<D>, aside::drop_store::<D>].into_iter();
+    'attempts: loop {
+        let plan = match decide(disk, options, image)? {
+            Ok(plan) => plan,
+            Err(outcome) => return Ok(outcome),
+        };
+        if options.is_forced {
+            aside::keep_all(disk)?;
+        }
+        let repaired = plan.lineage.clone();
+        let result = execute(disk, plan, &options.store);
+        if result.as_ref().is_err_and(Fault::is_full) {
+            for remedy in remedies.by_ref() {
+                if remedy(disk, &repaired)? {
+                    continue 'attempts;
+                }
+            }
+        }
+        return result.map(Outcome::Repaired);
     }
-    if result.as_ref().is_err_and(Fault::is_full) {
-        aside::drop_store(disk)?;
-        result = attempt();
-    }
-    result
 }
 
-fn attempt<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Result<Outcome, Fault> {
+fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Result<Decision, Fault> {
     if files::exists(disk, dirs::SETTING_ASIDE)? {
         set_aside(disk)?;
     }
@@ -88,26 +103,23 @@ fn attempt<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -
         // All files belonged to this member when the repair began. Its new segment looks stray if it loses its header.
         Err(fault) if fault.is_damage() && files::exists(disk, dirs::REPAIRING)? => {
             let cause = format!("{fault}, after an interrupted repair");
-            return Ok(Outcome::BeyondRepair { identity: None, peers: Vec::new(), cause, can_force: false });
+            return Ok(Err(Outcome::BeyondRepair { identity: None, peers: Vec::new(), cause, can_force: false }));
         }
-        Err(fault) if fault.is_damage() => return Ok(Outcome::NotDamage),
+        Err(fault) if fault.is_damage() => return Ok(Err(Outcome::NotDamage)),
         read => read?,
     };
     if evidence.is_whole() && !files::exists(disk, dirs::REPAIRING)? {
-        return Ok(Outcome::NotDamage);
+        return Ok(Err(Outcome::NotDamage));
     }
     if let Some(position) = image {
         evidence.add_image(disk, position)?;
     }
-    match evidence.decide(options)? {
-        Ok(plan) => execute(disk, plan, &options.store).map(Outcome::Repaired),
-        Err(outcome) => Ok(outcome),
-    }
+    evidence.decide(options)
 }
 
 fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
-    let Plan { kind, cause, log, prefix, commit } = plan;
-    let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes())?;
+    let Plan { kind, cause, log, prefix, commit, lineage, proof } = plan;
+    let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;
     if let Some(log) = log {
         if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
             // The new log lacks the entries of the prefix.
@@ -119,7 +131,7 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
     }
     let (_, mut recovered) = Log::open(disk.clone(), dirs::LOG, 0)?;
     if kind != Kind::Wal {
-        cut_store(disk, &archive, prefix.as_ref())?;
+        cut_store(disk, &archive, prefix.as_ref(), &lineage)?;
     }
     let resident_bytes = settings.resident_bytes.min(RESIDENT_BYTES_MAX);
     let open = if prefix.is_some() { Store::open } else { Store::create };
@@ -132,13 +144,13 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
 
     // After an interruption, only the marker describes the original damage.
     let (kind, cause) = parse_marker(&files::read(disk, dirs::REPAIRING)?).unwrap_or((kind, cause));
-    let has_files = files::list(disk, &archive.path())?.is_some_and(|names| !names.is_empty());
+    let has_files = archive.is_used(disk)?;
     files::remove(disk, dirs::REPAIRING)?;
     Ok(Report { kind, cause, applied, files: has_files.then(|| archive.path()) })
 }
 
 /// Moves everything after `prefix` to the archive.
-fn cut_store<D: Disk>(disk: &D, archive: &Archive, prefix: Option<&Prefix>) -> Result<(), Fault> {
+fn cut_store<D: Disk>(disk: &D, archive: &Archive, prefix: Option<&Prefix>, repaired: &Lineage) -> Result<(), Fault> {
     // The archive may have a damaged segment with the name of one that an interrupted attempt has written.
     for place in archive.places_of(dirs::STORE) {
         for name in files::list(disk, &place)?.iter().flatten().filter(|name| Survey::is_after(prefix, name)) {
@@ -150,7 +162,7 @@ fn cut_store<D: Disk>(disk: &D, archive: &Archive, prefix: Option<&Prefix>) -> R
     let path = prefix.path(dirs::STORE);
     let file = disk.open(&path, OpenMode::ReadWrite).map_err(at(&path))?;
     if file.len().map_err(at(&path))? > prefix.len {
-        aside::copy(disk, archive, &path)?;
+        aside::copy(disk, archive, &path, repaired)?;
         file.truncate(prefix.len).and_then(|()| file.sync()).map_err(at(&path))?;
     }
     Ok(())

@@ -4,6 +4,7 @@
 //! run, and that it was removed.
 
 use super::successor::{has_rejoined, is_successor};
+use crate::history::{Card, Relation};
 use crate::ids::MemberId;
 use store::roster::{Member, Roster};
 
@@ -65,6 +66,40 @@ pub enum Step {
     Join(MemberId),
     /// Ask the leader.
     Ask(Request),
+}
+
+/// Why the files of a member must not be replaced without an operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Objection {
+    /// A rejoin would undo a restore.
+    #[error(
+        "it holds a backup that was just restored, and a rejoin would replace that with the data of the other members"
+    )]
+    Restored,
+    /// The files may be the last copy of their history.
+    #[error(
+        "its data, at revision {revision} or later, has another history than that of member {peer:x}, at revision \
+         {peer_revision}, and may be the last copy of acknowledged writes"
+    )]
+    Apart {
+        /// The last revision that the files show.
+        revision: i64,
+        /// A member with the other history.
+        peer: MemberId,
+        /// Its revision.
+        peer_revision: i64,
+    },
+}
+
+/// Ask this before each [`Step::Ask`]. `own` are the [cards of the member's files](crate::boot::repair::Contents::cards),
+/// and `peers` those that members of its cluster have shown. One peer suffices, because it may be the one that leads.
+pub fn objection(own: &[Card], peers: &[Card]) -> Option<Objection> {
+    if own.first().is_some_and(|card| card.lineage.is_fresh_restore()) {
+        return Some(Objection::Restored);
+    }
+    let peer = peers.iter().find(|peer| own.iter().any(|own| matches!(own.relation(peer), Relation::Apart { .. })))?;
+    let revision = own.iter().map(|card| card.lineage.revision).max()?;
+    Some(Objection::Apart { revision, peer: peer.id, peer_revision: peer.lineage.revision })
 }
 
 /// The next step of the member at `peer_urls`. All `reports` must come from its cluster.

@@ -84,7 +84,7 @@ impl<F: DiskFile> Segment<F> {
     }
 
     fn check_read(&self, count: std::io::Result<usize>, offset: u64, size: usize) -> Result<(), Fault> {
-        if count.map_err(|error| Fault::disk(&self.path, error))? < size {
+        if count.map_err(|error| disk::SegmentError::of_read(&self.path, offset, error))? < size {
             return Err(Fault::corrupt(&self.path, offset, "the segment ends in the middle of a record"));
         }
         Ok(())

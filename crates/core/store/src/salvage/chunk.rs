@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use disk::segment::{FRAME_HEADER_BYTES, HEADER_BYTES, body_bytes_of_frame, is_body_of_frame};
-use disk::{DiskFile, Lost, Scanned};
+use disk::{DiskFile, LenientFile, Lost, Scanned};
 
 use crate::fault::Fault;
 use crate::revlog::item::{Item, PRELUDE_BYTES, Prelude, bind_items, item_size, unbind_item};
@@ -22,7 +22,7 @@ const TWINS_MAX: usize = 64;
 
 /// An open segment.
 pub(super) struct File<F> {
-    pub(super) file: Arc<F>,
+    pub(super) file: Arc<LenientFile<F>>,
     pub(super) path: String,
     pub(super) salt: u32,
 }

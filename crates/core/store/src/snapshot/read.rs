@@ -346,6 +346,7 @@ fn malformed(what: impl ToString) -> Fault {
 
 pub(super) fn fault(error: bolt::Error) -> Fault {
     match error {
+        bolt::Error::Io(source) if disk::is_unreadable(&source) => malformed(source),
         bolt::Error::Io(source) => Fault::disk("snapshot image", source),
         other => Fault::Image(other.to_string()),
     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use disk::{Disk, Frame, LogKind, Scanned, SegmentPosition, SegmentScanner};
+use disk::{Disk, Frame, LogKind, Scanned, SegmentError, SegmentPosition, SegmentScanner};
 
 use super::frame::{FRAME_CHANGES, FRAME_CHECKPOINT, FRAME_PART, FRAME_UNFINISHED};
 use super::name::{INDEX, Name};
@@ -28,6 +28,8 @@ pub struct Survey {
     pub applied: (Index, Term),
     /// The lineage at that index, as far as the intact frames show it.
     pub lineage: Lineage,
+    /// The lineage that was written with the last intact roster.
+    pub marked: Lineage,
     /// The last roster in any intact frame.
     pub roster: Arc<Roster>,
 }
@@ -37,6 +39,8 @@ pub struct Survey {
 pub struct Prefix {
     /// The last entry that it has applied, and its term.
     pub applied: (Index, Term),
+    /// The lineage after that entry.
+    pub lineage: Lineage,
     /// The roster after that entry.
     pub roster: Arc<Roster>,
     /// How many bytes of its last segment belong to it.
@@ -84,8 +88,6 @@ impl Survey {
 #[derive(Default)]
 struct Walk {
     survey: Survey,
-    /// The lineage in the last intact roster.
-    marked: Lineage,
     /// The segments from this one on are intact and consecutive.
     intact_from: u64,
     /// The highest compacted revision for which a sweep has dropped records.
@@ -103,7 +105,14 @@ struct Walk {
 impl Walk {
     fn segment<D: Disk>(&mut self, disk: &D, dir: &str, name: Name, position: SegmentPosition) -> Result<(), Fault> {
         let (path, next) = (name.path(dir), name.last.saturating_add(1));
-        let mut scanner = SegmentScanner::open(disk, &path, position)?;
+        let mut scanner = match SegmentScanner::open(disk, &path, position) {
+            Err(SegmentError::Io { source, .. }) if disk::is_unreadable(&source) => {
+                (self.intact_from, self.next) = (next, (next, None));
+                self.survey.damage.get_or_insert_with(|| format!("{path} cannot be read"));
+                return Ok(());
+            }
+            opened => opened?,
+        };
         let header = scanner.header();
         if header.is_some_and(|header| (header.kind, header.sequence) != (LogKind::REVISIONS, name.last)) {
             return Err(Fault::corrupt(&path, 0, "the segment does not belong to this log"));
@@ -145,7 +154,7 @@ impl Walk {
                 ItemKind::Base => self.base = take_varint(&mut body),
                 ItemKind::Roster => {
                     let (roster, lineage) = take_roster(body).map_err(|_| unknown())?;
-                    (self.survey.roster, self.marked) = (Arc::new(roster), lineage);
+                    (self.survey.roster, self.survey.marked) = (Arc::new(roster), lineage);
                 }
                 ItemKind::Origin => {
                     self.origin = take_varint(&mut body).map(|chain| chain as u32);
@@ -156,16 +165,16 @@ impl Walk {
             rest = &rest[item.size..];
         }
         let applied = (prelude.applied, prelude.term);
+        let lineage = self.survey.marked.at(prelude.applied, prelude.term, prelude.revision);
         if applied >= self.survey.applied {
-            self.survey.applied = applied;
-            self.survey.lineage = self.marked.at(prelude.applied, prelude.term, prelude.revision);
+            (self.survey.applied, self.survey.lineage) = (applied, lineage.clone());
         }
         match frame.kind {
             FRAME_PART | FRAME_UNFINISHED => {}
             FRAME_CHANGES | FRAME_CHECKPOINT => {
                 if self.base >= Some(self.intact_from) && self.cleaned <= Some(prelude.compacted) {
                     let (roster, len) = (self.survey.roster.clone(), frame.offset + frame.body.len() as u64);
-                    self.survey.prefix = Some(Prefix { applied, roster, len, last: name });
+                    self.survey.prefix = Some(Prefix { applied, lineage, roster, len, last: name });
                     // Any earlier damage is in segments that a snapshot has replaced.
                     self.survey.damage = None;
                 }

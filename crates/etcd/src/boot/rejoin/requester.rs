@@ -1,17 +1,20 @@
 //! Executes the steps of [`member::rejoin::next`] until this member has an id. Changes no data.
 
 use super::survey::Survey;
-use crate::boot::errors::{advice_to_add, lost_data};
+use crate::boot::errors::{advice_to_add, lost_data, refused, unreadable};
 use crate::boot::learners::refuse_many_learners;
 use crate::boot::peer_ports::PeerPorts;
 use crate::boot::plan::Plan;
 use crate::boot::refusals::{remember_run, resolve};
 use crate::{StartError, notify};
 use config::Config;
+use disk::OsDisk;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use member::boot::Start;
+use member::boot::repair::Contents;
+use member::history::Card;
 use member::log::Identity;
-use member::rejoin::{self, Data, Refusal, Request, Step};
+use member::rejoin::{self, Data, Objection, Refusal, Request, Step};
 use net::Dialer;
 use peer::{Callback, RejoinError};
 use std::collections::BTreeSet;
@@ -53,6 +56,10 @@ pub struct Requester<'a> {
     pub own_urls: Vec<String>,
     /// The peer URLs from the flags, the files and the responses so far.
     peers: BTreeSet<String>,
+    /// The data directory, if it has files that a new id would replace.
+    pub files: Option<&'a OsDisk>,
+    /// What those files show, once they have been read.
+    contents: Option<Contents>,
 }
 
 impl<'a> Requester<'a> {
@@ -63,7 +70,8 @@ impl<'a> Requester<'a> {
         let named = config.join_cluster().ok().and_then(|mut cluster| cluster.members.remove(&config.name));
         let own_urls = named.as_ref().filter(|_| !is_advertised).unwrap_or(&config.initial_advertise_peer_urls);
         let (own_urls, peers) = (url::to_strings(own_urls), peers.iter().cloned().collect());
-        Requester { config, dialer, ports: PeerPorts::new(config), data, cluster_id, own_urls, peers }
+        let ports = PeerPorts::new(config);
+        Requester { config, dialer, ports, data, cluster_id, own_urls, peers, files: None, contents: None }
     }
 
     /// Asks all known peers.
@@ -155,6 +163,9 @@ impl<'a> Requester<'a> {
             // The peer that has shown the loss may be unreachable in the next round.
             self.data = request.stored.or(ran.map(|(me, _)| me.id)).map_or(Data::Empty, Data::Lost);
             has_replaced |= ran.is_some();
+            if self.config.auto_rejoin {
+                self.check_files(&survey, cause)?;
+            }
             let answer = match ran {
                 _ if self.config.auto_rejoin => self.ask(&survey, &request).await?,
                 Some((me, url)) => return Err(lost_data(self.config, me, url)),
@@ -213,6 +224,36 @@ impl<'a> Requester<'a> {
                 survey.failures.join("; ")
             ))
         }))
+    }
+
+    /// Refuses to have files replaced that may be the last copy of their writes.
+    fn check_files(&mut self, survey: &Survey, cause: &str) -> Result<(), StartError> {
+        if self.contents.is_none() {
+            self.contents =
+                self.files.map(Contents::read).transpose().map_err(|fault| unreadable(self.config, fault))?;
+        }
+        let Some(contents) = &self.contents else { return Ok(()) };
+        let peers: Vec<Card> = survey.lists.iter().filter_map(|(_, list)| list.card.clone()).collect();
+        let own = contents.cards(self.data.id().unwrap_or_default());
+        let Some(objection) = rejoin::objection(&own, &peers) else { return Ok(()) };
+        let keep = match objection {
+            Objection::Restored => {
+                "To complete the restore, stop all members, restore the backup on each of them, also on this one, and \
+                 only then start them (docs/guides/backup.md)"
+            }
+            Objection::Apart { .. } => {
+                "To continue with this data instead, stop all members, and restore what `etcdutl salvage` saves from it \
+                 (docs/guides/repair.md, \"Salvage\")"
+            }
+        };
+        let message = format!(
+            "data directory {}: {cause}. --auto-rejoin does not replace this member, because {objection}. {keep}. To \
+             continue with the data of the others, move {} aside{}, and start this member again",
+            self.config.data_dir.display(),
+            self.config.data_dir.join("member").display(),
+            if self.config.wal_dir.is_some() { ", and also the directory log in --wal-dir" } else { "" }
+        );
+        Err(refused(self.config, message))
     }
 
     /// `survey` has a list, because an id comes only from a peer in it.

@@ -162,7 +162,8 @@ impl Fetch<'_> {
         // The name is constant, so that interrupted starts leave at most one file.
         let (part, file) = boot::begin_snapshot(self.disk, 0, 0)?;
         // The snapshot and the store that is built from it exist together.
-        if self.disk.free_bytes(dirs::SNAPSHOTS)?.is_some_and(|free| free / 2 < bytes) && repair::free_space(self.disk)?
+        if self.disk.free_bytes(dirs::SNAPSHOTS)?.is_some_and(|free| free / 2 < bytes)
+            && repair::free_space(self.disk, &store::snapshot::lineage(&snapshot.data).unwrap_or_default())?
         {
             tracing::warn!("deleted the damaged files of earlier repairs, because the snapshot needs their space");
         }

@@ -12,6 +12,7 @@ use crate::metrics::Counted;
 use arc_swap::ArcSwap;
 use auth::Tokens;
 use disk::{OsDisk, OsFile};
+use member::boot::Kept;
 use member::core::{Apply, Input, Status};
 use member::corruption::Adoption;
 use member::store_driver::{Effect, StoreDriver, Sync};
@@ -192,6 +193,8 @@ impl Worker {
         tracing::info!(index = meta.index, term = meta.term, "applying snapshot");
         let _applying = crate::metrics::InFlight::applying_snapshot();
         let Worker { driver, context, .. } = self;
+        let keep = || boot::keep_before_snapshot(&context.disk, &driver.store().view(), meta.index);
+        log_kept(&context.disk, context.fatal.retry_while_full(LogKind::Revisions, keep)?);
         let install = || boot::install(&context.disk, driver.store_mut(), meta);
         context.fatal.retry_while_full(LogKind::Revisions, install)?;
         driver.replaced(meta.index);
@@ -347,6 +350,28 @@ impl Context {
             // The sync thread outlives the worker.
             Effect::Sync(sync) => drop(self.syncs.send(sync)),
         }
+    }
+}
+
+fn log_kept(disk: &OsDisk, kept: Kept) {
+    const ADVICE: &str = "`etcdutl snapshot restore FILE --skip-hash-check` restores it (docs/guides/repair.md)";
+    let file = |path: String| disk.root().join(path).display().to_string();
+    match kept {
+        Kept::NotNeeded => {}
+        Kept::InDoubt(path) => tracing::info!(
+            file = file(path),
+            advice = ADVICE,
+            "kept a copy of this member's data, because the snapshot does not prove that it has the same history"
+        ),
+        Kept::Differs(path) => tracing::error!(
+            file = file(path),
+            advice = ADVICE,
+            "the leader's snapshot lacks writes that this member has applied; kept a copy of this member's data"
+        ),
+        Kept::Skipped(reason) => tracing::warn!(
+            reason,
+            "cannot keep a copy of this member's data, although the snapshot does not prove that it has the same history"
+        ),
     }
 }
 

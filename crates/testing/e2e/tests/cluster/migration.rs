@@ -33,7 +33,7 @@ pub async fn etcdctl(member: &Member, line: &str, code: i32, fragments: &[&str])
     text
 }
 
-fn restore(cluster: &Cluster, number: usize, file: &Path) {
+pub fn restore(cluster: &Cluster, number: usize, file: &Path) {
     let (member, pairs) = (&cluster.members[number], cluster.members.iter().map(Member::pair).collect::<Vec<_>>());
     let mut etcdutl = command::new(ours("etcdutl"));
     etcdutl.args(["snapshot", "restore"]).arg(file).arg("--data-dir").arg(&member.data);

@@ -1,27 +1,32 @@
 //! Keeps the files that a repair has replaced: in `member/damaged`, then `member/damaged.2` and so on.
+//!
+//! A folder may hold the last copy of a write. It is deleted only if it has a [`Proof`] that other data meets.
 
+use super::contents::Contents;
+use super::proof::Proof;
 use crate::Fault;
 use crate::boot::archive::Archive;
 use crate::boot::dirs;
 use crate::files::{self, at};
-use disk::{Disk, DiskFile, OpenMode};
+use crate::history::Lineage;
+use disk::{Disk, DiskFile, LenientFile, OpenMode};
 
 const NAME: &str = "damaged";
-/// How many repairs keep their files. Each has at most the size of the member.
-const ARCHIVES_MAX: usize = 2;
+/// How many repairs keep even redundant files, unless space is short. Each has at most the size of the member.
+const RECENT_ARCHIVES: usize = 2;
 /// The directories whose files are moved.
 const DIRS: [&str; 3] = [dirs::LOG, dirs::STORE, dirs::SNAPSHOTS];
 /// The size of the reads of a copy.
 const COPY_BYTES: usize = 1 << 20;
 
 /// Creates `marker` and a new archive. If the marker exists, returns the archive of that interrupted operation.
-pub fn begin<D: Disk>(disk: &D, marker: &str, contents: &[u8]) -> Result<Archive, Fault> {
+pub fn begin<D: Disk>(disk: &D, marker: &str, contents: &[u8], proof: Option<&Proof>) -> Result<Archive, Fault> {
     if files::exists(disk, marker)? {
         // The process may have exited before the marker was durable.
         disk.sync_dir(disk::parent(marker)).map_err(at(marker))?;
     } else {
-        Archive::begin(disk, NAME)?;
-        keep_newest(disk, ARCHIVES_MAX)?;
+        let archive = Archive::begin(disk, NAME)?;
+        proof.map_or_else(|| files::remove(disk, &archive.record()), |proof| proof.write(disk, &archive))?;
         files::write(disk, marker, contents)?;
     }
     Archive::last(disk, NAME)
@@ -64,41 +69,77 @@ pub fn last_archive<D: Disk>(disk: &D) -> Result<Option<String>, Fault> {
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
 pub fn set_aside<D: Disk>(disk: &D) -> Result<String, Fault> {
-    let archive = begin(disk, dirs::SETTING_ASIDE, b"")?;
+    let contents = if files::exists(disk, dirs::SETTING_ASIDE)? { None } else { Some(Contents::read(disk)?) };
+    let archive = begin(disk, dirs::SETTING_ASIDE, b"", contents.as_ref().and_then(Contents::proof_of_all).as_ref())?;
     DIRS.iter().try_for_each(|dir| archive.take(disk, dir))?;
     [dirs::STOPPED, dirs::REPAIRING, dirs::SETTING_ASIDE].iter().try_for_each(|marker| files::remove(disk, marker))?;
+    // A member that rejoins repeatedly may never start with its data.
+    if let Some(present) = contents.as_ref().and_then(Contents::intact_store) {
+        prune(disk, present);
+    }
     Ok(archive.path())
 }
 
-/// Deletes the files that completed repairs have kept. Returns whether there were any.
+/// The paths of all folders with copies of earlier data.
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn free_space<D: Disk>(disk: &D) -> Result<bool, Fault> {
-    keep_newest(disk, files::exists(disk, dirs::REPAIRING)?.into())
+pub fn kept_folders<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
+    let copies = files::exists(disk, dirs::BEFORE_SNAPSHOT)?.then(|| dirs::BEFORE_SNAPSHOT.to_owned());
+    Ok(Archive::all(disk, NAME)?.iter().map(Archive::path).chain(copies).collect())
 }
 
-/// Deletes the segments of the revision log that the current repair has replaced. The write-ahead log and the received
-/// snapshot have all their data.
-pub fn drop_store<D: Disk>(disk: &D) -> Result<(), Fault> {
-    Archive::last(disk, NAME)?.remove(disk, &[dirs::STORE])
+/// Keeps all existing folders permanently. A forced start may drop writes that only they still have.
+pub fn keep_all<D: Disk>(disk: &D) -> Result<(), Fault> {
+    Archive::all(disk, NAME)?.iter().try_for_each(|archive| files::remove(disk, &archive.record()))
 }
 
-fn keep_newest<D: Disk>(disk: &D, count: usize) -> Result<bool, Fault> {
-    let archives = Archive::all(disk, NAME)?;
-    for archive in archives.iter().rev().skip(count) {
+/// Deletes the older folders that the member's `present` data makes redundant.
+pub fn prune<D: Disk>(disk: &D, present: &Lineage) {
+    // What cannot be deleted only takes space.
+    let _ = delete_redundant(disk, present, RECENT_ARCHIVES);
+}
+
+/// Deletes the files of completed repairs that are redundant beside the data of `repaired`, which this repair is going
+/// to leave. Returns whether there were any.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn free_space<D: Disk>(disk: &D, repaired: &Lineage) -> Result<bool, Fault> {
+    delete_redundant(disk, repaired, files::exists(disk, dirs::REPAIRING)?.into())
+}
+
+/// Deletes the segments of the revision log that the current repair has replaced, if they are redundant. Returns
+/// whether they are.
+pub fn drop_store<D: Disk>(disk: &D, repaired: &Lineage) -> Result<bool, Fault> {
+    let archive = Archive::last(disk, NAME)?;
+    let may_drop = files::exists(disk, dirs::REPAIRING)? && is_redundant(disk, &archive, repaired);
+    if may_drop { archive.remove(disk, &[dirs::STORE]).map(|()| true) } else { Ok(false) }
+}
+
+fn is_redundant<D: Disk>(disk: &D, archive: &Archive, present: &Lineage) -> bool {
+    Proof::read(disk, archive).is_some_and(|proof| proof.is_met_by(present))
+}
+
+/// Spares the `spared` newest folders. Returns whether it has deleted any.
+fn delete_redundant<D: Disk>(disk: &D, present: &Lineage, spared: usize) -> Result<bool, Fault> {
+    let mut archives = Archive::all(disk, NAME)?;
+    archives.truncate(archives.len().saturating_sub(spared));
+    archives.retain(|archive| is_redundant(disk, archive, present));
+    for archive in &archives {
         archive.remove(disk, &DIRS)?;
+        files::remove(disk, &archive.record())?;
         // A directory with other files remains.
         let _ = disk.remove_dir(&archive.path());
     }
-    Ok(archives.len() > count)
+    Ok(!archives.is_empty())
 }
 
-/// Copies a file to the archive, unless the disk is too full.
-pub fn copy<D: Disk>(disk: &D, archive: &Archive, path: &str) -> Result<(), Fault> {
+/// Copies the readable parts of a file to the archive. A full disk skips that if the archive is redundant.
+pub fn copy<D: Disk>(disk: &D, archive: &Archive, path: &str, repaired: &Lineage) -> Result<(), Fault> {
     let dir = disk::parent(path);
     let target = path.replacen(dir, &archive.places_of(dir)[0], 1);
-    let from = disk.open(path, OpenMode::Read).map_err(at(path))?;
+    let from = LenientFile::new(disk.open(path, OpenMode::Read).map_err(at(path))?);
     let copied = files::create(disk, &target).and_then(|to| {
         let mut buffer = vec![0; COPY_BYTES];
         for offset in (0..from.len().map_err(at(path))?).step_by(COPY_BYTES) {
@@ -108,7 +149,10 @@ pub fn copy<D: Disk>(disk: &D, archive: &Archive, path: &str) -> Result<(), Faul
         to.sync().and_then(|()| disk.sync_dir(disk::parent(&target))).map_err(at(&target))
     });
     match copied {
-        Err(fault) if fault.is_full() => files::remove(disk, &target),
+        Err(fault) if fault.is_full() => {
+            files::remove(disk, &target)?;
+            if is_redundant(disk, archive, repaired) { Ok(()) } else { Err(fault) }
+        }
         copied => copied,
     }
 }

@@ -3,7 +3,9 @@
 //! A member keeps its id only if it provably keeps its vote and every entry that it has acknowledged. The only member of
 //! a cluster needs no vote.
 
+use super::contents::Contents;
 use super::outcome::{Kind, Options, Outcome};
+use super::proof::Proof;
 use super::stop::{self, Stop, is_sole_member};
 use super::suffix::Suffix;
 use crate::Fault;
@@ -11,6 +13,7 @@ use crate::boot::received::{check_image, read_sidecar, sidecar_path, snapshot_pa
 use crate::boot::{dirs, force_new, rollback};
 use crate::fault::ROLLBACK_CAUSE;
 use crate::files;
+use crate::history::{self, Lineage};
 use crate::ids::{Index, Term};
 use crate::log::{Identity, Recovered};
 use disk::Disk;
@@ -27,6 +30,10 @@ pub struct Plan {
     pub prefix: Option<Prefix>,
     /// The highest index that is known to be committed.
     pub commit: Index,
+    /// The lineage of the repaired store.
+    pub lineage: Lineage,
+    /// What makes the replaced files redundant. Nothing does after a forced start.
+    pub proof: Option<Proof>,
 }
 
 /// A plan, or why there is none.
@@ -36,13 +43,14 @@ pub type Decision = Result<Plan, Outcome>;
 pub struct Evidence {
     log: Suffix,
     store: Survey,
+    contents: Contents,
     stop: Option<Stop>,
     /// The highest index that is known to be committed.
     commit: Index,
     /// A loss that only `--force-new-cluster` accepts, whatever the logs contain.
     loss: Option<String>,
-    /// Whether a valid received snapshot ends at the base of the log.
-    has_image: bool,
+    /// The lineage of a valid received snapshot that ends at the base of the log.
+    image: Option<Lineage>,
     /// Whether the log has changed to begin at such a snapshot.
     is_rebased: bool,
 }
@@ -53,6 +61,10 @@ impl Evidence {
         let (mut log, store, stop) = (Suffix::read(disk)?, Survey::of(disk, dirs::STORE)?, stop::read(disk)?);
         if stop.is_some_and(|stop| *log.identity.get_or_insert(stop.identity) != stop.identity) {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
+        }
+        let contents = Contents::of(&log, &store);
+        if contents.is_mixed() {
+            return Err(Fault::corrupt(dirs::STORE, format!("{} has another history than {}", dirs::STORE, dirs::LOG)));
         }
         let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(0));
         let stop = stop.filter(|stop| stop.is_current(store.applied.0, term.max(store.applied.1)));
@@ -68,8 +80,11 @@ impl Evidence {
             (_, true) => Some(ROLLBACK_CAUSE.to_owned()),
             _ => None,
         };
-        let has_image = log.base_term.is_some() && image_problem(disk, log.base)?.is_none();
-        Ok(Evidence { log, store, stop, commit, loss, has_image, is_rebased: false })
+        let image = match log.base_term {
+            Some(term) => verify_image(disk, (log.base, term))?.ok(),
+            None => None,
+        };
+        Ok(Evidence { log, store, contents, stop, commit, loss, image, is_rebased: false })
     }
 
     /// Whether nothing needs a repair.
@@ -82,19 +97,21 @@ impl Evidence {
         if self.start().is_some() || !self.accepts_image() {
             return Ok(());
         }
-        let problem = if index < self.log.base {
-            Some(format!("it ends at index {index}, but the write-ahead log needs {}", self.log.base))
+        let verified = if index < self.log.base {
+            Err(format!("it ends at index {index}, but the write-ahead log needs {}", self.log.base))
         } else if index <= self.commit && self.log.contradicts((index, term)) {
-            Some(format!("its entry {index} has term {term}, unlike the committed one of this member"))
+            Err(format!("its entry {index} has term {term}, unlike the committed one of this member"))
         } else {
-            image_problem(disk, index)?
+            verify_image(disk, (index, term))?
         };
-        if let Some(problem) = problem {
-            return Err(store::Fault::Image(problem).into());
+        let image = verified.map_err(store::Fault::Image)?;
+        if self.contents.is_apart_from(&image) {
+            let problem = "it has another history than this member's files, which may be the last copy of theirs";
+            return Err(store::Fault::Image(problem.to_owned()).into());
         }
         self.store.damage = self.store_damage();
         self.log.begin_at((index, term));
-        (self.commit, self.has_image, self.is_rebased) = (self.commit.max(index), true, true);
+        (self.commit, self.image, self.is_rebased) = (self.commit.max(index), Some(image), true);
         Ok(())
     }
 
@@ -141,13 +158,20 @@ impl Evidence {
             Some(_) => Kind::StoreFromLog,
         };
         let (prefix, commit) = (self.prefix().cloned(), self.commit);
+        let first = prefix.as_ref().map(|prefix| prefix.lineage.clone()).or(self.image.clone()).unwrap_or_default();
+        let lineage = history::committed(&first, &self.log.entries, commit);
+        let proof = match (options.is_forced, self.uses_image()) {
+            (true, _) => None,
+            (_, true) => self.contents.proof_of_committed(),
+            (_, false) => Some(self.contents.proof_of_store()),
+        };
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
             // The new log must never be opened as a member of the old cluster, not even after a crash.
             let roster = prefix.as_ref().map(|prefix| prefix.roster.clone()).unwrap_or_default();
             force_new::remove_others(log, start.0, &roster, learners_max)?;
         }
-        Ok(Ok(Plan { kind, cause, log, prefix, commit }))
+        Ok(Ok(Plan { kind, cause, log, prefix, commit, lineage, proof }))
     }
 
     /// Whether the log has its identity, the last vote, and all entries after its base.
@@ -184,12 +208,13 @@ impl Evidence {
     }
 
     fn uses_image(&self) -> bool {
-        self.has_image && self.prefix().is_none()
+        self.image.is_some() && self.prefix().is_none()
     }
 
     /// The position from which the store can be rebuilt: that of its prefix, of an image, or of the empty store.
     fn start(&self) -> Option<(Index, Term)> {
-        let base = (self.has_image || self.log.base == 0).then_some((self.log.base, self.log.base_term.unwrap_or(0)));
+        let base =
+            (self.image.is_some() || self.log.base == 0).then_some((self.log.base, self.log.base_term.unwrap_or(0)));
         self.prefix().map(|prefix| prefix.applied).or(base)
     }
 
@@ -218,18 +243,19 @@ impl Evidence {
     }
 }
 
-/// Why the received snapshot at `index` cannot be installed.
-fn image_problem<D: Disk>(disk: &D, index: Index) -> Result<Option<String>, Fault> {
+/// The lineage of the received snapshot at this position, or why it cannot be installed.
+fn verify_image<D: Disk>(disk: &D, (index, term): (Index, Term)) -> Result<Result<Lineage, String>, Fault> {
     let path = snapshot_path(index);
     // The sidecar has the hash chain, which verifies the image.
     for path in [&path, &sidecar_path(index)] {
         if !files::exists(disk, path)? {
-            return Ok(Some(format!("{path} is missing")));
+            return Ok(Err(format!("{path} is missing")));
         }
     }
-    match read_sidecar(disk, index).and_then(|sidecar| check_image(disk, &path, &sidecar)) {
-        Ok(()) => Ok(None),
-        Err(Fault::Store(store::Fault::Image(what)) | Fault::Incomplete { what, .. }) => Ok(Some(what)),
+    match read_sidecar(disk, index).and_then(|sidecar| check_image(disk, &path, &sidecar).map(|()| sidecar)) {
+        // An older build sends no lineage, and the revision 0 stands for an unknown one.
+        Ok(sidecar) => Ok(Ok(store::snapshot::lineage(&sidecar).unwrap_or(Lineage::unmarked(index, term, 0)))),
+        Err(Fault::Store(store::Fault::Image(what)) | Fault::Incomplete { what, .. }) => Ok(Err(what)),
         Err(fault) => Err(fault),
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::Fault;
 use crate::boot::dirs;
+use crate::history::{self, Lineage};
 use crate::ids::{Index, Term};
 use crate::log::{self, Hidden, Identity, Record, Scanned};
 use disk::Disk;
@@ -25,6 +26,8 @@ pub struct Suffix {
     pub entries: Vec<Entry>,
     /// Whether no gap can hide later entries or a truncation.
     pub has_end: bool,
+    /// The committed entries before each gap, if they have marks. They tell the history of the log.
+    pub earlier: Vec<Lineage>,
     /// The first damage.
     pub damage: Option<String>,
     /// Whether intact records contradict each other, which no failing disk causes.
@@ -69,6 +72,18 @@ impl Suffix {
         (self.base..=self.last()).contains(&position.0) && !self.contradicts(position)
     }
 
+    /// The index up to which its entries are known to be committed. A gap may hide that later ones have replaced them.
+    pub fn reliable_commit(&self) -> Index {
+        let commit = self.hard_state.commit.min(self.last());
+        if self.has_end || self.term_at(commit) >= Some(self.hard_state.term) { commit } else { 0 }
+    }
+
+    /// The lineage of its entries up to `index`.
+    pub fn lineage(&self, index: Index) -> Lineage {
+        let start = (self.base..=index).take(2).find_map(|start| Some((start, self.term_at(start)?)));
+        start.map(|start| history::of_log(start, &self.entries, index)).unwrap_or_default()
+    }
+
     /// Makes a committed position the base. As in raft, later entries remain only if they follow it.
     pub fn begin_at(&mut self, (index, term): (Index, Term)) {
         let dropped = if self.continues((index, term)) { (index - self.base) as usize } else { self.entries.len() };
@@ -101,6 +116,9 @@ impl Suffix {
     }
 
     fn gap(&mut self, hides: Hidden) {
+        if self.has_end && matches!(hides, Hidden::Entry | Hidden::Unknown) {
+            self.earlier.extend(Some(self.lineage(self.reliable_commit())).filter(Lineage::has_marks));
+        }
         match hides {
             Hidden::Entry if self.has_end => self.restart(self.last().saturating_add(1), None),
             Hidden::Entry | Hidden::Nothing => {}

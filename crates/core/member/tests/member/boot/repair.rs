@@ -1,13 +1,15 @@
 //! Tests of the repair of a damaged member.
 
+mod copies;
 mod fixture;
+mod unreadable;
 
 use super::*;
 use disk::Overlay;
 use fixture::*;
 use member::boot::repair::{self, Kind, Options, Outcome};
 
-const PLAIN: History = History { is_sole: false, is_released: false, is_swept: false };
+const PLAIN: History = History { is_sole: false, is_released: false, is_swept: false, is_twin: false };
 const SOLE: History = History { is_sole: true, ..PLAIN };
 const RELEASED: History = History { is_released: true, ..PLAIN };
 const SWEPT: History = History { is_swept: true, ..PLAIN };
@@ -362,25 +364,14 @@ fn foreign_files_and_newer_formats_are_not_damage() {
 
 #[test]
 fn a_member_is_set_aside_completely_or_not_at_all() {
+    let without_record = |files: Files| Files::from_iter(files.into_iter().filter(|it| !it.0.ends_with("/lineage")));
     let files = PLAIN.files();
     let check = |disk: &SimDisk, case: &str| {
         if boot::identity(disk).unwrap().is_some() {
-            return assert!(read(disk, "member") == files, "{case}");
+            return assert!(without_record(read(disk, "member")) == files, "{case}");
         }
         assert_eq!(try_open(disk, Start::Join).unwrap().store.applied(), (0, 0), "{case}");
-        assert!(read(disk, "member/damaged").values().eq(files.values()), "{case}");
+        assert!(without_record(read(disk, "member/damaged")).values().eq(files.values()), "{case}");
     };
     crash_everywhere(&files, |disk| repair::set_aside(disk).is_ok(), check);
-}
-
-#[test]
-fn only_the_files_of_the_last_two_repairs_are_kept() {
-    let disk = disk();
-    for _ in 0..11 {
-        drop(open(&disk));
-        repair::set_aside(&disk).unwrap();
-    }
-    assert_eq!(disk.list("member").unwrap(), ["damaged.10", "damaged.11", "log", "store"]);
-    assert!(repair::free_space(&disk).unwrap());
-    assert_eq!(disk.list("member").unwrap(), ["log", "store"]);
 }

@@ -1,5 +1,6 @@
 //! At its start, a member repairs one damaged log from the other or from a peer. It keeps its id and all writes.
 
+mod copies;
 mod images;
 mod members;
 mod single;

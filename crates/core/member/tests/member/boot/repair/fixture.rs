@@ -23,6 +23,8 @@ pub struct History {
     pub is_released: bool,
     /// Compacted records are gone, and there is an index file.
     pub is_swept: bool,
+    /// It belongs to another cluster with the same ids.
+    pub is_twin: bool,
 }
 
 impl History {
@@ -33,7 +35,8 @@ impl History {
             let data = proto::raftpb::ConfChange { node_id, context, ..Default::default() }.encode_to_vec().into();
             return Entry { kind: EntryKind::ConfChange, term: 1, index, data };
         }
-        let mut request = pb::InternalRaftRequest { header: Some(Default::default()), ..Default::default() };
+        let header = Some(pb::RequestHeader { id: self.is_twin.into(), ..Default::default() });
+        let mut request = pb::InternalRaftRequest { header, ..Default::default() };
         let (key, value) = (format!("k{}", index % 5).into(), vec![index as u8; 400].into());
         match index {
             55 => request.compaction = Some(pb::CompactionRequest { revision: 30, physical: false }),
@@ -74,11 +77,22 @@ impl History {
         read(&disk, "member")
     }
 
-    /// The image of a healthy member.
-    pub fn image(self, index: u64) -> Vec<u8> {
+    /// The store of a healthy member.
+    pub fn store(self, index: u64) -> Store<SimDisk> {
         let mut store = Store::create(disk(), dirs::STORE, settings()).unwrap();
         self.advance(&mut store, index);
-        image_of(&store)
+        store
+    }
+
+    /// The image of a healthy member.
+    pub fn image(self, index: u64) -> Vec<u8> {
+        image_of(&self.store(index))
+    }
+
+    /// Completes a repair with the snapshot of a healthy member, which has its lineage.
+    pub fn repair_peer<D: Disk>(self, disk: &D, index: u64) -> Result<repair::Report, Fault> {
+        send(&self.store(index), disk, true).map_err(|error| store::Fault::disk(dirs::SNAPSHOTS, error))?;
+        repair::install_image(disk, &options(), index, TERM)
     }
 
     /// Starts the member as the server does. A peer has applied the entries up to [`APPLIED`].
@@ -89,10 +103,7 @@ impl History {
         }
         let report = match boot::repair(disk, options)? {
             Outcome::Repaired(report) => report,
-            Outcome::NeedsImage { index_min, .. } => {
-                let index = index_min.max(APPLIED);
-                install(disk, &self.image(index), index, TERM)?
-            }
+            Outcome::NeedsImage { index_min, .. } => self.repair_peer(disk, index_min.max(APPLIED))?,
             refusal => return Ok(Err(refusal)),
         };
         Ok(Ok(Some(report.kind)))
@@ -119,6 +130,12 @@ impl History {
 
 pub fn options() -> Options {
     Options { store: settings(), ..Options::default() }
+}
+
+/// Stores a snapshot of `from` on `disk`. That of etcd has no lineage.
+pub fn send(from: &Store<SimDisk>, disk: &impl Disk, has_lineage: bool) -> std::io::Result<()> {
+    let sidecar = if has_lineage { from.view().image().unwrap().snapshot_data().unwrap() } else { Vec::new() };
+    receive(disk, from.applied().0, &image_of(from), str::from_utf8(&sidecar).unwrap())
 }
 
 pub fn install<D: Disk>(disk: &D, image: &[u8], index: u64, term: u64) -> Result<repair::Report, Fault> {

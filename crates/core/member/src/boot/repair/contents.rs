@@ -1,0 +1,110 @@
+//! The history that the readable parts of a member's two logs show. Changes nothing.
+//!
+//! The logs are judged separately, because either may come from another cluster.
+
+use super::proof::Proof;
+use super::suffix::Suffix;
+use crate::Fault;
+use crate::boot::dirs;
+use crate::history::{self, Card, Lineage};
+use crate::ids::MemberId;
+use disk::Disk;
+use store::{Roster, Survey};
+
+/// What the files of a member have committed, as far as they can be read.
+pub struct Contents {
+    store: Survey,
+    /// The committed entries of the write-ahead log.
+    log: Lineage,
+    /// Those before its gaps.
+    earlier: Vec<Lineage>,
+    /// All its entries.
+    tail: Lineage,
+    /// The store after the committed entries that continue it.
+    both: Lineage,
+    /// Whether each file was written by this version, for the log in which it lies.
+    is_known: bool,
+}
+
+impl Contents {
+    /// Reads both logs, which may be damaged or missing.
+    ///
+    /// # Errors
+    /// If a disk operation fails.
+    pub fn read<D: Disk>(disk: &D) -> Result<Contents, Fault> {
+        let log = unless_foreign(Suffix::read(disk))?;
+        let store = unless_foreign(Survey::of(disk, dirs::STORE).map_err(Fault::from))?;
+        let is_known = log.is_some() && store.is_some();
+        Ok(Contents { is_known, ..Contents::of(&log.unwrap_or_default(), &store.unwrap_or_default()) })
+    }
+
+    pub(super) fn of(log: &Suffix, store: &Survey) -> Contents {
+        let commit = log.reliable_commit();
+        let continued = if log.continues(store.applied) { commit } else { 0 };
+        let both = history::committed(&store.lineage, &log.entries, continued);
+        let (earlier, tail) = (log.earlier.clone(), log.lineage(log.last()));
+        Contents { store: store.clone(), log: log.lineage(commit), earlier, tail, both, is_known: true }
+    }
+
+    /// The cards that the member `id` would show: first for the whole, and then for each part of these files.
+    pub fn cards(&self, id: MemberId) -> Vec<Card> {
+        let parts = self.parts().map(|part| Card::new(id, part.clone(), &Roster::default(), false));
+        [Card::new(id, self.both.clone(), &self.store.roster, false)].into_iter().chain(parts).collect()
+    }
+
+    /// Whether any part has another history than `other`.
+    pub(super) fn is_apart_from(&self, other: &Lineage) -> bool {
+        self.parts().any(|part| part.is_apart_from(other))
+    }
+
+    /// Whether the two logs have different histories.
+    pub(super) fn is_mixed(&self) -> bool {
+        self.log_parts().any(|log| log.is_apart_from(&self.store.lineage) || log.is_apart_from(self.store_marks()))
+    }
+
+    /// The lineage of the store, unless it is damaged.
+    pub(super) fn intact_store(&self) -> Option<&Lineage> {
+        self.store.damage.is_none().then_some(&self.store.lineage)
+    }
+
+    /// The proof for a repair that needs only the member's own files.
+    pub(super) fn proof_of_store(&self) -> Proof {
+        Proof { marked: self.store_marks().clone(), ends: vec![self.store.lineage.clone()] }
+    }
+
+    /// The proof for a member that gives up its log. Its last entries may have been committed without its knowledge, and
+    /// then lost by the others in a rollback or a forced start.
+    pub(super) fn proof_of_all(&self) -> Option<Proof> {
+        let mut proof = self.proof_of_committed()?;
+        proof.ends.push(self.tail.clone());
+        Some(proof)
+    }
+
+    /// The proof for a repair in which a peer's image replaces entries. There is none if nothing can be compared.
+    pub(super) fn proof_of_committed(&self) -> Option<Proof> {
+        let of_log = || self.log_parts().find(|part| part.has_marks()).unwrap_or(&self.log);
+        let marked = if self.store.lineage.is_blank() { of_log() } else { self.store_marks() };
+        let is_comparable = self.is_known && (marked.applied > 0 || self.store.damage.is_none());
+        is_comparable.then(|| Proof { marked: marked.clone(), ends: self.parts().cloned().collect() })
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &Lineage> {
+        [&self.store.lineage, self.store_marks()].into_iter().chain(self.log_parts())
+    }
+
+    fn log_parts(&self) -> impl Iterator<Item = &Lineage> {
+        [&self.log].into_iter().chain(&self.earlier)
+    }
+
+    /// Damage to the last marks leaves the end of the store without any, but the earlier ones still tell its history.
+    fn store_marks(&self) -> &Lineage {
+        if self.store.marked.has_marks() { &self.store.marked } else { &self.store.lineage }
+    }
+}
+
+fn unless_foreign<T>(read: Result<T, Fault>) -> Result<Option<T>, Fault> {
+    match read {
+        Err(fault) if fault.is_damage() => Ok(None),
+        read => read.map(Some),
+    }
+}
