@@ -62,8 +62,3 @@ fn a_repair_ignores_an_image_whose_removal_a_power_loss_has_partly_undone() {
 fn a_power_loss_does_not_restore_the_marker_of_a_completed_repair() {
     assert!(run(Settings::of(2870)).counts.repairs.interrupted >= 2);
 }
-
-#[test]
-fn a_member_rejoins_if_the_new_log_of_an_interrupted_repair_is_cut() {
-    assert!(run(Settings::of(3266)).counts.repairs.rejoins >= 1);
-}

@@ -240,6 +240,24 @@ fn a_repair_continues_after_a_crash_at_any_operation() {
 }
 
 #[test]
+fn a_member_needs_a_new_id_if_the_new_log_of_an_interrupted_repair_is_cut() {
+    let (damaged, cuts) = (flip_value(&PLAIN.files(), dirs::LOG, 20), std::cell::Cell::new(0));
+    let check = |disk: &SimDisk, case: &str| {
+        let files = read(disk, "member");
+        let segments: Vec<_> = paths(&files, dirs::LOG).into_iter().filter(|path| path.ends_with(".wal")).collect();
+        if let [.., old, new] = segments[..]
+            && damaged.contains_key(old)
+            && !damaged.contains_key(new)
+        {
+            assert!(!assert_beyond_repair(&Damage::Cut(0).apply(&files, new), "after an interrupted repair"), "{case}");
+            cuts.set(cuts.get() + 1);
+        }
+    };
+    crash_everywhere(&damaged, |disk| PLAIN.start(disk, &options()).is_ok(), check);
+    assert!(cuts.get() > 0);
+}
+
+#[test]
 fn a_forced_repair_never_leaves_a_member_of_the_old_cluster() {
     let files = PLAIN.files();
     let damaged = Damage::Cut(0).apply(&files, paths(&files, dirs::LOG).pop().unwrap());
