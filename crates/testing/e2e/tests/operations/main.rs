@@ -5,6 +5,7 @@ mod guide;
 mod import;
 mod inspect;
 mod namespaces;
+mod partitions;
 mod setup;
 
 mod timed {

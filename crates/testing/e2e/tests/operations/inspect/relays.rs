@@ -19,11 +19,12 @@ pub enum Fault {
 /// Chooses the fault from the member that is dialled, and the first bytes of the connection.
 pub type Rule = Box<dyn Fn(usize, &str) -> Fault + Send + Sync>;
 
-/// Starts three members with the leader m1, whose peer ports are behind relays.
+/// Starts the members with the leader m1, whose peer ports are behind relays.
 pub async fn behind_relays(mut cluster: Cluster) -> (Cluster, watch::Sender<Rule>) {
     let rule = watch::Sender::<Rule>::new(Box::new(|_, _| Fault::None));
+    let count = cluster.members.len();
     for (number, member) in cluster.members.iter_mut().enumerate() {
-        let (port, rule) = (cluster.ports.port(6 + number as u16), rule.subscribe());
+        let (port, rule) = (cluster.ports.port((2 * count + number) as u16), rule.subscribe());
         member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
         let listener = TcpListener::bind(("127.0.0.1", member.peer_port)).await.expect("a reserved port");
         tokio::spawn(async move {
