@@ -31,7 +31,7 @@ pub fn begin<D: Disk>(disk: &D, is_founder: bool) -> Result<(), Fault> {
 /// # Errors
 /// If a disk operation fails.
 pub fn remember_run<D: Disk>(disk: &D, id: MemberId) -> Result<(), Fault> {
-    if has_run(disk, id)? { Ok(()) } else { files::replace(disk, HAS_RUN, format!("{id:x}\n").as_bytes()) }
+    if has_run(disk, id)? { Ok(()) } else { files::write(disk, HAS_RUN, format!("{id:x}\n").as_bytes()) }
 }
 
 fn has_run<D: Disk>(disk: &D, id: MemberId) -> Result<bool, Fault> {

@@ -144,6 +144,13 @@ impl Lineage {
         self.term <= FOUNDING_TERM && self.revision == FIRST_REVISION
     }
 
+    /// Whether the two are known to come from different bootstraps or restores.
+    pub fn has_other_origin(&self, other: &Lineage) -> bool {
+        let (one, two) = (self.origin, other.origin);
+        let differs = |one: u64, two: u64| one != 0 && two != 0 && one != two;
+        differs(one.revision.cast_unsigned(), two.revision.cast_unsigned()) || differs(one.id, two.id)
+    }
+
     /// Whether this is a restored backup to which no leader has added anything.
     pub fn is_fresh_restore(&self) -> bool {
         self.term == FOUNDING_TERM && self.revision > FIRST_REVISION
@@ -162,12 +169,10 @@ impl Lineage {
     /// Compares two stores. The result is the same in both directions.
     pub fn relation(&self, other: &Lineage) -> Relation {
         let (behind, ahead) = if self.applied <= other.applied { (self, other) } else { (other, self) };
-        let (one, two) = (behind.origin, ahead.origin);
-        let differs = |one: u64, two: u64| one != 0 && two != 0 && one != two;
         if behind.is_blank() {
             return Relation::Same;
         }
-        if differs(one.revision.cast_unsigned(), two.revision.cast_unsigned()) || differs(one.id, two.id) {
+        if self.has_other_origin(other) {
             return Relation::Apart { shared: None };
         }
         let start = behind.marks.first().zip(ahead.marks.first()).map(|(one, two)| one.index.max(two.index));

@@ -98,8 +98,8 @@ pub struct Parts {
     /// Shared with Store's worker, which reports logins and revocations.
     pub tokens: Arc<Tokens>,
     pub passwords: Passwords,
-    /// See [`Handle::is_unconfirmed`].
-    pub is_unconfirmed: AtomicBool,
+    /// See [`Handle::is_confirmed`].
+    pub is_confirmed: AtomicBool,
     /// See [`Handle::extension`].
     pub extensions: [OnceLock<Box<dyn Any + Send + Sync>>; EXTENSIONS_MAX],
 }

@@ -4,7 +4,7 @@
 //! refused peer retries ten times a second, so the log lines with its id, address and the reason are rate-limited.
 
 use super::frame::StreamKind;
-use super::headers::{BOUND_TERM_HEADER, PROCESS_HEADER, header, lacks_auth, peer_urls, set, set_versions};
+use super::headers::{self, BOUND_TERM_HEADER, PROCESS_HEADER, header, lacks_auth, peer_urls, set, set_versions};
 use super::outbox::StreamBody;
 use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
@@ -13,6 +13,7 @@ use super::{links, other_histories, remote};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
+use member::history::Card;
 use proto::quoratepb::OtherHistory;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -179,8 +180,10 @@ fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<R
         None => return None,
     };
     transport.other_histories.record_caller(other.clone());
-    // A member that returns after `--force-new-cluster` must learn of its removal, and exit.
-    if transport.local.is_removed(id) {
+    // A member that returns after `--force-new-cluster` must learn of its removal, and exit. One of a cluster that has
+    // begun anew has only the same id.
+    let is_stranger = |card: Card| card.lineage.has_other_origin(&transport.local.card().lineage);
+    if transport.local.is_removed(id) && !headers::card(headers).is_some_and(is_stranger) {
         return None;
     }
     let mut response = refused(transport, request, refusal);

@@ -155,6 +155,11 @@ impl Peers {
         self.transport.sender_filter.awaited()
     }
 
+    /// What this member tells its peers about its history.
+    pub fn card(&self) -> member::history::Card {
+        self.transport.local.card()
+    }
+
     /// The peers with this cluster's id and another history. `is_older` is not set.
     pub fn other_histories(&self) -> Vec<proto::quoratepb::OtherHistory> {
         other_histories::list(&self.transport)

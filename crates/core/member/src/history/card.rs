@@ -10,8 +10,8 @@ const SENT_MARKS: usize = 16;
 
 /// The history of one member.
 ///
-/// Its text has five words: the id, `has_run` and `has_leader` as 0 or 1, the awaited ids after a `-` each, and the
-/// lineage. Later versions may add words.
+/// Its text has six words: the id; `has_run`, `has_leader` and `is_confirmed` as 0 or 1; the awaited ids after a `-`
+/// each; and the lineage. Later versions may add words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
     /// The member.
@@ -20,6 +20,8 @@ pub struct Card {
     pub lineage: Lineage,
     /// Whether it knows a leader.
     pub has_leader: bool,
+    /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`Card::new`] does not set it.
+    pub is_confirmed: bool,
     /// Whether it has served in this history.
     has_run: bool,
     /// The initial members that have not. Empty while this member itself catches up.
@@ -33,21 +35,28 @@ impl Card {
         // Only an initial member has a name before it has run.
         let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
         let awaited = awaited.filter(|_| has_run || lineage.is_fresh_restore()).map(|member| member.id).collect();
-        Card { id, lineage, has_leader, has_run, awaited }
+        Card { id, lineage, has_leader, is_confirmed: false, has_run, awaited }
     }
 
     /// Compares the histories of two members with the same cluster id.
     ///
     /// A cluster that began before an upgrade or an import has no marks as early as those of a new one. An initial
-    /// member that has served, although the other side still waits for its first start, then counts as apart.
+    /// member that has served, although the other side still waits for its first start, then counts as apart, unless
+    /// it waits for that side too.
     pub fn relation(&self, other: &Card) -> Relation {
         let surprises = |one: &Card, other: &Card| {
-            one.lineage.has_origin() && !other.lineage.has_origin() && other.has_run && one.awaited.contains(&other.id)
+            let is_awaited = one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
+            is_awaited && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
         };
         match self.lineage.relation(&other.lineage) {
             Relation::Unknown if surprises(self, other) || surprises(other, self) => Relation::Apart { shared: None },
             relation => relation,
         }
+    }
+
+    /// Whether this member confirms the history of `other`, which has begun late or has missed an operator's choice.
+    pub fn confirms(&self, other: &Card) -> bool {
+        self.is_confirmed && self.has_run && self.relation(other) == Relation::Same
     }
 
     /// Reads the text of a card. Returns `None` if it is malformed.
@@ -58,6 +67,7 @@ impl Card {
             id: id(words.next()?)?,
             has_run: words.next()? == "1",
             has_leader: words.next()? == "1",
+            is_confirmed: words.next()? == "1",
             awaited: words.next()?.split('-').filter(|hex| !hex.is_empty()).map(id).collect::<Option<_>>()?,
             lineage: words.next()?.parse().ok()?,
         })
@@ -67,14 +77,9 @@ impl Card {
 impl fmt::Display for Card {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let awaited: Vec<String> = self.awaited.iter().map(|id| format!("{id:x}")).collect();
-        let (has_run, has_leader) = (u8::from(self.has_run), u8::from(self.has_leader));
-        write!(
-            out,
-            "{:x} {has_run} {has_leader} -{} {}",
-            self.id,
-            awaited.join("-"),
-            self.lineage.shortened(SENT_MARKS)
-        )
+        let [run, leader, confirmed] = [self.has_run, self.has_leader, self.is_confirmed].map(u8::from);
+        let lineage = self.lineage.shortened(SENT_MARKS);
+        write!(out, "{:x} {run} {leader} {confirmed} -{} {lineage}", self.id, awaited.join("-"))
     }
 }
 
@@ -119,6 +124,10 @@ mod tests {
         assert_eq!(joining.relation(&upgraded(3)), Relation::Unknown);
         let lagging = Card::new(1, new_history(), &roster(&[1, 2, 3]), true);
         assert_eq!(lagging.relation(&upgraded(4)), Relation::Unknown);
+        // The others were restored with it, and have run on an older build.
+        let late = Card::new(3, Lineage::unmarked(3, 1, 50), &roster(&[]), false);
+        let early = Card::new(1, Lineage::unmarked(98, 2, 90), &roster(&[1, 2]), true);
+        assert_eq!(late.relation(&early), Relation::Unknown);
     }
 
     #[test]
@@ -126,6 +135,6 @@ mod tests {
         for card in [Card::new(1, new_history(), &roster(&[1]), true), upgraded(3)] {
             assert_eq!(Card::parse(&format!("{card} later")), Some(card));
         }
-        assert_eq!(Card::parse("1 0 0 -x 0.0.1,1.0"), None);
+        assert_eq!(Card::parse("1 0 0 0 -x 0.0.1,1.0"), None);
     }
 }

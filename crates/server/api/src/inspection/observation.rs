@@ -20,7 +20,7 @@ struct Readings(Mutex<VecDeque<Counters>>);
 pub(super) async fn observe(handle: Handle) -> Observation {
     let (tls_errors, rejections) = (handle.peers().tls_errors(), handle.peers().rejections().await);
     let comparisons = handle.comparisons().clone();
-    let (other_histories, is_unconfirmed) = (handle.other_histories(), handle.is_unconfirmed());
+    let (other_histories, is_unconfirmed) = (handle.other_histories(), !handle.is_confirmed());
     let awaited = handle.peers().awaited();
     let read = net::blocking(move || read(&handle)).await;
     Observation { tls_errors, rejections, comparisons, other_histories, is_unconfirmed, awaited, ..read }

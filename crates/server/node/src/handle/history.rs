@@ -14,12 +14,12 @@ impl Handle {
         others.map(|other| OtherHistory { is_older: !is_known(other.id), ..other }).collect()
     }
 
-    /// Whether this member has begun a history that may have replaced an older one.
-    pub fn is_unconfirmed(&self) -> bool {
-        self.0.is_unconfirmed.load(Ordering::Relaxed)
+    /// Whether this member's history is known to be confirmed. That is read after its first start.
+    pub fn is_confirmed(&self) -> bool {
+        self.0.is_confirmed.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_unconfirmed(&self, is_unconfirmed: bool) {
-        self.0.is_unconfirmed.store(is_unconfirmed, Ordering::Relaxed);
+    pub(crate) fn set_confirmed(&self) {
+        self.0.is_confirmed.store(true, Ordering::Relaxed);
     }
 }

@@ -148,7 +148,10 @@ impl Local for LocalMember {
         let (view, status) = (self.view.load(), self.status.load());
         let lineage =
             if view.applied() < self.lineage_at_start.applied { &self.lineage_at_start } else { view.lineage() };
-        Card::new(status.id, lineage.clone(), view.roster(), status.leader != 0 && !status.leader_is_silent)
+        let mut card =
+            Card::new(status.id, lineage.clone(), view.roster(), status.leader != 0 && !status.leader_is_silent);
+        card.is_confirmed = self.handle.upgrade().is_ok_and(|handle| handle.is_confirmed());
+        card
     }
 
     fn is_removed(&self, id: u64) -> bool {

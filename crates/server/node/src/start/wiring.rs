@@ -267,7 +267,7 @@ impl Wiring {
             retry_buffer: RetryBuffer::default(),
             tokens: self.tokens.clone(),
             passwords: Passwords::new(&self.options.auth),
-            is_unconfirmed: AtomicBool::default(),
+            is_confirmed: AtomicBool::default(),
             extensions: Default::default(),
         }
     }

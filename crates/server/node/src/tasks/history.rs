@@ -3,12 +3,12 @@
 use crate::handle::Handle;
 use disk::OsDisk;
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use member::chain_driver::alarm_request;
 use member::corruption::UNKNOWN_MEMBER;
 use member::history::unconfirmed;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use store::roster::Member;
 
 /// How often the peers that may have an older history are asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -18,30 +18,42 @@ const RECORD_MINUTES: u64 = 10;
 
 /// Runs while this member's history is unconfirmed. Start it after the first start is complete.
 pub async fn confirm_history(handle: Handle, disk: OsDisk) {
-    let Some(Some(earlier)) = with_marker(&disk, unconfirmed::minutes).await else { return };
-    handle.set_unconfirmed(true);
+    if let Some(minutes) = with_marker(&disk, unconfirmed::minutes).await.flatten() {
+        until_settled(&handle, &disk, minutes).await;
+        with_marker(&disk, unconfirmed::confirm).await;
+    }
+    handle.set_confirmed();
+}
+
+/// `earlier` are the minutes of the earlier runs.
+async fn until_settled(handle: &Handle, disk: &OsDisk, earlier: u64) {
     let (started, mut recorded, mut changes) = (Instant::now(), earlier, handle.roster_changes());
     while !handle.is_stopping() {
         let minutes = earlier + started.elapsed().as_secs() / 60;
         if unconfirmed::is_settled(handle.view().roster(), handle.view().alarms(), minutes) {
-            with_marker(&disk, unconfirmed::confirm).await;
-            return handle.set_unconfirmed(false);
+            return;
         }
         if minutes >= recorded + RECORD_MINUTES {
-            with_marker(&disk, move |disk| unconfirmed::record(disk, minutes)).await;
+            with_marker(disk, move |disk| unconfirmed::record(disk, minutes)).await;
             recorded = minutes;
         }
-        let suspects = suspects(&handle);
-        let pause = if suspects.is_empty() { Duration::from_secs(60 * RECORD_MINUTES) } else { POLL_INTERVAL };
-        if join_all(suspects.iter().map(|url| stop_if_superseding(&handle, url))).await.contains(&true) {
-            continue;
+        let suspects = suspects(handle);
+        let mut answers: FuturesUnordered<_> = suspects.iter().map(|url| older_peer(handle, url)).collect();
+        while let Some(answer) = answers.next().await {
+            if let Some(url) = answer
+                && (is_confirmed_elsewhere(handle).await || stop(handle, url).await)
+            {
+                return;
+            }
         }
+        let pause = if suspects.is_empty() { Duration::from_secs(60 * RECORD_MINUTES) } else { POLL_INTERVAL };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
             () = handle.peers().until_other_history_calls(), if suspects.is_empty() => {}
             Ok(()) = changes.changed() => {}
         }
     }
+    std::future::pending().await
 }
 
 /// The URLs of the members that have not run in this history, and of the peers that were refused.
@@ -52,19 +64,29 @@ fn suspects(handle: &Handle) -> BTreeSet<String> {
     awaited.flat_map(|member| member.peer_urls.clone()).chain(refused).collect()
 }
 
-/// Raises the alarm if the peer at `url` proves an older history. Returns whether it has.
-async fn stop_if_superseding(handle: &Handle, url: &str) -> bool {
-    let Ok(peer) = peer::fetch_cluster(handle.peers().dialer(), url, PEER_TIMEOUT).await else { return false };
-    let is_superseding =
-        |listed: &[Member]| unconfirmed::is_superseding(handle.view().roster(), handle.settings().member_id, listed);
+async fn fetch(handle: &Handle, url: &str) -> Option<peer::Cluster> {
+    let fetched = peer::fetch_cluster(handle.peers().dialer(), url, PEER_TIMEOUT).await;
+    fetched.ok().filter(|peer| peer.id == handle.settings().cluster_id)
+}
+
+/// Returns `url` if the peer there proves an older history.
+async fn older_peer<'a>(handle: &Handle, url: &'a str) -> Option<&'a str> {
+    let listed = fetch(handle, url).await?.members;
+    let is_superseding = || unconfirmed::is_superseding(handle.view().roster(), handle.settings().member_id, &listed);
     // The peer may only be ahead of this member.
-    let is_proven = peer.id == handle.settings().cluster_id
-        && is_superseding(&peer.members)
-        && handle.linearizable().await.is_ok()
-        && is_superseding(&peer.members);
-    if !is_proven {
-        return false;
-    }
+    (is_superseding() && handle.linearizable().await.is_ok() && is_superseding()).then_some(url)
+}
+
+/// Asks the connected members.
+async fn is_confirmed_elsewhere(handle: &Handle) -> bool {
+    let view = handle.view();
+    let connected = view.roster().members().filter(|member| handle.peers().active_since(member.id).is_some());
+    let peers = join_all(connected.flat_map(|member| &member.peer_urls).map(|url| fetch(handle, url))).await;
+    peers.into_iter().filter_map(|peer| peer?.card).any(|card| card.confirms(&handle.peers().card()))
+}
+
+/// Raises the alarm, because of the peer at `url`. Returns whether that has succeeded.
+async fn stop(handle: &Handle, url: &str) -> bool {
     tracing::error!(
         "remote-peer-url" = url,
         advice = "delete no data: run `etcdctl doctor`, and see docs/guides/repair.md, \"Two histories\"",

@@ -17,7 +17,7 @@ impl Network {
     /// Separates the `minority` from the others. A request that names no sender reaches only the others.
     fn cut_off(&self, minority: &'static [usize]) {
         let senders = self.senders.clone();
-        self.rule.send_replace(Box::new(move |to, head| {
+        _ = self.rule.send_replace(Box::new(move |to, head| {
             let is_from_minority = minority.iter().any(|&from| head.contains(&senders[from]));
             if minority.contains(&to) == is_from_minority { Fault::None } else { Fault::Reset }
         }));

@@ -43,16 +43,17 @@ async fn a_shorter_new_history_stops_and_the_survivor_can_continue() {
 #[tokio::test]
 async fn a_longer_new_history_stops_until_an_operator_chooses_it() {
     let mut cluster = superseded("histories-longer", 5, SNAPSHOT_WRITES).await;
-    for new in &cluster.members[..3] {
-        until("the marker is removed", async || (!new.data.join("member/unconfirmed").exists()).then_some(())).await;
-    }
     let disarm =
         AlarmRequest { action: AlarmAction::Deactivate.into(), member_id: 0, alarm: AlarmType::Corrupt.into() };
     until("the alarm is disarmed", async || cluster.members[0].client().alarm(disarm).await.ok()).await;
 
-    cluster.members[0].kill();
-    cluster.members[0].start();
-    reports(&cluster.members[0], 2).await;
+    // An initial member that starts after the choice does not stop the cluster again.
+    let late = &mut cluster.members[3];
+    wipe(late);
+    late.start();
+    write(late, "joined", 1).await;
+    until("the marker is removed", async || (!late.data.join("member/unconfirmed").exists()).then_some(())).await;
+    reports(late, 1).await;
     write(&cluster.members[0], "later", 20).await;
     assert_eq!(stored(&cluster.members[0], "new").await, SNAPSHOT_WRITES);
     assert_eq!((stored(&cluster.members[4], "old").await, stored(&cluster.members[4], "later").await), (30, 0));
@@ -132,6 +133,30 @@ async fn a_forgotten_machine_does_not_stop_a_cluster_that_began_anew() {
     assert_eq!((stored(&forgotten, "old").await, stored(&forgotten, "new").await), (3, 0));
 }
 
+#[tokio::test]
+async fn a_removal_in_a_former_history_does_not_count() {
+    let mut cluster = start("histories-removed", 3, &["--strict-reconfig-check=false"]).await;
+    let id = cluster.id(0).await;
+    cluster.make_leader(2).await;
+    cluster.members[2].client().member_remove(id).await.expect("m1 is removed");
+    cluster.members[0].ended().await;
+    stop_all(&mut cluster).await;
+    let old = cluster.directory.join("old");
+    damage::copy(&cluster.members[2].data, &old);
+    cluster.members.iter_mut().for_each(wipe);
+    cluster.start_all();
+    cluster.leader().await;
+    cluster.wait_for_membership().await;
+    stop_all(&mut cluster).await;
+
+    damage::copy(&old, &cluster.members[2].data);
+    cluster.members[2].start();
+    cluster.members[0].start();
+    logged(&cluster.members[0], APART).await;
+    cluster.members[1].start();
+    write(&cluster.members[0], "new", 1).await;
+}
+
 /// A new single member is unconfirmed, so a claim alone must not stop it.
 #[tokio::test]
 async fn a_forged_request_is_refused_and_stops_nothing() {
@@ -144,7 +169,7 @@ async fn a_forged_request_is_refused_and_stops_nothing() {
         ("x-etcd-cluster-id", &cluster_id),
         ("x-server-version", "3.7.0"),
         ("x-peerurls", &own_url),
-        ("x-quorate-history", "77 1 1 - 99.9.99,1.1234"),
+        ("x-quorate-history", "77 1 1 1 - 99.9.99,1.1234"),
     ];
     let answer = http1::ask(member.peer_port, http1::request("GET", "/raft/stream/message/77", &headers, "")).await;
     assert_eq!(answer.text().trim(), "history mismatch");
