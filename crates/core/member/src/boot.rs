@@ -6,7 +6,6 @@
 
 pub(crate) mod archive;
 mod before_snapshot;
-pub mod dirs;
 pub(crate) mod force_new;
 pub(crate) mod received;
 pub mod repair;
@@ -26,6 +25,7 @@ use raft::{
 use received::{open_snapshot, read_sidecar, sweep_snapshots};
 use store::Store;
 
+pub use crate::dirs;
 pub use before_snapshot::{Kept, keep_before_snapshot};
 pub use received::{ReceivedSnapshots, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
 pub use repair::repair;

@@ -6,7 +6,7 @@
 
 mod check;
 
-use crate::boot::dirs::{FIRST_START, HAS_RUN};
+use crate::dirs::{FIRST_START, HAS_RUN};
 use crate::history::unconfirmed;
 use crate::ids::MemberId;
 use crate::{Fault, files};

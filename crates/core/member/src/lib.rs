@@ -30,6 +30,7 @@ pub mod boot;
 pub mod chain_driver;
 pub mod core;
 pub mod corruption;
+pub mod dirs;
 pub mod fault;
 mod files;
 pub mod first_start;

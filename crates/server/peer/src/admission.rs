@@ -179,7 +179,7 @@ fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<R
         }
         None => return None,
     };
-    transport.other_histories.record_caller(other.clone());
+    transport.strangers.record_caller(other.clone());
     // A member that returns after `--force-new-cluster` must learn of its removal, and exit. One of a cluster that has
     // begun anew has only the same id.
     let is_stranger = |card: Card| card.lineage.has_other_origin(&transport.local.card().lineage);

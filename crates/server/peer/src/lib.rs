@@ -15,7 +15,7 @@
 //! Modules:
 //!
 //! - encoding: `wire`, [`frame`]
-//! - state: `transport` (shared by all tasks), `remote` (one peer), `outbox` (the queue of one stream)
+//! - state: `transport` (shared by all tasks), `remote` (one peer), `strangers`, `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
 //! - other requests: `snapshot`, `image`, `lease`, `promotion`, `rejoin`, `chain`, `hashes`, `membership`, `inspection`
 //! - the peer listener: `server`, `admission`, `other_histories`
@@ -56,6 +56,7 @@ mod server;
 mod settings;
 mod snapshot;
 mod stats;
+mod strangers;
 mod tls_errors;
 mod tokens;
 mod transport;
@@ -119,7 +120,7 @@ impl Peers {
             remotes: ArcSwap::default(),
             changing: std::sync::Mutex::default(),
             sender_filter: SenderFilter::default(),
-            other_histories: Default::default(),
+            strangers: Default::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             rejections: net::Rejections::for_peers(),
             receiving: std::sync::Mutex::default(),
@@ -167,7 +168,7 @@ impl Peers {
 
     /// Resolves when such a peer is refused, or has been since the last call.
     pub async fn until_other_history_calls(&self) {
-        self.transport.other_histories.called.notified().await;
+        self.transport.strangers.called.notified().await;
     }
 
     /// Applies a new member list: starts links to new members, stops those to removed members and updates URLs.
@@ -201,7 +202,7 @@ impl Peers {
                 tracing::info!("remote-peer-id" = %hex(*id), "stopped remote peer");
             }
         }
-        self.transport.other_histories.retain(|id| after.members.contains_key(&id));
+        self.transport.strangers.retain(|id| after.members.contains_key(&id));
         self.transport.remotes.store(Arc::new(after));
     }
 
@@ -219,7 +220,7 @@ impl Peers {
     fn queue(&self, remotes: &Remotes, messages: impl Iterator<Item = Message>) {
         for message in messages {
             let to = message.to;
-            let Some(remote) = remotes.get(to).filter(|_| !self.transport.other_histories.excludes(to)) else {
+            let Some(remote) = remotes.get(to).filter(|_| !self.transport.strangers.excludes(to)) else {
                 tracing::debug!(to = %hex(to), kind = ?message.kind, "ignored message send request; unknown remote peer target");
                 if message.kind == MessageKind::Snap {
                     self.transport.local.snapshot_sent(to, false);
@@ -316,7 +317,7 @@ impl Peers {
     /// Fetches HashKV at `revision` from a member, after it has applied all committed entries. Returns `None` if that
     /// fails. The caller sets the timeout.
     pub async fn hash_kv(&self, id: u64, revision: i64) -> Option<PeerHash> {
-        if self.transport.other_histories.excludes(id) {
+        if self.transport.strangers.excludes(id) {
             return None;
         }
         hashes::fetch(&self.transport, id, revision).await

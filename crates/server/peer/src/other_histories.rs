@@ -4,19 +4,13 @@
 //! only refused and reported. The answer of a member at its listed URL also stops all messages to and from it, until an
 //! answer no longer differs.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
-
 use http::HeaderMap;
 use member::history::{Card, Relation};
 use proto::quoratepb::OtherHistory;
 use syntax::hex;
-use tokio::sync::Notify;
 
 use super::headers::{self, header};
-use super::remote::{Remote, lock};
+use super::remote::Remote;
 use super::transport::Transport;
 
 /// The text of the refusal.
@@ -26,57 +20,11 @@ pub(super) const EXPLANATION: &str = "the two members have the same cluster id, 
     may have writes that the other lacks. Delete neither: run `etcdctl doctor`, and see docs/guides/repair.md, \"Two histories\"";
 /// In a refusal: the last revision that both have, or 0. Only the member that is ahead may have the marks to find it.
 const SHARED_HEADER: &str = "x-quorate-shared-revision";
-/// A refused peer calls ten times a second. It is reported for this long after its last call.
-const CALLER_LIFETIME: Duration = Duration::from_secs(10);
-const CALLERS_MAX: usize = 64;
-
-#[derive(Default)]
-pub(super) struct OtherHistories {
-    /// Whether `answered` has an element. It is read for each message.
-    has_answered: AtomicBool,
-    answered: Mutex<BTreeMap<u64, OtherHistory>>,
-    callers: Mutex<BTreeMap<u64, (OtherHistory, Instant)>>,
-    /// Notified when a caller is refused.
-    pub called: Notify,
-}
-
-impl OtherHistories {
-    /// Whether no message may be exchanged with this member.
-    pub fn excludes(&self, id: u64) -> bool {
-        self.has_answered.load(Ordering::Acquire) && lock(&self.answered).contains_key(&id)
-    }
-
-    /// Forgets the answers of former members.
-    pub fn retain(&self, is_member: impl Fn(u64) -> bool) {
-        self.change(|answered| answered.retain(|&id, _| is_member(id)));
-    }
-
-    fn change<T>(&self, change: impl FnOnce(&mut BTreeMap<u64, OtherHistory>) -> T) -> T {
-        let mut answered = lock(&self.answered);
-        let result = change(&mut answered);
-        self.has_answered.store(!answered.is_empty(), Ordering::Release);
-        result
-    }
-
-    /// Records a refused request.
-    pub fn record_caller(&self, other: OtherHistory) {
-        let mut callers = lock(&self.callers);
-        callers.retain(|_, (_, at)| at.elapsed() < CALLER_LIFETIME);
-        if callers.len() < CALLERS_MAX || callers.contains_key(&other.id) {
-            callers.insert(other.id, (other, Instant::now()));
-        }
-        self.called.notify_one();
-    }
-}
 
 /// All such peers, by id. A call in the name of a connected member does not count.
 pub(super) fn list(transport: &Transport) -> Vec<OtherHistory> {
     let is_connected = |id| transport.member(id).is_some_and(|remote| remote.active_since().is_some());
-    let callers = lock(&transport.other_histories.callers).clone().into_iter();
-    let callers = callers.filter(|(id, (_, at))| at.elapsed() < CALLER_LIFETIME && !is_connected(*id));
-    let mut all: BTreeMap<u64, OtherHistory> = callers.map(|(id, (other, _))| (id, other)).collect();
-    all.extend(lock(&transport.other_histories.answered).clone());
-    all.into_values().collect()
+    transport.strangers.list(is_connected)
 }
 
 /// The sender of these headers, if its card is apart from this member's.
@@ -104,11 +52,11 @@ pub(super) fn record_answer(transport: &Transport, remote: &Remote, url: &str, h
         return false;
     }
     let Some(other) = of_sender(transport, headers) else {
-        transport.other_histories.change(|answered| answered.remove(&remote.id));
+        transport.strangers.admit(remote.id);
         return false;
     };
     let other = OtherHistory { id: remote.id, peer_urls: vec![url.to_owned()], ..other };
-    if transport.other_histories.change(|answered| answered.insert(remote.id, other.clone())).is_none() {
+    if transport.strangers.exclude(other.clone()) {
         tracing::error!(
             "remote-peer-id" = %hex(remote.id),
             "remote-peer-url" = url,

@@ -152,7 +152,7 @@ async fn read(transport: &Transport, remote: &Remote, kind: StreamKind, mut body
             Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
         };
         // The histories may have parted since the stream was opened.
-        if transport.other_histories.excludes(remote.id) {
+        if transport.strangers.excludes(remote.id) {
             return StreamError::OtherHistory;
         }
         count(&remote.counters.received_bytes, chunk.len());

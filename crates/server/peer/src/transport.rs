@@ -9,10 +9,10 @@ use raft::{Message, MessageKind};
 
 use super::headers::{header, set, set_card, set_identity};
 use super::local::Local;
-use super::other_histories::OtherHistories;
 use super::remote::Remote;
 use super::sender_filter::SenderFilter;
 use super::settings::{Identity, Runtimes, Timeouts};
+use super::strangers::Strangers;
 use super::tokens::Tokens;
 use net::Dialer;
 use syntax::hex;
@@ -32,7 +32,7 @@ pub(super) struct Transport {
     pub changing: Mutex<()>,
     /// Drops the messages of unchecked peers during a first start.
     pub sender_filter: SenderFilter,
-    pub other_histories: OtherHistories,
+    pub strangers: Strangers,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
     /// The connections that the peer listeners have rejected.
@@ -130,7 +130,7 @@ impl Transport {
 
     fn deliver_checked(&self, mut message: Message) -> Result<(), Rejected> {
         self.check(&message)?;
-        if !self.sender_filter.accepts(message.from) || self.other_histories.excludes(message.from) {
+        if !self.sender_filter.accepts(message.from) || self.strangers.excludes(message.from) {
             // Raft tolerates lost messages.
             return Ok(());
         }

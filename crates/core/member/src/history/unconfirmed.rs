@@ -6,8 +6,8 @@
 //! A history stops through the alarm CORRUPT for member 0. That is durable and reaches every member, also etcd's, and
 //! an operator who chooses this history disarms it.
 
-use crate::boot::dirs::UNCONFIRMED;
 use crate::corruption::UNKNOWN_MEMBER;
+use crate::dirs::UNCONFIRMED;
 use crate::ids::MemberId;
 use crate::{Fault, files};
 use disk::Disk;

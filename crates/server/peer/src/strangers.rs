@@ -1,0 +1,73 @@
+//! The record of the peers that have shown another history: in an answer at their listed URL, or only in a call.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use proto::quoratepb::OtherHistory;
+use tokio::sync::Notify;
+
+use super::remote::lock;
+
+/// A refused peer calls ten times a second. It is reported for this long after its last call.
+const CALLER_LIFETIME: Duration = Duration::from_secs(10);
+const CALLERS_MAX: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Strangers {
+    /// Whether `answered` has an element. It is read for each message.
+    has_answered: AtomicBool,
+    answered: Mutex<BTreeMap<u64, OtherHistory>>,
+    callers: Mutex<BTreeMap<u64, (OtherHistory, Instant)>>,
+    /// Notified when a caller is refused.
+    pub called: Notify,
+}
+
+impl Strangers {
+    /// Whether no message may be exchanged with this member.
+    pub fn excludes(&self, id: u64) -> bool {
+        self.has_answered.load(Ordering::Acquire) && lock(&self.answered).contains_key(&id)
+    }
+
+    /// Records the answer of a member with another history. Returns whether that is new.
+    pub fn exclude(&self, other: OtherHistory) -> bool {
+        self.change(|answered| answered.insert(other.id, other)).is_none()
+    }
+
+    /// Records any other answer.
+    pub fn admit(&self, id: u64) {
+        self.change(|answered| answered.remove(&id));
+    }
+
+    /// Forgets the answers of former members.
+    pub fn retain(&self, is_member: impl Fn(u64) -> bool) {
+        self.change(|answered| answered.retain(|&id, _| is_member(id)));
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut BTreeMap<u64, OtherHistory>) -> T) -> T {
+        let mut answered = lock(&self.answered);
+        let result = change(&mut answered);
+        self.has_answered.store(!answered.is_empty(), Ordering::Release);
+        result
+    }
+
+    /// Records a refused request.
+    pub fn record_caller(&self, other: OtherHistory) {
+        let mut callers = lock(&self.callers);
+        callers.retain(|_, (_, at)| at.elapsed() < CALLER_LIFETIME);
+        if callers.len() < CALLERS_MAX || callers.contains_key(&other.id) {
+            callers.insert(other.id, (other, Instant::now()));
+        }
+        self.called.notify_one();
+    }
+
+    /// All strangers by id, without the callers that `is_connected` refutes.
+    pub fn list(&self, is_connected: impl Fn(u64) -> bool) -> Vec<OtherHistory> {
+        let callers = lock(&self.callers).clone().into_iter();
+        let callers = callers.filter(|(id, (_, at))| at.elapsed() < CALLER_LIFETIME && !is_connected(*id));
+        let mut all: BTreeMap<u64, OtherHistory> = callers.map(|(id, (other, _))| (id, other)).collect();
+        all.extend(lock(&self.answered).clone());
+        all.into_values().collect()
+    }
+}
