@@ -48,10 +48,13 @@ async fn a_longer_new_history_stops_until_an_operator_chooses_it() {
     until("the alarm is disarmed", async || cluster.members[0].client().alarm(disarm).await.ok()).await;
 
     // An initial member that starts after the choice does not stop the cluster again.
+    cluster.members[4].kill();
     let late = &mut cluster.members[3];
     wipe(late);
     late.start();
     write(late, "joined", 1).await;
+    cluster.members[4].start();
+    let late = &cluster.members[3];
     until("the marker is removed", async || (!late.data.join("member/unconfirmed").exists()).then_some(())).await;
     reports(late, 1).await;
     write(&cluster.members[0], "later", 20).await;
