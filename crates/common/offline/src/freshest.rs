@@ -1,17 +1,18 @@
 //! Finds the data directory with the newest state, for recovery after the loss of a quorum.
 //!
 //! The newest is the one that would win an election: its last entry has the highest term, then the highest index. It
-//! has every acknowledged write that any of the others has.
+//! has every acknowledged write that any of the others has. That holds only within one history.
 
 use std::path::{Path, PathBuf};
 
 use disk::OsDisk;
+use member::history::{Footprint, Lineage};
 use member::log::Identity;
 use member::migration;
 use store::snapshot;
 
-use crate::Error;
 use crate::location::{Location, LockTimeout, open_image, read_logs};
+use crate::{Error, histories};
 
 /// The log position and state of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,9 +31,14 @@ pub struct Survivor {
     pub revision: i64,
     /// Damage in the data directory that did not affect the result.
     pub damage: Option<String>,
+    /// The number of its history, from 1. The order of the histories has no meaning.
+    pub history: usize,
+    /// The last revision that it is known to share with the other histories, if there are any.
+    pub shared_revision: Option<i64>,
 }
 
-/// Inspects Quorate or etcd data directories and returns them newest first. Ties keep the given order.
+/// Inspects Quorate or etcd data directories and returns them by history, and newest first within each. Ties keep the
+/// given order.
 ///
 /// # Errors
 /// If a directory cannot be read, or the directories belong to different clusters.
@@ -44,9 +50,9 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
         }
         result => result,
     };
-    let mut survivors = dirs.iter().map(inspect).collect::<Result<Vec<Survivor>, Error>>()?;
-    let differs = |pair: &&[Survivor]| pair[0].identity.cluster_id != pair[1].identity.cluster_id;
-    if let Some([one, other]) = survivors.windows(2).find(differs) {
+    let mut found = dirs.iter().map(inspect).collect::<Result<Vec<_>, Error>>()?;
+    let differs = |pair: &&[(Survivor, Footprint)]| pair[0].0.identity.cluster_id != pair[1].0.identity.cluster_id;
+    if let Some([(one, _), (other, _)]) = found.windows(2).find(differs) {
         return Err(Error::Refused(format!(
             "{} belongs to cluster {:x}, but {} to cluster {:x}: they cannot be compared",
             one.dir.display(),
@@ -55,18 +61,22 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
             other.identity.cluster_id
         )));
     }
-    survivors
-        .sort_by_key(|found| std::cmp::Reverse((found.last_term, found.last_index, found.applied, found.revision)));
+    found.sort_by_key(|(it, _)| std::cmp::Reverse((it.last_term, it.last_index, it.applied, it.revision)));
+    let (mut survivors, footprints): (Vec<Survivor>, Vec<Footprint>) = found.into_iter().unzip();
+    for ((survivor, footprint), history) in survivors.iter_mut().zip(&footprints).zip(histories::numbers(&footprints)) {
+        (survivor.history, survivor.shared_revision) = (history, histories::shared_revision(footprint, &footprints));
+    }
+    survivors.sort_by_key(|survivor| survivor.history);
     Ok(survivors)
 }
 
-fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
+fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprint), Error> {
     match Location::of(dir) {
         Location::Member(root) => {
             let (locked, recovered, damage) = read_logs(&root, lock_timeout)?;
             let view = locked.store.view();
             let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
-            Ok(Survivor {
+            let survivor = Survivor {
                 dir: dir.to_owned(),
                 identity: recovered.identity,
                 last_term: last.1,
@@ -74,7 +84,10 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
                 applied: view.applied(),
                 revision: view.revision(),
                 damage,
-            })
+                history: 1,
+                shared_revision: None,
+            };
+            Ok((survivor, Footprint::new(view.lineage(), Some(view.roster()), Some(&recovered))))
         }
         Location::Image(database) if dir.is_dir() => {
             // The lock also keeps etcd from running while its log is read.
@@ -83,7 +96,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
             let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
             let (identity, entries) = migration::entries_after(&disk, position.applied)?;
             let last = entries.last().map_or((position.applied, position.term), |entry| (entry.index, entry.term));
-            Ok(Survivor {
+            let survivor = Survivor {
                 dir: dir.to_owned(),
                 identity,
                 last_term: last.1,
@@ -91,7 +104,15 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<Survivor, Error> {
                 applied: position.applied,
                 revision: position.revision,
                 damage: None,
-            })
+                history: 1,
+                shared_revision: None,
+            };
+            // etcd 3.4 records no term. The members in the database of etcd 3.5 may be out of date.
+            let lineage = match position.term {
+                0 => Lineage::default(),
+                term => Lineage::unmarked(position.applied, term, position.revision),
+            };
+            Ok((survivor, Footprint::new(&lineage, None, None)))
         }
         Location::Image(path) => {
             std::fs::metadata(&path).map_err(Error::file("stat", &path))?;

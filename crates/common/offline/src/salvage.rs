@@ -23,7 +23,7 @@ use store::snapshot::{self, WriteError};
 
 use crate::file::Backup;
 use crate::location::{Location, LockTimeout, lock};
-use crate::{Error, stray};
+use crate::{Error, histories, stray};
 
 /// The extension of the temporary directory.
 const SCRATCH: &str = "salvaging";
@@ -66,6 +66,7 @@ pub fn salvage(dirs: &[PathBuf], output: &Path, allows_loss: bool, timeout: Lock
         let (output, dir) = (output.display(), dir.display());
         return Err(Error::Refused(format!("{output} is inside {dir}, which must not change: give another --output")));
     }
+    histories::check_one_history(&sources)?;
     let scratch = Scratch::create(output.with_added_extension(SCRATCH), timeout)?;
     let disk = OsDisk::new(&scratch.path).map_err(Error::file("open", &scratch.path))?.without_sync();
     let member::salvage::Salvaged { store, losses, has_quorum, revision_max } =

@@ -5,6 +5,7 @@
 //! older one.
 
 mod card;
+mod footprint;
 pub mod unconfirmed;
 
 use crate::core::entry::store_entry;
@@ -12,6 +13,7 @@ use crate::ids::{Index, Term};
 use raft::Entry;
 
 pub use card::Card;
+pub use footprint::Footprint;
 pub use store::{Lineage, Relation};
 
 /// The lineage of a store once it has applied the `entries` of its write-ahead log up to `commit`. The revision does

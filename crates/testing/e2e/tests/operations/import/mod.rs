@@ -1,6 +1,7 @@
 //! Quorate takes over the data directories and backups of etcd, returns them to etcd, and restores a cluster from its
 //! surviving members.
 
+mod histories;
 mod privileged;
 mod round_trip;
 mod salvage;

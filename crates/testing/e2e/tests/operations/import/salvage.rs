@@ -9,7 +9,7 @@ use testkit::{Cluster, command};
 
 /// Runs etcdutl in `dir`, and asserts its exit code and parts of its output.
 #[track_caller]
-fn expect(dir: &Path, line: &str, code: i32, parts: &[&str]) {
+pub fn expect(dir: &Path, line: &str, code: i32, parts: &[&str]) {
     let output = command::run(command::new(testkit::ours("etcdutl")).args(line.split(' ')).current_dir(dir), b"");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.code() == Some(code) && parts.iter().all(|part| text.contains(part)), "{line}: {text}");

@@ -1,0 +1,81 @@
+//! Tells data directories with different histories apart, before they are ranked or merged.
+
+use disk::{OsDisk, Overlay};
+use member::boot::dirs;
+use member::history::{Footprint, Relation};
+use member::limits::LOG_SEGMENT_BYTES;
+use member::log::{self, Log, Record, Scanned};
+use member::salvage::Source;
+use store::Survey;
+
+use crate::Error;
+
+/// Numbers the histories from 1. A directory that precedes several of them counts for the first.
+pub(crate) fn numbers(footprints: &[Footprint]) -> Vec<usize> {
+    let mut numbers: Vec<usize> = Vec::new();
+    for footprint in footprints {
+        let is_apart = |other: &Footprint| matches!(footprint.relation(other), Relation::Apart { .. });
+        let fits = |number: &usize| !numbers.iter().zip(footprints).any(|(it, other)| it == number && is_apart(other));
+        numbers.push((1..=footprints.len()).find(fits).expect("one number is still unused"));
+    }
+    numbers
+}
+
+/// The last revision that `one` is known to share with every history from which it is apart.
+pub(crate) fn shared_revision(one: &Footprint, all: &[Footprint]) -> Option<i64> {
+    let shared = |other| match one.relation(other) {
+        Relation::Apart { shared } => Some(shared),
+        Relation::Same | Relation::Unknown => None,
+    };
+    all.iter().filter_map(shared).min().flatten()
+}
+
+/// The sentence about what two histories have in common.
+pub fn describe_shared(revision: Option<i64>) -> String {
+    revision.map_or_else(
+        || "No revision is known to be shared".to_owned(),
+        |revision| format!("They share the writes up to revision {revision}"),
+    )
+}
+
+/// Refuses sources of one cluster that have different histories. The merge reports what cannot be read, and other clusters.
+pub(crate) fn check_one_history(sources: &[Source<OsDisk>]) -> Result<(), Error> {
+    if sources.len() < 2 {
+        return Ok(());
+    }
+    let read: Vec<_> = sources.iter().filter_map(|source| Some((source, footprint(&source.disk)?))).collect();
+    for (at, (one, footprint)) in read.iter().enumerate() {
+        for (other, others) in &read[at + 1..] {
+            if let Relation::Apart { shared } = footprint.relation(others)
+                && cluster_id(&one.disk).zip(cluster_id(&other.disk)).is_none_or(|(one, other)| one == other)
+            {
+                return Err(Error::Refused(format!(
+                    "{} and {} have two histories, which cannot be merged. {}. Keep both, and give only the directories \
+                     of one history (docs/guides/repair.md, \"Two histories\")",
+                    one.name,
+                    other.name,
+                    describe_shared(shared)
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn footprint(disk: &OsDisk) -> Option<Footprint> {
+    let survey = Survey::of(disk, dirs::STORE).ok()?;
+    let log = Log::open(Overlay::new(disk.clone()), dirs::LOG, LOG_SEGMENT_BYTES).ok().map(|(_, recovered)| recovered);
+    // Damage can hide a later roster.
+    let roster = survey.damage.is_none().then_some(&*survey.roster);
+    Some(Footprint::new(&survey.lineage, roster, log.as_ref()))
+}
+
+fn cluster_id(disk: &OsDisk) -> Option<u64> {
+    let mut id = None;
+    let scanned = log::scan(disk, dirs::LOG, |scanned| {
+        if let Scanned::Record(Record::Identity(identity)) = scanned {
+            id = Some(identity.cluster_id);
+        }
+    });
+    scanned.ok().and(id)
+}

@@ -1,0 +1,127 @@
+//! What the files of a stopped member prove about its history.
+//!
+//! The answer is that of the members' [`Card`]s. etcd and older builds keep no marks, so if the cards do not decide, other
+//! facts that cannot hold within one history do.
+
+use super::card::Card;
+use super::committed;
+use crate::ids::Index;
+use crate::log::Recovered;
+use store::roster::Member;
+use store::{Lineage, Relation, Roster};
+
+/// The history in one data directory.
+#[derive(Clone, Debug)]
+pub struct Footprint {
+    card: Card,
+    /// The position of the store. The card may be ahead of it.
+    applied: Index,
+    revision: i64,
+    roster: Option<Roster>,
+    /// The marks of the committed entries in the write-ahead log. Their revisions are unknown.
+    logged: Option<Lineage>,
+}
+
+impl Footprint {
+    /// `roster` must be that at the position of `store`. Damage can leave it and the write-ahead log unknown.
+    pub fn new(store: &Lineage, roster: Option<&Roster>, log: Option<&Recovered>) -> Footprint {
+        let commit = |log: &Recovered| {
+            // After a snapshot, the log may still have entries that were never committed.
+            let is_applied = log.entries.iter().any(|entry| (entry.index, entry.term) == (store.applied, store.term));
+            log.hard_state.commit.max(if is_applied { store.applied } else { 0 })
+        };
+        let extend = |lineage: &Lineage, log: &Recovered| committed(lineage, &log.entries, commit(log));
+        let continuing = log.filter(|log| log.base.0 <= store.applied);
+        let lineage = continuing.map_or_else(|| store.clone(), |log| extend(store, log));
+        let id = log.map_or(0, |log| log.identity.member_id);
+        Footprint {
+            card: Card::new(id, lineage, roster.unwrap_or(&Roster::default()), false),
+            applied: store.applied,
+            revision: store.revision,
+            roster: roster.cloned(),
+            logged: log.map(|log| extend(&Lineage::unmarked(log.base.0, log.base.1, Lineage::default().revision), log)),
+        }
+    }
+
+    /// Compares two directories with the same cluster id. The result is the same in both directions.
+    pub fn relation(&self, other: &Footprint) -> Relation {
+        let logs = self.logged.as_ref().zip(other.logged.as_ref());
+        let logs_differ = logs.is_some_and(|(one, two)| matches!(one.relation(two), Relation::Apart { .. }));
+        match self.card.relation(&other.card) {
+            Relation::Unknown if logs_differ || self.has_more_than(other) || other.has_more_than(self) => {
+                Relation::Apart { shared: None }
+            }
+            relation => relation,
+        }
+    }
+
+    /// Whether this store has something that `other` lacks, although that has applied at least as many entries.
+    fn has_more_than(&self, other: &Footprint) -> bool {
+        let has_unseen_member = self.roster.as_ref().zip(other.roster.as_ref()).is_some_and(|(own, others)| {
+            let is_seen = |id| others.is_removed(id) || others.get(id).is_some_and(Member::has_run);
+            own.members().any(|member| member.has_run() && !is_seen(member.id))
+        });
+        (1..=other.applied).contains(&self.applied) && (self.revision > other.revision || has_unseen_member)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{MemberId, Term};
+    use crate::log::Identity;
+    use raft::{Entry, EntryKind, HardState};
+
+    const APART: Relation = Relation::Apart { shared: None };
+
+    /// The directory of an older build with three initial members, of which these have run.
+    fn unmarked(applied: Index, term: Term, revision: i64, ran: &[MemberId]) -> Footprint {
+        let client_urls = |id| ran.contains(&id).then(|| "http://client".to_owned()).into_iter().collect();
+        let members = (1..=3).map(|id| Member { id, client_urls: client_urls(id), ..Member::default() });
+        let roster = Roster::restore(members, [], None, None, Default::default());
+        Footprint::new(&Lineage::unmarked(applied, term, revision), Some(&roster), None)
+    }
+
+    /// A store at index 3, and a log of term 2 whose first request is entry 5.
+    fn logged(request: &'static str, base: (Index, Term), commit: Index) -> Footprint {
+        let entry = |index, data: &'static str| Entry { index, term: 2, kind: EntryKind::Normal, data: data.into() };
+        let entries = [entry(4, ""), entry(5, request), entry(6, "later")];
+        let log = Recovered {
+            identity: Identity { member_id: 1, cluster_id: 1 },
+            hard_state: HardState { term: 2, vote: 0, commit },
+            base,
+            entries: entries.into_iter().filter(|entry| entry.index > base.0).collect(),
+            torn_tail: None,
+        };
+        let store = if commit == 6 { Lineage::unmarked(6, 2, 2) } else { Lineage::unmarked(3, 1, 1) };
+        Footprint::new(&store, None, Some(&log))
+    }
+
+    #[test]
+    fn positions_and_members_prove_another_history_without_marks() {
+        let survivor = unmarked(100, 2, 98, &[1, 2, 3]);
+        for (other, expected) in [
+            (unmarked(9, 3, 1, &[1, 2, 3]), APART),
+            (unmarked(200, 2, 50, &[1, 2, 3]), APART),
+            (unmarked(100, 2, 99, &[1, 2, 3]), APART),
+            (unmarked(200, 2, 190, &[1, 2]), APART),
+            (unmarked(200, 3, 190, &[1, 2, 3]), Relation::Unknown),
+            (unmarked(6, 2, 1, &[1, 2]), Relation::Unknown),
+        ] {
+            assert_eq!([survivor.relation(&other), other.relation(&survivor)], [expected; 2], "{other:?}");
+        }
+    }
+
+    #[test]
+    fn only_committed_entries_of_the_logs_count() {
+        for (commit, expected) in [(6, APART), (5, APART), (4, Relation::Unknown)] {
+            assert_eq!(logged("one", (3, 1), 6).relation(&logged("two", (3, 1), commit)), expected, "{commit}");
+        }
+        assert_eq!(logged("one", (3, 1), 6).relation(&logged("one", (3, 1), 6)), Relation::Unknown);
+    }
+
+    #[test]
+    fn a_log_that_begins_after_the_store_adds_no_marks() {
+        assert_eq!(logged("one", (3, 1), 5).relation(&logged("one", (4, 2), 5)), Relation::Same);
+    }
+}
