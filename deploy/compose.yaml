@@ -30,6 +30,8 @@ x-environment: &environment
   ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
   ETCD_INITIAL_CLUSTER: etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
   ETCD_AUTO_COMPACTION_RETENTION: 1h
+  # The cluster begins only when all three run, so one remaining volume prevents a second, empty cluster.
+  ETCD_STRICT_FIRST_START: "true"
 
 services:
   etcd1:

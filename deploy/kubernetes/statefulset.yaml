@@ -14,7 +14,7 @@ metadata:
     app.kubernetes.io/name: etcd
 spec:
   clusterIP: None
-  # A member becomes ready only after it has reached another one.
+  # A member becomes ready only after it has reached the others.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: etcd
@@ -47,7 +47,7 @@ spec:
   # Changing this number does not add or remove members: see docs/guides/members.md.
   replicas: 3
   serviceName: etcd-peers
-  # The first member cannot become ready alone. Updates still replace one pod at a time.
+  # No member becomes ready until all have started. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: &labels
@@ -106,6 +106,10 @@ spec:
           envFrom:
             - configMapRef: { name: etcd, optional: true }
           env:
+            # The cluster begins only when all three run, so one remaining volume prevents a second, empty cluster.
+            # etcd ignores the variable, but would refuse the flag.
+            - name: ETCD_STRICT_FIRST_START
+              value: "true"
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }

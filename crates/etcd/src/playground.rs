@@ -39,7 +39,7 @@ const RESTART_DELAY: Duration = Duration::from_millis(500);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The end of a message about a cluster without a leader.
 const LOST_MAJORITY_ADVICE: &str = "Members cannot rejoin if a majority has lost its data. To start an empty cluster \
-    then, delete the playground's --data-dir while it is stopped";
+    then, give another --data-dir. The other members may have the last copy of the data";
 /// How much of a log's tail is searched for the reason for an exit.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
 

@@ -32,6 +32,7 @@ pub fn of(config: &Config) -> Setup {
         ("--socket-reuse-port", config.socket_reuse_port),
         ("--discard-v2-keys", config.discard_v2_keys),
         ("--initial-cluster-state=new", begins_alone(config)),
+        ("--strict-first-start=false", begins_with_majority(config)),
     ];
     Setup {
         ports: ports.collect(),
@@ -48,6 +49,11 @@ fn begins_alone(config: &Config) -> bool {
     config.initial_cluster_state == ClusterState::New
         && config.discovery.is_none()
         && config.initial_cluster.split(',').all(is_own)
+}
+
+/// Whether the member would begin a cluster without asking all initial members, if it lost its data.
+fn begins_with_majority(config: &Config) -> bool {
+    config.initial_cluster_state == ClusterState::New && !config.strict_first_start && !begins_alone(config)
 }
 
 fn peers_trust_clients(peers: &Side, clients: &Side) -> bool {

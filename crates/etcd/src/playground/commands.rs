@@ -62,7 +62,7 @@ impl Commands {
         let (client, peer) = (self.url(member.client_port), self.url(member.peer_port));
         let mut arguments: Vec<OsString> = vec!["--name".into(), (&member.name).into()];
         arguments.extend(["--data-dir".into(), member.data.clone().into_os_string(), "--enable-v2".into()]);
-        arguments.extend(["--enable-console".into(), "--auto-rejoin".into()]);
+        arguments.extend(["--enable-console".into(), "--auto-rejoin".into(), "--strict-first-start".into()]);
         for (flag, value) in [
             ("--listen-client-urls", &client),
             ("--advertise-client-urls", &client),

@@ -15,7 +15,7 @@ const ARCHIVE_SECONDS_MAX: f64 = 15.0 * 60.0;
 /// A daily snapshot may be an hour late.
 const SNAPSHOT_SECONDS_MAX: f64 = 25.0 * 3600.0;
 /// The unsafe flags, with their consequences.
-const UNSAFE_FLAGS: [(&str, Severity, &str); 8] = [
+const UNSAFE_FLAGS: [(&str, Severity, &str); 9] = [
     ("--force-new-cluster", Critical, "its next start removes all other members"),
     ("--unsafe-no-fsync", Critical, "acknowledged writes are lost if its machine stops"),
     ("--strict-reconfig-check=false", Warning, "a change of the membership can lose the quorum"),
@@ -24,9 +24,12 @@ const UNSAFE_FLAGS: [(&str, Severity, &str); 8] = [
     ("--socket-reuse-port", Warning, "a second process can take connections at its ports"),
     ("--discard-v2-keys", Warning, "another import would drop keys of API version 2"),
     (ALONE, Warning, "--initial-cluster lists no other member, so a lost disk begins a second, empty cluster"),
+    (LENIENT, Warning, "a majority that has lost its data begins a second, empty cluster while the others are down"),
 ];
 /// It is harmless in a cluster of one.
 const ALONE: &str = "--initial-cluster-state=new";
+/// It is reported only by members that have the state `new`.
+const LENIENT: &str = "--strict-first-start=false";
 const AGAIN: &str = "etcdctl doctor --production";
 
 /// A member that has answered. Of etcd, only the advertised URLs and the quota are known.
@@ -144,7 +147,11 @@ fn unsafe_flags(members: &[Examined<'_>]) -> Vec<Finding> {
         let known = UNSAFE_FLAGS.into_iter().find(|(known, ..)| *known == flag);
         let (_, severity, consequence) = known.unwrap_or((flag, Warning, "it is not meant for production"));
         let (summary, evidence) = (format!("{flag} is set"), format!("on {}; {consequence}", list(&names)));
-        let change = if flag == ALONE { "Set it to existing, list all members" } else { "Remove it" };
+        let change = match flag {
+            ALONE => "Set it to existing, list all members",
+            LENIENT => "It is the default. Set ETCD_STRICT_FIRST_START=true or --initial-cluster-state=existing",
+            _ => "Remove it",
+        };
         report("unsafe-flag", severity, &summary, evidence, &format!("{change}, and restart one member at a time"))
     };
     flags.into_iter().map(of).collect()

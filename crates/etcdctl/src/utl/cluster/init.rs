@@ -50,7 +50,7 @@ pub fn run(matches: &ArgMatches) -> Result<()> {
     out::line(&format!(
         "Wrote {}, with folders for {}, and admin for you.\n\
          Each folder has the keys of the authorities, and so gives full access. Keep them private.\n\
-         {backup}\n\n{}\n2. Check the cluster:\n\n     . {}\n     etcdctl doctor --production",
+         {backup}\n\n{}\n2. The cluster begins when all members run. Check it:\n\n     . {}\n     etcdctl doctor --production",
         output.display(),
         list(&names),
         texts::start_steps(&members),

@@ -37,6 +37,8 @@ pub fn common(token: &str, lifetime: Duration, archive: Option<&str>) -> String 
         "\
 # Keep the following settings the same on all members, and in admin/common.yaml for new ones.
 initial-cluster-token: {token}
+# The cluster begins only when all initial members run. One that has data then prevents a second, empty cluster.
+strict-first-start: true
 
 # Relative paths start at the folder of this file.
 paths-relative-to-file: true

@@ -24,6 +24,7 @@ async fn start(title: &str, programs: Vec<PathBuf>) -> (Cluster, Certificates) {
     for member in &mut cluster.members {
         member.arguments.retain(|flag| flag != "--unsafe-no-fsync");
         member.arguments.extend(certificates::flags("peer-", &pair));
+        member.environment.push(("ETCD_STRICT_FIRST_START".into(), "true".into()));
         member.flags(&[&format!("--peer-trusted-ca-file={}", peers.certificate().display())]);
     }
     cluster.start_all();
@@ -137,6 +138,23 @@ async fn unsafe_flags_are_named() {
     }
     restart(&mut cluster, 0, &[]).await;
     found(&cluster.members[0], &[FEW, NO_BACKUP]).await;
+}
+
+#[tokio::test]
+async fn a_strict_first_start_is_asked_of_members_that_could_begin_a_cluster() {
+    let mut cluster = Cluster::plan("production-strict", 3, &[]);
+    cluster.members[0].flags(&["--strict-first-start"]);
+    cluster.start_all();
+    let leader = cluster.leader().await;
+    let doctor = format!("doctor --production {PATIENT}");
+    etcdctl(&cluster.members[0], &doctor)
+        .await
+        .expect(1, &["--strict-first-start=false is set\n  Evidence: on m2 and m3;"]);
+
+    let changed = if leader == 1 { 2 } else { 1 };
+    restart(&mut cluster, changed, &["--initial-cluster-state=existing"]).await;
+    let remaining = format!("--strict-first-start=false is set\n  Evidence: on m{};", 4 - changed);
+    etcdctl(&cluster.members[0], &doctor).await.expect(1, &[&remaining]);
 }
 
 #[tokio::test]

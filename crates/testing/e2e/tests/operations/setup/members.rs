@@ -2,6 +2,7 @@
 
 use super::{Setup, plan_member};
 use proto::etcdserverpb::MemberListRequest;
+use rustix::process::Signal;
 use testkit::{damage, until};
 
 /// Changes of the membership otherwise wait for five or ten seconds.
@@ -121,4 +122,41 @@ async fn a_majority_from_renewed_folders_does_not_begin_an_empty_cluster() {
             .await;
         assert!(!member.data.join("member").exists());
     }
+}
+
+#[tokio::test]
+async fn a_majority_without_data_waits_for_the_paused_survivor() {
+    let mut setup = start("setup-strict", 3).await;
+    setup.cluster.wait_for_membership().await;
+    setup.admin("etcdctl put key value").await;
+    testkit::appears(&setup.cluster.members[2].client(), "key").await;
+    setup.cluster.members[2].pause();
+    for member in &mut setup.cluster.members[..2] {
+        member.kill();
+        damage::wipe(&member.data);
+    }
+    setup.cluster.members[..2].iter_mut().for_each(testkit::Member::start);
+    for member in &setup.cluster.members[..2] {
+        let is_waiting = |line: &str| {
+            line.contains("waiting for all initial members to confirm that this member has never run")
+                && serde_json::from_str::<serde_json::Value>(line)
+                    .is_ok_and(|it| it["awaited"].to_string().contains("m3"))
+        };
+        until("the member waits for m3", async || member.output().lines().any(is_waiting).then_some(())).await;
+    }
+    setup.try_as("admin", "ETCDCTL_COMMAND_TIMEOUT=1s etcdctl put other value").await.expect_err("no member serves");
+
+    // They learn that they have run, and cannot rejoin without a quorum.
+    setup.cluster.members[2].signal(Signal::CONT);
+    for member in &mut setup.cluster.members[..2] {
+        let knows =
+            |output: String| ["already been bootstrapped", "waiting to rejoin"].iter().any(|it| output.contains(it));
+        until("the member knows that it has run", async || knows(member.output()).then_some(())).await;
+    }
+    setup.cluster.kill_all();
+    setup.configure(2, "force-new-cluster: true\n");
+    let survivor = &mut setup.cluster.members[2];
+    survivor.start();
+    assert_eq!(testkit::appears(&survivor.client(), "key").await.value, "value");
+    assert_eq!(survivor.client().kv().get("other").await.expect("a read"), None);
 }
