@@ -62,8 +62,19 @@ groups:
         annotations:
           summary: The alarm {{ $labels.alarm_type }} is raised for member {{ $labels.server_id }} of {{ $labels.job }}.
           description: >-
-            All members refuse puts. For NOSPACE, delete keys and compact the history. For CORRUPT, replace the member.
+            All members refuse puts. For NOSPACE, delete keys and compact the history. For CORRUPT, keep every data
+            directory, and run `etcdctl doctor`.
           manual: docs/guides/repair.md
+
+      - alert: EtcdOtherHistory
+        expr: quorate_peer_other_histories{job=~".*etcd.*"} > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.job }} refuses a peer that has another history.
+          description: >-
+            Acknowledged writes may exist on only one side. Delete no data and replace no member. `etcdctl doctor` shows
+            both histories, and a command for each choice.
+          manual: docs/guides/repair.md#two-histories
 
       - alert: EtcdQuotaNearlyUsed
         expr: >-

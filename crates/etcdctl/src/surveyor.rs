@@ -120,12 +120,13 @@ impl Surveyor {
         }
         let Some(first) = answers.first() else {
             let text = "no member answers at the endpoints. Name running members with --endpoints. A new member \
-                        serves clients only once it has a quorum; until then, name its --listen-metrics-urls";
+                        serves clients only once it has a quorum; until then, name its --listen-metrics-urls. With \
+                        --strict-first-start it waits for all initial members, and its log names them";
             return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });
         };
         // Endpoints of other clusters are skipped.
         let same = answers.iter().filter(|answer| answer.cluster_id == first.cluster_id);
-        self.members = newest_list(same).unwrap_or_else(|| {
+        self.members = newest_list(same, &[]).unwrap_or_else(|| {
             let ids = first.observation.links.keys().chain([&first.observation.id]);
             let member = |&id| {
                 let urls = self.clients.get(&id).map(|client| client.endpoints().to_vec()).unwrap_or_default();
@@ -140,8 +141,8 @@ impl Surveyor {
     pub async fn survey(&mut self) -> Diagnosis {
         let results = join_all(self.members.iter().map(|member| self.ask(member))).await;
         let mut results: BTreeMap<u64, _> = self.members.iter().map(|member| member.id).zip(results).collect();
-        let mut members =
-            newest_list(results.values().flatten().map(|(_, answer)| answer)).unwrap_or(self.members.clone());
+        let mut members = newest_list(results.values().flatten().map(|(_, answer)| answer), &self.members)
+            .unwrap_or(self.members.clone());
         self.clients.clear();
         for member in &mut members {
             (member.observation, member.error) = match results.remove(&member.id) {
@@ -170,7 +171,7 @@ impl Surveyor {
         }
         let (Finding { advice, command, .. }, plain) = (finding, list(&plain));
         let is_advised = |name: &&str| command.contains(name) || advice.contains(name);
-        if let Some(name) = ["member replace", "migration status"].into_iter().find(is_advised) {
+        if let Some(name) = ["member replace", "migration status", "snapshot save"].into_iter().find(is_advised) {
             *advice = format!("Enable TLS at {plain} first, or {name} sends your credentials in plain text. {advice}");
         } else if command.starts_with("etcdctl ") && command.contains(" --cluster") {
             let endpoints = if trusted.is_empty() { self.client.endpoints() } else { &trusted }.join(",");
@@ -232,8 +233,19 @@ impl Surveyor {
     }
 }
 
-/// The member list of the member that has applied the most entries.
-fn newest_list<'a>(answers: impl Iterator<Item = &'a Answer>) -> Option<Vec<MemberSurvey>> {
-    let listing = answers.filter(|answer| !answer.members.is_empty());
-    Some(listing.max_by_key(|answer| answer.observation.applied)?.members.clone())
+/// The member list of the member that has applied the most entries of the history that is judged. Client URLs that only
+/// another history knows come from its answers, or from the `earlier` list.
+fn newest_list<'a>(answers: impl Iterator<Item = &'a Answer>, earlier: &[MemberSurvey]) -> Option<Vec<MemberSurvey>> {
+    let listing: Vec<&Answer> = answers.filter(|answer| !answer.members.is_empty()).collect();
+    let Some(judged) = inspect::judged(listing.iter().map(|answer| &answer.observation)) else {
+        return Some(listing.iter().max_by_key(|answer| answer.observation.applied)?.members.clone());
+    };
+    let same = listing.iter().filter(|answer| !inspect::are_apart(&answer.observation, judged));
+    let mut members = same.max_by_key(|answer| answer.observation.applied)?.members.clone();
+    for member in members.iter_mut().filter(|member| member.client_urls.is_empty()) {
+        let mut known = listing.iter().flat_map(|answer| &answer.members).chain(earlier);
+        let found = known.find(|it| it.id == member.id && !it.client_urls.is_empty());
+        member.client_urls = found.map(|it| it.client_urls.clone()).unwrap_or_default();
+    }
+    Some(members)
 }

@@ -6,6 +6,7 @@ use proto::etcdserverpb::Member;
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, MemberSurvey, Observation};
 
+use crate::histories::Histories;
 use crate::words::{count, list};
 use crate::{findings, rates};
 
@@ -24,11 +25,34 @@ pub fn members_of(list: Vec<Member>) -> Vec<MemberSurvey> {
 }
 
 /// Sets the state, lag and rates of each member, and judges the cluster. `previous` is an earlier survey, or empty.
+///
+/// Members with another history than the [judged](crate::judged) one do not count for the quorum, and have no lag.
 pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diagnosis {
+    let histories = Histories::of(members);
+    let is_judged = |member: &&MemberSurvey| histories.others.iter().all(|other| other.id != member.id);
+    let previous: Vec<MemberSurvey> = previous.iter().filter(is_judged).cloned().collect();
+    let withheld: Vec<_> = members.iter_mut().map(|it| histories.has(it).then(|| it.observation.take())?).collect();
+    let diagnosis = diagnose_history(members, &previous, &histories);
+    for (member, observation) in members.iter_mut().zip(withheld) {
+        let Some(it) = observation else { continue };
+        member.set_state(match it.has_leader {
+            true if it.is_leader => State::Leader,
+            true if member.is_learner => State::Learner,
+            true => State::Follower,
+            false => State::NoLeader,
+        });
+        member.observation = Some(it);
+    }
+    diagnosis
+}
+
+fn diagnose_history(members: &mut [MemberSurvey], previous: &[MemberSurvey], histories: &Histories) -> Diagnosis {
     let observations = || members.iter().filter_map(|member| member.observation.as_ref());
     let committed = observations().map(|observation| observation.committed).max().unwrap_or(0);
     let leader = leader(members, previous);
-    let states: Vec<State> = members.iter().map(|member| state(member, members, previous, leader)).collect();
+    let state =
+        |member| if histories.has(member) { State::Unreachable } else { state(member, members, previous, leader) };
+    let states: Vec<State> = members.iter().map(state).collect();
     for (member, state) in members.iter_mut().zip(states) {
         member.set_state(state);
         member.lag = member.observation.as_ref().map_or(0, |observation| committed.saturating_sub(observation.applied));
@@ -57,8 +81,8 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
         spare: if has_leader && has_list { (running - cut_off).saturating_sub(quorum) as u32 } else { 0 },
         ..Diagnosis::default()
     };
-    diagnosis.summary = summary(members, &diagnosis, has_leader, has_list);
-    let cluster = findings::Cluster { members, previous, diagnosis: &diagnosis, has_leader, has_list };
+    diagnosis.summary = summary(members, histories, &diagnosis, has_leader, has_list);
+    let cluster = findings::Cluster { members, previous, histories, diagnosis: &diagnosis, has_leader, has_list };
     let transfers = findings::transfers(&cluster).into_iter().map(|(.., sentence)| sentence).collect();
     (diagnosis.findings, diagnosis.transfers) = (findings::all(&cluster), transfers);
     diagnosis.findings.sort_by_key(|finding| Reverse(finding.severity));
@@ -104,8 +128,16 @@ fn state(member: &MemberSurvey, members: &[MemberSurvey], previous: &[MemberSurv
     }
 }
 
-fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool, has_list: bool) -> String {
-    let is_silent = |member: &&MemberSurvey| member.state() == State::Unreachable || !member.error.is_empty();
+fn summary(
+    members: &[MemberSurvey],
+    histories: &Histories,
+    diagnosis: &Diagnosis,
+    has_leader: bool,
+    has_list: bool,
+) -> String {
+    let is_silent = |member: &&MemberSurvey| {
+        !histories.has(member) && (member.state() == State::Unreachable || !member.error.is_empty())
+    };
     let (new, silent): (Vec<_>, Vec<_>) = members.iter().filter(is_silent).partition(|member| findings::is_new(member));
     let silent: Vec<&str> = silent.iter().map(|member| member.name.as_str()).collect();
     let mut parts = vec![match diagnosis.leader.as_str() {
@@ -113,6 +145,10 @@ fn summary(members: &[MemberSurvey], diagnosis: &Diagnosis, has_leader: bool, ha
         "" => "there is a leader".to_owned(),
         name => format!("{name} is the leader"),
     }];
+    let others: Vec<&str> = histories.others.iter().map(|member| member.name.as_str()).collect();
+    if !others.is_empty() {
+        parts.push(format!("{} {} another history", list(&others), if others.len() == 1 { "has" } else { "have" }));
+    }
     if !silent.is_empty() {
         parts.push(format!("{} {} unreachable", list(&silent), if silent.len() == 1 { "is" } else { "are" }));
     }

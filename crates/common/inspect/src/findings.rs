@@ -5,6 +5,7 @@
 mod availability;
 mod cluster;
 mod divergence;
+mod histories;
 mod machines;
 mod production;
 mod repairs;
@@ -20,8 +21,11 @@ use proto::quoratepb::Finding;
 /// Applies every rule.
 pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
     let rules = [
+        histories::choices,
         availability::leader,
         availability::silent_members,
+        histories::strangers,
+        histories::first_starts,
         availability::links,
         availability::membership,
         availability::lag,
@@ -41,5 +45,5 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         machines::versions,
         machines::not_examined,
     ];
-    rules.iter().flat_map(|rule| rule(cluster)).collect()
+    rules.iter().flat_map(|rule| rule(cluster)).filter_map(|it| histories::withhold_advice(cluster, it)).collect()
 }

@@ -11,6 +11,7 @@
 mod diagnosis;
 mod findings;
 mod histogram;
+mod histories;
 mod metrics;
 mod rates;
 mod usage;
@@ -20,6 +21,7 @@ use std::time::SystemTime;
 
 pub use diagnosis::{diagnose, members_of};
 pub use findings::{client_tls_advice, production, rejection, tls_error};
+pub use histories::{are_apart, judged};
 pub use metrics::{measure_clock, observe};
 pub use usage::{Usage, prefix_of};
 

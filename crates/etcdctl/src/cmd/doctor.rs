@@ -32,8 +32,9 @@ const PRODUCTION: Flag = Flag::switch("production", "Also check ports, authentic
 pub const COMMAND: CommandSpec = CommandSpec {
     long: "\
 Asks every member at its client URLs, and checks the quorum, lag, disks, links, leader changes, quota, compaction,
-alarms, diverged keys, clocks, certificates and versions. Each finding has its evidence and the next command. The members
-may run etcd or Quorate, and need no quorum. A member counts as unreachable after a fifth of --command-timeout.
+alarms, diverged keys, different histories, clocks, certificates and versions. Each finding has its evidence and the next
+command. The members may run etcd or Quorate, and need no quorum. A member counts as unreachable after a fifth of
+--command-timeout.
 
 The exit code is 1 if a finding is critical, or no member answers.
 

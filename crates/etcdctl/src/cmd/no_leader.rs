@@ -30,7 +30,7 @@ pub async fn explain(session: &Session, troubles: &mut Vec<Trouble>) {
     }
     let diagnosis = surveyor.survey().await;
     let find = |codes: &[&str]| diagnosis.findings.iter().find(|finding| codes.contains(&finding.code.as_str()));
-    let summary = match (find(&["no-quorum", "no-leader"]), find(&["cut-off"])) {
+    let summary = match (find(&["no-quorum", "no-leader"]), find(&["cut-off", "two-histories"])) {
         (Some(_), _) => &diagnosis.summary,
         (None, Some(cut_off)) => &cut_off.summary,
         (None, None) => return,

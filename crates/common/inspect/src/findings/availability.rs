@@ -90,6 +90,10 @@ fn first_start(cluster: &Cluster<'_>, new: &MemberSurvey) -> (String, String) {
             shell_word(&new.peer_urls.join(","))
         );
         (advice, START.to_owned())
+    } else if new.name != syntax::hex(new.id) && cluster.observed().any(|(_, it)| it.is_unconfirmed) {
+        // Only an initial member has a name before it has run. Its removal would confirm this history.
+        let keep = "Start it with the data that it has: if these members have run before, that may be the last copy";
+        (format!("{check}{keep}. On its machine"), START.to_owned())
     } else if cluster.has_leader && check.is_empty() {
         // A removal needs a quorum.
         ("Start it, or remove it".to_owned(), format!("etcdctl member remove {:x}", new.id))
@@ -170,7 +174,7 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
         }
         Some(with_evidence(found, rejection(cluster.members, member)))
     };
-    cluster.members.iter().filter_map(of).collect()
+    cluster.members.iter().filter(|member| !cluster.histories.has(member)).filter_map(of).collect()
 }
 
 pub(super) fn links(cluster: &Cluster<'_>) -> Vec<Finding> {
@@ -252,8 +256,8 @@ pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
             duration(seconds)
         );
         let advice = if is_stuck(member, cluster.previous) {
-            "It makes no progress, so it does not count as available. If its disk was rolled back, replace it. Its \
-             serializable reads and watches are out of date. See whether it catches up"
+            "It makes no progress, so it does not count as available. If its disk was rolled back, replace it and \
+             keep its data. Its serializable reads and watches are out of date. See whether it catches up"
         } else {
             "Its serializable reads and watches are out of date. See whether it catches up"
         };

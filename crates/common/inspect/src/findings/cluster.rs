@@ -3,6 +3,7 @@
 use proto::quoratepb::finding::Severity;
 use proto::quoratepb::{Counters, Diagnosis, Finding, MemberSurvey, Observation};
 
+use crate::histories::Histories;
 use crate::words::duration;
 use syntax::shell_word;
 
@@ -14,8 +15,10 @@ pub(super) const HASHES: &str = "etcdctl endpoint hashkv --cluster -w table";
 
 /// A survey with its derived states.
 pub(crate) struct Cluster<'a> {
+    /// Those with another history have no observation here.
     pub members: &'a [MemberSurvey],
     pub previous: &'a [MemberSurvey],
+    pub histories: &'a Histories,
     /// Without findings.
     pub diagnosis: &'a Diagnosis,
     pub has_leader: bool,

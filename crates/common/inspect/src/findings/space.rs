@@ -21,6 +21,10 @@ const REVISIONS_PER_KEY_MIN: u64 = 10;
 const COMPACTION_SECONDS_MAX: f64 = 86_400.0;
 
 const DU: &str = "etcdctl du --depth 2";
+/// The advice for an alarm CORRUPT that names no minority. A peer that showed an older history may have stopped since.
+const FIND_CORRUPT: &str = "Keep every data directory, also of members that are down. If this cluster is new, one of them \
+    may have its older data: see \"Two histories\" in the manual. Otherwise find the member whose hash differs, replace \
+    it, and run `etcdctl alarm disarm`";
 
 pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
     let mut raised: BTreeMap<AlarmType, Vec<u64>> = BTreeMap::new();
@@ -39,9 +43,7 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
         let replace = cluster.members.iter().find(|member| ids.contains(&member.id)).map(replacement);
         let next = match (kind, &replace) {
             (AlarmType::Nospace, _) => (free_space.as_str(), DU),
-            _ if ids.contains(&0) || !names_minority => {
-                ("Find the member whose hash differs, replace it, and run `etcdctl alarm disarm`", HASHES)
-            }
+            _ if ids.contains(&0) || !names_minority => (FIND_CORRUPT, HASHES),
             (_, Some(replace)) => (
                 "Its data differs. Replace it, and disarm the alarm afterwards. Keep its old data: it may have writes that the majority lacks",
                 replace.as_str(),

@@ -8,6 +8,7 @@ mod divergence;
 mod doctor;
 mod faults;
 mod handover;
+mod histories;
 mod keys;
 mod keys_advice;
 mod messages;
