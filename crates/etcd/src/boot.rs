@@ -6,6 +6,7 @@
 mod data_dir;
 mod discovery;
 mod errors;
+mod hindsight;
 mod identity;
 mod ignored;
 mod import;
@@ -27,6 +28,7 @@ mod writable;
 
 pub use discovery::{Discovered, discover};
 pub use errors::{lost_data, unreadable};
+pub use hindsight::hindsight;
 pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
 pub use refusals::{check_directory, remember_run};
@@ -37,11 +39,12 @@ use crate::StartError;
 use config::Config;
 use disk::{DirectoryLock, OsDisk};
 use errors::{refused, unwritable};
-use learners::refuse_many_learners;
+use learners::warn_of_many_learners;
 use member::boot::{Opened, Start};
 use member::first_start;
 use node::Settings;
 use refusals::resolve;
+use store::Hindsight;
 use store::roster::Member;
 use tuning::{core_config, store_settings};
 
@@ -73,7 +76,7 @@ pub struct Locks {
 ///
 /// # Errors
 /// One line that names the cause and the flag.
-pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError> {
+pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Result<Booted, StartError> {
     writable::check_file_size_limit(config)?;
     let disk = data_dir::open(config)?;
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
@@ -92,7 +95,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
         plan.identity,
         plan.start,
         core_config(config, plan.identity, settings.request_timeout, seed),
-        store_settings(config, plan.identity),
+        store::Settings { hindsight, ..store_settings(config, plan.identity) },
     )
     .map_err(|fault| unreadable(config, fault))?;
     if opened.identity != plan.identity {
@@ -105,7 +108,7 @@ pub fn boot(config: &Config, plan: Plan, seed: u64) -> Result<Booted, StartError
     }
     repair_log::kept_folders(&disk);
     let settings = Settings { repairs: node::repairs::read(&disk), ..settings };
-    refuse_many_learners(config, opened.store.view().roster().members())?;
+    warn_of_many_learners(config, opened.store.view().roster().members());
     data_dir::claim(config, &disk)?;
     Ok(Booted {
         lock,

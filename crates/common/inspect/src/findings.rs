@@ -10,6 +10,7 @@ mod machines;
 mod production;
 mod repairs;
 mod space;
+mod successors;
 
 pub use availability::client_tls_advice;
 pub(crate) use availability::{is_stuck, transfers};
@@ -28,6 +29,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         histories::first_starts,
         availability::links,
         availability::membership,
+        successors::pending,
         availability::lag,
         availability::stalled_writes,
         availability::stalled_members,

@@ -80,8 +80,10 @@ pub fn identity<D: Disk>(disk: &D) -> Result<Option<Identity>, Fault> {
 /// If a log is missing or cannot be read.
 pub fn roster<D: Disk>(disk: D, settings: store::Settings) -> Result<store::roster::Roster, Fault> {
     let (_, Recovered { mut entries, hard_state, .. }) = Log::open(disk.clone(), dirs::LOG, 0)?;
+    let mut store = Store::open(disk, dirs::STORE, settings)?;
+    force_new::foresee(&mut store, &entries);
     entries.retain(|entry| entry.index <= hard_state.commit);
-    Ok(force_new::store_roster_after(&Store::open(disk, dirs::STORE, settings)?, &entries))
+    Ok(force_new::store_roster_after(&store, &entries))
 }
 
 /// Opens the data on `disk`, or creates it. Existing data overrides `identity` and `start`, except for
@@ -149,6 +151,7 @@ pub fn open_sized<D: Disk>(
         keep_before_snapshot(&disk, &store.view(), recovered.base.0)?;
     }
     install_pending(&disk, &mut store, &recovered)?;
+    force_new::foresee(&mut store, &recovered.entries);
     if is_forced {
         repair::aside::keep_all(&disk)?;
         force_new::make_sole_member(&mut log, &mut store, &mut recovered)?;

@@ -14,6 +14,6 @@ mod leader;
 mod requester;
 mod successor;
 
-pub use leader::{Change, Decision, Leader, Refusal, addition, decide, promotions};
+pub use leader::{Change, Decision, Leader, Refusal, addition, decide, promotions, unfinished, withdrawal};
 pub use requester::{Data, Objection, Report, Request, Step, next, objection};
 pub use successor::is_successor;

@@ -180,7 +180,11 @@ impl<D: Disk> StoreDriver<D> {
         is_awaited: impl Fn(RequestId) -> bool,
         observe: impl FnOnce(&store::Applied, &Store<D>),
     ) -> Result<(), Fault> {
-        self.bytes += bytes_of(entries);
+        self.bytes = self.bytes.saturating_add(bytes_of(entries));
+        if entries.iter().filter_map(store::roster::Command::of).any(|change| change.depends_on_flag()) {
+            // A sync keeps the result, which a start with another `--max-learners` might not reproduce.
+            self.bytes = self.bytes.max(self.rule.bytes);
+        }
         let lagged = self.is_replaying();
         let own = self.own_ids;
         let interest = |id| match id >> 48 == own {
@@ -248,7 +252,8 @@ impl<D: Disk> StoreDriver<D> {
     /// Whether a sync is due after applying `entries` more entries with `bytes` bytes.
     fn syncs_after(&self, entries: u64, bytes: u64) -> bool {
         let (applied, _) = self.store.applied();
-        applied + entries >= self.sync_requested + self.rule.entries || self.bytes + bytes >= self.rule.bytes
+        applied + entries >= self.sync_requested + self.rule.entries
+            || self.bytes.saturating_add(bytes) >= self.rule.bytes
     }
 
     fn report_durable(&mut self) {

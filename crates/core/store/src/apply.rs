@@ -58,6 +58,13 @@ pub enum Interest {
 }
 
 impl<D: Disk> Store<D> {
+    /// Reads the `entries` of a log before they are applied, because later ones show the result of earlier ones
+    /// ([`Hindsight`](crate::Hindsight)). Those that are already applied are skipped.
+    pub fn foresee(&mut self, entries: impl Iterator<Item = Entry>) {
+        let applied = self.state.applied;
+        self.settings.hindsight.add_entries(&self.state.roster, entries.filter(|entry| entry.index > applied));
+    }
+
     /// Applies committed entries, which must directly follow the applied index. They become one frame of the revision
     /// log, or several if they change much data. The frame is staged until the staging limit is exceeded, or until
     /// [`Store::flush`] or [`Store::sync`]. Publish the [`View`](crate::View) before sending the responses.
@@ -237,7 +244,7 @@ impl<F: DiskFile> Applier<'_, F> {
             Command::DeleteRange(request) => self.delete_range(request, wants_response)?,
             Command::Txn(request) => self.txn(request, wants_response)?,
             Command::Compaction(request) => self.compact(request.revision),
-            Command::LeaseGrant(request) => self.grant(request),
+            Command::LeaseGrant(request, has_final_ttl) => self.grant(request, *has_final_ttl),
             Command::LeaseRevoke(request) => self.revoke(request.id)?,
             Command::LeaseCheckpoint(request) => Ok(self.checkpoint(request)),
             Command::Alarm(request) => Ok(self.alarm(request)),
@@ -245,7 +252,7 @@ impl<F: DiskFile> Applier<'_, F> {
             Command::ClusterVersion(request) => Ok(self.cluster_version(entry, request.ver.clone())),
             Command::Attributes(request) => {
                 let attributes = request.member_attributes.clone().unwrap_or_default();
-                Ok(self.attributes(entry, request.member_id, attributes.name, attributes.client_urls))
+                Ok(self.attributes(entry, request.member_id, attributes.name, attributes.client_urls)?)
             }
             Command::Downgrade(request) => {
                 let target_version = if request.enabled { request.ver.clone() } else { String::new() };
@@ -256,7 +263,7 @@ impl<F: DiskFile> Applier<'_, F> {
             }
             Command::Legacy(LegacyChange::ClusterVersion(version)) => Ok(self.cluster_version(entry, version.clone())),
             Command::Legacy(LegacyChange::Attributes { id, name, client_urls }) => {
-                Ok(self.attributes(entry, *id, name.clone(), client_urls.clone()))
+                Ok(self.attributes(entry, *id, name.clone(), client_urls.clone())?)
             }
             Command::Legacy(LegacyChange::Keys(request)) => {
                 let keys = Arc::make_mut(&mut self.state.etcd_v2_keys);
@@ -355,9 +362,10 @@ impl<F: DiskFile> Applier<'_, F> {
         Ok(Reply::Compact(self.plain()))
     }
 
-    fn grant(&mut self, request: &pb::LeaseGrantRequest) -> Result<Reply, Refusal> {
+    fn grant(&mut self, request: &pb::LeaseGrantRequest, has_final_ttl: bool) -> Result<Reply, Refusal> {
         let id = request.id;
-        let ttl_seconds = self.state.leases.grant(id, request.ttl, self.settings.lease_seconds_min)?;
+        let seconds_min = if has_final_ttl { 1 } else { self.settings.lease_seconds_min };
+        let ttl_seconds = self.state.leases.grant(id, request.ttl, seconds_min)?;
         self.batch.item(ItemKind::Lease, |out| put_lease(out, id, ttl_seconds, 0));
         self.applied.leases.push(LeaseChange::Granted { id, ttl_seconds });
         Ok(Reply::LeaseGrant(LeaseGrantReply { revision: self.state.revision, id, ttl_seconds }))
@@ -466,26 +474,31 @@ impl<F: DiskFile> Applier<'_, F> {
         Reply::Done
     }
 
-    fn attributes(&mut self, entry: &Entry, id: u64, name: String, client_urls: Vec<String>) -> Reply {
+    fn attributes(&mut self, entry: &Entry, id: u64, name: String, client_urls: Vec<String>) -> Result<Reply, Fault> {
+        let refused = self.state.roster.notes.refused(id);
+        if refused.is_some_and(|member| !member.is_learner) {
+            // The leader has this voter, so this member would count other quorums.
+            let what = format!(
+                "the start of voter {id:x} after a refusal of its addition (replace this member, and give it the \
+                 --max-learners that the others had)"
+            );
+            return Err(Fault::Unknown { index: entry.index, what });
+        }
         // A removed member may still publish its attributes. That has no effect.
-        if self.state.roster.get(id).is_some() {
+        if self.state.roster.get(id).or(refused).is_some() {
             self.change_roster(entry, ClusterChange::Attributes(id), |roster| {
                 roster.set_attributes(id, name, client_urls);
             });
         }
-        Reply::Done
+        Ok(Reply::Done)
     }
 
     fn configuration(&mut self, entry: &Entry, command: &roster::Command) -> Result<Reply, Refusal> {
-        let learners_max = self.settings.learners_max;
-        if let Err(refusal) = self.state.roster.check(command, learners_max) {
-            // Raft must still be notified, because it waits for every configuration change.
-            let change = ClusterChange::Configuration(None);
-            self.applied.roster.push(RosterChange { index: entry.index, change });
-            return Err(refusal);
-        }
-        let change = Arc::make_mut(&mut self.state.roster).apply(command, learners_max)?;
-        self.write_roster(entry, ClusterChange::Configuration(Some(change)));
+        let learners_max = self.settings.learners_max_at(&self.state.roster, entry.index, command.id);
+        let result = Arc::make_mut(&mut self.state.roster).apply(command, learners_max);
+        // Raft waits for every configuration change, and a refused one may leave a note in the roster.
+        self.write_roster(entry, ClusterChange::Configuration(result.as_ref().ok().copied()));
+        let change = result?;
         let members = self.state.roster.to_wire();
         let added = matches!(change.kind, ChangeKind::AddVoter | ChangeKind::AddLearner) && !command.promote;
         Ok(match self.state.roster.get(change.id).filter(|_| added) {

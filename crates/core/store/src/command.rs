@@ -6,12 +6,12 @@
 
 use bytes::Bytes;
 use prost::Message;
-use prost::encoding::{WireType, decode_key, decode_varint, skip_field};
+use prost::encoding::{WireType, decode_key, decode_varint, skip_field, uint32};
 use proto::etcdserverpb as pb;
 use proto::membershippb as mb;
 
 use crate::auth::{self, CallerRef, Operation};
-use crate::ids::{LeaseId, RequestId};
+use crate::ids::{LeaseId, MemberId, RequestId};
 use crate::legacy::{self, LegacyChange};
 use crate::nested;
 
@@ -23,7 +23,8 @@ pub(crate) enum Command {
     DeleteRange(pb::DeleteRangeRequest),
     Txn(pb::TxnRequest),
     Compaction(pb::CompactionRequest),
-    LeaseGrant(pb::LeaseGrantRequest),
+    /// With whether the proposer has already raised the TTL to its minimum.
+    LeaseGrant(pb::LeaseGrantRequest, bool),
     LeaseRevoke(pb::LeaseRevokeRequest),
     LeaseCheckpoint(pb::LeaseCheckpointRequest),
     Alarm(pb::AlarmRequest),
@@ -57,7 +58,7 @@ impl Command {
             Command::LeaseRevoke(request) => Operation::WriteLease(request.id),
             Command::Auth(request) => request.operation(),
             Command::Compaction(_)
-            | Command::LeaseGrant(_)
+            | Command::LeaseGrant(..)
             | Command::LeaseCheckpoint(_)
             | Command::Alarm(_)
             | Command::ClusterVersion(_)
@@ -74,6 +75,8 @@ const LEGACY_ID: u32 = 1;
 const LEGACY_V2: u32 = 2;
 const HEADER: u32 = 100;
 const DOWNGRADE_VERSION_TEST: u32 = 9900;
+/// Quorate's own field, which etcd and older builds skip: see [`with_final_ttl`].
+const FINAL_TTL: u32 = 20_001;
 /// The field numbers of a grant, a revocation and a checkpoint.
 const LEASE_CHANGES: [u32; 3] = [8, 9, 11];
 
@@ -82,11 +85,12 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command)
     let mut rest = &data[..];
     let (mut id, mut legacy_id) = (0, 0);
     let mut caller = CallerRef::default();
-    let mut request = None;
+    let (mut request, mut has_final_ttl) = (None, false);
     while !rest.is_empty() {
         let (field, wire_type) = decode_key(&mut rest).map_err(|_| malformed())?;
         match (field, wire_type) {
             (LEGACY_ID, WireType::Varint) => legacy_id = decode_varint(&mut rest).map_err(|_| malformed())?,
+            (FINAL_TTL, WireType::Varint) => has_final_ttl = decode_varint(&mut rest).map_err(|_| malformed())? != 0,
             (_, WireType::LengthDelimited) => {
                 let length = decode_varint(&mut rest).map_err(|_| malformed())?;
                 let length = usize::try_from(length).map_err(|_| malformed())?;
@@ -107,7 +111,28 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command)
     }
     let Some((field, body)) = request else { return Err("no request".into()) };
     let id = if id == 0 { legacy_id } else { id };
-    Ok((id, caller, command(field, body)?))
+    let mut command = command(field, body)?;
+    if let Command::LeaseGrant(_, is_final) = &mut command {
+        *is_final = has_final_ttl;
+    }
+    Ok((id, caller, command))
+}
+
+/// Marks an encoded grant whose TTL is at least its proposer's minimum. No member raises it again, so the lease is the
+/// same with any `--election-timeout`.
+pub fn with_final_ttl(grant: &[u8]) -> Bytes {
+    let mut data = grant.to_vec();
+    uint32::encode(FINAL_TTL, &1, &mut data);
+    data.into()
+}
+
+/// The member whose name and client URLs a normal entry publishes, if any.
+pub(crate) fn published_by(data: &Bytes) -> Option<MemberId> {
+    match decode(data).ok()?.2 {
+        Command::Attributes(request) => Some(request.member_id),
+        Command::Legacy(LegacyChange::Attributes { id, .. }) => Some(id),
+        _ => None,
+    }
 }
 
 /// The leases that an entry changes, unless it is refused.
@@ -126,7 +151,7 @@ pub fn leases_changed_by(data: &Bytes) -> Option<ChangedLeases> {
         let (field, wire_type) = decode_key(&mut rest).ok()?;
         if LEASE_CHANGES.contains(&field) {
             return Some(match decode(data).ok()?.2 {
-                Command::LeaseGrant(request) => ChangedLeases::Granted(request.id),
+                Command::LeaseGrant(request, _) => ChangedLeases::Granted(request.id),
                 Command::LeaseRevoke(request) => ChangedLeases::Altered(vec![request.id]),
                 Command::LeaseCheckpoint(all) => {
                     ChangedLeases::Altered(all.checkpoints.iter().map(|it| it.id).collect())
@@ -193,7 +218,7 @@ fn command(field: u32, body: Bytes) -> Result<Command, String> {
         5 => Command::DeleteRange(read("delete_range", body)?),
         6 => Command::Txn(nested::decode(body).map_err(|error| format!("a malformed txn ({error})"))?),
         7 => Command::Compaction(read("compaction", body)?),
-        8 => Command::LeaseGrant(read("lease_grant", body)?),
+        8 => Command::LeaseGrant(read("lease_grant", body)?, false),
         9 => Command::LeaseRevoke(read("lease_revoke", body)?),
         10 => Command::Alarm(read("alarm", body)?),
         11 => Command::LeaseCheckpoint(read("lease_checkpoint", body)?),

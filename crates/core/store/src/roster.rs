@@ -12,6 +12,11 @@
 //! are etcd's (`RaftCluster.ValidateConfigurationChange`), so that every member of
 //! a mixed cluster refuses the same changes.
 //!
+//! An addition of a learner carries its proposer's `--max-learners`, so that its result never depends on the flags of a
+//! later start. [`Hindsight`](crate::Hindsight) decides about those of etcd and older builds, as far as it can. If the
+//! flag has made this member refuse one that the leader has accepted, the promotion of that learner still makes it a
+//! voter.
+//!
 //! Only the last applied change determines whether a member is a learner or a voter. An update changes only peer URLs.
 //! This module never checks connectivity; such checks happen before the proposal.
 
@@ -19,6 +24,7 @@ mod downgrade;
 pub mod identity;
 mod json;
 mod member;
+mod notes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,15 +32,17 @@ use prost::Message;
 use proto::etcdserverpb;
 use proto::raftpb::{self, ConfState};
 
+use crate::entry::{Entry, EntryKind};
 use crate::ids::{MemberId, RequestId};
 use crate::refusal::Refusal;
 
 pub use downgrade::Downgrade;
 pub use json::{
-    Malformed, conf_state_from_json, conf_state_to_json, downgrade_from_json, downgrade_to_json, member_from_json,
-    member_to_json, promotion_to_json,
+    Malformed, addition_to_json, conf_state_from_json, conf_state_to_json, downgrade_from_json, downgrade_to_json,
+    member_from_json, member_to_json, promotion_to_json,
 };
 pub use member::Member;
+use notes::Notes;
 
 /// The kind of a raft configuration change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,9 +81,25 @@ pub struct Command {
     pub promote: bool,
     /// For a removal, the learner that is to take the member's place.
     pub successor: Option<Member>,
+    /// For an addition, the `--max-learners` of its proposer. etcd and older builds neither write nor read it.
+    pub learners_max: Option<usize>,
 }
 
 impl Command {
+    /// The configuration change in an entry, if it has a valid one.
+    pub fn of(entry: &Entry) -> Option<Command> {
+        match entry.kind {
+            EntryKind::Normal => None,
+            EntryKind::ConfChange => Command::decode(&entry.data).ok(),
+            EntryKind::ConfChangeV2 => Command::decode_v2(&entry.data).ok(),
+        }
+    }
+
+    /// Whether this adds a learner and carries no limit.
+    pub fn depends_on_flag(&self) -> bool {
+        self.kind == ChangeKind::AddLearner && !self.promote && self.learners_max.is_none()
+    }
+
     /// Reads the data of an entry of type ConfChange.
     pub fn decode(data: &[u8]) -> Result<Command, Malformed> {
         let change = raftpb::ConfChange::decode(data).map_err(|error| Malformed::new("configuration change", error))?;
@@ -110,14 +134,14 @@ impl Command {
             let member = Member { id, ..Member::default() };
             // etcd ignores this context, so it is never malformed.
             let successor = member_from_json(context).ok();
-            return Ok(Command { request, kind, id, member, promote: false, successor });
+            return Ok(Command { request, kind, id, member, promote: false, successor, learners_max: None });
         }
-        let (member, promote) = json::change_from_json(context)?;
+        let (member, promote, learners_max) = json::change_from_json(context)?;
         if member.id != id {
             let what = format!("is for {id:x} but carries member {:x}", member.id);
             return Err(Malformed::new("configuration change", what));
         }
-        Ok(Command { request, kind, id, member, promote, successor: None })
+        Ok(Command { request, kind, id, member, promote, successor: None, learners_max })
     }
 }
 
@@ -132,12 +156,13 @@ pub struct Roster {
     downgrade: Option<Downgrade>,
     conf_state: ConfState,
     pub(crate) successors: Vec<Member>,
+    pub(crate) notes: Notes,
 }
 
-/// Compares the replicated state, which excludes [`Roster::successors`].
+/// Compares the replicated state, which excludes [`Roster::successors`] and the notes about refused changes.
 impl PartialEq for Roster {
     fn eq(&self, other: &Roster) -> bool {
-        let Roster { members, removed, cluster_version, downgrade, conf_state, successors: _ } = self;
+        let Roster { members, removed, cluster_version, downgrade, conf_state, successors: _, notes: _ } = self;
         (members, removed, cluster_version, downgrade, conf_state)
             == (&other.members, &other.removed, &other.cluster_version, &other.downgrade, &other.conf_state)
     }
@@ -159,6 +184,7 @@ impl Roster {
             downgrade,
             conf_state,
             successors: Vec::new(),
+            notes: Notes::default(),
         }
     }
 
@@ -187,12 +213,17 @@ impl Roster {
         self.removed.contains(&id)
     }
 
-    /// The learners that removals have named, until a member has their URLs.
+    /// The learners that removals have named, until a member has their URLs or they are cancelled.
     ///
     /// They survive a restart, but are not replicated state: etcd does not know them, and snapshots omit them. The
     /// result of an entry must never depend on them.
     pub fn successors(&self) -> &[Member] {
         &self.successors
+    }
+
+    /// Whether this successor was removed before its addition. Like [`Roster::successors`], that is not replicated state.
+    pub fn is_cancelled(&self, id: MemberId) -> bool {
+        self.notes.cancelled.contains(&id)
     }
 
     /// The agreed cluster version, which is the lowest version among the members, as `X.Y.0`.
@@ -250,7 +281,8 @@ impl Roster {
         (voters().filter(|member| !member.name.is_empty()).count(), voters().count())
     }
 
-    /// Checks whether [`Roster::apply`] would accept a command. Changes nothing.
+    /// Checks whether [`Roster::apply`] would accept a command. Changes nothing. `learners_max` counts only if the
+    /// command carries no limit.
     pub fn check(&self, command: &Command, learners_max: usize) -> Result<(), Refusal> {
         if self.is_removed(command.id) {
             return Err(Refusal::MemberNotFound);
@@ -258,7 +290,9 @@ impl Roster {
         let member = self.get(command.id);
         match command.kind {
             ChangeKind::AddVoter | ChangeKind::AddLearner if command.promote => {
-                match member.ok_or(Refusal::MemberNotFound)?.is_learner {
+                // A leader promotes only a learner that it has, so this member was wrong if it has refused that one.
+                let refused = self.notes.refused(command.id).filter(|member| member.is_learner);
+                match member.or(refused).ok_or(Refusal::MemberNotFound)?.is_learner {
                     true => Ok(()),
                     false => Err(Refusal::MemberNotLearner),
                 }
@@ -270,7 +304,7 @@ impl Roster {
                 self.check_peer_urls(command)?;
                 let learners = self.members().filter(|member| member.is_learner).count();
                 let is_learner = command.member.is_learner && command.kind == ChangeKind::AddLearner;
-                match is_learner && learners >= learners_max {
+                match is_learner && learners >= command.learners_max.unwrap_or(learners_max) {
                     true => Err(Refusal::TooManyLearners),
                     false => Ok(()),
                 }
@@ -295,10 +329,14 @@ impl Roster {
         }
     }
 
-    /// Applies a change. A refusal leaves the roster unchanged, and the caller must pass an empty change to raft.
+    /// Applies a change. A refusal leaves the replicated state unchanged, and the caller must pass an empty change to
+    /// raft.
     pub fn apply(&mut self, command: &Command, learners_max: usize) -> Result<Change, Refusal> {
-        self.check(command, learners_max)?;
+        self.check(command, learners_max).inspect_err(|refusal| self.note(command, refusal))?;
         let Command { kind, id, member, .. } = command;
+        if let Some(refused) = self.notes.forget(*id).filter(|_| command.promote) {
+            self.members.entry(*id).or_insert(refused);
+        }
         match kind {
             ChangeKind::AddVoter | ChangeKind::AddLearner => match self.members.get_mut(id) {
                 Some(learner) => {
@@ -322,6 +360,23 @@ impl Roster {
         self.successors.extend(command.successor.clone());
         self.reconfigure(*kind, *id);
         Ok(Change { kind: *kind, id: *id })
+    }
+
+    /// Remembers what a refused change means for later ones.
+    fn note(&mut self, command: &Command, refusal: &Refusal) {
+        match (command.kind, refusal) {
+            (ChangeKind::Remove, _) => {
+                self.notes.forget(command.id);
+                if self.successors.extract_if(.., |successor| successor.id == command.id).count() > 0 {
+                    self.notes.cancel(command.id);
+                }
+            }
+            // A learner that this member should have refused can occupy the URLs.
+            (ChangeKind::AddVoter | ChangeKind::AddLearner, Refusal::TooManyLearners | Refusal::PeerUrlExist) => {
+                self.notes.refuse(&command.member);
+            }
+            _ => {}
+        }
     }
 
     /// Mirrors a simple (non-joint) raft configuration change.
@@ -352,7 +407,8 @@ impl Roster {
 
     /// Sets a member's name and client URLs. Returns false and does nothing for an unknown or removed member.
     pub fn set_attributes(&mut self, id: MemberId, name: String, client_urls: Vec<String>) -> bool {
-        match self.members.get_mut(&id) {
+        let refused = self.notes.refused.iter_mut().find(|member| member.id == id);
+        match self.members.get_mut(&id).or(refused) {
             Some(member) => {
                 member.name = name;
                 member.client_urls = client_urls;

@@ -1,8 +1,12 @@
 //! The configuration of a store.
 
-use crate::ids::MemberId;
+use std::time::Duration;
 
-/// Settings that are fixed while a store is open.
+use crate::hindsight::Hindsight;
+use crate::ids::{Index, MemberId};
+use crate::roster::Roster;
+
+/// Settings that are fixed while a store is open. None of them changes the effect of an entry that this build proposes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// This member.
@@ -21,12 +25,26 @@ pub struct Settings {
     pub sweep_reserve_bytes: u64,
     /// Whether opening uses the index file. Without it, all records are read and verified.
     pub reads_index: bool,
-    /// The minimum TTL of a lease (etcd: one and a half election timeouts, rounded up).
+    /// The minimum TTL in a grant that etcd or an older build has proposed.
     pub lease_seconds_min: i64,
-    /// `--max-learners`.
+    /// `--max-learners`. It decides about an addition only if neither the entry nor `hindsight` does.
     pub learners_max: usize,
+    /// What is known about the entries to come. [`Store::foresee`](crate::Store::foresee) adds to it.
+    pub hindsight: Hindsight,
     /// Whether to report the hash chain after every entry ([`Applied::links`](crate::Applied::links)), for checkers.
     pub reports_links: bool,
+}
+
+impl Settings {
+    /// The minimum TTL of a lease, in seconds. As in etcd, it is one and a half election timeouts, rounded up.
+    pub fn lease_seconds_min_for(election_timeout: Duration) -> i64 {
+        (election_timeout.as_millis() as u64 * 3 / 2).div_ceil(1_000).cast_signed()
+    }
+
+    /// The limit for the addition of `id` at `index`, if that entry carries none. `roster` is the one before it.
+    pub fn learners_max_at(&self, roster: &Roster, index: Index, id: MemberId) -> usize {
+        self.hindsight.learners_max(roster, index, id).unwrap_or(self.learners_max)
+    }
 }
 
 impl Default for Settings {
@@ -43,6 +61,7 @@ impl Default for Settings {
             reads_index: false,
             lease_seconds_min: 2,
             learners_max: 1,
+            hindsight: Hindsight::default(),
             reports_links: false,
         }
     }

@@ -14,6 +14,7 @@ use crate::entry::{Entry, EntryKind};
 use crate::ids::MemberId;
 use crate::legacy::{AttributesJson, LegacyChange, V2Keys};
 use crate::roster::{self, Member, Roster, storage_version};
+use crate::settings::Settings;
 
 /// The contents of a v2 store. The default is the store before the first entry.
 #[derive(Clone, Debug, Default)]
@@ -81,10 +82,10 @@ impl V2Store {
     }
 
     /// Applies the next entry.
-    pub fn apply(&mut self, entry: &Entry, learners_max: usize) {
-        if entry.kind != EntryKind::Normal {
+    pub fn apply(&mut self, entry: &Entry, settings: &Settings) {
+        if let Some(command) = roster::Command::of(entry) {
             // etcd refuses the same changes.
-            let _ = roster::Command::decode(&entry.data).map(|command| self.roster.apply(&command, learners_max));
+            let _ = self.roster.apply(&command, settings.learners_max_at(&self.roster, entry.index, command.id));
             return;
         }
         let Ok((_, _, command)) = command::decode(&entry.data) else { return };

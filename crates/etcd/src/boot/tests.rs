@@ -13,7 +13,7 @@ async fn open(data: &Path, flags: &[&str]) -> Result<Booted, StartError> {
     arguments.extend(flags.iter().map(ToString::to_string));
     let Ok(Action::Run(config, _)) = config::parse(&arguments, &[]) else { panic!("{flags:?} are refused") };
     let dialer = TlsContext::open(&config, None)?.dialer;
-    boot(&config, plan(&config, &dialer, None).await?, 1)
+    boot(&config, plan(&config, &dialer, None).await?, Default::default(), 1)
 }
 
 async fn refusal(data: &Path, flags: &[&str]) -> StartError {

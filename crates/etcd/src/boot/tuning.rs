@@ -30,7 +30,7 @@ pub fn store_settings(config: &Config, identity: Identity) -> store::Settings {
         member_id: identity.member_id,
         cluster_id: identity.cluster_id,
         quota_bytes: config.quota_bytes,
-        lease_seconds_min: (config.election_timeout.as_millis() as u64 * 3 / 2).div_ceil(1_000) as i64,
+        lease_seconds_min: store::Settings::lease_seconds_min_for(config.election_timeout),
         segment_bytes: STORE_SEGMENT_BYTES,
         resident_bytes: RESIDENT_BYTES,
         reads_index: true,

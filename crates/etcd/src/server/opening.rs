@@ -29,25 +29,30 @@ pub(super) async fn open(
     discovered: Option<&InitialCluster>,
     plan: Result<Plan, StartError>,
 ) -> Result<(Listeners, Booted), StartError> {
-    let mut opened = attempt(config, plan).await;
+    let mut opened = attempt(config, dialer, plan).await;
     for _ in 0..REPAIRS_MAX {
         let Err(error) = opened else { break };
         let plan = match boot::repair(config, dialer, error).await? {
             Some(plan) => Ok(plan),
             None => boot::plan(config, dialer, discovered.cloned()).await,
         };
-        opened = attempt(config, plan).await;
+        opened = attempt(config, dialer, plan).await;
     }
     opened
 }
 
-async fn attempt(config: &Config, plan: Result<Plan, StartError>) -> Result<(Listeners, Booted), StartError> {
+async fn attempt(
+    config: &Config,
+    dialer: &Dialer,
+    plan: Result<Plan, StartError>,
+) -> Result<(Listeners, Booted), StartError> {
     let plan = plan?;
+    let hindsight = boot::hindsight(dialer, &plan).await;
     // Bind before opening the data, so that a port conflict leaves no files behind.
     let listeners = listen(config).await?;
     // A cancelled start ends here. Loading the data cannot be interrupted.
     tokio::task::yield_now().await;
-    Ok((listeners, boot::boot(config, plan, seed())?))
+    Ok((listeners, boot::boot(config, plan, hindsight, seed())?))
 }
 
 async fn listen(config: &Config) -> Result<Listeners, StartError> {

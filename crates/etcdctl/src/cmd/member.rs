@@ -6,21 +6,28 @@ mod peer_urls;
 mod promotion;
 pub mod replace;
 
+use std::time::Duration;
+
 use clap::ArgMatches;
 use proto::etcdserverpb::MemberListRequest;
+use proto::quoratepb::SurveyRequest;
 
 use self::lookup::ID_OR_NAME;
 use self::peer_urls::split;
+use crate::advice;
 use crate::cmd::get::serializable;
 use crate::fail::{Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
 use crate::out;
-use crate::print::Answer;
+use crate::print::{Answer, Format};
 use crate::spec::{CommandSpec, arguments};
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s)");
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.");
+
+/// How long `member list` waits for the successors, after it has printed the members.
+const SUCCESSORS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("member <subcommand>", "Membership related commands").subcommands(&[
@@ -47,7 +54,27 @@ pub async fn list(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let request = MemberListRequest { linearizable: !serializable };
     let response = session.timed().member_list(request).await?;
-    session.style.show(&Answer::Members(response))
+    let listed: Vec<u64> = response.members.iter().map(|member| member.id).collect();
+    session.style.show(&Answer::Members(response))?;
+    if matches!(session.style.format, Format::Simple | Format::Table) {
+        warn_of_successors(&session, &listed).await;
+    }
+    Ok(())
+}
+
+/// Names the successors of lost members that are not added yet. They stay out of the standard output, from which scripts
+/// build the initial cluster of a new member. etcd does not know the call.
+async fn warn_of_successors(session: &Session, listed: &[u64]) {
+    let client = session.client.clone().with_timeout(Some(SUCCESSORS_TIMEOUT));
+    let Ok(survey) = client.survey(SurveyRequest { local: true, ..SurveyRequest::default() }).await else { return };
+    let successors = survey.members.into_iter().filter_map(|member| member.observation).flat_map(|it| it.successors);
+    for successor in successors.filter(|successor| !listed.contains(&successor.id)) {
+        let (id, urls) = (syntax::hex(successor.id), successor.peer_urls.join(","));
+        out::warning(&advice::text(&format!(
+            "member {id} is still to be added at {urls}, in place of one that has lost its data; \
+             `etcdctl member remove {id}` cancels that"
+        )));
+    }
 }
 
 /// `member remove`

@@ -82,7 +82,7 @@ pub use local::{
     SnapshotWriter,
 };
 pub use membership::{Cluster, FetchError, Versions, fetch_cluster, fetch_versions};
-pub use rejoin::{fetch_removed, request_rejoin};
+pub use rejoin::{fetch_removed, request_rejoin, try_fetch_removed};
 pub use settings::{Identity, Runtimes, Timeouts};
 
 use net::inline_poll::{self, InlineConnection};

@@ -75,8 +75,12 @@ fn to_json(value: &impl Serialize) -> String {
 
 /// The ids that the peer at `url` knows as removed. Empty if there is no valid response.
 pub async fn fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Vec<u64> {
-    let response = http_client::get(dialer, url, REMOVED_PATH, timeout).await.ok();
-    response.and_then(|response| serde_json::from_slice(response.body()).ok()).unwrap_or_default()
+    try_fetch_removed(dialer, url, timeout).await.unwrap_or_default()
+}
+
+/// Like [`fetch_removed`], but `None` if there is no valid response, as from etcd.
+pub async fn try_fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Option<Vec<u64>> {
+    serde_json::from_slice(http_client::get(dialer, url, REMOVED_PATH, timeout).await.ok()?.body()).ok()
 }
 
 /// Asks the peer at `url` for the id under which this member may join. The request is safe to repeat. It must be

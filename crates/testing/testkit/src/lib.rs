@@ -5,6 +5,7 @@
 
 pub mod archiver;
 pub mod certificates;
+pub mod changes;
 pub mod clock;
 mod cluster;
 pub mod command;

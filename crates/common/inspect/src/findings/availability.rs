@@ -7,6 +7,7 @@ use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
 use super::cluster::{Cluster, STATUS, finding, is_new, rejection, rejection_at, replacement, tls_error, tls_error_at};
+use super::successors::is_successor;
 use crate::rates::readings;
 use crate::words::{count, duration, grouped, list};
 use syntax::shell_word;
@@ -76,8 +77,15 @@ fn first_start(cluster: &Cluster<'_>, new: &MemberSurvey) -> (String, String) {
         "If it was started and has exited, first correct its certificate (--peer-cert-file), --peer-trusted-ca-file or \
          the scheme of the peer URLs. "
     });
-    // `membership` advises the promotion of this learner.
-    if new.is_learner && cluster.diagnosis.voters.is_multiple_of(2) {
+    if is_successor(cluster, new.id) {
+        let advice = format!(
+            "{check}It replaces a member that has lost its data, and is promoted automatically. If that member will not \
+             return, run `etcdctl member remove {:x}`. Otherwise start it with its old settings, on its machine",
+            new.id
+        );
+        (advice, START.to_owned())
+    } else if new.is_learner && cluster.diagnosis.voters.is_multiple_of(2) {
+        // `membership` advises the promotion of this learner.
         let pairs = cluster.members.iter().flat_map(|member| {
             let name = if member.id == new.id { "NAME" } else { &member.name };
             member.peer_urls.iter().map(move |url| format!("{name}={url}"))
@@ -221,6 +229,10 @@ pub(super) fn membership(cluster: &Cluster<'_>) -> Vec<Finding> {
     let failures = count(voters.saturating_sub(quorum).into(), "failure");
     let evidence = format!("{voters} voters survive {failures}, and so do {}", voters.saturating_sub(1));
     let (advice, command) = match learners.min_by_key(|it| it.state() != State::Learner) {
+        Some(it) if is_successor(cluster, it.id) => (
+            format!("The leader promotes {} when it has started and caught up. Follow that", it.name),
+            STATUS.to_owned(),
+        ),
         Some(it) => {
             let started = if is_new(it) { "started and " } else { "" };
             let when = format!("when it has {started}caught up, unless it is meant to stay a learner");

@@ -15,8 +15,8 @@ use disk::Disk;
 use prost::Message;
 use proto::raftpb::{self, ConfChangeType as Kind};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState};
-use store::Store;
 use store::roster::{self, Command, Roster};
+use store::{Settings, Store};
 
 /// The number of entries that Store applies in one batch.
 const APPLY_BATCH: usize = 1_000;
@@ -27,7 +27,7 @@ pub(crate) fn make_sole_member<D: Disk>(
     store: &mut Store<D>,
     recovered: &mut Recovered,
 ) -> Result<(), Fault> {
-    let append = remove_others(recovered, store.applied().0, store.view().roster(), store.settings().learners_max)?;
+    let append = remove_others(recovered, store.applied().0, store.view().roster(), store.settings())?;
     if append.entries.is_empty() {
         log.append(&[append])?;
     } else {
@@ -41,7 +41,7 @@ pub(super) fn remove_others(
     recovered: &mut Recovered,
     applied: Index,
     roster: &Roster,
-    learners_max: usize,
+    settings: &Settings,
 ) -> Result<Append, Fault> {
     let Recovered { identity, hard_state, base: (base, base_term), entries, .. } = recovered;
     let me = identity.member_id;
@@ -57,7 +57,7 @@ pub(super) fn remove_others(
     }
     // A crash can keep the entries of a new term and lose the hard state that follows them.
     let last_term = entries.last().map_or(*base_term, |entry| entry.term).max(hard_state.term);
-    let roster = roster_after(roster.clone(), entries.iter().filter(|entry| entry.index > applied), learners_max);
+    let roster = roster_after(roster.clone(), entries.iter().filter(|entry| entry.index > applied), settings);
     let changes = changes(&roster, me)?;
     // Index and term identify an entry, and the former peers may have others here. So a new term begins.
     let term = last_term + u64::from(first_changed < entries.len() || !changes.is_empty());
@@ -86,29 +86,30 @@ fn is_dropped(entry: &Entry, me: MemberId) -> bool {
 
 /// The configuration change in an entry, if it has a valid one.
 pub(crate) fn command(entry: &Entry) -> Option<Command> {
-    match entry.kind {
-        EntryKind::Normal => None,
-        EntryKind::ConfChange => Command::decode(&entry.data).ok(),
-        EntryKind::ConfChangeV2 => Command::decode_v2(&entry.data).ok(),
-    }
+    Command::of(&store_entry(entry.clone()))
+}
+
+/// Shows Store the entries of its log before it applies them.
+pub(crate) fn foresee<D: Disk>(store: &mut Store<D>, entries: &[Entry]) {
+    store.foresee(entries.iter().cloned().map(store_entry));
 }
 
 /// The members that Store will have when it has applied `entries`.
 pub(super) fn store_roster_after<D: Disk>(store: &Store<D>, entries: &[Entry]) -> Roster {
     let (applied, _) = store.applied();
     let new = entries.iter().filter(|entry| entry.index > applied);
-    roster_after(store.view().roster().clone(), new, store.settings().learners_max)
+    roster_after(store.view().roster().clone(), new, store.settings())
 }
 
 /// The members after these entries.
 pub(super) fn roster_after<'a>(
     mut roster: Roster,
     entries: impl Iterator<Item = &'a Entry>,
-    learners_max: usize,
+    settings: &Settings,
 ) -> Roster {
-    for command in entries.filter_map(command) {
+    for (index, command) in entries.filter_map(|entry| Some((entry.index, command(entry)?))) {
         // Store refuses the same changes.
-        let _ = roster.apply(&command, learners_max);
+        let _ = roster.apply(&command, settings.learners_max_at(&roster, index, command.id));
     }
     roster
 }
@@ -119,10 +120,10 @@ pub(crate) fn check(
     entries: &[Entry],
     commit: Index,
     me: MemberId,
-    learners_max: usize,
+    settings: &Settings,
 ) -> Result<(), Fault> {
     let kept = entries.iter().filter(|entry| entry.index <= commit || !is_dropped(entry, me));
-    changes(&roster_after(roster.clone(), kept, learners_max), me).map(drop)
+    changes(&roster_after(roster.clone(), kept, settings), me).map(drop)
 }
 
 /// Applies the entries that Store has not applied yet.

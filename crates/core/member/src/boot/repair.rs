@@ -13,6 +13,7 @@ mod outcome;
 mod peers;
 mod plan;
 mod proof;
+mod replay;
 pub(crate) mod stop;
 mod suffix;
 
@@ -111,14 +112,15 @@ fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) ->
     if evidence.is_whole() && !files::exists(disk, dirs::REPAIRING)? {
         return Ok(Err(Outcome::NotDamage));
     }
+    let settings = evidence.examine_replay(options);
     if let Some(position) = image {
         evidence.add_image(disk, position)?;
     }
-    evidence.decide(options)
+    evidence.decide(options, settings)
 }
 
 fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
-    let Plan { kind, cause, log, prefix, commit, lineage, proof } = plan;
+    let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight } = plan;
     let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;
     if let Some(log) = log {
         if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
@@ -135,7 +137,7 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
     }
     let resident_bytes = settings.resident_bytes.min(RESIDENT_BYTES_MAX);
     let open = if prefix.is_some() { Store::open } else { Store::create };
-    let mut store = open(disk.clone(), dirs::STORE, store::Settings { resident_bytes, ..settings.clone() })?;
+    let mut store = open(disk.clone(), dirs::STORE, store::Settings { resident_bytes, hindsight, ..settings.clone() })?;
     check(disk, &store, &recovered)?;
     install_pending(disk, &mut store, &recovered)?;
     recovered.entries.retain(|entry| entry.index <= commit.max(recovered.hard_state.commit));

@@ -22,7 +22,6 @@ use crate::log::{Identity, Log, Recovered};
 use disk::{Disk, DiskFile, Overlay};
 use proto::walpb;
 use raft::{Entry, HardState};
-use store::roster::ChangeKind;
 use store::snapshot::WriteError;
 use store::{ImagePlan, Settings, Store, View};
 
@@ -181,11 +180,13 @@ fn apply_committed<D: Disk>(mut store: Store<D>, mut recovered: Recovered) -> Re
         (hard_state.term, hard_state.vote) = (last_term, 0);
     }
     let committed = &entries[(store.applied().0 - *base) as usize..(hard_state.commit - *base) as usize];
-    let adds_learner =
-        |entry: &Entry| force_new::command(entry).is_some_and(|change| change.kind == ChangeKind::AddLearner);
-    for run in committed.chunk_by(|_, next| !adds_learner(next)) {
-        // `--max-learners` decides about a second learner, so etcd applies the entries from there on.
-        if adds_learner(&run[0]) && store.view().roster().members().any(|member| member.is_learner) {
+    force_new::foresee(&mut store, entries);
+    let addition = |entry: &Entry| force_new::command(entry).filter(|change| change.depends_on_flag());
+    for run in committed.chunk_by(|_, next| addition(next).is_none()) {
+        let view = store.view();
+        let is_open = |id| store.settings().hindsight.learners_max(view.roster(), run[0].index, id).is_none();
+        // If only `--max-learners` can decide about a second learner, etcd applies the entries from there on.
+        if addition(&run[0]).is_some_and(|it| is_open(it.id)) && view.roster().members().any(|it| it.is_learner) {
             break;
         }
         force_new::apply(&mut store, run)?;

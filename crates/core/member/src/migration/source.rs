@@ -17,9 +17,9 @@ use bolt::ReadAt;
 use disk::{Disk, OpenMode};
 use log::Outline;
 use raft::{Entry, HardState};
-use store::V2Store;
 use store::roster::Roster;
 use store::snapshot::{Metadata, Reader};
+use store::{Settings, V2Store};
 
 /// The bytes that the revision log needs for a row besides its key and value.
 const ROW_OVERHEAD_BYTES: u64 = 20;
@@ -58,7 +58,8 @@ pub struct Source {
     pub(super) hard_state: HardState,
     /// The entries after `applied`.
     pub(super) entries: Vec<Entry>,
-    learners_max: usize,
+    /// With which `entries` are applied.
+    settings: Settings,
 }
 
 impl Source {
@@ -83,9 +84,13 @@ impl Source {
         let base = base.filter(|_| is_complete);
         let has_base = base.is_some();
         let mut v2_store = base.map(|(_, store)| store).unwrap_or_default();
+        // etcd 3.5 allows one learner. Later versions have the flag, and their database shows what it has allowed.
+        let mut settings = Settings::default();
+        settings.hindsight.add_roster(&stored.roster, 0);
+        settings.hindsight.add_entries(&stored.roster, history.iter().chain(&entries).cloned().map(store_entry));
         let replay = |store: &mut V2Store, entries: &[Entry]| {
             let new = entries.iter().filter(|entry| entry.index > from && !entry.data.is_empty());
-            new.for_each(|entry| store.apply(&store_entry(entry.clone()), learners_max));
+            new.for_each(|entry| store.apply(&store_entry(entry.clone()), &settings));
         };
         replay(&mut v2_store, &history);
         let mut roster = if has_base { v2_store.correct(&stored.roster) } else { Roster::clone(&stored.roster) };
@@ -116,7 +121,7 @@ impl Source {
             term,
             hard_state: HardState { commit, ..outline.hard_state },
             entries,
-            learners_max,
+            settings: Settings { learners_max, ..settings },
         })
     }
 
@@ -132,8 +137,8 @@ impl Source {
     pub fn check(&self, rules: Rules) -> Result<(), Fault> {
         let is_too_old = |version: &&String| TOO_OLD.iter().any(|prefix| version.starts_with(prefix));
         if rules.forces_new_cluster {
-            let Source { roster, entries, hard_state, identity, learners_max, .. } = self;
-            force_new::check(roster, entries, hard_state.commit, identity.member_id, *learners_max)?;
+            let Source { roster, entries, hard_state, identity, settings, .. } = self;
+            force_new::check(roster, entries, hard_state.commit, identity.member_id, settings)?;
         } else if let Some(version) = self.cluster_version.as_ref().filter(is_too_old) {
             return Err(Fault::Mismatch(format!(
                 "the cluster version is {version}: upgrade all members to etcd 3.5 first"

@@ -42,19 +42,22 @@ pub enum Change {
         /// The learner to add next.
         successor: Member,
     },
-    /// Adds a successor.
-    Add(Member),
+    /// Adds a successor, unless the cluster has this many learners.
+    Add(Member, usize),
 }
 
 impl Change {
     /// The data of an entry of kind `ConfChange`. etcd ignores the context of a removal.
     pub fn encode(&self, request: RequestId) -> Bytes {
-        let (kind, node_id, member) = match self {
-            Change::Remove { old, successor } => (ConfChangeType::ConfChangeRemoveNode, *old, successor),
-            Change::Add(member) => (ConfChangeType::ConfChangeAddLearnerNode, member.id, member),
+        let (kind, node_id, context) = match self {
+            Change::Remove { old, successor } => {
+                (ConfChangeType::ConfChangeRemoveNode, *old, roster::member_to_json(successor))
+            }
+            Change::Add(member, max) => {
+                (ConfChangeType::ConfChangeAddLearnerNode, member.id, roster::addition_to_json(member, *max))
+            }
         };
-        let context = roster::member_to_json(member).into();
-        ConfChange { id: request, r#type: kind.into(), node_id, context }.encode_to_vec().into()
+        ConfChange { id: request, r#type: kind.into(), node_id, context: context.into() }.encode_to_vec().into()
     }
 }
 
@@ -133,17 +136,15 @@ pub fn decide(roster: &Roster, leader: &Leader, request: &Request) -> Result<Dec
 fn check_removal(roster: &Roster, leader: &Leader, old: &Member) -> Result<(), Refusal> {
     let (learners, voters): (Vec<&Member>, Vec<&Member>) = roster.members().partition(|member| member.is_learner);
     let running = voters.iter().filter(|voter| voter.has_run() && leader.connected.contains(&voter.id));
-    let unpromoted = learners.iter().copied().filter(|learner| is_successor(learner.id));
-    let in_progress: Vec<MemberId> = unpromoted.chain(roster.successors()).map(|member| member.id).collect();
     if !leader.is_enabled {
         Err(Refusal::Disabled)
     } else if leader.is_corrupt {
         Err(Refusal::Corrupt)
     } else if running.count() <= voters.len() / 2 {
         Err(Refusal::NoQuorum)
-    } else if let Some(&other) = in_progress.first().filter(|_| !old.is_learner) {
+    } else if let Some(other) = unfinished(roster).next().filter(|_| !old.is_learner) {
         // A lost learner does not wait: it changes no quorum, and the replacement in progress may be its own.
-        Err(Refusal::Busy(other))
+        Err(Refusal::Busy(other.id))
     } else if learners.len() - usize::from(old.is_learner) >= leader.learners_max {
         Err(Refusal::TooManyLearners)
     } else if leader.is_too_soon {
@@ -157,11 +158,26 @@ fn check_removal(roster: &Roster, leader: &Leader, old: &Member) -> Result<(), R
 /// has installed a snapshot may not know the successor.
 pub fn addition(roster: &Roster, learners_max: usize) -> Option<Change> {
     let learners = roster.members().filter(|member| member.is_learner).count();
-    roster.successors().first().filter(|_| learners < learners_max).cloned().map(Change::Add)
+    roster
+        .successors()
+        .first()
+        .filter(|_| learners < learners_max)
+        .map(|member| Change::Add(member.clone(), learners_max))
+}
+
+/// A successor that was added although an operator had cancelled it, and is due to be removed. Its addition may have been
+/// under way, or come from an older build.
+pub fn withdrawal(roster: &Roster) -> Option<MemberId> {
+    roster.members().find(|member| member.is_learner && roster.is_cancelled(member.id)).map(|member| member.id)
+}
+
+/// The successors that are still to be added or promoted.
+pub fn unfinished(roster: &Roster) -> impl Iterator<Item = &Member> {
+    roster.members().filter(|member| member.is_learner && is_successor(member.id)).chain(roster.successors())
 }
 
 /// The learners that the leader promotes when they have caught up.
 pub fn promotions(roster: &Roster) -> impl Iterator<Item = MemberId> {
     let learners = roster.members().filter(|member| member.is_learner && member.has_run());
-    learners.map(|member| member.id).filter(|&id| is_successor(id))
+    learners.map(|member| member.id).filter(|&id| is_successor(id) && !roster.is_cancelled(id))
 }

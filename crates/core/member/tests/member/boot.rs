@@ -13,6 +13,7 @@ use store::Store;
 
 mod force_new;
 mod repair;
+mod replay;
 
 const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
 
@@ -80,7 +81,7 @@ fn a_successor_survives_a_restart_and_is_not_hashed() {
     let reopened = |successor| {
         let disk = disk();
         let mut store = Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-        for (change, index) in [Change::Add(learner(1)), Change::Remove { old: 1, successor }].iter().zip(1..) {
+        for (change, index) in [Change::Add(learner(1), 1), Change::Remove { old: 1, successor }].iter().zip(1..) {
             let entry = store::Entry { index, term: 1, kind: store::EntryKind::ConfChange, data: change.encode(0) };
             store.apply(&[entry], &|_| false).unwrap();
         }

@@ -32,7 +32,15 @@ fn apply(roster: &mut Roster, change: &Change) {
 /// Applies a change without a successor. `AddVoter` promotes.
 fn operate(roster: &mut Roster, kind: ChangeKind, id: u64, place: u64) {
     let member = Member { id, peer_urls: urls(place), is_learner: true, ..Member::default() };
-    let command = Command { request: 1, kind, id, member, promote: kind == ChangeKind::AddVoter, successor: None };
+    let command = Command {
+        request: 1,
+        kind,
+        id,
+        member,
+        promote: kind == ChangeKind::AddVoter,
+        successor: None,
+        learners_max: None,
+    };
     roster.apply(&command, 1).unwrap();
 }
 

@@ -8,13 +8,19 @@ use crate::roster::{self, Roster};
 
 /// The field of raft's configuration that holds the lineage.
 const LINEAGE: &str = "QuorateLineage";
+/// The field that holds the notes about refused changes, if there are any.
+const NOTES: &str = "QuorateNotes";
 
 /// The body of [`ItemKind::Roster`](super::item::ItemKind::Roster): length-prefixed lists, with structures in etcd's
-/// JSON. The lineage and the successors are in places where older versions ignore them.
+/// JSON. The lineage, the notes and the successors are in places where older versions ignore them.
 pub(crate) fn put_roster(out: &mut BytesMut, roster: &Roster, lineage: &Lineage) {
     put_cluster(out, roster);
     let conf_state = roster::conf_state_to_json(roster.conf_state());
-    put_bytes(out, &[format!("{{\"{LINEAGE}\":\"{lineage}\",").as_bytes(), &conf_state[1..]].concat());
+    let mut own = format!("{{\"{LINEAGE}\":\"{lineage}\",");
+    if roster.notes != Default::default() {
+        own += &format!("\"{NOTES}\":{},", serde_json::json!(roster.notes));
+    }
+    put_bytes(out, &[own.as_bytes(), &conf_state[1..]].concat());
     for successor in roster.successors() {
         put_bytes(out, &roster::member_to_json(successor));
     }
@@ -64,6 +70,7 @@ pub(crate) fn take_roster(mut body: &[u8]) -> Result<(Roster, Lineage), String> 
     let lineage = fields[LINEAGE].as_str().and_then(|text| text.parse().ok()).unwrap_or_default();
     let conf_state = roster::conf_state_from_json(conf_state).map_err(message)?;
     let mut roster = Roster::restore(members, removed, version, downgrade, conf_state);
+    roster.notes = serde_json::from_value(fields[NOTES].clone()).unwrap_or_default();
     while !body.is_empty() {
         let json = take_bytes(&mut body).ok_or_else(truncated)?;
         roster.successors.push(roster::member_from_json(json).map_err(message)?);

@@ -35,13 +35,16 @@ struct MemberJson {
     client_urls: Option<Vec<String>>,
 }
 
-/// The context of a ConfChange is a member with one more field.
+/// The context of a ConfChange is a member with two more fields.
 #[derive(Deserialize)]
 struct ChangeJson {
     #[serde(flatten)]
     member: MemberJson,
     #[serde(rename = "isPromote", default)]
     is_promote: bool,
+    /// etcd ignores this field, so no value of it is malformed.
+    #[serde(rename = "QuorateMaxLearners", default)]
+    learners_max: serde_json::Value,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -86,6 +89,33 @@ impl From<MemberJson> for Member {
     }
 }
 
+impl From<&Member> for MemberJson {
+    fn from(member: &Member) -> MemberJson {
+        MemberJson {
+            id: member.id,
+            peer_urls: Some(member.peer_urls.clone()),
+            is_learner: member.is_learner,
+            name: member.name.clone(),
+            client_urls: (!member.client_urls.is_empty()).then(|| member.client_urls.clone()),
+        }
+    }
+}
+
+/// A list of members as a field of another structure.
+pub(super) mod members {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::{Member, MemberJson};
+
+    pub fn serialize<S: Serializer>(members: &[Member], out: S) -> Result<S::Ok, S::Error> {
+        out.collect_seq(members.iter().map(MemberJson::from))
+    }
+
+    pub fn deserialize<'a, D: Deserializer<'a>>(input: D) -> Result<Vec<Member>, D::Error> {
+        Ok(Vec::<MemberJson>::deserialize(input)?.into_iter().map(Member::from).collect())
+    }
+}
+
 fn write(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("plain structs of numbers and strings always serialize")
 }
@@ -96,14 +126,19 @@ fn read<'a, T: Deserialize<'a>>(what: &'static str, json: &'a [u8]) -> Result<T,
 
 /// Encodes a member for the bucket `members`.
 pub fn member_to_json(member: &Member) -> Vec<u8> {
-    let client_urls = (!member.client_urls.is_empty()).then(|| member.client_urls.clone());
-    write(&MemberJson {
-        id: member.id,
-        peer_urls: Some(member.peer_urls.clone()),
-        is_learner: member.is_learner,
-        name: member.name.clone(),
-        client_urls,
-    })
+    write(&MemberJson::from(member))
+}
+
+/// The context of the ConfChange that adds a member. That of a learner records `--max-learners`.
+pub fn addition_to_json(member: &Member, learners_max: usize) -> Vec<u8> {
+    #[derive(Serialize)]
+    struct Addition {
+        #[serde(flatten)]
+        member: MemberJson,
+        #[serde(rename = "QuorateMaxLearners", skip_serializing_if = "Option::is_none")]
+        learners_max: Option<usize>,
+    }
+    write(&Addition { member: member.into(), learners_max: member.is_learner.then_some(learners_max) })
 }
 
 /// Reads a value of the bucket `members`.
@@ -111,10 +146,11 @@ pub fn member_from_json(json: &[u8]) -> Result<Member, Malformed> {
     Ok(read::<MemberJson>("member", json)?.into())
 }
 
-/// Reads the context of a ConfChange: the member, and whether it is promoted.
-pub(super) fn change_from_json(json: &[u8]) -> Result<(Member, bool), Malformed> {
+/// Reads the context of a ConfChange: the member, whether it is promoted, and the limit on learners.
+pub(super) fn change_from_json(json: &[u8]) -> Result<(Member, bool, Option<usize>), Malformed> {
     let change: ChangeJson = read("context of a configuration change", json)?;
-    Ok((change.member.into(), change.is_promote))
+    let learners_max = change.learners_max.as_u64().map(|max| usize::try_from(max).unwrap_or(usize::MAX));
+    Ok((change.member.into(), change.is_promote, learners_max))
 }
 
 /// The context of the ConfChange that makes a learner a voter.

@@ -32,6 +32,8 @@ pub struct Survey {
     pub marked: Lineage,
     /// The last roster in any intact frame.
     pub roster: Arc<Roster>,
+    /// The last index at which the roster is known exactly, and that roster.
+    pub witness: Option<(Index, Arc<Roster>)>,
 }
 
 /// A prefix of a revision log. It opens as a store once the rest is removed.
@@ -88,6 +90,8 @@ impl Survey {
 #[derive(Default)]
 struct Walk {
     survey: Survey,
+    /// Whether all frames since the last intact roster are intact.
+    is_roster_current: bool,
     /// The segments from this one on are intact and consecutive.
     intact_from: u64,
     /// The highest compacted revision for which a sweep has dropped records.
@@ -130,11 +134,12 @@ impl Walk {
             }
         }
         (self.earlier, self.base, self.origin) = (self.survey.prefix.clone(), None, None);
+        self.is_roster_current = false;
         while let Some(scanned) = scanner.next()? {
             match scanned {
                 Scanned::Frame(frame) => self.frame(&path, name, &frame)?,
                 Scanned::Gap(gap) => {
-                    self.intact_from = next;
+                    (self.intact_from, self.is_roster_current) = (next, false);
                     self.survey.damage.get_or_insert_with(|| format!("{path} is corrupt at offset {}", gap.start));
                 }
             }
@@ -155,6 +160,7 @@ impl Walk {
                 ItemKind::Roster => {
                     let (roster, lineage) = take_roster(body).map_err(|_| unknown())?;
                     (self.survey.roster, self.survey.marked) = (Arc::new(roster), lineage);
+                    self.is_roster_current = true;
                 }
                 ItemKind::Origin => {
                     self.origin = take_varint(&mut body).map(|chain| chain as u32);
@@ -172,6 +178,9 @@ impl Walk {
         match frame.kind {
             FRAME_PART | FRAME_UNFINISHED => {}
             FRAME_CHANGES | FRAME_CHECKPOINT => {
+                if self.is_roster_current {
+                    self.survey.witness = Some((prelude.applied, self.survey.roster.clone()));
+                }
                 if self.base >= Some(self.intact_from) && self.cleaned <= Some(prelude.compacted) {
                     let (roster, len) = (self.survey.roster.clone(), frame.offset + frame.body.len() as u64);
                     self.survey.prefix = Some(Prefix { applied, lineage, roster, len, last: name });

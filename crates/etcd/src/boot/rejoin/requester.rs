@@ -2,7 +2,6 @@
 
 use super::survey::Survey;
 use crate::boot::errors::{advice_to_add, lost_data, refused, unreadable};
-use crate::boot::learners::refuse_many_learners;
 use crate::boot::peer_ports::PeerPorts;
 use crate::boot::plan::Plan;
 use crate::boot::refusals::{remember_run, resolve};
@@ -151,7 +150,7 @@ impl<'a> Requester<'a> {
         loop {
             let request = match self.step(&mut survey).await {
                 Step::Start => return Ok(None),
-                Step::Join(id) => return self.plan(id, &survey).map(|plan| Some(Admitted { plan, has_replaced })),
+                Step::Join(id) => return Ok(Some(Admitted { plan: self.plan(id, &survey), has_replaced })),
                 Step::Ask(request) => request,
             };
             let old = request.old.or(request.stored);
@@ -172,7 +171,7 @@ impl<'a> Requester<'a> {
                 None => request.old.ok_or_else(|| Refusal::NotMember.into()),
             };
             let error = match answer {
-                Ok(id) => return self.plan(id, &survey).map(|plan| Some(Admitted { plan, has_replaced })),
+                Ok(id) => return Ok(Some(Admitted { plan: self.plan(id, &survey), has_replaced })),
                 Err(error) => error,
             };
             final_since = error.is_final().then(|| final_since.unwrap_or_else(Instant::now));
@@ -257,12 +256,11 @@ impl<'a> Requester<'a> {
     }
 
     /// `survey` has a list, because an id comes only from a peer in it.
-    fn plan(&self, member_id: u64, survey: &Survey) -> Result<Plan, StartError> {
+    fn plan(&self, member_id: u64, survey: &Survey) -> Plan {
         let (_, list) = &survey.lists[0];
-        refuse_many_learners(self.config, list.members.iter())?;
         let identity = Identity { member_id, cluster_id: list.id };
         let join_members = survey.members().filter(|member| !member.is_at(&self.own_urls)).cloned().collect();
-        Ok(Plan { identity, start: Start::Join, is_initialized: false, join_members })
+        Plan { identity, start: Start::Join, is_initialized: false, join_members }
     }
 
     fn refusal(&self, request: &Request, cause: &str, error: &RejoinError) -> StartError {

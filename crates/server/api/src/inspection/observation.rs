@@ -35,7 +35,15 @@ fn read(handle: &Handle) -> Observation {
     let earlier = readings.front().filter(|_| readings.len() == READINGS_MAX).cloned();
     let setup = Some(Setup { is_auth_enabled: handle.is_auth_enabled(), ..handle.settings().setup.clone() });
     let backups = Some(backups::known(handle));
-    Observation { earlier, has_auto_compaction: handle.settings().has_auto_compaction, setup, backups, ..now }
+    let successors = member::rejoin::unfinished(handle.view().roster()).map(Into::into).collect();
+    Observation {
+        earlier,
+        has_auto_compaction: handle.settings().has_auto_compaction,
+        setup,
+        backups,
+        successors,
+        ..now
+    }
 }
 
 pub(super) fn keep_reading(handle: &Handle) {

@@ -29,19 +29,41 @@ impl Handle {
         let member = Member { id, peer_urls, is_learner, ..Member::default() };
         self.check_addition(&member)?;
         let kind = if is_learner { Kind::ConfChangeAddLearnerNode } else { Kind::ConfChangeAddNode };
-        match self.change(kind, id, roster::member_to_json(&member)).await? {
+        let context = roster::addition_to_json(&member, self.0.settings.max_learners);
+        if is_learner {
+            self.check_learners(&encoded_change(0, kind, id, context.clone())).await?;
+        }
+        match self.change(kind, id, context).await? {
             Reply::MemberAdd(reply) => Ok(reply),
             other => Err(unexpected("adding a member", &other)),
         }
     }
 
-    /// Removes a member permanently. Returns the new member list.
+    /// Keeps an addition beyond the limit out of the log, where etcd and older builds would judge it by their own flags.
+    async fn check_learners(&self, change: &[u8]) -> Result<(), Error> {
+        self.linearizable().await?;
+        let check = |command| self.view().roster().check(&command, self.0.settings.max_learners);
+        match roster::Command::decode(change).map(check) {
+            Ok(Err(Refusal::TooManyLearners)) => Err(Refusal::TooManyLearners.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes a member permanently, or cancels a successor that is not added yet. Returns the new member list.
     ///
     /// # Errors
     /// If there is no such member, or the quorum would be at risk (`--strict-reconfig-check`).
     pub async fn remove_member(&self, id: MemberId) -> Result<Vec<etcdserverpb::Member>, Error> {
         self.check_removal(id)?;
-        self.change_members(Kind::ConfChangeRemoveNode, id, Vec::new()).await
+        let is_cancelled = || self.view().roster().is_cancelled(id);
+        let was_cancelled = is_cancelled();
+        match self.change_members(Kind::ConfChangeRemoveNode, id, Vec::new()).await {
+            // Every member refuses the entry, as etcd does, and forgets the successor.
+            Err(Error::Refused(Refusal::MemberNotFound)) if !was_cancelled && is_cancelled() => {
+                Ok(self.view().roster().to_wire())
+            }
+            removed => removed,
+        }
     }
 
     /// Changes the peer URLs of a member. Returns the new member list.
@@ -102,7 +124,8 @@ impl Handle {
 
     fn check_removal(&self, id: MemberId) -> Result<(), Error> {
         let view = self.view();
-        let is_learner = view.roster().get(id).is_some_and(|member| member.is_learner);
+        let is_learner =
+            view.roster().members().chain(view.roster().successors()).any(|it| it.id == id && it.is_learner);
         if !self.0.settings.strict_reconfig_check || is_learner {
             return Ok(());
         }

@@ -196,9 +196,16 @@ impl Handle {
     }
 
     #[inline]
-    fn prepare(&self, request: InternalRaftRequest) -> Result<Proposal, Error> {
+    fn prepare(&self, mut request: InternalRaftRequest) -> Result<Proposal, Error> {
         v2_expiry::check(&request, || self.view())?;
-        let proposal = Proposal::new(self.next_id(), request, None);
+        let is_grant = request.lease_grant.is_some();
+        if let Some(grant) = &mut request.lease_grant {
+            grant.ttl = grant.ttl.max(store::Settings::lease_seconds_min_for(self.0.settings.election_timeout));
+        }
+        let mut proposal = Proposal::new(self.next_id(), request, None);
+        if is_grant {
+            proposal.data = store::with_final_ttl(&proposal.data);
+        }
         if proposal.data.len() > self.0.settings.max_request_bytes {
             return Err(Refusal::RequestTooLarge.into());
         }

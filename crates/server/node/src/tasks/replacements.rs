@@ -12,7 +12,7 @@ use syntax::hex;
 /// The pause before each attempt. The request that removes a member usually adds its successor within this time.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Adds the successors of removed members and, as the leader, promotes them.
+/// Adds the successors of removed members and, as the leader, promotes them. Removes those that were cancelled.
 pub async fn complete_replacements(handle: Handle) {
     let (mut changes, mut leaders) = (handle.roster_changes(), handle.status_changes());
     let mut known = successors(&handle);
@@ -23,7 +23,8 @@ pub async fn complete_replacements(handle: Handle) {
         }
         let must_add = rejoin::addition(handle.view().roster(), handle.settings().max_learners).is_some();
         let learners: Vec<MemberId> = rejoin::promotions(handle.view().roster()).filter(|_| handle.leads()).collect();
-        if !must_add && learners.is_empty() {
+        let cancelled = rejoin::withdrawal(handle.view().roster());
+        if !must_add && learners.is_empty() && cancelled.is_none() {
             tokio::select! {
                 Ok(()) = changes.changed() => continue,
                 Ok(()) = leaders.changed() => continue,
@@ -33,6 +34,11 @@ pub async fn complete_replacements(handle: Handle) {
         tokio::time::sleep(PAUSE).await;
         if must_add && let Err(error) = handle.add_successor().await {
             tracing::debug!(%error, "the successor of a lost member was not added");
+        }
+        if let Some(id) = cancelled
+            && let Err(error) = handle.remove_member(id).await
+        {
+            tracing::debug!(%error, "the cancelled successor of a lost member was not removed");
         }
         for id in learners.into_iter().filter(|&id| handle.peers().active_since(id).is_some()) {
             match handle.promote_if_caught_up(id).await {

@@ -34,6 +34,7 @@ mod refusals;
 mod rejoin;
 mod repair;
 mod replaced_files;
+mod replay;
 mod requests;
 mod require_leader;
 mod restarts;

@@ -3,7 +3,7 @@
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType};
 use std::path::Path;
-use testkit::{Cluster, Member, command, http1, ours, until};
+use testkit::{Cluster, Member, changes, command, http1, ours, until};
 
 pub const HELD: &str = "the cluster version is held";
 
@@ -135,17 +135,15 @@ async fn the_migration_commands_need_root_and_report_alarms() {
 #[tokio::test]
 async fn member_lists_that_differ_are_reported() {
     const DIFFERS: &str = "the member list of a peer differs";
-    // The second member refuses the second learner, which the first accepts.
+    // The second member refuses the second learner, which the first accepts. Its entry is as etcd writes it.
     let mut cluster = Cluster::plan("lists-differ", 2, &["--strict-reconfig-check=false"]);
     cluster.members[0].flags(&["--max-learners", "2"]);
     cluster.start_all();
     cluster.make_leader(0).await;
-    let mut id = 0;
-    for number in [4, 5] {
-        let url = format!("http://127.0.0.1:{}", cluster.ports.port(number));
-        let added = cluster.members[0].client().member_add_as_learner(vec![url]).await.expect("a learner");
-        id = added.member.expect("the new member").id;
-    }
+    let id = 0xabc;
+    let [first, second] = [4, 5].map(|number| format!("http://127.0.0.1:{}", cluster.ports.port(number)));
+    cluster.members[0].client().member_add_as_learner(vec![first]).await.expect("a learner");
+    changes::forward(&cluster.members[0], cluster.id(1).await, changes::learner(id, &second)).await;
 
     let lacks = format!("it lacks member {id:x}");
     for (member, difference) in cluster.members.iter().zip([&lacks, &format!("it has the additional member {id:x}")]) {

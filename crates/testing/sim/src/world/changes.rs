@@ -22,7 +22,8 @@ impl World {
         match is_present {
             true => self.request_change(asked, ConfChangeType::ConfChangeRemoveNode, id, String::new()),
             false => {
-                let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":true}}"#);
+                let context =
+                    format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":true,"QuorateMaxLearners":1}}"#);
                 self.request_change(asked, ConfChangeType::ConfChangeAddLearnerNode, id, context);
             }
         }

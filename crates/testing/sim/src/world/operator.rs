@@ -15,6 +15,8 @@ use store::AlarmKind;
 /// The interval at which the operator checks the membership.
 const POLL_INTERVAL: Micros = SECOND / 2;
 
+/// The field in which the proposer of an addition records `--max-learners`.
+const LIMIT: &str = r#""QuorateMaxLearners":1"#;
 /// The maximum lag of a learner at its promotion, in entries.
 const CAUGHT_UP: u64 = 20;
 
@@ -32,7 +34,9 @@ impl World {
         let context = match kind {
             ConfChangeType::ConfChangeRemoveNode => String::new(),
             _ => {
-                format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":{},"isPromote":{promote}}}"#, learner)
+                format!(
+                    r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"isLearner":{learner},"isPromote":{promote},{LIMIT}}}"#
+                )
             }
         };
         let request = member.ids.next_id();

@@ -6,11 +6,13 @@
 use super::contents::Contents;
 use super::outcome::{Kind, Options, Outcome};
 use super::proof::Proof;
+use super::replay::{self, Doubt};
 use super::stop::{self, Stop, is_sole_member};
 use super::suffix::Suffix;
 use crate::Fault;
 use crate::boot::received::{check_image, read_sidecar, sidecar_path, snapshot_path};
 use crate::boot::{dirs, force_new, rollback};
+use crate::core::entry::store_entry;
 use crate::fault::ROLLBACK_CAUSE;
 use crate::files;
 use crate::history::{self, Lineage};
@@ -18,7 +20,7 @@ use crate::ids::{Index, Term};
 use crate::log::{Identity, Recovered};
 use disk::Disk;
 use raft::HardState;
-use store::{Prefix, Roster, Survey};
+use store::{Hindsight, Prefix, Roster, Settings, Survey};
 
 /// The steps of a repair.
 pub struct Plan {
@@ -34,6 +36,8 @@ pub struct Plan {
     pub lineage: Lineage,
     /// What makes the replaced files redundant. Nothing does after a forced start.
     pub proof: Option<Proof>,
+    /// What the files show about the results of the entries.
+    pub hindsight: Hindsight,
 }
 
 /// A plan, or why there is none.
@@ -53,6 +57,8 @@ pub struct Evidence {
     image: Option<Lineage>,
     /// Whether the log has changed to begin at such a snapshot.
     is_rebased: bool,
+    /// Why the entries of the log may not rebuild the store.
+    doubt: Option<Doubt>,
 }
 
 impl Evidence {
@@ -84,7 +90,7 @@ impl Evidence {
             Some(term) => verify_image(disk, (log.base, term))?.ok(),
             None => None,
         };
-        Ok(Evidence { log, store, contents, stop, commit, loss, image, is_rebased: false })
+        Ok(Evidence { log, store, contents, stop, commit, loss, image, is_rebased: false, doubt: None })
     }
 
     /// Whether nothing needs a repair.
@@ -92,13 +98,27 @@ impl Evidence {
         self.log.damage.is_none() && self.store.damage.is_none() && self.loss.is_none() && self.prefix().is_some()
     }
 
+    /// Determines the settings with which the entries get their original results, and doubts those that may not.
+    pub fn examine_replay(&mut self, options: &Options) -> Settings {
+        let (mut settings, (roster, applied)) = (options.store.clone(), self.roster_before_replay());
+        let witness = self.store.witness.as_ref().map(|(index, roster)| (*index, &**roster));
+        settings.hindsight.add_roster(&self.store.roster, witness.map_or(0, |(index, _)| index));
+        let entries = &self.log.entries[self.log.entries.partition_point(|entry| entry.index <= applied)..];
+        settings.hindsight.add_entries(&roster, entries.iter().cloned().map(store_entry));
+        if self.store_damage().is_some() && self.start().is_some() && !self.uses_image() && !options.is_forced {
+            let committed = &entries[..entries.partition_point(|entry| entry.index <= self.commit)];
+            self.doubt = replay::doubt(&roster, committed, &settings, witness);
+        }
+        settings
+    }
+
     /// Uses the received snapshot at this position if the store needs one.
     pub fn add_image<D: Disk>(&mut self, disk: &D, (index, term): (Index, Term)) -> Result<(), Fault> {
         if self.start().is_some() || !self.accepts_image() {
             return Ok(());
         }
-        let verified = if index < self.log.base {
-            Err(format!("it ends at index {index}, but the write-ahead log needs {}", self.log.base))
+        let verified = if index < self.image_index_min() {
+            Err(format!("it ends at index {index}, but the write-ahead log needs {}", self.image_index_min()))
         } else if index <= self.commit && self.log.contradicts((index, term)) {
             Err(format!("its entry {index} has term {term}, unlike the committed one of this member"))
         } else {
@@ -111,21 +131,23 @@ impl Evidence {
         }
         self.store.damage = self.store_damage();
         self.log.begin_at((index, term));
+        self.doubt = None;
         (self.commit, self.image, self.is_rebased) = (self.commit.max(index), Some(image), true);
         Ok(())
     }
 
     /// Fails if a forced new cluster has an entry that this version cannot apply.
-    pub fn decide(mut self, options: &Options) -> Result<Decision, Fault> {
+    pub fn decide(mut self, options: &Options, settings: Settings) -> Result<Decision, Fault> {
         self.drop_superseded_entries();
-        let learners_max = options.store.learners_max;
-        let (committed, newest) = (self.roster_at(self.commit, learners_max), self.roster_at(Index::MAX, learners_max));
+        let (committed, newest) = (self.roster_at(self.commit, &settings), self.roster_at(Index::MAX, &settings));
         let identity = self.log.identity.or(options.identity.filter(|own| committed.get(own.member_id).is_some()));
         let me = identity.map_or(0, |identity| identity.member_id);
         let is_sole = is_sole_member(&committed, me) && is_sole_member(&newest, me);
         let mut peers: Vec<_> = committed.members().filter(|member| member.id != me).cloned().collect();
         peers.extend(newest.members().filter(|new| new.id != me && committed.get(new.id).is_none()).cloned());
-        let cause = [self.log.damage.clone(), self.store_damage()].into_iter().flatten().collect::<Vec<_>>().join("; ");
+        let doubt = self.doubt.as_ref().map(|doubt| doubt.cause.clone());
+        let cause =
+            [self.log.damage.clone(), self.store_damage(), doubt].into_iter().flatten().collect::<Vec<_>>().join("; ");
         let beyond_repair = |loss: &str, can_force| {
             let cause = if cause.is_empty() { loss.to_owned() } else { format!("{cause}; {loss}") };
             Ok(Err(Outcome::BeyondRepair { identity: self.log.identity, peers: peers.clone(), cause, can_force }))
@@ -134,9 +156,12 @@ impl Evidence {
         let Some(identity) = identity else { return beyond_repair("the member's id is lost", false) };
         let Some(start) = self.start().filter(|_| self.has_committed_entries()) else {
             // A roster from before the base of the log can lack members.
-            let (index_min, is_alone) = (self.log.base, is_sole && self.store.applied.0 >= self.log.base);
+            let (index_min, is_alone) = (self.image_index_min(), is_sole && self.store.applied.0 >= self.log.base);
             if self.accepts_image() && !is_alone && self.stop.is_none() {
                 return Ok(Err(Outcome::NeedsImage { identity, index_min, peers, cause }));
+            }
+            if self.doubt.is_some() && self.has_committed_entries() {
+                return beyond_repair("the members are uncertain", committed.get(me).is_some());
             }
             return beyond_repair("some entries are intact in neither log", false);
         };
@@ -169,9 +194,13 @@ impl Evidence {
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
             // The new log must never be opened as a member of the old cluster, not even after a crash.
             let roster = prefix.as_ref().map(|prefix| prefix.roster.clone()).unwrap_or_default();
-            force_new::remove_others(log, start.0, &roster, learners_max)?;
+            force_new::remove_others(log, start.0, &roster, &settings)?;
         }
-        Ok(Ok(Plan { kind, cause, log, prefix, commit, lineage, proof }))
+        Ok(Ok(Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight: settings.hindsight }))
+    }
+
+    fn image_index_min(&self) -> Index {
+        self.doubt.as_ref().map_or(self.log.base, |doubt| doubt.index)
     }
 
     /// Whether the log has its identity, the last vote, and all entries after its base.
@@ -215,7 +244,7 @@ impl Evidence {
     fn start(&self) -> Option<(Index, Term)> {
         let base =
             (self.image.is_some() || self.log.base == 0).then_some((self.log.base, self.log.base_term.unwrap_or(0)));
-        self.prefix().map(|prefix| prefix.applied).or(base)
+        self.prefix().map(|prefix| prefix.applied).or(base).filter(|_| self.doubt.is_none())
     }
 
     fn store_damage(&self) -> Option<String> {
@@ -224,14 +253,19 @@ impl Evidence {
     }
 
     /// The members after the entries up to `index`. It is exact if the store can be rebuilt without an image.
-    fn roster_at(&self, index: Index, learners_max: usize) -> Roster {
-        let (roster, applied) = match self.prefix() {
+    fn roster_at(&self, index: Index, settings: &Settings) -> Roster {
+        let (roster, applied) = self.roster_before_replay();
+        let entries = self.log.entries.iter().filter(|entry| applied < entry.index && entry.index <= index);
+        force_new::roster_after(roster, entries, settings)
+    }
+
+    /// The roster to which the entries after the returned index are applied.
+    fn roster_before_replay(&self) -> (Roster, Index) {
+        match self.prefix() {
             Some(prefix) => (Roster::clone(&prefix.roster), prefix.applied.0),
             None if self.log.base == 0 && self.log.last() >= self.commit => (Roster::default(), 0),
             None => (Roster::clone(&self.store.roster), 0),
-        };
-        let entries = self.log.entries.iter().filter(|entry| applied < entry.index && entry.index <= index);
-        force_new::roster_after(roster, entries, learners_max)
+        }
     }
 
     fn new_log(mut self, identity: Identity, base: (Index, Term)) -> Recovered {

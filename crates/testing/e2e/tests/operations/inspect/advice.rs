@@ -18,6 +18,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("save_both", &["snapshot save"]),
     ("replace_survivor", &["alarm disarm"]),
     ("mistakes_in_the_membership", &["member remove"]),
+    ("successors_that_will_not_start", &["member remove"; 3]),
     ("a_member_that_does_not_answer", &["endpoint health"]),
     ("a_member_that_lags", &["top"]),
     ("changing_leaders", &["endpoint status"]),

@@ -3,8 +3,9 @@
 use super::operator::{HASTY, Operator, Style, add_users, plan, prepare, raise, secured};
 use proto::etcdserverpb::AlarmType;
 use std::path::PathBuf;
+use testkit::certificates::Certificates;
 use testkit::manual::advised;
-use testkit::{Cluster, our_program, until};
+use testkit::{Cluster, Member, changes, http1, our_program, until};
 
 /// The user is a certificate, and the endpoint a follower.
 async fn replacing_a_lost_member(program: PathBuf, flags: &[&str]) -> Cluster {
@@ -51,8 +52,45 @@ async fn missing_the_leader(program: PathBuf) {
     resumed.printed("the replacement is complete").await;
 }
 
+/// Forwards a change of the membership to the leader, in the name of the member `from`.
+async fn forward(leader: &Member, files: &Certificates, from: u64, change: Vec<u8>) {
+    let settings = tls::ClientSettings { pair: Some(files.member.clone()), ..Default::default() };
+    let client = tls::Client::new(settings).expect("the files are good");
+    let socket = socket::Socket::Tcp(http1::connect(leader.peer_port).await.expect("it listens"));
+    let stream = client.connect(socket, "localhost", testkit::TIMEOUT).await.expect("a handshake");
+    changes::forward_over(stream, leader, from, change).await;
+}
+
 mod with_tools {
     use super::*;
+
+    #[tokio::test]
+    async fn successors_that_will_not_start_are_removed() {
+        // The lower half is the checksum that marks the successor of a voter.
+        const ADDED: u64 = 0x5acc_e550_b5fe_0ac8;
+        let (mut cluster, files) = secured("advice-successors", vec![our_program(); 4], &[HASTY]).await;
+        cluster.make_leader(0).await;
+        let operator = Operator::at(&cluster.members[0], &files, Style::Certificate);
+        let url = format!("https://127.0.0.1:{}", cluster.ports.port(8));
+        forward(&cluster.members[0], &files, cluster.id(1).await, changes::learner(ADDED, &url)).await;
+        let unstarted = operator.finding("not-started", "its old settings").await;
+
+        // That learner keeps other successors from being added.
+        for number in [3, 2] {
+            let (old, url) = (cluster.id(number).await, cluster.members[number].peer_url());
+            cluster.members[number].kill();
+            forward(&cluster.members[0], &files, ADDED, changes::removal(old, ADDED + number as u64, &url)).await;
+            let mut advice = operator.finding("pending-successor", "cancel the addition").await;
+            if number == 2 {
+                operator.finding("even-size", "The leader promotes").await;
+                advice = operator.etcdctl("member list").await.stderr;
+            }
+            operator.follow(&advice, "member remove").await;
+            operator.ended("pending-successor").await;
+        }
+        operator.follow(&unstarted, "member remove").await;
+        operator.ended("not-started").await;
+    }
 
     #[tokio::test]
     async fn a_replacement_that_cannot_reach_the_leader_ends_and_resumes() {
@@ -61,21 +99,19 @@ mod with_tools {
 
     #[tokio::test]
     async fn a_member_with_a_wrong_member_list_is_replaced() {
-        // The third member refuses the second learner, which the others accept.
+        // The third member refuses the second learner, which the others accept. Its entry is as etcd writes it.
         let (mut cluster, files) = plan("advice-lists", vec![our_program(); 3], &[HASTY, "--max-learners=3"]);
         cluster.members[2].flags(&["--max-learners=1"]);
         cluster.start_all();
         add_users(&cluster).await;
         cluster.make_leader(0).await;
         let operator = Operator::at(&cluster.members[0], &files, Style::Variables);
-        let mut learners = Vec::new();
-        for port in [8, 9].map(|number| cluster.ports.port(number)) {
-            let added =
-                cluster.members[0].client().member_add_as_learner(vec![format!("https://127.0.0.1:{port}")]).await;
-            learners.extend(added.expect("a learner").member);
-        }
+        let leader = &cluster.members[0];
+        let [first, second] = [8, 9].map(|number| format!("https://127.0.0.1:{}", cluster.ports.port(number)));
+        let learner = leader.client().member_add_as_learner(vec![first]).await.expect("a learner").member;
+        forward(leader, &files, cluster.id(1).await, changes::learner(0xabc, &second)).await;
         // A new member can join beside only one that has no name.
-        operator.etcdctl(&format!("member remove {:x}", learners[0].id)).await.expect(0, &[]);
+        operator.etcdctl(&format!("member remove {:x}", learner.expect("its id").id)).await.expect(0, &[]);
         let warning =
             async || cluster.members[0].output().lines().find(|it| it.contains("all lists")).map(String::from);
         let warning = until("the difference is logged", warning).await;
