@@ -18,6 +18,7 @@ mod proposals;
 mod reads;
 mod rejection;
 mod rollback;
+mod second_leader;
 mod sent;
 mod status;
 
@@ -239,6 +240,7 @@ pub struct Core {
     exits: exits::Exits,
     leases: leases::Leases,
     rollback: rollback::Detector,
+    second_leader: second_leader::Guard,
 }
 
 impl Core {
@@ -280,6 +282,7 @@ impl Core {
             exits: exits::Exits::default(),
             leases: leases::Leases::default(),
             rollback: rollback::Detector::default(),
+            second_leader: second_leader::Guard::default(),
             ticks: 0,
             raft,
             config,
@@ -333,6 +336,9 @@ impl Core {
     /// peer cannot crash this member with them.
     fn receive(&mut self, message: Message) {
         if !self.health.receive(&message, &self.raft, &self.conf_state.voters) {
+            return;
+        }
+        if self.second_leader.drops(&message, &self.raft, self.ticks * self.config.tick_ms) {
             return;
         }
         let has_entries = matches!(message.kind, MessageKind::App | MessageKind::Prop) && !message.entries.is_empty();

@@ -15,5 +15,5 @@ mod requester;
 mod successor;
 
 pub use leader::{Change, Decision, Leader, Refusal, addition, decide, promotions, unfinished, withdrawal};
-pub use requester::{Data, Objection, Report, Request, Step, next, objection};
+pub use requester::{Data, Objection, Report, Request, Step, is_ahead, next, objection};
 pub use successor::is_successor;

@@ -124,6 +124,11 @@ impl Lineage {
         Lineage { marks: newest(&self.marks, count).into(), ..self.clone() }
     }
 
+    /// Whether this history is known to have begun with the keys of a backup.
+    pub fn is_restored(&self) -> bool {
+        self.origin.revision > FIRST_REVISION
+    }
+
     /// The number that identifies the bootstrap or restore that began this history, if this store has seen it.
     pub fn id(&self) -> Option<u64> {
         Some(self.origin.id).filter(|&id| id != 0)

@@ -43,11 +43,18 @@ impl Card {
     /// A cluster that began before an upgrade or an import has no marks as early as those of a new one. An initial
     /// member that has served, although the other side still waits for its first start, then counts as apart, unless
     /// it waits for that side too.
+    ///
+    /// A member that has bootstrapped is apart from a restored one. It has nothing to lose, but its log ends at the
+    /// index and term of the restore. Raft would append to it, and the member would serve without the backup.
     pub fn relation(&self, other: &Card) -> Relation {
         let surprises = |one: &Card, other: &Card| {
             let is_awaited = one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
             is_awaited && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
         };
+        let lacks_backup = |one: &Lineage, other: &Lineage| one.is_blank() && one.applied > 0 && other.is_restored();
+        if lacks_backup(&self.lineage, &other.lineage) || lacks_backup(&other.lineage, &self.lineage) {
+            return Relation::Apart { shared: None };
+        }
         match self.lineage.relation(&other.lineage) {
             Relation::Unknown if surprises(self, other) || surprises(other, self) => Relation::Apart { shared: None },
             relation => relation,
@@ -128,6 +135,17 @@ mod tests {
         let late = Card::new(3, Lineage::unmarked(3, 1, 50), &roster(&[]), false);
         let early = Card::new(1, Lineage::unmarked(98, 2, 90), &roster(&[1, 2]), true);
         assert_eq!(late.relation(&early), Relation::Unknown);
+    }
+
+    #[test]
+    fn a_bootstrap_is_apart_from_a_restore_and_a_joining_member_is_not() {
+        let mut lineage = Lineage::unmarked(3, 1, 50);
+        lineage.push(&Entry { index: 4, term: 2, kind: EntryKind::Normal, data: "request".into() });
+        let restored = Card::new(1, lineage, &roster(&[1, 2]), true);
+        let bootstrapped = Card::new(3, Lineage::unmarked(3, 1, 1), &roster(&[]), false);
+        assert_eq!(bootstrapped.relation(&restored), Relation::Apart { shared: None });
+        assert_eq!(restored.relation(&bootstrapped), Relation::Apart { shared: None });
+        assert_eq!(Card::default().relation(&restored), Relation::Same);
     }
 
     #[test]

@@ -91,15 +91,25 @@ pub enum Objection {
     },
 }
 
-/// Ask this before each [`Step::Ask`]. `own` are the [cards of the member's files](crate::boot::repair::Contents::cards),
+/// Ask this before files are replaced. `own` are the [cards of the member's files](crate::boot::repair::Contents::cards),
 /// and `peers` those that members of its cluster have shown. One peer suffices, because it may be the one that leads.
 pub fn objection(own: &[Card], peers: &[Card]) -> Option<Objection> {
     if own.first().is_some_and(|card| card.lineage.is_fresh_restore()) {
         return Some(Objection::Restored);
     }
-    let peer = peers.iter().find(|peer| own.iter().any(|own| matches!(own.relation(peer), Relation::Apart { .. })))?;
+    // A bootstrap is apart from a restore, but has nothing to lose.
+    let with_data = || own.iter().filter(|own| !own.lineage.is_blank());
+    let peer = peers.iter().find(|peer| with_data().any(|own| matches!(own.relation(peer), Relation::Apart { .. })))?;
     let revision = own.iter().map(|card| card.lineage.revision).max()?;
     Some(Objection::Apart { revision, peer: peer.id, peer_revision: peer.lineage.revision })
+}
+
+/// Whether the files have committed entries that none of the `peers` has yet. The member must then wait instead of
+/// asking: either they catch up, or they continue without those entries and there is an [`objection`].
+pub fn is_ahead(own: &[Card], peers: &[Card]) -> bool {
+    let precedes =
+        |peer: &Card, own: &Card| peer.lineage.applied < own.lineage.applied && own.relation(peer) == Relation::Same;
+    !peers.is_empty() && own.first().is_some_and(|own| peers.iter().all(|peer| precedes(peer, own)))
 }
 
 /// The next step of the member at `peer_urls`. All `reports` must come from its cluster.

@@ -35,6 +35,9 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 const ROUND_TIMEOUT: Duration = Duration::from_secs(90);
 /// How often a removed member with `--auto-rejoin` asks for a peer that confirms the removal.
 const CONFIRMATIONS_MAX: usize = 4;
+/// Why a member waits whose files are ahead of all peers.
+const AHEAD: &str = "this member's files have committed entries that no responding member has: start the other members, \
+    or see docs/guides/repair.md, \"The majority is lost\"";
 
 /// A member that has a new id.
 pub struct Admitted {
@@ -150,7 +153,12 @@ impl<'a> Requester<'a> {
         loop {
             let request = match self.step(&mut survey).await {
                 Step::Start => return Ok(None),
-                Step::Join(id) => return Ok(Some(Admitted { plan: self.plan(id, &survey), has_replaced })),
+                Step::Join(id) => {
+                    if self.config.auto_rejoin {
+                        self.check_files(&survey, cause)?;
+                    }
+                    return Ok(Some(Admitted { plan: self.plan(id, &survey), has_replaced }));
+                }
                 Step::Ask(request) => request,
             };
             let old = request.old.or(request.stored);
@@ -162,10 +170,9 @@ impl<'a> Requester<'a> {
             // The peer that has shown the loss may be unreachable in the next round.
             self.data = request.stored.or(ran.map(|(me, _)| me.id)).map_or(Data::Empty, Data::Lost);
             has_replaced |= ran.is_some();
-            if self.config.auto_rejoin {
-                self.check_files(&survey, cause)?;
-            }
+            let is_ahead = self.config.auto_rejoin && self.check_files(&survey, cause)?;
             let answer = match ran {
+                _ if is_ahead => Err(RejoinError::Failed(AHEAD.to_owned())),
                 _ if self.config.auto_rejoin => self.ask(&survey, &request).await?,
                 Some((me, url)) => return Err(lost_data(self.config, me, url)),
                 None => request.old.ok_or_else(|| Refusal::NotMember.into()),
@@ -225,16 +232,16 @@ impl<'a> Requester<'a> {
         }))
     }
 
-    /// Refuses to have files replaced that may be the last copy of their writes.
-    fn check_files(&mut self, survey: &Survey, cause: &str) -> Result<(), StartError> {
+    /// Refuses to have files replaced that may be the last copy of their writes. Returns whether that is still open.
+    fn check_files(&mut self, survey: &Survey, cause: &str) -> Result<bool, StartError> {
         if self.contents.is_none() {
             self.contents =
                 self.files.map(Contents::read).transpose().map_err(|fault| unreadable(self.config, fault))?;
         }
-        let Some(contents) = &self.contents else { return Ok(()) };
+        let Some(contents) = &self.contents else { return Ok(false) };
         let peers: Vec<Card> = survey.lists.iter().filter_map(|(_, list)| list.card.clone()).collect();
         let own = contents.cards(self.data.id().unwrap_or_default());
-        let Some(objection) = rejoin::objection(&own, &peers) else { return Ok(()) };
+        let Some(objection) = rejoin::objection(&own, &peers) else { return Ok(rejoin::is_ahead(&own, &peers)) };
         let keep = match objection {
             Objection::Restored => {
                 "To complete the restore, stop all members, restore the backup on each of them, also on this one, and \

@@ -57,6 +57,12 @@ impl Contents {
         self.parts().any(|part| part.is_apart_from(other))
     }
 
+    /// Whether an image must not replace these files. That of a mere bootstrap is apart from nothing, and ends at the
+    /// same position as a restore.
+    pub(super) fn refuses(&self, image: &Lineage) -> bool {
+        image.is_blank() || self.is_apart_from(image)
+    }
+
     /// Whether the two logs have different histories.
     pub(super) fn is_mixed(&self) -> bool {
         self.log_parts().any(|log| log.is_apart_from(&self.store.lineage) || log.is_apart_from(self.store_marks()))

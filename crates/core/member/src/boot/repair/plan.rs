@@ -87,7 +87,7 @@ impl Evidence {
             _ => None,
         };
         let image = match log.base_term {
-            Some(term) => verify_image(disk, (log.base, term))?.ok(),
+            Some(term) => verify_image(disk, (log.base, term))?.ok().filter(|image| !contents.refuses(image)),
             None => None,
         };
         Ok(Evidence { log, store, contents, stop, commit, loss, image, is_rebased: false, doubt: None })
@@ -125,7 +125,7 @@ impl Evidence {
             verify_image(disk, (index, term))?
         };
         let image = verified.map_err(store::Fault::Image)?;
-        if self.contents.is_apart_from(&image) {
+        if self.contents.refuses(&image) {
             let problem = "it has another history than this member's files, which may be the last copy of theirs";
             return Err(store::Fault::Image(problem.to_owned()).into());
         }
