@@ -23,10 +23,10 @@ impl Damage {
 }
 
 /// A copy of a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct File {
     pub path: String,
-    bytes: Vec<u8>,
+    pub bytes: Vec<u8>,
 }
 
 impl File {
@@ -80,7 +80,7 @@ pub(crate) fn copy(disk: &SimDisk, dir: &str) -> Vec<File> {
         let (mut paths, mut files) = (vec![dir.to_owned()], Vec::new());
         while let Some(path) = paths.pop() {
             if let Ok(names) = disk.list(&path) {
-                paths.extend(names.iter().map(|name| format!("{path}/{name}")));
+                paths.extend(names.iter().map(|name| format!("{path}/{name}").trim_start_matches('/').to_owned()));
             } else if disk.exists(&path)? {
                 let (file, mut bytes) = (disk.open(&path, OpenMode::Read)?, Vec::new());
                 file.read_to_vec(0, file.len()? as usize, &mut bytes)?;

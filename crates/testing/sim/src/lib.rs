@@ -17,7 +17,8 @@
 //! ```
 //!
 //! `scenario` reproduces known bugs as scripted runs. `mutant` breaks the driver on purpose to test the checkers.
-//! `failure` distinguishes their verdicts from other panics.
+//! `failure` distinguishes their verdicts from other panics. `histories` is a second, smaller world for the mistakes of
+//! an operator.
 //!
 //! A run has four phases. First, faults and load run together. Then the faults end, and every member must catch up
 //! under load. Then the load ends, and the cluster must quiesce and converge. Finally, the record is checked.
@@ -28,6 +29,7 @@ pub mod defect;
 pub mod detection;
 pub mod failure;
 pub mod faults;
+pub mod histories;
 pub mod ledger;
 pub mod link;
 pub mod load;

@@ -1,5 +1,9 @@
 //! The command line of the simulator. `usage` lists the commands.
 
+mod histories_command;
+mod processor_time;
+
+use processor_time::processor_seconds;
 use sim::check::auth::Decisions;
 use sim::check::record::Counts;
 use sim::detection::{ALL, Detection, Detector};
@@ -57,6 +61,7 @@ fn run_command(args: &[&str], from: u64, members: Option<u64>) -> Option<ExitCod
         ["mutants", seeds] => mutants(seeds.parse().ok()?, None),
         ["mutants", seeds, name] => mutants(seeds.parse().ok()?, Some(name)),
         ["history", requests] => history(requests.parse().ok()?),
+        ["histories", ref rest @ ..] => histories_command::run(rest, from)?,
         ["matrix", seeds] => matrix(seeds.parse().ok()?, None),
         ["matrix", seeds, name] => matrix(seeds.parse().ok()?, Some(name)),
         _ => return None,
@@ -67,7 +72,9 @@ fn usage() -> ExitCode {
     eprintln!(
         "usage: sim replay SEED | sim seeds N [--from SEED] [--members 1..7] | sim minutes N [--from SEED] | \
          sim unlimited-faults N [--from SEED] | sim unlimited-faults replay SEED | sim scenario NAME SEED [MUTANT] | \
-         sim repairs N [--from SEED] | sim mutants N [NAME] | sim matrix N [NAME] | sim history N"
+         sim repairs N [--from SEED] | sim mutants N [NAME] | sim matrix N [NAME] | sim history N | \
+         sim histories orders DEPTH [SETTING] [MUTANT] | sim histories seeds N [--from SEED] [MUTANT] | \
+         sim histories replay SEED|CASE [MUTANT]"
     );
     ExitCode::from(2)
 }
@@ -333,16 +340,6 @@ fn matrix(seeds: u64, only: Option<&str>) -> ExitCode {
 /// Returns the first line of a message, truncated.
 fn summarize(message: &str) -> String {
     message.lines().next().unwrap_or_default().chars().take(240).collect()
-}
-
-/// Returns the user and system CPU time of this process, if available.
-fn processor_seconds() -> Option<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The process name may contain any character. After it, utime and stime are the 12th and 13th fields.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let ticks: u64 = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
-    // Linux reports 100 ticks per second to user space, regardless of its internal rate.
-    Some(ticks as f64 / 100.0)
 }
 
 fn run_one(settings: Settings, results: &Mutex<Results>) {

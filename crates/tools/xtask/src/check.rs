@@ -66,7 +66,7 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 17] = [
+const FURTHER: [Step; 18] = [
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
     ("console-lints", console::lint),
@@ -86,6 +86,7 @@ const FURTHER: [Step; 17] = [
     ("console", console::test),
     ("migrate", migrate::check),
     ("install", e2e::install),
+    ("histories", explore_histories),
     ("chaos", inject_faults),
 ];
 
@@ -170,6 +171,16 @@ pub fn bench(rest: &[String]) -> Result<()> {
 fn simulate() -> Result<()> {
     sim(None, Some(CHECK_SEEDS), None, None)?;
     sim_unlimited_faults(None, Some(CHECK_SEEDS_UNLIMITED_FAULTS))
+}
+
+/// Runs every order of four mistakes of an operator, and longer random ones.
+fn explore_histories() -> Result<()> {
+    let program = build::programs(&["sim"])?.join("sim");
+    [["seeds", "2000"], ["orders", "4"]].iter().try_for_each(|arguments| {
+        let mut command = Command::new(&program);
+        command.current_dir(shell::root()).arg("histories").args(arguments);
+        shell::run(command)
+    })
 }
 
 /// The schedule is fixed, like the simulator's seeds. `cargo x chaos` generates other schedules.

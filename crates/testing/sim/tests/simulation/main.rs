@@ -2,5 +2,6 @@
 
 mod canary;
 mod detection;
+mod histories;
 mod scenarios;
 mod seeds;

@@ -1,0 +1,31 @@
+//! A small world in which an operator makes mistakes, on any number of members.
+//!
+//! It runs the real policy of starts, repairs, rejoins and histories, and mirrors how the crates `etcd`, `node` and
+//! `peer` call it. Messages arrive at once and disks never fail, so a case takes milliseconds. That makes it affordable
+//! to [explore] every order of a few [events](Event), besides [random] longer ones.
+//!
+//! ```text
+//!   explore, random ─▶ operator ─▶ world ─▶ start, links, tasks ─▶ process
+//!                                    └────▶ rules ─▶ trail
+//! ```
+//!
+//! The checkers must never ask `Lineage` or `Card`, which they test.
+
+mod event;
+pub mod explore;
+mod links;
+mod machine;
+mod operator;
+mod options;
+mod process;
+pub mod random;
+mod record;
+mod rules;
+mod start;
+mod tasks;
+mod trail;
+mod world;
+
+pub use event::Event;
+pub use options::{Mutant, Options};
+pub use record::{Counts, Rule};

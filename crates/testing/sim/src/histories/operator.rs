@@ -1,0 +1,210 @@
+//! Sets up a cluster, and carries out the events.
+
+use super::event::Event;
+use super::machine::{Directory, Flags, Machine, TOKEN, initial_cluster, is_at, url};
+use super::options::Options;
+use super::record::Record;
+use super::trail::{Trail, hash_of};
+use super::world::{State, World};
+use crate::damage::Damage;
+use fastrand::Rng;
+use member::boot::{self, dirs};
+use member::core::Input;
+use member::rejoin::Change;
+use prost::Message as _;
+use proto::raftpb::{ConfChange, ConfChangeType};
+use raft::EntryKind;
+use std::sync::Arc;
+use store::RestoredCluster;
+use store::roster::{Member, identity};
+
+/// The writes of the other cluster have numbers from here on.
+const TWIN_WRITES: u16 = 1_000;
+/// The machine of a learner that never starts.
+const SPARE: usize = 9;
+
+/// How a cluster has begun.
+#[derive(Clone, Copy, Debug)]
+pub struct Origin {
+    pub seed: u64,
+    pub machines: usize,
+    /// Whether it has grown from machine 0, beside a spare learner.
+    pub is_grown: bool,
+    pub keeps_log: [bool; 2],
+    pub flags: Flags,
+}
+
+impl World {
+    /// A healthy cluster that has taken writes before and after a backup.
+    pub fn established(origin: Origin, options: Options) -> World {
+        let mut world = World::found(origin, options, 0);
+        world.back_up(0);
+        world.run_phase();
+        let twin =
+            World::found(Origin { seed: !origin.seed, ..origin }, Options { verbose: false, ..options }, TWIN_WRITES);
+        world.state.record.acknowledged.extend(twin.state.record.acknowledged);
+        for (machine, twin) in world.state.machines.iter_mut().zip(twin.state.machines) {
+            machine.twin = Arc::new(twin.directory);
+        }
+        world
+    }
+
+    fn found(
+        Origin { seed, machines, is_grown, keeps_log, flags }: Origin,
+        options: Options,
+        last_write: u16,
+    ) -> World {
+        let founders = if is_grown { 1 } else { machines };
+        let machines = (0..machines).map(|at| Machine { flags, is_on: at < founders, ..Machine::default() }).collect();
+        let mut record = Record::default();
+        record.last_write = last_write;
+        let mut world = World::new(State {
+            options,
+            rng: Rng::with_seed(seed),
+            founders,
+            keeps_log,
+            load_rounds: 1,
+            machines,
+            record,
+        });
+        world.run_phase();
+        if is_grown {
+            let spare = world.add_learner(0, SPARE).expect("a healthy cluster takes a learner");
+            (1..world.processes.len()).for_each(|at| world.add(at));
+            world.remove(0, spare);
+            world.run_phase();
+        }
+        world.check_meeting();
+        let is_whole =
+            |at| world.process(at).is_some_and(|it| it.core.conf_state().voters.len() == world.processes.len());
+        assert!(world.machines().all(is_whole), "the cluster has formed");
+        world.state.record.counts.cases = 0;
+        world
+    }
+
+    /// Carries out an event. Returns false if it has no effect. The files must have been saved.
+    pub fn apply(&mut self, event: Event) -> bool {
+        self.note(format_args!("{event}"));
+        let machines = &self.state.machines;
+        let has_effect = match event {
+            Event::Wipe(at) => self.replace(at, Directory::default()),
+            Event::Restore(at) => self.replace(at, Directory::clone(&machines[at].restored)),
+            Event::Rollback(at) => self.replace(at, Directory::clone(&machines[at].earlier)),
+            Event::Twin(at) => self.replace(at, Directory::clone(&machines[at].twin)),
+            Event::Copy(at, from) => self.replace(at, machines[from].directory.clone()),
+            Event::Damage(at) => self.damaged(at).is_some_and(|directory| self.replace(at, directory)),
+            Event::Force(at) if !machines[at].directory.trail.has_data() || machines[at].flags.is_forced => false,
+            Event::Force(at) => self.change_flags(Some(at), |flags| flags.is_forced = true),
+            Event::Limits(at) => self.change_flags(at, |flags| flags.has_other_limits ^= true),
+            Event::Strict(at) => self.change_flags(at, |flags| flags.is_strict ^= true),
+            Event::Rejoin(at) => self.change_flags(at, |flags| flags.auto_rejoin ^= true),
+            Event::Stop(at) | Event::Start(at) => {
+                self.kill(at);
+                self.state.machines[at].is_on = event == Event::Start(at);
+                true
+            }
+            Event::Split(set) => {
+                for at in self.machines() {
+                    self.state.machines[at].side = set >> at & 1 == 1;
+                }
+                self.connect_all(true);
+                true
+            }
+            Event::Add(at) => {
+                self.add(at);
+                self.save();
+                self.check_kept();
+                true
+            }
+            Event::Backup(at) => self.back_up(at),
+        };
+        self.accept_disks();
+        has_effect
+    }
+
+    fn replace(&mut self, at: usize, directory: Directory) -> bool {
+        let has_effect = self.directory(at).files != directory.files;
+        if has_effect {
+            self.kill(at);
+            self.state.machines[at].directory = directory;
+        }
+        has_effect
+    }
+
+    fn change_flags(&mut self, only: Option<usize>, change: fn(&mut Flags)) -> bool {
+        for at in self.machines().filter(|at| only.is_none_or(|only| only == *at)) {
+            self.kill(at);
+            change(&mut self.state.machines[at].flags);
+        }
+        true
+    }
+
+    /// The same files always get the same damage, so that the order of events on different machines does not matter.
+    fn damaged(&self, at: usize) -> Option<Directory> {
+        let (mut directory, mut files) = (self.directory(at).clone(), self.directory(at).files.to_vec());
+        let file = files.iter_mut().find(|file| file.path.starts_with(dirs::STORE) && file.path.ends_with(".rev"))?;
+        (*file, _) = file.damaged(Damage::Flip, &mut Rng::with_seed(hash_of(&file.bytes)))?;
+        directory.set_files(files);
+        Some(directory)
+    }
+
+    fn back_up(&mut self, from: usize) -> bool {
+        let Some(process) = self.process(from).filter(|process| process.has_published()) else { return false };
+        let (image, source) = (process.snapshot().1.bytes, self.directory(from).trail.at(process.view.applied()));
+        for at in self.machines() {
+            let count = if at < self.state.founders { self.state.founders } else { self.processes.len() };
+            let (identity, members) = initial_cluster(at, count);
+            let mut restored =
+                Directory { trail: Trail::restored(hash_of((source, count)), count as u64), ..Default::default() };
+            let (disk, machine) = (restored.to_disk(), &mut self.state.machines[at]);
+            let cluster = RestoredCluster { members, index: count as u64, term: 1, bump: 0 };
+            boot::restore(&disk, identity, &image[..], &cluster, machine.flags.store_settings(identity))
+                .expect("a whole image is restored on an empty disk");
+            restored.read_from(&disk);
+            (machine.restored, machine.earlier) = (Arc::new(restored), Arc::new(machine.directory.clone()));
+        }
+        true
+    }
+
+    /// Replaces the member at a machine by an empty one, if another one leads.
+    fn add(&mut self, at: usize) {
+        let leads = |other: &usize| self.reach(at, *other).is_some_and(|it| it.leads() && it.has_published());
+        let Some(leader) = self.machines().find(leads) else { return };
+        let old = self.running(leader).peers().find(|member| is_at(member, at)).map(|member| member.id);
+        if old.is_some_and(|old| !self.remove(leader, old)) {
+            return;
+        }
+        let Some(id) = self.add_learner(leader, at) else { return };
+        self.save();
+        self.replace(at, Directory::default());
+        self.accept_disks();
+        let machine = &mut self.state.machines[at];
+        (machine.is_on, machine.flags.joins, machine.exit) = (true, true, None);
+        self.settle(false);
+        self.promote(leader, id);
+    }
+
+    fn add_learner(&mut self, leader: usize, at: usize) -> Option<u64> {
+        let id = identity::member_id(&url(at), TOKEN, Some(self.state.rng.i64(0..)));
+        let learner = Member { id, peer_urls: url(at), is_learner: true, ..Member::default() };
+        self.propose_change(leader, &Change::Add(learner, self.state.machines[leader].flags.learners_max()));
+        self.process(leader)?.roster().get(id).map(|_| id)
+    }
+
+    fn remove(&mut self, leader: usize, node_id: u64) -> bool {
+        self.call(leader, |id| {
+            let change =
+                ConfChange { id, r#type: ConfChangeType::ConfChangeRemoveNode.into(), node_id, ..Default::default() };
+            Input::ProposeChange(id, EntryKind::ConfChange, change.encode_to_vec().into())
+        });
+        self.process(leader).is_some_and(|process| process.roster().is_removed(node_id))
+    }
+
+    /// Starts and connects all machines, and checks the outcome.
+    pub fn meet(&mut self) {
+        self.apply(Event::Split(0));
+        self.state.machines.iter_mut().for_each(|machine| machine.is_on = true);
+        self.run_phase();
+        self.check_meeting();
+    }
+}

@@ -1,0 +1,57 @@
+//! The options of a run, and the mutants.
+
+/// What all runs of a command have in common.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// A deliberate bug in the driver.
+    pub mutant: Option<Mutant>,
+    /// Whether to print what happens.
+    pub verbose: bool,
+}
+
+/// A protection that the driver omits, to test the checkers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mutant {
+    /// Peers are admitted whatever their cards say.
+    IgnoresCards,
+    /// A snapshot is installed whatever the card of its sender says.
+    IgnoresCardOfSnapshot,
+    /// `--strict-first-start` has no effect.
+    IgnoresStrictStart,
+    /// A member does not record that a peer has seen it run.
+    ForgetsRun,
+    /// An unconfirmed history never stops.
+    NeverStops,
+    /// A rejoin replaces a backup that was just restored.
+    RejoinsRestore,
+    /// A rejoin sets the files of another history aside.
+    RejoinsOtherHistory,
+    /// Entries do not record the limits of their proposer.
+    AppliesOwnLimits,
+    /// A member stops its history for any peer that is apart.
+    StopsForAnyStranger,
+    /// Cards with different positions count as apart.
+    ComparesPositions,
+    /// A first start waits for a peer with a leader.
+    NeverBeginsAnew,
+    /// A rejoin deletes the files that it replaces, whatever their history is.
+    DeletesOldFiles,
+}
+
+impl Mutant {
+    /// Every mutant.
+    pub const ALL: [Mutant; 12] = [
+        Mutant::IgnoresCards,
+        Mutant::IgnoresCardOfSnapshot,
+        Mutant::IgnoresStrictStart,
+        Mutant::ForgetsRun,
+        Mutant::NeverStops,
+        Mutant::RejoinsRestore,
+        Mutant::RejoinsOtherHistory,
+        Mutant::AppliesOwnLimits,
+        Mutant::StopsForAnyStranger,
+        Mutant::ComparesPositions,
+        Mutant::NeverBeginsAnew,
+        Mutant::DeletesOldFiles,
+    ];
+}

@@ -1,0 +1,216 @@
+//! A running member. All its work is done at once, in the order of Core's outputs.
+
+use super::machine::is_at;
+use super::record::Record;
+use super::trail::Trail;
+use crate::member::Content;
+use disk::{Disk as _, SimDisk};
+use member::Fault;
+use member::boot::{self, Opened};
+use member::core::{Applied, Apply, Core, Input, Outputs};
+use member::first_start::Check;
+use member::history::{Card, Lineage, unconfirmed};
+use member::ids::{IdGenerator, MemberId};
+use member::log::{Identity, Log};
+use raft::{Message, Role, SnapshotMeta};
+use store::roster::Member;
+use store::{Roster, Store, View};
+
+/// The revision log is synced after this many entries, so that a restart applies some again.
+const SYNC_ENTRIES: u64 = 3;
+
+pub struct Process {
+    pub identity: Identity,
+    pub disk: SimDisk,
+    pub core: Core,
+    log: Log<SimDisk>,
+    store: Store<SimDisk>,
+    pub view: View<SimDisk>,
+    /// The committed entries at the start, until the store has reached them.
+    opened: Lineage,
+    /// The last card, and what its peers read from its text.
+    card: Option<(Card, Card)>,
+    pub ids: IdGenerator,
+    /// The list that a joining member has fetched.
+    pub join_members: Vec<Member>,
+    pub first_start: Option<Check>,
+    pub is_unconfirmed: bool,
+    /// Whether a read has refuted a report of its removal.
+    pub has_refuted: bool,
+    /// The trail of the snapshot that it has just received.
+    pub incoming: Option<Trail>,
+    /// The request or read that the world waits for, and whether it has succeeded.
+    pub awaited: (u64, bool),
+    /// How many times the log has taken entries or a snapshot.
+    pub appends: u64,
+}
+
+impl Process {
+    pub fn new(disk: SimDisk, opened: Opened<SimDisk>, incarnation: u64) -> Process {
+        let Opened { core, log, store, identity, lineage, .. } = opened;
+        Process {
+            identity,
+            disk,
+            core,
+            log,
+            view: store.view(),
+            store,
+            opened: lineage,
+            card: None,
+            ids: IdGenerator::new(identity.member_id, incarnation),
+            join_members: Vec::new(),
+            first_start: None,
+            is_unconfirmed: false,
+            has_refuted: false,
+            incoming: None,
+            awaited: (0, false),
+            appends: 0,
+        }
+    }
+
+    pub fn id(&self) -> MemberId {
+        self.identity.member_id
+    }
+
+    pub fn roster(&self) -> &Roster {
+        self.view.roster()
+    }
+
+    pub fn list(&self) -> Vec<Member> {
+        self.roster().members().cloned().collect()
+    }
+
+    pub fn has_leader(&self) -> bool {
+        self.core.status().leader != 0
+    }
+
+    pub fn leads(&self) -> bool {
+        self.core.status().role == Role::Leader
+    }
+
+    /// Whether it has opened its client port.
+    pub fn has_published(&self) -> bool {
+        self.first_start.is_none() && self.roster().get(self.id()).is_some_and(Member::has_run)
+    }
+
+    /// The other members to which it has links.
+    pub fn peers(&self) -> impl Iterator<Item = &Member> {
+        let is_joining = self.roster().get(self.id()).is_none();
+        let fetched = self.join_members.iter().filter(move |it| is_joining && self.roster().get(it.id).is_none());
+        self.roster().members().chain(fetched).filter(|member| member.id != self.id())
+    }
+
+    pub fn calls(&self, machine: usize) -> bool {
+        self.peers().any(|member| is_at(member, machine))
+    }
+
+    pub fn accepts(&self, from: MemberId) -> bool {
+        // Unknown peers count as one that has not answered.
+        let peers = || self.peers().map(|member| member.id).chain(self.peers().next().is_none().then_some(0));
+        self.first_start.as_ref().is_none_or(|check| check.accepts(from, peers()))
+    }
+
+    pub fn lineage(&self) -> &Lineage {
+        if self.view.applied() < self.opened.applied { &self.opened } else { self.view.lineage() }
+    }
+
+    /// Its card, and the one that its peers receive.
+    pub fn cards(&mut self) -> &(Card, Card) {
+        let now = (self.lineage().applied, self.has_leader());
+        if self.card.as_ref().is_none_or(|(card, _)| (card.lineage.applied, card.has_leader) != now) {
+            let card = Card::new(self.id(), self.lineage().clone(), self.roster(), now.1);
+            let sent = Card::parse(&card.to_string()).expect("the text of a card is valid");
+            self.card = Some((card, sent));
+        }
+        self.card.as_ref().expect("it was just made")
+    }
+
+    pub fn confirm(&mut self) {
+        unconfirmed::confirm(&self.disk).expect("the disk is healthy");
+        self.is_unconfirmed = false;
+    }
+
+    pub fn snapshot(&self) -> (SnapshotMeta, Content) {
+        let (plan, mut bytes) = (self.view.image().expect("the disk is healthy"), Vec::new());
+        let written = plan.write(&mut |part| {
+            bytes.extend_from_slice(part);
+            Ok(())
+        });
+        written.expect("memory takes every write");
+        let conf_state = boot::raft_conf_state(&self.view.conf_state());
+        let meta = SnapshotMeta { index: self.view.applied(), term: self.view.term(), conf_state };
+        (meta, Content { bytes, sidecar: plan.snapshot_data().expect("the disk is healthy") })
+    }
+
+    /// Does all the work that Core has, and adds its messages to `sent`.
+    pub fn work(&mut self, trail: &mut Trail, record: &mut Record, sent: &mut Vec<Message>) -> Result<(), Fault> {
+        loop {
+            if let Some(rollback) = self.core.rollback() {
+                boot::rollback::mark(&self.disk, rollback)?;
+                return Err(Fault::RolledBack { id: self.id() });
+            }
+            if self.core.has_unsent_commits() {
+                self.core.step(Input::SendCommits);
+            }
+            let mut outputs = Outputs::default();
+            self.core.take(&mut outputs);
+            if outputs.is_empty() {
+                return Ok(());
+            }
+            sent.append(&mut outputs.messages);
+            if !outputs.appends.is_empty() {
+                self.appends +=
+                    u64::from(outputs.appends.iter().any(|it| !it.entries.is_empty() || it.snapshot.is_some()));
+                self.log.append(&outputs.appends)?.into_iter().for_each(|mark| self.core.step(Input::Appended(mark)));
+            }
+            for apply in outputs.applies {
+                self.apply(apply, trail, record)?;
+            }
+            for index in outputs.unwanted_snapshots {
+                for path in [boot::snapshot_path(index), boot::sidecar_path(index)] {
+                    self.disk.remove_if_exists(&path).map_err(|source| Fault::File { path, source })?;
+                }
+            }
+            outputs.fetches.into_iter().for_each(|fetch| self.core.step(Input::Fetched(fetch, Vec::new())));
+            if let Some(release) = outputs.release {
+                while self.log.release(release)? {}
+            }
+            self.awaited.1 |= outputs.reads.contains(&self.awaited.0);
+        }
+    }
+
+    fn apply(&mut self, apply: Apply, trail: &mut Trail, record: &mut Record) -> Result<(), Fault> {
+        let mut changes = Vec::new();
+        match apply {
+            Apply::Entries(entries) => {
+                for entry in entries {
+                    let awaited = self.awaited.0;
+                    let applied = self.store.apply(std::slice::from_ref(&entry), &|id| id == awaited)?;
+                    self.awaited.1 |= applied.outcomes.iter().any(|(id, outcome)| *id == awaited && outcome.is_ok());
+                    changes.extend(applied.roster.iter().filter_map(boot::raft_change));
+                    self.view = self.store.view();
+                    trail.push(entry.index, entry.term, &entry.data);
+                    record.check_result(trail, &self.view);
+                    if !applied.roster.is_empty() {
+                        trail.note_members(self.view.roster());
+                    }
+                }
+            }
+            Apply::Restore(meta) => {
+                boot::keep_before_snapshot(&self.disk, &self.view, meta.index)?;
+                boot::install(&self.disk, &mut self.store, &meta)?;
+                self.view = self.store.view();
+                *trail = self.incoming.take().expect("a snapshot is installed when it arrives");
+                record.counts.snapshots += 1;
+                record.check_result(trail, &self.view);
+            }
+        }
+        trail.note_members(self.view.roster());
+        let index = self.view.applied();
+        self.core.step(Input::Applied(Applied { index, changes, data_bytes: 0 }));
+        if index == self.store.durable() || index >= self.store.durable() + SYNC_ENTRIES {
+            self.core.step(Input::Synced(self.store.sync()?));
+        }
+        Ok(())
+    }
+}

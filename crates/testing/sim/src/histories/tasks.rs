@@ -1,0 +1,168 @@
+//! What a running member does besides raft, as the tasks of the crate `node` do.
+
+use super::machine::{Exit, is_at, url};
+use super::options::Mutant;
+use super::process::Process;
+use super::world::{Link, World};
+use member::chain_driver::alarm_request;
+use member::core::{Input, Promotion};
+use member::corruption::UNKNOWN_MEMBER;
+use member::first_start;
+use member::history::unconfirmed;
+use member::rejoin::{self, Change, Data, Request, Step};
+use prost::Message as _;
+use proto::etcdserverpb::InternalRaftRequest;
+use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
+use proto::raftpb::{ConfChange, ConfChangeType};
+use raft::EntryKind;
+use store::{AlarmKind, roster};
+
+impl World {
+    pub fn run_tasks(&mut self, at: usize) {
+        for task in [Self::exit_if_removed, Self::publish, Self::watch_history, Self::complete_replacements] {
+            if self.processes[at].is_some() {
+                task(self, at);
+            }
+        }
+    }
+
+    pub fn read(&mut self, at: usize) -> bool {
+        self.call(at, Input::Read)
+    }
+
+    pub fn exit_if_removed(&mut self, at: usize) {
+        let Some(own) = self.process(at) else { return };
+        let (identity, is_applied) = (own.identity, own.roster().is_removed(own.id()));
+        let reports = |other: usize| {
+            let is_told = self.link(at, other) == Some(Link::Removed) && own.calls(other);
+            self.process(other).filter(|peer| is_told && peer.roster().is_removed(own.id())).map(Process::id)
+        };
+        let reporters: Vec<u64> = self.machines().filter_map(reports).collect();
+        if !is_applied && (reporters.is_empty() || own.has_refuted) {
+            return;
+        }
+        let voters = &own.core.conf_state().voters;
+        let has_majority = voters.iter().filter(|id| !reporters.contains(id)).count() > voters.len() / 2;
+        let may_refute = !is_applied && has_majority && own.core.status().leader_changes > 0;
+        let (disk, is_first_start) = (own.disk.clone(), own.first_start.is_some());
+        if may_refute && self.read(at) {
+            self.running(at).has_refuted = true;
+            return;
+        }
+        let step = rejoin::next(Data::Intact(identity.member_id), &url(at), &self.reports(at, identity.cluster_id));
+        let may_return = !matches!(step, Step::Start | Step::Ask(Request { old: None, .. }));
+        if self.processes[at].is_none() {
+            return;
+        }
+        if !is_first_start && !(may_return && self.state.machines[at].flags.auto_rejoin) {
+            return self.exit(at, Exit::Removed);
+        }
+        if is_first_start {
+            self.remember_run(at, &disk, identity.member_id);
+        } else {
+            first_start::begin(&disk, false).expect("the disk is healthy");
+        }
+        self.exit(at, Exit::Failed("it was removed, and may return".to_owned()));
+    }
+
+    fn publish(&mut self, at: usize) {
+        if self.running(at).first_start.is_some() {
+            self.check_bootstrap(at);
+            if !self.read(at) {
+                return;
+            }
+            let own = self.running(at);
+            first_start::end(&own.disk).expect("the disk is healthy");
+            own.first_start = None;
+            self.state.machines[at].directory.was_told = false;
+        }
+        let own = self.running(at);
+        if !own.has_published() {
+            let attributes = Attributes { name: format!("m{at}"), client_urls: vec![format!("http://m{at}:2379")] };
+            let set = ClusterMemberAttrSetRequest { member_id: own.id(), member_attributes: Some(attributes) };
+            self.propose(at, InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() });
+        }
+    }
+
+    fn watch_history(&mut self, at: usize) {
+        let own = self.running(at);
+        if own.first_start.is_some() {
+            return;
+        }
+        if own.is_unconfirmed && unconfirmed::is_settled(own.roster(), own.view.alarms(), 0) {
+            own.confirm();
+        }
+        let is_stopped = own.view.alarms().any(AlarmKind::CORRUPT);
+        let is_unconfirmed = own.is_unconfirmed;
+        let is_due = match self.state.options.mutant {
+            Some(Mutant::NeverStops) => false,
+            Some(Mutant::StopsForAnyStranger) => {
+                !is_stopped && self.machines().any(|other| self.link(at, other) == Some(Link::Apart)) && self.read(at)
+            }
+            _ => is_unconfirmed && self.machines().any(|other| self.has_superseded(at, other)),
+        };
+        if is_due && is_unconfirmed && self.is_confirmed_elsewhere(at) {
+            self.running(at).confirm();
+        } else if is_due {
+            self.check_stop(at);
+            if self.propose(at, *alarm_request(UNKNOWN_MEMBER)) {
+                self.note(format_args!("  m{at} stops its history"));
+                self.state.record.counts.stops += 1;
+            }
+        }
+    }
+
+    fn is_confirmed_elsewhere(&mut self, at: usize) -> bool {
+        let own = self.running(at).cards().0.clone();
+        self.machines().any(|other| {
+            self.is_open(at, other) && {
+                let peer = self.running(other);
+                let mut card = peer.cards().1.clone();
+                card.is_confirmed = peer.first_start.is_none() && !peer.is_unconfirmed;
+                card.confirms(&own)
+            }
+        })
+    }
+
+    /// Whether the list of the member at `other` proves that the history of `at` has replaced an older one.
+    fn has_superseded(&mut self, at: usize, other: usize) -> bool {
+        let Some((own, peer)) = self.process(at).zip(self.reach(at, other)) else { return false };
+        let is_awaited = own.peers().any(|member| is_at(member, other) && !member.has_run());
+        let is_refused = peer.calls(at) && !self.is_open(at, other);
+        if !(is_awaited || is_refused) || own.identity.cluster_id != peer.identity.cluster_id {
+            return false;
+        }
+        let listed = peer.list();
+        let holds = |own: &Process| unconfirmed::is_superseding(own.roster(), own.id(), &listed);
+        holds(own) && self.read(at) && self.process(at).is_some_and(holds)
+    }
+
+    fn complete_replacements(&mut self, at: usize) {
+        let learners_max = self.state.machines[at].flags.learners_max();
+        let own = self.running(at);
+        if !own.leads() {
+            return;
+        }
+        let (addition, promotion) =
+            (rejoin::addition(own.roster(), learners_max), rejoin::promotions(own.roster()).next());
+        if let Some(change) = addition {
+            self.propose_change(at, &change);
+        } else if let Some(learner) = promotion {
+            self.promote(at, learner);
+        }
+    }
+
+    pub fn propose_change(&mut self, at: usize, change: &Change) -> bool {
+        self.call(at, |id| Input::ProposeChange(id, EntryKind::ConfChange, change.encode(id)))
+    }
+
+    pub fn promote(&mut self, at: usize, node_id: u64) -> bool {
+        let is_allowed = self.process(at).is_some_and(|own| own.roster().can_promote_learner());
+        self.call(at, |id| {
+            let context = roster::promotion_to_json(node_id).into();
+            let change = ConfChange { id, r#type: ConfChangeType::ConfChangeAddNode.into(), node_id, context };
+            let change = is_allowed.then(|| change.encode_to_vec().into());
+            Input::Promote(Promotion { request: id, member: node_id, change })
+        })
+    }
+}

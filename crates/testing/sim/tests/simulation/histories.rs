@@ -1,0 +1,99 @@
+//! Tests an operator's mistakes: their short orders, some seeds, and the mutants that test the checkers.
+
+use sim::failure::{Cause, catch};
+use sim::histories::explore::{Case, Setting, explore};
+use sim::histories::{Counts, Event, Mutant, Options, Rule, random};
+
+const SEEDS: u64 = 300;
+
+/// Each mutant, the rule that it breaks, and a case that shows it.
+const MUTANTS: [(Mutant, Rule, &str); Mutant::ALL.len()] = [
+    (Mutant::IgnoresCards, Rule::NoExchange, "grown-rolling twin0"),
+    (Mutant::IgnoresCardOfSnapshot, Rule::NoExchange, "outage rollback0"),
+    (Mutant::IgnoresStrictStart, Rule::NoSecondCluster, "outage strict wipe0 wipe1"),
+    (Mutant::ForgetsRun, Rule::NoSecondCluster, "absent wipe0 wipe1"),
+    (Mutant::NeverStops, Rule::NoSecondCluster, "grown-rolling wipe0"),
+    (Mutant::RejoinsRestore, Rule::Kept, "rolling rejoin wipe0 restore0 damage0"),
+    (Mutant::RejoinsOtherHistory, Rule::Reported, "rolling rejoin force0 damage0"),
+    (Mutant::AppliesOwnLimits, Rule::OneResult, "grown-rolling limits damage0"),
+    (Mutant::StopsForAnyStranger, Rule::NoOutage, "rolling twin0"),
+    (Mutant::ComparesPositions, Rule::NoOutage, "absent strict"),
+    (Mutant::NeverBeginsAnew, Rule::NoOutage, "rolling wipe0 wipe1 wipe2"),
+    (Mutant::DeletesOldFiles, Rule::Kept, "rolling rejoin force0 damage0"),
+];
+
+#[track_caller]
+fn run(text: &str, mutant: Option<Mutant>) -> Counts {
+    Case::parse(text).expect("the case is valid").run(Options { mutant, verbose: false })
+}
+
+fn assert_covers_everything(counts: Counts) {
+    let Counts { cases, writes, snapshots, repairs, rejoins, refusals, stops } = counts;
+    assert!([cases, writes, snapshots, repairs, rejoins, refusals, stops].iter().all(|count| *count > 0), "{counts:?}");
+}
+
+#[test]
+fn every_order_of_two_mistakes_keeps_the_rules() {
+    let mut counts = Counts::default();
+    for setting in Setting::all() {
+        let explored = explore(setting, 2, 1, Options::default());
+        if let Some((case, failure)) = explored.failures.first() {
+            panic!("`sim histories replay {case}` fails: {failure}");
+        }
+        counts.add(explored.counts);
+    }
+    println!("{counts:?}");
+    assert_covers_everything(counts);
+}
+
+#[test]
+fn random_mistakes_under_partitions_keep_the_rules() {
+    let mut counts = Counts::default();
+    for seed in 0..SEEDS {
+        let result = catch(|| random::run(seed, Options::default()));
+        counts.add(result.unwrap_or_else(|failure| panic!("`sim histories replay {seed}` fails: {failure}")));
+    }
+    assert_covers_everything(counts);
+}
+
+#[test]
+fn a_seed_determines_its_run() {
+    for seed in 0..4 {
+        assert_eq!(random::run(seed, Options::default()), random::run(seed, Options::default()));
+    }
+}
+
+#[test]
+fn every_mutant_breaks_its_rule() {
+    assert_eq!(MUTANTS.map(|(mutant, ..)| mutant), Mutant::ALL);
+    for (mutant, rule, case) in MUTANTS {
+        run(case, None);
+        let Err(failure) = catch(|| run(case, Some(mutant))) else { panic!("{mutant:?} passes {case}") };
+        assert_eq!(failure.cause, Cause::Checker, "{mutant:?}: {failure}");
+        assert!(failure.message.starts_with(&format!("{rule:?}")), "{mutant:?}: {failure}");
+    }
+}
+
+#[test]
+fn a_second_leader_of_a_term_appends_nothing_to_a_survivor() {
+    let restores = |machines: &[usize]| machines.iter().map(|&at| Event::Restore(at)).collect::<Vec<_>>();
+    let phases = [restores(&[0, 1, 2]), [restores(&[0, 1]), vec![Event::Start(2)]].concat()];
+    // The seed decides who starts first. If the survivor does, the others learn its term in time.
+    let refusals: u64 = (0..12).map(|seed| random::run_phases(seed, &phases).refusals).sum();
+    assert!(refusals > 0, "the histories are never told apart");
+}
+
+#[test]
+fn an_empty_member_does_not_follow_a_restored_cluster_without_the_backup() {
+    assert!(run("outage wipe0 restore1 restore2", None).writes > 0, "the restored members serve");
+}
+
+#[test]
+fn a_restored_member_is_not_repaired_from_an_empty_peer() {
+    assert_eq!(run("absent restore0 wipe1 damage0", None).repairs, 0);
+}
+
+#[test]
+fn a_member_that_is_ahead_of_its_peers_does_not_rejoin() {
+    assert_eq!(run("absent rejoin force0 damage0", None).rejoins, 0);
+}
