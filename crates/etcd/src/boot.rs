@@ -83,6 +83,9 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     let settings = crate::options::settings(config, plan.identity.member_id, plan.identity.cluster_id);
     import::import(config, &disk, store_settings(config, plan.identity))?;
     let is_founder = matches!(plan.start, Start::New(_));
+    // A refused start must not leave the marker of a first one.
+    let joins = matches!(plan.start, member::boot::Start::Join);
+    member::boot::progress::check_logs_exist(&disk, plan.identity, joins).map_err(|fault| unreadable(config, fault))?;
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk, is_founder) };
     let first_start =
         marked.and_then(|()| first_start::check(&disk, plan.identity.member_id, config.strict_first_start));
@@ -102,6 +105,9 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
         let data_dir = config.data_dir.display();
         let message = format!("data directory {data_dir} was claimed by another member while this one was starting");
         return Err(refused(config, message));
+    }
+    if let Some(cause) = &opened.lost_log_end {
+        tracing::warn!(cause, "this member has lost entries that it had applied");
     }
     if let Some(cause) = &opened.lost_store_end {
         repair_log::record(config, repair_log::Kind::StoreFromLog, cause, None);

@@ -15,6 +15,7 @@ pub fn settings(config: &Config, member_id: MemberId, cluster_id: u64) -> Settin
         cluster_id,
         name: config.name.clone(),
         repairs: Vec::new(),
+        possible_loss: Default::default(),
         audit: None,
         setup: crate::setup::of(config),
         max_request_bytes: config.max_request_bytes,

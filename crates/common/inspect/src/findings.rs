@@ -39,6 +39,7 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
         space::alarms,
         space::quota,
         space::compaction,
+        repairs::possible_losses,
         repairs::recent,
         machines::disks,
         machines::round_trips,

@@ -34,6 +34,8 @@ pub struct Summary {
     pub v2_nodes: usize,
     /// Damage in the data directory that did not affect the result.
     pub damage: Option<String>,
+    /// A description of the loss, if the member had applied entries that its files lack.
+    pub loss: Option<String>,
 }
 
 /// The result of an export.
@@ -145,7 +147,7 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
     Err(Error::Refused(refusal))
 }
 
-fn summary(Staged { identity, view, tail, damage, .. }: &Staged<OsDisk>) -> Result<Summary, Error> {
+fn summary(Staged { identity, view, tail, damage, loss, .. }: &Staged<OsDisk>) -> Result<Summary, Error> {
     let (first, end) = v2keys::Path::root().descendants();
     Ok(Summary {
         identity: *identity,
@@ -153,6 +155,7 @@ fn summary(Staged { identity, view, tail, damage, .. }: &Staged<OsDisk>) -> Resu
         applied: view.applied(),
         tail: *tail,
         damage: damage.clone(),
+        loss: loss.clone(),
         hash: view.hash_kv(0).map_err(|error| Error::Refused(error.to_string()))?,
         v2_nodes: view.count(KeyRange::from_wire(&first, &end)),
     })

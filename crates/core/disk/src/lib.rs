@@ -98,6 +98,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
     /// Whether there is a file or directory at `path`.
     fn exists(&self, path: &str) -> io::Result<bool>;
+
+    /// Whether syncs have an effect. See [`OsDisk::without_sync`].
+    fn syncs(&self) -> bool {
+        true
+    }
 }
 
 /// Implements [`DiskFile::read_to_vec`] for any file.

@@ -352,6 +352,10 @@ impl Disk for OsDisk {
         self.background.sync_dir(dir, sync).map_err(self.with_path(dir))
     }
 
+    fn syncs(&self) -> bool {
+        self.syncs
+    }
+
     fn exists(&self, path: &str) -> io::Result<bool> {
         match self.locate(path, true)?.stat() {
             Ok(_) => Ok(true),

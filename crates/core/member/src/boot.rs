@@ -7,11 +7,13 @@
 pub(crate) mod archive;
 mod before_snapshot;
 pub(crate) mod force_new;
+pub mod progress;
 pub(crate) mod received;
 pub mod repair;
 mod repaired_copy;
 pub(crate) mod restore;
 pub mod rollback;
+pub mod tail;
 
 use crate::core::{self, Core};
 use crate::ids::Index;
@@ -58,6 +60,9 @@ pub struct Opened<D: Disk> {
     pub lineage: store::Lineage,
     /// The file and offset at which a torn tail of the log was truncated.
     pub torn_tail: Option<(String, u64)>,
+    /// A description of the loss, if the log lacks entries that this member has applied. The start was forced, the
+    /// entries were not synced, or peers may have them.
+    pub lost_log_end: Option<String>,
     /// A description of the damage, if the revision log has lost an end that was durable. The write-ahead log has
     /// those entries, and they are applied again.
     pub lost_store_end: Option<String>,
@@ -118,7 +123,11 @@ pub fn open_sized<D: Disk>(
     }
     repair::check_complete(&disk)?;
     repair::aside::sync_markers(&disk)?;
+    let lost_logs = progress::check_logs_exist(&disk, identity, matches!(start, Start::Join))?;
     if !Log::exists(&disk, dirs::LOG)? {
+        if !Store::exists(&disk, dirs::STORE)? {
+            tail::forget(&disk)?;
+        }
         // Create the store first, because a log without a store is rejected below.
         create_store(&disk, &store)?;
         rollback::clear(&disk)?;
@@ -136,12 +145,18 @@ pub fn open_sized<D: Disk>(
     if !is_forced {
         rollback::check(&disk, &unopened.recovered)?;
         repair::check_stop(&disk, &unopened.recovered)?;
+        tail::check(&disk, &unopened.recovered, false)?;
     }
     let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
     check(&disk, &store, &unopened.recovered)?;
     let lost_store_end = lost_store_end(&disk, &store, &unopened)?;
+    let roster = force_new::store_roster_after(&store, &unopened.recovered.entries);
+    let is_only_voter = progress::is_only_voter(&roster, unopened.recovered.identity.member_id);
+    let tail = tail::Tail::examine(&disk, &unopened, is_only_voter, is_forced)?;
+    tail.before_resume(&disk)?;
     // A refused start must keep a torn tail. It shows a salvage that the end of the log may be lost.
     let (mut log, mut recovered) = Log::resume(disk.clone(), dirs::LOG, unopened, log_segment_bytes)?;
+    let doubt = tail.after_resume(&disk, &log)?;
     if is_blank(&recovered)
         && let Start::New(changes) = start
     {
@@ -161,14 +176,28 @@ pub fn open_sized<D: Disk>(
     [dirs::STOPPED, dirs::REJOINING].iter().try_for_each(|record| files::remove(&disk, record))?;
     // Any remaining snapshot files are incomplete or were never accepted.
     sweep_snapshots(&disk, Index::MAX)?;
-    let core = Core::new(core, restored(&store, &recovered));
+    let mut core = Core::new(core, restored(&store, &recovered));
+    if let Some(committed) = doubt {
+        core.doubt_tail(committed);
+    }
     let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
     let has_unconfirmed_restriction = entries.iter().any(|entry| {
         entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
     });
     let lineage = history::committed(store.view().lineage(), &entries, commit);
     repair::aside::prune(&disk, &lineage);
-    Ok(Opened { core, log, store, identity, lineage, torn_tail, lost_store_end, has_unconfirmed_restriction })
+    let lost_log_end = lost_logs.or(tail.loss);
+    Ok(Opened {
+        core,
+        log,
+        store,
+        identity,
+        lineage,
+        torn_tail,
+        lost_log_end,
+        lost_store_end,
+        has_unconfirmed_restriction,
+    })
 }
 
 /// An orderly stop syncs the store, so a store that is torn or behind after one has lost durable data.

@@ -289,6 +289,12 @@ impl Core {
         }
     }
 
+    /// Declares that the write-ahead log may have lost its end. See [`Raft::doubt_tail`].
+    pub(crate) fn doubt_tail(&mut self, committed: (Index, Term)) {
+        let ticks = self.config.torn_tail_timeout.as_millis().div_ceil(self.config.tick_ms.into());
+        self.raft.doubt_tail(committed, ticks.try_into().unwrap_or(u32::MAX));
+    }
+
     /// Processes one input. [`Core::take`] returns the resulting work.
     pub fn step(&mut self, input: Input) {
         match input {
@@ -451,6 +457,7 @@ impl Core {
             silent_peers: self.health.silent_peers(&self.raft),
             transfer: self.health.transfer,
             lease_extension: self.leases.extension,
+            doubt: self.raft.doubt(),
         }
     }
 

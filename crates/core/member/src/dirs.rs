@@ -28,6 +28,12 @@ pub const SETTING_ASIDE: &str = "member/setting-aside";
 pub const REJOINING: &str = "member/rejoining";
 /// The record of an orderly stop of a cluster's only member.
 pub const STOPPED: &str = "member/stopped";
+/// The record of roughly how far a member has come.
+pub const PROGRESS: &str = "member/progress";
+/// The marker of a write-ahead log that may have lost its end, until the peers have settled that.
+pub const TAIL_IN_DOUBT: &str = "member/tail-in-doubt";
+/// The marker of such a doubt that no peer has settled.
+pub const POSSIBLE_LOSS: &str = "member/possible-loss";
 /// The name of the file in a linked directory that records which data directory uses it.
 pub const OWNER: &str = "owner";
 /// The marker of a join that was refused because etcd has keys of API version 2. It contains their number.

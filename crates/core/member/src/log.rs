@@ -128,7 +128,7 @@ impl<D: Disk> Log<D> {
 
     /// The second half of [`Log::open`]. It truncates a torn tail, and makes the contents durable.
     pub(crate) fn resume(disk: D, dir: &str, log: Unopened, segment_bytes: u64) -> Result<(Log<D>, Recovered), Fault> {
-        let Unopened { recovered, segments, terms, tail } = log;
+        let Unopened { recovered, segments, terms, tail, .. } = log;
         let path = path_of(dir, tail.header.sequence);
         let mut writer = SegmentWriter::resume(&disk, &path, &tail).map_err(|source| Fault::Log { path, source })?;
         writer.allocate(segment_bytes);
@@ -266,6 +266,16 @@ impl<D: Disk> Log<D> {
     pub fn close(mut self) -> Result<(), Fault> {
         self.writer.mark_durable().map_err(|source| self.fault(source))?;
         self.retained.remove(&self.disk, &self.dir, usize::MAX)
+    }
+
+    /// Tries to preallocate the open segment.
+    pub(crate) fn preallocate(&mut self, bytes: u64) {
+        self.writer.allocate(bytes);
+    }
+
+    /// Whether the open segment has space after its records. Not every file system preallocates.
+    pub(crate) fn is_preallocated(&self) -> Result<bool, Fault> {
+        Ok(self.writer.file().len().map_err(|source| self.fault(source))? > self.writer.len())
     }
 
     /// Counters since start.

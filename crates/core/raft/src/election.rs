@@ -14,6 +14,7 @@
 
 use bytes::Bytes;
 
+use crate::doubt::INQUIRY;
 use crate::message::CAMPAIGN_TRANSFER;
 use crate::progress::Progress;
 use crate::quorum::Tally;
@@ -27,6 +28,7 @@ impl Raft {
     pub fn tick(&mut self) {
         self.election_elapsed = self.election_elapsed.saturating_add(1);
         self.reported_down_ticks = self.reported_down_ticks.saturating_sub(1);
+        self.tick_doubt();
         if matches!(self.state, State::Leader(_)) {
             self.tick_retained();
             self.tick_leader();
@@ -70,7 +72,15 @@ impl Raft {
     }
 
     fn is_promotable(&self) -> bool {
-        self.voters.is_voter(self.config.id) && self.restoring == 0 && !self.may_have_lost_entries()
+        self.voters.is_voter(self.config.id)
+            && self.restoring == 0
+            && !self.may_have_lost_entries()
+            && self.may_elect(self.config.id, self.term + 1, self.log_end())
+    }
+
+    /// The term and index of the last entry, in the order in which elections compare them.
+    pub(crate) fn log_end(&self) -> (Term, crate::Index) {
+        (self.tail.last_term(), self.tail.last_index())
     }
 
     fn may_campaign(&self) -> bool {
@@ -102,7 +112,7 @@ impl Raft {
         self.send_vote_requests(MessageKind::Vote, self.term, context);
     }
 
-    fn send_vote_requests(&mut self, kind: MessageKind, term: Term, context: Bytes) {
+    pub(crate) fn send_vote_requests(&mut self, kind: MessageKind, term: Term, context: Bytes) {
         for to in self.voters.voter_ids() {
             if to == self.config.id {
                 continue;
@@ -118,7 +128,7 @@ impl Raft {
 
     /// Whether the sender of a vote or pre-vote request has a log that is at least as recent as this member's.
     pub fn is_up_to_date(&self, request: &Message) -> bool {
-        (request.log_term, request.index) >= (self.tail.last_term(), self.tail.last_index())
+        (request.log_term, request.index) >= self.log_end()
     }
 
     /// Handles a vote or pre-vote request. Learners respond too: they may have been promoted without knowing it yet.
@@ -127,12 +137,19 @@ impl Raft {
         let can_vote = self.vote == message.from
             || (self.vote == NO_MEMBER && self.leader() == NO_MEMBER)
             || (pre && message.term > self.term);
-        let grant = can_vote && self.is_up_to_date(message) && !self.may_have_lost_entries();
+        let grant = can_vote
+            && self.is_up_to_date(message)
+            && !self.may_have_lost_entries()
+            && self.may_elect(message.from, message.term, (message.log_term, message.index));
         let kind = if pre { MessageKind::PreVoteResp } else { MessageKind::VoteResp };
         let mut response = Message::new(kind, message.from);
         response.reject = !grant;
         // A granted pre-vote carries the requested term. Otherwise the candidate could discard it as stale.
         response.term = if grant { message.term } else { self.term };
+        if pre && message.context == INQUIRY {
+            self.describe_log(&mut response);
+            return self.send(response);
+        }
         self.send(response);
         if grant && !pre {
             self.election_elapsed = 0;
@@ -212,6 +229,8 @@ impl Raft {
     fn become_leader(&mut self) {
         self.enter_term(self.term);
         self.fast_election = None;
+        // A member in doubt campaigns only if no voter has a more recent log.
+        self.settle();
         let last = self.tail.last_index();
         let mut progress: std::collections::BTreeMap<MemberId, Progress> =
             self.voters.member_ids().into_iter().map(|id| (id, self.new_progress(id, last + 1))).collect();

@@ -25,6 +25,7 @@ impl Raft {
                     self.binding_announced_in = self.term;
                 }
                 self.commit_to(message.commit);
+                self.settle_by_heartbeat(message.commit);
                 let mut response = Message::new(MessageKind::HeartbeatResp, message.from);
                 response.context = message.context;
                 self.send(response);

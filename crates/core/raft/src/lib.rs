@@ -31,11 +31,13 @@
 //! up), `writes` (writes in flight), `voters` and `quorum` (configurations and majorities), `role` (per-role state),
 //! `election`, `fast_election` (when the leader is reported down), `replication` (leader), `follower`, `change`
 //! (membership), `progress` (one peer as the leader sees it), `read` (linearizable reads), `step` (validation and
-//! dispatch of messages), `contradiction` (protocol violations), `compaction`, `error`, `output`, `status`.
+//! dispatch of messages), `contradiction` (protocol violations), `doubt` (a log that may have lost its end),
+//! `compaction`, `error`, `output`, `status`.
 
 mod change;
 mod compaction;
 mod contradiction;
+mod doubt;
 mod election;
 mod error;
 mod fast_election;
@@ -68,12 +70,12 @@ pub use output::{Append, AppendMark, Output, ReadReady, SoftState};
 pub use progress::Stream;
 pub use read::READS_WAITING_MAX;
 pub use retained::Fetch;
-pub use role::Role;
+pub use role::{Doubt, Role};
 pub use status::{PeerStatus, Status};
 pub use voters::{ChangeError, ChangeKind, ConfChange, Transition};
 
 use read::{Contexts, ReadRequest};
-use role::{FastElection, State};
+use role::{FastElection, Inquiry, State};
 use tail::Tail;
 use voters::Voters;
 use writes::Writes;
@@ -178,6 +180,7 @@ pub struct Raft {
     configured_at: Index,
     /// The highest commit index that a leader has sent beyond the local log; see `contradiction`.
     suspected_loss: Index,
+    inquiry: Inquiry,
     /// The last term in which this member may have acknowledged entries. A term is durable before any of them.
     acknowledged_in: Term,
     /// The last term whose leader has announced that it appends only proposals that are bound to that term, or to none.
@@ -227,6 +230,7 @@ impl Raft {
             unapplied_changes: VecDeque::new(),
             configured_at: applied,
             suspected_loss: 0,
+            inquiry: Inquiry::default(),
             binding_announced_in: 0,
             election_elapsed: 0,
             election_limit: 0,

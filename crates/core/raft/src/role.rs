@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::progress::Progress;
 use crate::read::Reads;
 use crate::retained::Retained;
-use crate::{Index, MemberId, NO_MEMBER};
+use crate::{Index, MemberId, NO_MEMBER, Term};
 
 /// A member's role in its term.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -49,6 +49,40 @@ pub(crate) struct FastElection {
     pub(crate) delay: u32,
     /// The time until only the election timeout starts campaigns again.
     pub(crate) remaining: u32,
+}
+
+/// Whether a member's log may lack entries that it has acknowledged. See [`Raft::doubt_tail`](crate::Raft::doubt_tail).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Doubt {
+    /// There was no doubt, or a leader has settled it.
+    #[default]
+    Settled,
+    /// The member helps only candidates that provably have all committed entries.
+    Waiting,
+    /// The member has stopped waiting, and votes as usual. Committed entries after this index may be lost.
+    Abandoned(Index),
+}
+
+/// What a member in doubt has learned since its start.
+#[derive(Debug, Default)]
+pub(crate) struct Inquiry {
+    pub(crate) doubt: Doubt,
+    /// The last index at the start.
+    pub(crate) last: Index,
+    /// The term and index of an entry that is known to be committed.
+    pub(crate) committed: (Term, Index),
+    pub(crate) voters: BTreeMap<MemberId, Heard>,
+    /// Whether a peer has taken part in an election. A member that runs alone delays nothing by waiting.
+    pub(crate) has_contact: bool,
+    pub(crate) ticks_left: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Heard {
+    /// The voter's term in its first message. No election that it had begun before this member's start is later.
+    pub(crate) first_term: Term,
+    /// The term and index of its last entry.
+    pub(crate) end: (Term, Index),
 }
 
 /// The state of a leader.

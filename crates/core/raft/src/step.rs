@@ -29,6 +29,7 @@ impl Raft {
     pub fn step(&mut self, message: Message) -> Result<(), Refused> {
         self.validate(&message)?;
         self.contradicts(&message).map_err(Refused::Contradiction)?;
+        self.inquire(&message);
         match self.check_term(&message) {
             Verdict::Done => Ok(()),
             Verdict::Handle => self.handle(message),

@@ -20,6 +20,7 @@ pub fn core_config(config: &Config, identity: Identity, request_timeout: Duratio
     if core.priority > 0 {
         tracing::info!("leader-priority" = core.priority, "this member is preferred as the leader");
     }
+    core.torn_tail_timeout = config.torn_tail_timeout;
     core.checks_changes = config.strict_reconfig_check;
     core
 }

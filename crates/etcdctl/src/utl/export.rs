@@ -34,6 +34,9 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     let mut summary = None;
     let exported = offline::export(&dir, wal_dir.as_deref(), lock_timeout(matches), &reporter(), |verified| {
         warn_of_damage(&dir, verified.damage.as_deref());
+        if let Some(loss) = &verified.loss {
+            out::warning(&format!("the export lacks acknowledged writes, which only another member may have: {loss}"));
+        }
         if verified.v2_nodes > 0 {
             out::warning(&format!(
                 "etcd will not serve the keys and directories of API version 2 ({}) through that API. They remain as \

@@ -23,10 +23,13 @@ pub enum Kind {
     Wal,
     /// All data. The member has joined under a new id.
     Rejoin,
+    /// Nothing. The write-ahead log may have lost acknowledged entries, and no peer has shown otherwise.
+    PossibleLoss,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Kind; 4] = [Kind::StoreFromLog, Kind::StoreFromPeer, Kind::Wal, Kind::Rejoin];
+    pub(crate) const ALL: [Kind; 5] =
+        [Kind::StoreFromLog, Kind::StoreFromPeer, Kind::Wal, Kind::Rejoin, Kind::PossibleLoss];
 
     /// Its name in the file, the log and the metrics.
     pub fn label(self) -> &'static str {
@@ -35,6 +38,7 @@ impl Kind {
             Kind::StoreFromPeer => "store-from-peer",
             Kind::Wal => "wal",
             Kind::Rejoin => "rejoin",
+            Kind::PossibleLoss => "possible-loss",
         }
     }
 }

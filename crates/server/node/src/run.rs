@@ -17,6 +17,7 @@ pub mod index_loop;
 pub mod keeper_loop;
 pub mod log_executor;
 pub mod log_reader;
+pub mod progress_loop;
 mod raft_log;
 pub mod read_groups;
 mod reclaim;

@@ -2,6 +2,7 @@
 
 use crate::repairs::Repair;
 use member::ids::MemberId;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The immutable settings that the edge needs.
@@ -15,6 +16,8 @@ pub struct Settings {
     pub name: String,
     /// The repairs of its data up to this start, oldest first.
     pub repairs: Vec<Repair>,
+    /// Set if the member stops waiting for its peers to settle a torn tail. It follows `repairs` in their record.
+    pub possible_loss: Arc<OnceLock<Repair>>,
     /// `--audit-log`
     pub audit: Option<telemetry::audit::Log>,
     /// What `doctor --production` examines, without the state of authentication.

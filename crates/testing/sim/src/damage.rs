@@ -46,6 +46,11 @@ impl File {
         (file != *self).then_some((file, offset))
     }
 
+    /// Appends the first byte of a frame.
+    pub fn begin_frame(&mut self) {
+        self.bytes.push(0xA7);
+    }
+
     /// Whether the file is accepted as the newest segment of a log, possibly with a torn tail.
     pub fn is_valid_tail(&self) -> bool {
         let disk = SimDisk::new(0, SimFaults::default());

@@ -100,6 +100,8 @@ pub struct Member {
     /// The chain driver.
     pub chains: ChainDriver,
     receipts: ReceivedSnapshots,
+    /// Whether the end of a doubt about the log's tail has yet to be recorded.
+    is_in_doubt: bool,
 }
 
 /// The values that differ at each start of a member.
@@ -177,6 +179,9 @@ impl Member {
             _ => tuning.retain_ticks.unwrap_or(core.raft.retain_ticks),
         };
         core.priority = priority;
+        if tuning.mutant == Some(Mutant::TrustsTornTail) {
+            core.torn_tail_timeout = std::time::Duration::ZERO;
+        }
         core.checks_changes = tuning.checks_changes;
         core.backlog_bytes_max = match tuning.mutant {
             Some(Mutant::StoreUnbounded) => u64::MAX,
@@ -204,6 +209,7 @@ impl Member {
         let committed = core.status().commit;
         let rule = SyncRule { entries: tuning.sync_every, bytes: tuning.sync_bytes };
         Ok(Member {
+            is_in_doubt: core.status().doubt == raft::Doubt::Waiting,
             hub: Hub::new(hub_settings, store.view()),
             core,
             log,
@@ -330,6 +336,14 @@ impl Member {
         self.leads.is_some()
     }
 
+    /// Records the end of a doubt about the log's tail. As in production, a failure is only retried.
+    fn conclude_doubt(&mut self) {
+        if self.is_in_doubt {
+            let doubt = self.core.status().doubt;
+            self.is_in_doubt = doubt == raft::Doubt::Waiting || boot::tail::conclude(&self.disk, doubt).is_err();
+        }
+    }
+
     /// Whether this mutant is active.
     pub fn has_mutant(&self, rule: Mutant) -> bool {
         self.tuning.mutant == Some(rule)
@@ -337,6 +351,7 @@ impl Member {
 
     /// Writes the queued appends as one batch.
     pub fn write_log(&mut self, record: &mut Record) -> Result<(), Fault> {
+        self.conclude_doubt();
         let count = self.log_batch.take().unwrap_or(self.log_jobs.len());
         let mut batch: Vec<Append> = self.log_jobs.drain(..count).collect();
         let id = self.log.identity().member_id;

@@ -197,4 +197,6 @@ pub enum Mutant {
     RepairDropsEntries,
     /// A rejoin removes whichever member has the requester's URLs, so a retry removes the successor.
     RetryRemovesSuccessor,
+    /// A member that has truncated a torn tail votes at once.
+    TrustsTornTail,
 }

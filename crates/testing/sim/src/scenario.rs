@@ -13,6 +13,7 @@ pub mod broken_connections;
 pub mod checkpoints_across_leaders;
 pub mod concurrent_conf_changes;
 pub mod corrupt_disk;
+pub mod damaged_last_write;
 pub mod damaged_logs;
 pub mod degraded_minority;
 pub mod deletion_near_compaction;
@@ -95,10 +96,11 @@ macro_rules! named {
 }
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 70] = named! {
+pub const ALL: [(&str, Scenario); 71] = named! {
     alarm_for_member_zero, alarm_twice, all_damaged, all_killed, applied_index_mismatch, backlog_on_slow_link,
     behind_on_slow_link, broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk,
-    damaged_logs, degraded_minority, deletion_near_compaction, deposed_leader_and_leases, duplicate_events,
+    damaged_last_write, damaged_logs, degraded_minority, deletion_near_compaction,
+    deposed_leader_and_leases, duplicate_events,
     expiry_after_fast_election, follower_lost_in_catch_up, forced_new_cluster, full_disk, healthy_under_load,
     interrupted_compaction, interrupted_rejoin, interrupted_snapshot, interrupted_sweep, late_heartbeat_responses,
     leader_lost_in_catch_up, learner_on_slow_link, lease_deadline_rounding, leases_across_leaders, majority_lost,

@@ -1,4 +1,4 @@
-//! The finding about members that have repaired their data.
+//! The finding about members that have repaired their data, or may have lost some.
 
 use proto::quoratepb::finding::Severity::Warning;
 use proto::quoratepb::{Finding, MemberSurvey, Observation, Repair};
@@ -9,10 +9,31 @@ use crate::words::{count, duration};
 /// How long a repair is reported. The alert `EtcdMemberRepaired` lasts as long.
 const REPORTED_SECONDS: f64 = 86_400.0;
 
+/// The kind of record that reports a loss and no repair.
+const POSSIBLE_LOSS: &str = "possible-loss";
+
+pub(super) fn possible_losses(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let of = |(member, observation): (&MemberSurvey, &Observation)| {
+        let loss = observation.repairs.iter().find(|repair| repair.kind == POSSIBLE_LOSS)?;
+        let age = Some(observation.counters.as_ref()?.time - loss.time).filter(|age| *age < REPORTED_SECONDS)?;
+        let summary = format!("{} may have lost acknowledged writes", member.name);
+        let evidence = format!(
+            "its write-ahead log may have lost its end, and {} ago it stopped waiting for a peer that has it; \
+             member/repairs in its data directory names the index",
+            duration(age.max(1.0))
+        );
+        let advice = "Copy the data of any member that is down before you start it, and see \"The end of a log is \
+                      lost\" in docs/guides/repair.md. Check the disk on its machine";
+        Some(finding(POSSIBLE_LOSS, Warning, summary, evidence, (advice, "dmesg --level=err,warn")))
+    };
+    cluster.observed().filter_map(of).collect()
+}
+
 pub(super) fn recent(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |(member, observation): (&MemberSurvey, &Observation)| {
         let now = observation.counters.as_ref()?.time;
         let recent = observation.repairs.iter().filter(|repair| now - repair.time < REPORTED_SECONDS);
+        let recent = recent.filter(|repair| repair.kind != POSSIBLE_LOSS);
         let mut evidence: Vec<String> = recent.map(|repair| describe(repair, now)).collect();
         if evidence.is_empty() {
             return None;

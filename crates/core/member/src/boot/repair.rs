@@ -121,6 +121,7 @@ fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) ->
 
 fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
     let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight } = plan;
+    super::tail::before_repair(disk)?;
     let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;
     if let Some(log) = log {
         if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
@@ -131,7 +132,7 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
         let replaced = Log::supersede(disk, dirs::LOG, &log)?;
         archive.take_if(disk, dirs::LOG, |name| replaced.contains(&format!("{}/{name}", dirs::LOG)))?;
     }
-    let (_, mut recovered) = Log::open(disk.clone(), dirs::LOG, 0)?;
+    let (mut log, mut recovered) = Log::open(disk.clone(), dirs::LOG, 0)?;
     if kind != Kind::Wal {
         cut_store(disk, &archive, prefix.as_ref(), &lineage)?;
     }
@@ -143,6 +144,8 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
     recovered.entries.retain(|entry| entry.index <= commit.max(recovered.hard_state.commit));
     force_new::apply(&mut store, &recovered.entries)?;
     let applied = store.sync()?;
+    // The next start would take a file without preallocated space for one that was cut.
+    log.preallocate(crate::limits::LOG_SEGMENT_BYTES);
 
     // After an interruption, only the marker describes the original damage.
     let (kind, cause) = parse_marker(&files::read(disk, dirs::REPAIRING)?).unwrap_or((kind, cause));

@@ -26,6 +26,8 @@ pub struct Config {
     /// Whether a membership change that waited for another one is delayed until it would leave a quorum of active
     /// voters.
     pub checks_changes: bool,
+    /// `--torn-tail-timeout`: how long a member whose log may have lost its end delays an election.
+    pub torn_tail_timeout: Duration,
     /// Limits on batches and queues.
     pub bounds: Bounds,
     /// A random number that differs at each start, so that read round numbers are not reused after a restart.
@@ -67,6 +69,7 @@ impl Config {
             hold_ticks: (timing.request_timeout.as_millis() as u32).div_ceil(tick_ms),
             backlog_bytes_max: limits::APPLY_BACKLOG_BYTES_MAX,
             checks_changes: true,
+            torn_tail_timeout: Duration::from_secs(30),
             bounds: Bounds::default(),
             incarnation,
         }

@@ -44,6 +44,8 @@ pub struct Status {
     pub transfer: Option<Transfer>,
     /// The time that leases get in addition to their TTL at the start of this leader's term.
     pub lease_extension: Millis,
+    /// Whether the log may lack acknowledged entries. When the wait ends, the driver calls `boot::tail::conclude`.
+    pub doubt: raft::Doubt,
 }
 
 impl Status {

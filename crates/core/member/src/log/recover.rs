@@ -5,7 +5,7 @@ use super::segment::{Segment, path_of};
 use super::terms::Terms;
 use crate::Fault;
 use crate::ids::{Index, Term};
-use disk::{Disk, Ending, LogKind, SegmentHeader, SegmentPosition, SegmentReader, Tail};
+use disk::{Disk, DiskFile, Ending, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, Tail};
 use raft::{Entry, HardState};
 
 /// The contents of the log. All of it is durable once the log is open.
@@ -66,12 +66,19 @@ pub(crate) struct Unopened {
     pub(super) segments: Vec<Segment>,
     pub(super) terms: Terms,
     pub(super) tail: Tail,
+    /// The length of the last segment's file.
+    file_bytes: u64,
 }
 
 impl Unopened {
     /// Whether the log ends with the empty frame of an orderly stop. All other frames have a body.
     pub fn is_closed(&self) -> bool {
         self.tail.synced + disk::segment::FRAME_HEADER_BYTES == self.tail.offset
+    }
+
+    /// Whether the file ends with its last record, without an orderly stop.
+    pub fn is_flush(&self) -> bool {
+        self.file_bytes < self.tail.offset + disk::segment::FRAME_HEADER_BYTES && !self.is_closed()
     }
 }
 
@@ -102,6 +109,8 @@ pub(super) fn read<D: Disk>(disk: &D, dir: &str) -> Result<Unopened, Fault> {
     let Some(terms) = replay.terms else {
         return Err(Fault::corrupt(&path, format!("{path} has no start position")));
     };
+    let file_bytes = disk.open(&path, OpenMode::Read).and_then(|file| file.len());
+    let file_bytes = file_bytes.map_err(|source| Fault::Log { path: path.clone(), source })?;
     let recovered = Recovered {
         identity,
         hard_state: replay.hard_state,
@@ -109,7 +118,7 @@ pub(super) fn read<D: Disk>(disk: &D, dir: &str) -> Result<Unopened, Fault> {
         entries: replay.entries,
         torn_tail: end.cut.map(|offset| (path, offset)),
     };
-    Ok(Unopened { recovered, segments, terms, tail: end.tail })
+    Ok(Unopened { recovered, segments, terms, tail: end.tail, file_bytes })
 }
 
 /// Where a segment ended.

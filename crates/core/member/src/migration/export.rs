@@ -44,6 +44,8 @@ pub struct Staged<D: Disk> {
     pub tail: usize,
     /// Damage in the member's files that did not affect the result.
     pub damage: Option<String>,
+    /// A description of the loss, if the member had applied entries that its files lack. It stops no export.
+    pub loss: Option<String>,
 }
 
 /// Writes and verifies etcd's files under temporary names.
@@ -57,6 +59,7 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
         damage = Some(cause);
         Ok::<_, Fault>((store, recovered))
     })?;
+    let loss = boot::progress::Progress::missing_from(disk, &recovered)?.map(|(_, loss)| loss);
     let (store, Recovered { identity, hard_state, entries, .. }) = apply_committed(store, recovered)?;
     let view = store.view();
     if view.roster().get(identity.member_id).is_none() || exists(disk, dirs::FIRST_START)? {
@@ -79,7 +82,7 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
     guard::place(disk)?;
     discard(disk)?;
     let tail: Vec<Entry> = entries.into_iter().filter(|entry| entry.index > view.applied()).collect();
-    let staged = Staged { identity, view, hard_state, tail: tail.len(), damage };
+    let staged = Staged { identity, view, hard_state, tail: tail.len(), damage, loss };
     match write(disk, &staged, tail, report).and_then(|()| Archive::begin(disk, ARCHIVE)) {
         Ok(_) => Ok(staged),
         Err(fault) => {
@@ -123,6 +126,7 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     let _ = files::remove(disk, dirs::LOG);
     boot::received::sweep_snapshots(disk, Index::MAX)?;
     [dirs::STOPPED, dirs::REPAIRING, dirs::ROLLED_BACK].iter().try_for_each(|marker| files::remove(disk, marker))?;
+    boot::tail::forget(disk)?;
     guard::remove(disk)?;
     // If etcd is started before this, it creates an empty database and exits. The rename replaces that.
     files::rename(disk, EXPORTED_DATABASE, DATABASE)?;

@@ -69,6 +69,7 @@ pub fn convert<D: Disk>(
         files::write(disk, IMPORT_BEGUN, b"")?;
     }
     clear_all()?;
+    crate::boot::tail::forget(disk)?;
     let written = write_logs(disk, source, settings, report).and_then(|()| Archive::begin(disk, ARCHIVE));
     if written.is_err() && clear_all().is_ok() && !exists(disk, MOVED_DATABASE)? {
         // If the marker remains, the next start cleans up again.

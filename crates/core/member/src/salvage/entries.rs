@@ -13,6 +13,7 @@ use store::salvage::Error::Diverged;
 use store::{Roster, Store};
 
 use super::source::{Error, Source};
+use crate::boot::progress::Progress;
 use crate::boot::{self, dirs};
 use crate::core::entry::store_entry;
 use crate::files;
@@ -110,13 +111,22 @@ impl<'a, D: Disk> Entries<'a, D> {
         let last = log::intact_end(&source.disk, dirs::LOG).map_err(|fault| source.error(fault))?;
         // A member in its first start may have lost the log of an earlier run under the same id.
         let exists = |marker| files::exists(&source.disk, marker).map_err(|fault| source.error(fault));
-        let may_be_outdated = exists(dirs::ROLLED_BACK)? || exists(dirs::FIRST_START)?;
+        let is_unsettled = boot::tail::is_unsettled(&source.disk).map_err(|fault| source.error(fault))?;
+        let may_be_outdated = exists(dirs::ROLLED_BACK)? || exists(dirs::FIRST_START)? || is_unsettled;
+        if let Some(progress) = Progress::read(&source.disk).map_err(|fault| source.error(fault))?
+            && *tail.identity.get_or_insert(progress.identity) == progress.identity
+            && progress.is_beyond(known.unwrap_or_default())
+        {
+            commit = commit.max(progress.applied.0);
+        }
         tail.last = tail.last.filter(|end| end.0 >= commit && Some(*end) == last && !may_be_outdated);
         if let Some(stop) = boot::repair::stop::read(&source.disk).map_err(|fault| source.error(fault))? {
             tail.identity.get_or_insert(stop.identity);
             tail.stopped = stop.is_current(applied, term).then_some(stop.applied.0);
         }
         self.commit = self.commit.max(commit).max(tail.stopped.unwrap_or(0));
+        // A stop proves nothing about entries that were lost before the last start.
+        tail.stopped = tail.stopped.filter(|_| !is_unsettled);
         self.tails.push(tail);
         self.check_clusters()?;
         conflict.map_or(Ok(()), |(other, index)| Err(self.diverged([Some(other), Some(number)], index)))

@@ -31,6 +31,7 @@ fn config() -> Config {
         hold_ticks: 70,
         bounds: member::core::Bounds::default(),
         checks_changes: true,
+        torn_tail_timeout: std::time::Duration::from_secs(30),
         backlog_bytes_max: 1 << 20,
         incarnation: 1,
     }

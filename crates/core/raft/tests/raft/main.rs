@@ -2,6 +2,7 @@
 
 mod change;
 mod cluster;
+mod doubt;
 mod election;
 mod fast_election;
 mod invalid_messages;

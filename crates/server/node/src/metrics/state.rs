@@ -47,7 +47,8 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings,
     table.other_histories.set(saturating_i64(other_histories as u64));
     table.last_repair.reset();
     for kind in Kind::ALL {
-        let mut repairs = settings.repairs.iter().filter(|repair| repair.kind == kind);
+        let mut repairs =
+            settings.repairs.iter().chain(settings.possible_loss.get()).filter(|repair| repair.kind == kind);
         table.repairs.with_label_values(&[kind.label()]).set(saturating_i64(repairs.clone().count() as u64));
         let (files, time) = repairs.next_back().map_or(("", 0), |last| (&last.files, last.time));
         table.last_repair.with_label_values(&[kind.label(), files]).set(saturating_i64(time));

@@ -66,6 +66,9 @@ impl Driver {
         let published = Arc::new(core.status());
         downstream.latest_status.store(published.clone());
         downstream.status.send_replace(published.clone());
+        if published.doubt == raft::Doubt::Waiting {
+            raft_log::on_doubt(published.doubt);
+        }
         Driver {
             core,
             downstream,
@@ -110,6 +113,9 @@ impl Driver {
         }
         if before.stall != self.published.stall {
             raft_log::on_stall(self.published.stall);
+        }
+        if before.doubt != self.published.doubt {
+            raft_log::on_doubt(self.published.doubt);
         }
         raft_log::on_leader(before.leader, &self.published);
     }

@@ -4,6 +4,7 @@
 //! suppressed lines.
 
 use member::core::{InvalidMessage, Stall, Status, Transfer, TransferReason};
+use raft::Doubt;
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
 
@@ -26,6 +27,22 @@ impl RaftLogger {
         let Some(suppressed) = self.0.due("invalid-message", now) else { return };
         let from = syntax::hex(*from);
         tracing::warn!("remote-peer-id" = %from, ?kind, reason = %why, "suppressed-lines" = suppressed, "refused a Raft message");
+    }
+}
+
+/// Logs the beginning or the end of a doubt about the end of the log.
+pub fn on_doubt(doubt: Doubt) {
+    match doubt {
+        Doubt::Waiting => tracing::warn!(
+            "the write-ahead log may have lost its end; this member votes when it has heard all voters, or after \
+             --torn-tail-timeout"
+        ),
+        Doubt::Settled => tracing::info!("the write-ahead log has all committed entries"),
+        Doubt::Abandoned(index) => tracing::error!(
+            "after-index" = index,
+            "acknowledged writes may be lost: no peer has supplied the end of the write-ahead log. Keep the data of \
+             any member that is down (docs/guides/repair.md, \"The end of a log is lost\")"
+        ),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::run::keeper_loop::{self, KeeperInput};
 use crate::run::log_executor::LogExecutor;
 use crate::run::store_executor::{self, StoreExecutor};
 use crate::run::waiters::AllWaiters;
-use crate::run::{core_loop, hub_loop, index_loop, store_worker};
+use crate::run::{core_loop, hub_loop, index_loop, progress_loop, store_worker};
 use crate::settings::Settings;
 use crate::shares::Shares;
 use arc_swap::ArcSwap;
@@ -190,11 +190,32 @@ impl Wiring {
         let worker = store_worker::Worker::new(driver, context);
         let executor = Arc::new(StoreExecutor::new(worker, self.deferred_commits.clone(), self.fatal.clone()));
         let (for_store, for_syncs, inbox) = (executor.clone(), executor.clone(), self.inbox.clone());
-        self.spawn_writer("store", move || for_store.drive(&inbox))?;
+        let progress_stop = self.start_progress()?;
+        self.spawn_writer("store", move || {
+            for_store.drive(&inbox);
+            drop(progress_stop);
+        })?;
         spawn("sync", move || store_executor::drive_syncs(&sync_jobs, &for_syncs))?;
         let for_sweeps = executor.clone();
         self.spawn_writer("sweep", move || store_executor::drive_sweeps(&sweep_steps, &for_sweeps))?;
         Ok(executor)
+    }
+
+    /// Starts the progress thread. It exits when the returned sender is dropped.
+    fn start_progress(&self) -> io::Result<Sender<()>> {
+        let Settings { member_id, cluster_id, ref possible_loss, .. } = self.options.settings;
+        let context = progress_loop::Context {
+            identity: member::log::Identity { member_id, cluster_id },
+            disk: self.disk.clone(),
+            view: self.view.clone(),
+            status: self.latest_status.clone(),
+            fatal: self.fatal.clone(),
+            possible_loss: possible_loss.clone(),
+            is_in_doubt: self.latest_status.load().doubt == raft::Doubt::Waiting,
+        };
+        let (stop, stopped) = mpsc::channel();
+        self.spawn_writer("progress", move || progress_loop::drive(context, &stopped))?;
+        Ok(stop)
     }
 
     /// Starts the log thread.

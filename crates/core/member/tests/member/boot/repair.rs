@@ -2,6 +2,7 @@
 
 mod copies;
 mod fixture;
+mod tails;
 mod unreadable;
 
 use super::*;

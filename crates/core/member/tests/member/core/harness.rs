@@ -21,6 +21,7 @@ pub fn config(id: u64) -> Config {
         hold_ticks: HOLD_TICKS,
         bounds: member::core::Bounds::default(),
         checks_changes: true,
+        torn_tail_timeout: std::time::Duration::from_secs(30),
         backlog_bytes_max: BACKLOG_BYTES,
         incarnation: 1_000,
     }

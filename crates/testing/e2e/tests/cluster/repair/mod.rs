@@ -5,3 +5,4 @@ mod images;
 mod members;
 mod single;
 mod support;
+mod tails;

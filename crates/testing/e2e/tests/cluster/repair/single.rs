@@ -151,7 +151,7 @@ async fn a_repair_is_reported_for_a_day_across_restarts() {
     assert!(cause.contains(".rev") && std::fs::read_dir(files).unwrap().count() > 0, "{text}");
     let metrics = http1::get(member.client_port, "/metrics").await.text();
     let repairs = samples(&metrics, "quorate_recorded_repairs");
-    assert_eq!(repairs, [0.0, 1.0, 0.0, 99.0]);
+    assert_eq!(repairs, [0.0, 0.0, 1.0, 0.0, 99.0]);
     assert_eq!(samples(&metrics, "quorate_last_repair").iter().sum::<f64>(), time.parse::<f64>().unwrap() + 1000.0);
     let survey = http1::request("POST", "/console/api/v3/inspect/survey", &[("x-quorate-console", "1")], "{}");
     let surveyed = http1::ask(member.client_port, survey).await.text();

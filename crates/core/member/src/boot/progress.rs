@@ -1,0 +1,135 @@
+//! A record outside both logs of roughly how far a member has come. It reveals a loss that both logs share.
+//!
+//! It names an applied entry, which is committed and was durable in the write-ahead log. Such an entry is never
+//! truncated, so an outdated record is still true, and refuses no healthy start.
+//!
+//! The file has five little-endian u64 and their CRC-32C: member id, cluster id, index, term and flags. It is
+//! overwritten in place, within one sector.
+
+use super::repair::stop;
+use crate::Fault;
+use crate::dirs::{LOG, PROGRESS, STOPPED, STORE};
+use crate::files::{self, at};
+use crate::ids::{Index, MemberId, Term};
+use crate::log::{Identity, Log, Recovered};
+use bytes::Buf;
+use disk::{Disk, DiskFile, OpenMode};
+use store::{Roster, Store, View};
+
+const ONLY_VOTER: u64 = 1;
+const UNSYNCED: u64 = 2;
+const FIELDS_BYTES: usize = 40;
+
+/// The contents of the record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The member that has written it.
+    pub identity: Identity,
+    /// The index and term of an entry that it has applied.
+    pub applied: (Index, Term),
+    /// Whether no other member could supply that entry in an election.
+    pub is_only_voter: bool,
+    /// False with `--unsafe-no-fsync`. A power loss can then keep the record and lose the entry.
+    pub is_synced: bool,
+}
+
+impl Progress {
+    /// The progress of a running member.
+    pub fn of<D: Disk>(disk: &D, identity: Identity, view: &View<D>) -> Progress {
+        let is_only_voter = is_only_voter(view.roster(), identity.member_id);
+        Progress { identity, applied: (view.applied(), view.term()), is_only_voter, is_synced: disk.syncs() }
+    }
+
+    /// Replaces the record durably.
+    ///
+    /// # Errors
+    /// If a disk operation fails. The call can be repeated.
+    pub fn write<D: Disk>(&self, disk: &D) -> Result<(), Fault> {
+        let Progress { identity, applied: (index, term), is_only_voter, is_synced } = *self;
+        let flags = if is_only_voter { ONLY_VOTER } else { 0 } | if is_synced { 0 } else { UNSYNCED };
+        let mut bytes = [identity.member_id, identity.cluster_id, index, term, flags].map(u64::to_le_bytes).concat();
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+        if !files::exists(disk, PROGRESS)? {
+            return files::write(disk, PROGRESS, &bytes);
+        }
+        let file = disk.open(PROGRESS, OpenMode::ReadWrite).map_err(at(PROGRESS))?;
+        file.write_at(0, &[&bytes]).and_then(|()| file.sync()).map_err(at(PROGRESS))
+    }
+
+    /// The record, if it exists and is intact.
+    pub(crate) fn read<D: Disk>(disk: &D) -> Result<Option<Progress>, Fault> {
+        if !files::exists(disk, PROGRESS)? {
+            return Ok(None);
+        }
+        let mut bytes = match files::read(disk, PROGRESS) {
+            // A bad sector here says nothing about the logs.
+            Err(Fault::File { source, .. }) if disk::is_unreadable(&source) => return Ok(None),
+            read => read?,
+        };
+        let is_intact = |(fields, sum): (&[u8], &[u8])| sum.starts_with(&crc32c::crc32c(fields).to_le_bytes());
+        Ok(bytes.split_at_checked(FIELDS_BYTES).is_some_and(is_intact).then(|| {
+            let [member_id, cluster_id, index, term, flags] = std::array::from_fn(|_| bytes.get_u64_le());
+            Progress {
+                identity: Identity { member_id, cluster_id },
+                applied: (index, term),
+                is_only_voter: flags & ONLY_VOTER != 0,
+                is_synced: flags & UNSYNCED == 0,
+            }
+        }))
+    }
+
+    /// Whether a log with this end has lost the entry. One with a later term was continued by a build that ignores the
+    /// record.
+    pub(crate) fn is_beyond(&self, (index, term): (Index, Term)) -> bool {
+        index < self.applied.0 && term <= self.applied.1
+    }
+
+    /// The record and a description of the loss, if this log has lost the entry.
+    pub(crate) fn missing_from<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<(Progress, String)>, Fault> {
+        let record = Progress::read(disk)?.filter(|it| it.identity == log.identity && it.is_beyond(log.end()));
+        let (last, _) = log.end();
+        Ok(record.map(|it| (it, format!("{LOG} ends at index {last}, but {PROGRESS} records index {}", it.applied.0))))
+    }
+
+    /// Whether the member on this disk may rely on finding the entry.
+    pub(crate) fn is_binding<D: Disk>(&self, disk: &D) -> bool {
+        self.is_synced && disk.syncs()
+    }
+}
+
+/// Removes the record if that of an orderly stop, which is exact, has taken its place. Returns whether it has.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn yield_to_stop<D: Disk>(disk: &D) -> Result<bool, Fault> {
+    Ok(files::exists(disk, STOPPED)? && files::remove(disk, PROGRESS).map(|()| true)?)
+}
+
+/// Refuses to create the logs of a member whose other files show that it had data. A member that `joins` under another
+/// id is exempt, because its cluster has the data. Returns a warning instead if the lost entries were never synced.
+///
+/// # Errors
+/// [`Fault::Incomplete`] for such a directory, or if a disk operation fails.
+pub fn check_logs_exist<D: Disk>(disk: &D, identity: Identity, joins: bool) -> Result<Option<String>, Fault> {
+    if files::exists(disk, crate::dirs::SETTING_ASIDE)? || Log::exists(disk, LOG)? || Store::exists(disk, STORE)? {
+        return Ok(None);
+    }
+    let (path, owner, (index, _), is_binding) = match (stop::read(disk)?, Progress::read(disk)?) {
+        (Some(stop), _) => (STOPPED, stop.identity, stop.applied, true),
+        (None, Some(progress)) => (PROGRESS, progress.identity, progress.applied, progress.is_binding(disk)),
+        (None, None) => return Ok(None),
+    };
+    let loss = format!("{LOG} and {STORE} have no data, but {path} records index {index}");
+    match (joins && owner != identity, is_binding) {
+        (true, _) => Ok(None),
+        (false, false) => Ok(Some(loss)),
+        (false, true) => {
+            let choices = "Put the files back, restore a backup, or move the directory `member` aside to begin empty";
+            Err(Fault::incomplete(LOG, format!("{loss}. {choices}")))
+        }
+    }
+}
+
+pub(crate) fn is_only_voter(roster: &Roster, id: MemberId) -> bool {
+    roster.members().filter(|member| !member.is_learner).map(|member| member.id).eq([id])
+}

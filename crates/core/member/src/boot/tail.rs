@@ -1,0 +1,122 @@
+//! What a member remembers if its write-ahead log may have lost its end.
+//!
+//! A start truncates a torn tail, after which the log looks whole. An empty marker therefore precedes the truncation.
+//! `member/tail-in-doubt` lasts until the peers [settle](raft::Doubt) the doubt. If they do not, or there are none, it
+//! becomes `member/possible-loss`, which only a salvage reads.
+
+use super::progress::Progress;
+use super::repair::stop;
+use crate::dirs::{LOG, POSSIBLE_LOSS, PROGRESS, TAIL_IN_DOUBT};
+use crate::ids::{Index, Term};
+use crate::log::{self, Log, Recovered, Unopened};
+use crate::{Fault, files};
+use disk::Disk;
+use raft::Doubt;
+
+/// What a start knows about the end of the log.
+pub(super) struct Tail {
+    /// Whether entries may be missing that were there before this start.
+    is_suspect: bool,
+    /// Whether the file ends with its last record, and no orderly stop explains that.
+    is_flush: bool,
+    is_only_voter: bool,
+    /// An applied entry that the log lacks.
+    missing: Option<(Index, Term)>,
+    /// A description of that loss.
+    pub loss: Option<String>,
+}
+
+impl Tail {
+    /// Changes nothing. Fails as [`check`] does if the logs have gone back to a time without other voters.
+    pub fn examine<D: Disk>(disk: &D, log: &Unopened, is_only_voter: bool, is_forced: bool) -> Result<Tail, Fault> {
+        let (recovered, end) = (&log.recovered, log.recovered.end());
+        let (record, loss) = Progress::missing_from(disk, recovered)?.unzip();
+        if is_only_voter && !is_forced {
+            check(disk, recovered, true)?;
+        }
+        let stop = stop::of(disk, recovered)?;
+        let is_torn = stop.map_or(recovered.torn_tail.is_some(), |stop| end.0 < stop.applied.0);
+        Ok(Tail {
+            is_suspect: is_torn || record.is_some(),
+            is_flush: stop.is_none() && log.is_flush(),
+            is_only_voter: is_only_voter || is_forced,
+            missing: record.map(|record| record.applied),
+            loss,
+        })
+    }
+
+    /// Keeps the evidence that resuming the log destroys.
+    pub fn before_resume<D: Disk>(&self, disk: &D) -> Result<(), Fault> {
+        if self.is_suspect { mark(disk) } else { Ok(()) }
+    }
+
+    /// Returns the arguments for [`raft::Raft::doubt_tail`], if the member must wait for its peers.
+    pub fn after_resume<D: Disk>(&self, disk: &D, log: &Log<D>) -> Result<Option<(Index, Term)>, Fault> {
+        // Only now is it known whether this disk preallocates. If so, the file was cut between two records.
+        if self.is_flush && log.is_preallocated()? {
+            mark(disk)?;
+        }
+        if !files::exists(disk, TAIL_IN_DOUBT)? {
+            return Ok(None);
+        }
+        if !self.is_only_voter {
+            return Ok(Some(self.missing.unwrap_or_default()));
+        }
+        conclude(disk, Doubt::Abandoned(0)).map(|()| None)
+    }
+}
+
+/// Refuses a log that ends before `member/progress`, if the member was or is the only voter.
+pub(super) fn check<D: Disk>(disk: &D, log: &Recovered, is_only_voter: bool) -> Result<(), Fault> {
+    match Progress::missing_from(disk, log)? {
+        Some((record, loss)) if (is_only_voter || record.is_only_voter) && record.is_binding(disk) => {
+            let choices = "Put the current files back, restore a backup, or accept the loss and start once with --force-new-cluster";
+            Err(Fault::incomplete(LOG, format!("{loss}: acknowledged writes are lost. {choices}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Keeps the evidence that a repair destroys when it truncates or replaces the log.
+pub(super) fn before_repair<D: Disk>(disk: &D) -> Result<(), Fault> {
+    let is_torn = || Log::read(disk, LOG).is_ok_and(|log| log.recovered.torn_tail.is_some());
+    let is_suspect = stop::read(disk)?.is_none() && (log::intact_end(disk, LOG)?.is_none() || is_torn());
+    if is_suspect { mark(disk) } else { Ok(()) }
+}
+
+fn mark<D: Disk>(disk: &D) -> Result<(), Fault> {
+    if !files::exists(disk, TAIL_IN_DOUBT)? {
+        return files::write(disk, TAIL_IN_DOUBT, b"");
+    }
+    // The process may have exited before the marker was durable.
+    disk.sync_dir(disk::parent(TAIL_IN_DOUBT)).map_err(files::at(TAIL_IN_DOUBT))
+}
+
+/// Records how a doubt has ended. Until then, a restart begins the wait again.
+///
+/// # Errors
+/// If a disk operation fails. The call can be repeated.
+pub fn conclude<D: Disk>(disk: &D, doubt: Doubt) -> Result<(), Fault> {
+    match doubt {
+        Doubt::Waiting => Ok(()),
+        Doubt::Settled => files::remove(disk, TAIL_IN_DOUBT),
+        Doubt::Abandoned(_) => {
+            // The log will continue without the recorded entry.
+            files::remove(disk, PROGRESS)?;
+            match files::exists(disk, TAIL_IN_DOUBT)? {
+                true => files::rename(disk, TAIL_IN_DOUBT, POSSIBLE_LOSS),
+                false => Ok(()),
+            }
+        }
+    }
+}
+
+/// Whether a start has found that the log may have lost entries, and no peer has shown otherwise.
+pub(crate) fn is_unsettled<D: Disk>(disk: &D) -> Result<bool, Fault> {
+    Ok(files::exists(disk, TAIL_IN_DOUBT)? || files::exists(disk, POSSIBLE_LOSS)?)
+}
+
+/// Removes what describes a log that is gone.
+pub(crate) fn forget<D: Disk>(disk: &D) -> Result<(), Fault> {
+    [PROGRESS, TAIL_IN_DOUBT, POSSIBLE_LOSS].iter().try_for_each(|path| files::remove(disk, path))
+}

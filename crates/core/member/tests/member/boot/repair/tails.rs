@@ -1,0 +1,93 @@
+//! Logs that have lost their end, and the files that remember it.
+
+use super::*;
+use member::boot::progress::Progress;
+use member::boot::tail;
+use member::salvage::{Loss, Source, salvage};
+use raft::Doubt;
+
+/// The files after a crash, when both logs end before entry 50.
+fn cut(history: History) -> Files {
+    let files = cut_at_value(&cut_at_value(&history.files(), dirs::LOG, 50), dirs::STORE, 50);
+    files.into_iter().filter(|(path, _)| path != dirs::STOPPED).collect()
+}
+
+fn with_record(files: &Files, record: Progress) -> SimDisk {
+    let disk = disk_with(files, 1);
+    record.write(&disk).unwrap();
+    disk
+}
+
+fn losses(disk: &SimDisk) -> Vec<Loss> {
+    salvage(&[Source { name: "m".into(), disk: disk.clone(), is_set_aside: false }], &self::disk()).unwrap().losses
+}
+
+const RECORD: Progress =
+    Progress { identity: IDENTITY, applied: (APPLIED, TERM), is_only_voter: true, is_synced: true };
+
+#[test]
+fn a_doubt_survives_a_power_loss_at_any_step_of_a_start_or_repair() {
+    for files in [cut(PLAIN), flip_value(&cut(PLAIN), dirs::STORE, 30), flip_value(&cut(PLAIN), dirs::LOG, 20)] {
+        let is_complete = |step: u64| {
+            let disk = disk_with(&files, step);
+            disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + step), ..SimFaults::default() });
+            let is_complete = PLAIN.start(&disk, &options()).is_ok();
+            disk.kill();
+            let disk = disk.restart();
+            disk.set_faults(SimFaults::default());
+            PLAIN.start(&disk, &options()).unwrap().unwrap();
+            assert_eq!(open(&disk).core.status().doubt, Doubt::Waiting, "step {step}");
+            tail::conclude(&disk, Doubt::Settled).unwrap();
+            assert_eq!(open(&disk).core.status().doubt, Doubt::Settled);
+            is_complete
+        };
+        assert!((1..2_000).any(is_complete));
+    }
+}
+
+#[test]
+fn a_salvage_reports_a_lost_end_after_a_start() {
+    for history in [PLAIN, SOLE] {
+        let disk = disk_with(&cut(history), 1);
+        let Opened { core, log, store, .. } = open(&disk);
+        assert_eq!(core.status().doubt == Doubt::Settled, history.is_sole, "a single member never waits");
+        log.close().unwrap();
+        repair::record_stop(&disk, &store, TERM).unwrap();
+        assert_eq!(losses(&disk), [Loss::EndOfLog("m".into())]);
+    }
+}
+
+#[test]
+fn the_only_voter_refuses_logs_that_end_before_its_record() {
+    let disk = with_record(&cut(SOLE), RECORD);
+    let before = read(&disk, "member");
+    assert!(refusal(&disk).contains("member/log ends at index 49, but member/progress records index 60"));
+    assert!(matches!(boot::repair(&disk, &options()), Ok(Outcome::NotDamage)) && read(&disk, "member") == before);
+    assert!(matches!(&losses(&disk)[0], Loss::Entries { indexes, .. } if *indexes == (50..=APPLIED)));
+    assert!(try_open(&disk, Start::ForceNewCluster).unwrap().lost_log_end.is_some());
+    assert_eq!(open(&disk).lost_log_end, None);
+}
+
+#[test]
+fn a_member_with_peers_doubts_logs_that_end_before_its_record() {
+    let opened =
+        open(&with_record(&PLAIN.files(), Progress { applied: (LAST + 1, TERM), is_only_voter: false, ..RECORD }));
+    assert!(opened.lost_log_end.is_some() && opened.core.status().doubt == Doubt::Waiting);
+}
+
+#[test]
+fn a_record_that_is_unsynced_foreign_or_superseded_refuses_nothing() {
+    assert!(open(&with_record(&cut(SOLE), Progress { is_synced: false, ..RECORD })).lost_log_end.is_some());
+    let foreign = Progress { identity: Identity { member_id: 99, ..IDENTITY }, ..RECORD };
+    let [outdated, superseded] = [(49, TERM), (APPLIED, TERM - 1)].map(|applied| Progress { applied, ..RECORD });
+    for record in [foreign, outdated, superseded] {
+        assert_eq!(open(&with_record(&cut(SOLE), record)).lost_log_end, None, "{record:?}");
+    }
+    // A rejoin sets the files aside, or was made by a build that leaves the record.
+    let disk = with_record(&PLAIN.files(), RECORD);
+    repair::set_aside(&disk).unwrap();
+    for disk in [disk, with_record(&Files::new(), foreign)] {
+        assert_eq!(try_open(&disk, Start::Join).unwrap().lost_log_end, None);
+        assert!(!disk.exists(dirs::PROGRESS).unwrap());
+    }
+}

@@ -1,0 +1,130 @@
+//! Members whose logs may have lost their end.
+
+use crate::cluster::*;
+use raft::*;
+
+const WAIT: u32 = 300;
+
+/// Members 1 and 2 have committed "kept" while 3 lagged. All have restarted, and 2 has lost that entry. Returns its
+/// index and term.
+fn after_damage(pre_vote: bool) -> (Cluster, (Index, Term)) {
+    let mut cluster = Cluster::with(3, |config| config.pre_vote = pre_vote);
+    cluster.elect(1);
+    cluster.isolate(3);
+    let before = cluster.member(2).disk.clone();
+    cluster.propose(1, "kept").unwrap();
+    cluster.settle();
+    let lost = (before.last() + 1, before.hard_state.term);
+    cluster.member(2).disk = before;
+    cluster.heal();
+    (1..=3).for_each(|id| cluster.crash(id, 0, 0));
+    (cluster, lost)
+}
+
+#[test]
+fn a_member_in_doubt_waits_for_the_one_that_has_its_lost_entry() {
+    for pre_vote in [true, false] {
+        let (mut cluster, _) = after_damage(pre_vote);
+        cluster.on(2, |raft| raft.doubt_tail((0, 0), WAIT));
+        cluster.isolate(1);
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+        cluster.heal();
+        cluster.run(100);
+        assert_eq!(cluster.leader(), Some(1));
+        assert_eq!(cluster.commands(3), ["kept"]);
+        assert_eq!(cluster.member(2).raft.doubt(), Doubt::Settled);
+    }
+}
+
+#[test]
+fn the_wait_counts_from_the_first_answer_and_ends_with_a_report() {
+    for wait in [0, 50] {
+        let (mut cluster, (lost, _)) = after_damage(true);
+        // The harness forbids a leader without a committed entry.
+        cluster.committed.remove(&lost);
+        cluster.members.remove(&1);
+        cluster.on(2, |raft| raft.doubt_tail((0, 0), wait));
+        cluster.isolate(2);
+        cluster.run(100);
+        cluster.heal();
+        cluster.run(wait);
+        assert_eq!((cluster.member(2).raft.doubt(), cluster.leader()), (Doubt::Waiting, None));
+        cluster.run(60);
+        assert_eq!(cluster.member(2).raft.doubt(), Doubt::Abandoned(lost - 1));
+        assert!(cluster.leader().is_some());
+    }
+}
+
+#[test]
+fn any_members_may_be_torn_without_a_delay_if_all_return() {
+    for (size, pre_vote) in [(1, true), (2, true), (3, true), (3, false), (5, true)] {
+        for torn in 1..1 << size {
+            let mut cluster = Cluster::with(size, |config| config.pre_vote = pre_vote);
+            cluster.elect(1);
+            // Only the leader has the last entry.
+            cluster.isolate(1);
+            cluster.propose(1, "last").unwrap();
+            cluster.settle();
+            cluster.heal();
+            for id in 1..=size {
+                cluster.crash(id, 0, 0);
+                if torn >> (id - 1) & 1 == 1 {
+                    cluster.on(id, |raft| raft.doubt_tail((0, 0), WAIT));
+                }
+            }
+            let term = cluster.status(1).term;
+            cluster.run(21);
+            let has_election = (1..=size).any(|id| cluster.status(id).term > term);
+            assert!(has_election, "no election within the longest timeout: {size} members, {torn:b}");
+            // The votes may be split, as in any election.
+            cluster.run(80);
+            assert!(cluster.leader().is_some(), "{size} members, {torn:b}");
+            assert!(cluster.members.values().all(|member| member.raft.doubt() == Doubt::Settled), "{torn:b}");
+        }
+    }
+}
+
+#[test]
+fn an_idle_leader_settles_the_doubt_of_a_voter_or_learner() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    cluster.add_empty(4);
+    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, 4));
+    cluster.run(3);
+    for id in [2, 4] {
+        cluster.crash(id, 0, 0);
+        cluster.on(id, |raft| raft.doubt_tail((0, 0), WAIT));
+        cluster.run(2);
+        assert_eq!((cluster.member(id).raft.doubt(), cluster.leader()), (Doubt::Settled, Some(1)));
+    }
+}
+
+#[test]
+fn an_entry_that_every_voter_has_lost_is_reported_at_once() {
+    for others_elect in [false, true] {
+        let mut cluster = Cluster::new(3);
+        cluster.elect(1);
+        let Status { last, term, .. } = cluster.status(2);
+        (1..=3).for_each(|id| cluster.crash(id, 0, 0));
+        for id in if others_elect { 2..=2 } else { 1..=3 } {
+            cluster.on(id, |raft| raft.doubt_tail((last + 5, term), WAIT));
+        }
+        cluster.run(40);
+        assert!(cluster.leader().is_some());
+        assert_eq!(cluster.member(2).raft.doubt(), Doubt::Abandoned(last));
+    }
+}
+
+#[test]
+fn a_member_in_doubt_does_not_repeat_a_vote_that_it_may_have_lost() {
+    let mut raft = standalone(1, 3, HardState { term: 1, vote: 0, commit: 0 }, &[1]);
+    raft.doubt_tail((0, 0), WAIT);
+    let mut is_granted = |kind, from, term| {
+        raft.step(Message { index: 1, log_term: 1, ..message(kind, from, 1, term) }).unwrap();
+        take_all(&mut raft).iter().any(|response| !response.reject)
+    };
+    assert!(!is_granted(MessageKind::PreVote, 2, 3));
+    assert!(!is_granted(MessageKind::Vote, 3, 2), "member 2 may have led this term");
+    assert!(is_granted(MessageKind::Vote, 3, 3));
+}

@@ -1,0 +1,89 @@
+//! Keeps the files current that describe the end of the write-ahead log: `member/progress`, and the marker of a doubt.
+//!
+//! No request waits for this thread, and it touches no file while nothing changes.
+
+use super::fail::Fatal;
+use crate::repairs::{self, Kind, Repair};
+use arc_swap::ArcSwap;
+use disk::OsDisk;
+use member::Fault;
+use member::boot::progress::{self, Progress};
+use member::boot::tail;
+use member::core::Status;
+use member::log::Identity;
+use raft::Doubt;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+use store::View;
+
+/// The interval between updates of the record.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which a member in doubt looks whether that has ended.
+const DOUBT_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What the thread reads and writes.
+pub struct Context {
+    pub identity: Identity,
+    pub disk: OsDisk,
+    pub view: Arc<ArcSwap<View<OsDisk>>>,
+    pub status: Arc<ArcSwap<Status>>,
+    pub fatal: Fatal,
+    /// See [`Settings::possible_loss`](crate::Settings::possible_loss).
+    pub possible_loss: Arc<OnceLock<Repair>>,
+    /// Whether the end of a doubt has yet to be recorded.
+    pub is_in_doubt: bool,
+}
+
+/// Runs until the sender of `stop` is dropped, which must follow the shutdown of Store.
+pub fn drive(mut context: Context, stop: &Receiver<()>) {
+    let (mut written, mut is_failing, mut is_running) = (None, false, true);
+    while is_running {
+        let interval = if context.is_in_doubt && !is_failing { DOUBT_INTERVAL } else { INTERVAL };
+        is_running = stop.recv_timeout(interval) == Err(RecvTimeoutError::Timeout);
+        if context.fatal.is_halted() {
+            return;
+        }
+        let updated = context.update(&mut written, is_running);
+        // Outdated files are still true, so the member can continue.
+        if let Some(error) = updated.as_ref().err().filter(|_| !is_failing) {
+            tracing::warn!(%error, "cannot record the progress of this member; a start may not notice lost writes");
+        }
+        is_failing = updated.is_err();
+    }
+}
+
+impl Context {
+    fn update(&mut self, written: &mut Option<Progress>, is_running: bool) -> Result<(), Fault> {
+        if self.is_in_doubt {
+            let doubt = self.status.load().doubt;
+            match doubt {
+                // The record may name an entry that the log lacks, and the next start must still know that.
+                Doubt::Waiting => return Ok(()),
+                Doubt::Settled => {}
+                Doubt::Abandoned(index) => _ = self.possible_loss.get_or_init(|| report(&self.disk, index)),
+            }
+            tail::conclude(&self.disk, doubt)?;
+            self.is_in_doubt = false;
+        }
+        if !is_running && progress::yield_to_stop(&self.disk)? {
+            return Ok(());
+        }
+        let progress = Progress::of(&self.disk, self.identity, &self.view.load());
+        if progress.applied.0 > 0 && *written != Some(progress) {
+            progress.write(&self.disk)?;
+            *written = Some(progress);
+        }
+        Ok(())
+    }
+}
+
+fn report(disk: &OsDisk, index: u64) -> Repair {
+    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let cause = format!("entries after index {index} may be lost with the end of the write-ahead log");
+    let loss = Repair { time, kind: Kind::PossibleLoss, files: String::new(), cause };
+    if let Err(error) = repairs::append(disk, loss.clone()) {
+        tracing::warn!(%error, "cannot write {}; a restart will forget the possible loss", repairs::PATH);
+    }
+    loss
+}

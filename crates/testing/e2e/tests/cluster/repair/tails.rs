@@ -1,0 +1,205 @@
+//! Logs that have lost their end in a way that looks like a crash.
+
+use super::support::{await_log, doctor, expect_refusal, expect_values, fill};
+use crate::SHORT;
+use crate::records::records;
+use proto::etcdserverpb::{PutRequest, RangeRequest};
+use testkit::damage::{self, Log};
+use testkit::{Cluster, Member, command, http1, ours, until};
+
+const SYNCS: &str = "--unsafe-no-fsync=false";
+const LOST: &str = "this member has lost entries that it had applied";
+const SETTLED: &str = "the write-ahead log has all committed entries";
+
+/// All members have crashed after a write that member 2 has missed. A sector of that entry is zeros on member 1.
+async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::start(title, 3, &[&SHORT[..], flags].concat()).await;
+    cluster.make_leader(0).await;
+    fill(&cluster).await;
+    cluster.members[2].kill();
+    let image = cluster.directory.join("image");
+    cluster.members[1].pause();
+    damage::copy(&cluster.members[1].data, &image);
+    cluster.members[1].signal(rustix::process::Signal::CONT);
+    cluster.make_leader(0).await;
+    let put = PutRequest { key: "last".into(), value: "last".repeat(1000).into(), ..Default::default() };
+    cluster.members[0].client().put(put).await.expect("a put");
+    cluster.kill_all();
+    // The crash came before this member had learned that the entry is committed.
+    let data = &cluster.members[1].data;
+    let (file, offset) = damage::find(data, Log::WriteAhead, b"lastlast");
+    damage::zero(&file, offset + 4000, 4096);
+    damage::zero(&file, offset.next_multiple_of(512), 512);
+    damage::copy(&image.join("member/store"), &data.join("member/store"));
+    let _ = std::fs::remove_file(data.join("member/progress"));
+    cluster
+}
+
+async fn has_last(member: &Member) -> bool {
+    let range = RangeRequest { key: "last".into(), ..Default::default() };
+    until("a read succeeds", async || member.client().range(range.clone()).await.ok()).await.count == 1
+}
+
+#[tokio::test]
+async fn a_damaged_last_entry_is_kept_although_the_intact_member_starts_late() {
+    let mut cluster = crash_with_damage("tail-kept", &[]).await;
+    cluster.members[1].start();
+    await_log(&cluster.members[1], "the write-ahead log may have lost its end").await;
+    cluster.members[1].kill();
+    (1..3).for_each(|number| cluster.members[number].start());
+    // The two would have elected a leader before they complain that there is none.
+    await_log(&cluster.members[2], "no leader").await;
+    cluster.members[0].start();
+    assert!(has_last(&cluster.members[2]).await);
+    let member = &cluster.members[1];
+    await_log(member, SETTLED).await;
+    until("the marker is gone", async || (!member.data.join("member/tail-in-doubt").exists()).then_some(())).await;
+    assert!(!doctor(member).contains("may have lost"));
+}
+
+#[tokio::test]
+async fn a_member_reports_what_may_be_lost_when_it_stops_waiting() {
+    let mut cluster = crash_with_damage("tail-reported", &["--torn-tail-timeout=1s"]).await;
+    (1..3).for_each(|number| cluster.members[number].start());
+    assert!(!has_last(&cluster.members[2]).await);
+    let member = &mut cluster.members[1];
+    await_log(member, "acknowledged writes may be lost").await;
+    assert!(member.output().contains("\"after-index\":"));
+    until("the loss is recorded", async || member.data.join("member/possible-loss").exists().then_some(())).await;
+    for _ in 0..2 {
+        let metrics = until("metrics", async || http1::try_get(member.client_port, "/metrics").await.ok()).await;
+        assert!(metrics.text().contains("quorate_recorded_repairs{kind=\"possible-loss\"} 1"));
+        member.kill();
+        member.start();
+    }
+    has_last(member).await;
+    let arguments = ["--endpoints", &member.client_url(), "doctor"];
+    let report = command::run(command::new(ours("etcdctl")).args(arguments), b"").stdout;
+    assert!(String::from_utf8_lossy(&report).contains("m2 may have lost acknowledged writes"));
+}
+
+#[tokio::test]
+async fn a_power_failure_that_tears_every_log_delays_nothing() {
+    let mut cluster = Cluster::start("tail-all", 3, &[&SHORT[..], &["--torn-tail-timeout=1h"]].concat()).await;
+    fill(&cluster).await;
+    cluster.kill_all();
+    for member in &cluster.members {
+        // A later sector of an unsynced write has reached the disk without the first one.
+        let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
+        damage::flip_bit(&file, damage::used_bytes(&file).next_multiple_of(512) + 1024);
+    }
+    cluster.start_all();
+    cluster.leader().await;
+    for member in &mut cluster.members {
+        await_log(member, SETTLED).await;
+        expect_values(member).await;
+    }
+}
+
+/// A single member that was killed after it had recorded its last write.
+async fn killed(title: &str, flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::start(title, 1, flags).await;
+    fill(&cluster).await;
+    let member = &mut cluster.members[0];
+    let applied = member.status().await.expect("a status").raft_applied_index;
+    let recorded = || {
+        Some(u64::from_le_bytes(*std::fs::read(member.data.join("member/progress")).ok()?.get(16..)?.first_chunk()?))
+    };
+    until("the last write is recorded", async || (recorded() >= Some(applied)).then_some(())).await;
+    member.kill();
+    cluster
+}
+
+fn cut_both_logs(member: &Member) {
+    for log in [Log::WriteAhead, Log::Revisions] {
+        let (file, offset) = damage::find(&member.data, log, b"value 015;");
+        damage::cut(&file, offset);
+    }
+}
+
+fn delete_both_logs(member: &Member) {
+    ["member/log", "member/store"].iter().for_each(|dir| damage::wipe(&member.data.join(dir)));
+}
+
+async fn count_keys(member: &Member) -> i64 {
+    let range = RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
+    until("a read succeeds", async || member.client().range(range.clone()).await.ok()).await.count
+}
+
+fn expect_salvage_to_report_a_loss(cluster: &Cluster) {
+    let mut salvage = command::new(ours("etcdutl"));
+    salvage.arg("salvage").arg(&cluster.members[0].data).arg("--output").arg(cluster.directory.join("salvaged.db"));
+    let output = command::run(&mut salvage, b"");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(!output.status.success() && text.contains("the end of the write-ahead log"), "{text}");
+}
+
+#[tokio::test]
+async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_files() {
+    let mut cluster = killed("tail-single", &[SYNCS]).await;
+    let (member, intact) = (&mut cluster.members[0], cluster.directory.join("intact"));
+    damage::copy(&member.data, &intact);
+    delete_both_logs(member);
+    expect_refusal(member, &["member/progress records index", "Put the files back, restore a backup, or move"]).await;
+    assert!(!member.data.join("member/first-start").exists());
+
+    damage::copy(&intact, &member.data);
+    cut_both_logs(member);
+    let exported = cluster.directory.join("exported");
+    damage::copy(&member.data, &exported);
+    let export = command::run(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&exported), b"");
+    let warnings = String::from_utf8_lossy(&export.stderr);
+    assert!(export.status.success() && warnings.contains("the export lacks acknowledged writes"), "{warnings}");
+    assert!(!exported.join("member/progress").exists());
+    expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster"]).await;
+    for flag in ["--force-new-cluster", "--force-new-cluster=false"] {
+        member.flags(&[flag]);
+        member.start();
+        assert_eq!(count_keys(member).await, 15);
+        member.terminate().await;
+    }
+    assert!(!member.data.join("member/progress").exists(), "the record of the stop takes its place");
+    expect_salvage_to_report_a_loss(&cluster);
+}
+
+#[tokio::test]
+async fn a_single_member_only_warns_if_either_run_does_not_sync() {
+    for (first, second) in [("--unsafe-no-fsync", SYNCS), (SYNCS, "--unsafe-no-fsync")] {
+        let mut cluster = killed("tail-unsynced", &[first]).await;
+        let (member, intact) = (&mut cluster.members[0], cluster.directory.join("intact"));
+        damage::copy(&member.data, &intact);
+        member.flags(&[second]);
+        for (harm, keys) in [(delete_both_logs as fn(&Member), 0), (cut_both_logs, 15)] {
+            damage::copy(&intact, &member.data);
+            harm(member);
+            member.start();
+            assert_eq!(count_keys(member).await, keys);
+            member.terminate().await;
+        }
+        assert_eq!(records(member, LOST).len(), 2);
+        expect_salvage_to_report_a_loss(&cluster);
+    }
+}
+
+#[tokio::test]
+async fn a_salvage_reports_a_cut_between_two_frames_after_a_start() {
+    let mut cluster = killed("tail-salvage", &[]).await;
+    let member = &mut cluster.members[0];
+    // An older build has written no record.
+    std::fs::remove_file(member.data.join("member/progress")).unwrap();
+    cut_both_logs(member);
+    let file = damage::segments(&member.data, Log::WriteAhead).pop().expect("a segment");
+    let bytes = std::fs::read(&file).unwrap();
+    let mut end = 32;
+    while let Some(next) = bytes[end + 4..].first_chunk().map(|len| end + 24 + u32::from_le_bytes(*len) as usize)
+        && next <= bytes.len()
+    {
+        end = next;
+    }
+    damage::cut(&file, end as u64);
+    member.start();
+    assert_eq!(count_keys(member).await, 15);
+    member.kill();
+    assert!(!member.output().contains("the end of the write-ahead log was torn"));
+    expect_salvage_to_report_a_loss(&cluster);
+}
