@@ -87,22 +87,19 @@ impl Refusal {
 
 /// Handles a peer's request for a stream, on which this member then sends messages to it.
 pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<Incoming>) -> Reply {
-    let opened = check_cluster(transport, request).map_or_else(
-        || open_stream(transport, path, request.headers()).map_err(|refusal| refused(transport, request, refusal)),
-        Err,
-    );
-    let mut response = match opened {
-        Ok(body) => {
-            let mut response = Response::new(Either::Right(Either::Left(body)));
-            let remotes = transport.remotes.load();
-            let others = remotes.members.keys().filter_map(|&id| Some((id, remotes.version_of(id)?)));
-            let own = Version::parse(version::SERVER).map(|version| (transport.identity.member_id, version));
-            set_versions(response.headers_mut(), others.chain(own));
-            set(response.headers_mut(), PROCESS_HEADER, &transport.process.to_string());
-            response
-        }
-        Err(refusal) => refusal,
-    };
+    let mut response =
+        check_cluster(transport, request).unwrap_or_else(|| match open_stream(transport, path, request.headers()) {
+            Ok(body) => {
+                let mut response = Response::new(Either::Right(Either::Left(body)));
+                let remotes = transport.remotes.load();
+                let others = remotes.members.keys().filter_map(|&id| Some((id, remotes.version_of(id)?)));
+                let own = Version::parse(version::SERVER).map(|version| (transport.identity.member_id, version));
+                set_versions(response.headers_mut(), others.chain(own));
+                set(response.headers_mut(), PROCESS_HEADER, &transport.process.to_string());
+                response
+            }
+            Err(refusal) => refused(transport, request, refusal),
+        });
     set(response.headers_mut(), "x-server-version", version::SERVER);
     response
 }

@@ -318,6 +318,8 @@ mod tests {
             received: Arc::default(),
             removed: tokio::sync::watch::Sender::default(),
             has_run: tokio::sync::watch::channel(None).0,
+            lineage_at_start: Lineage::default(),
+            status: Arc::default(),
             handle: WeakHandle::default(),
         }
     }
