@@ -29,8 +29,8 @@ pub use reader::LogReader;
 pub use recover::Recovered;
 pub(crate) use recover::Unopened;
 pub use retained::Release;
-pub(crate) use scan::intact_end;
 pub use scan::{Hidden, Scanned, scan};
+pub(crate) use scan::{intact_end, scan_end};
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
 const GROWTH_FACTOR_MAX: u64 = 16;

@@ -121,7 +121,7 @@ fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) ->
 
 fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
     let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight } = plan;
-    super::tail::before_repair(disk)?;
+    let was_flush = super::tail::before_repair(disk)?;
     let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;
     if let Some(log) = log {
         if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
@@ -146,6 +146,7 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
     let applied = store.sync()?;
     // The next start would take a file without preallocated space for one that was cut.
     log.preallocate(crate::limits::LOG_SEGMENT_BYTES);
+    super::tail::mark_if_cut(disk, &log, was_flush)?;
 
     // After an interruption, only the marker describes the original damage.
     let (kind, cause) = parse_marker(&files::read(disk, dirs::REPAIRING)?).unwrap_or((kind, cause));

@@ -52,10 +52,7 @@ impl Tail {
 
     /// Returns the arguments for [`raft::Raft::doubt_tail`], if the member must wait for its peers.
     pub fn after_resume<D: Disk>(&self, disk: &D, log: &Log<D>) -> Result<Option<(Index, Term)>, Fault> {
-        // Only now is it known whether this disk preallocates. If so, the file was cut between two records.
-        if self.is_flush && log.is_preallocated()? {
-            mark(disk)?;
-        }
+        mark_if_cut(disk, log, self.is_flush)?;
         if !files::exists(disk, TAIL_IN_DOUBT)? {
             return Ok(None);
         }
@@ -77,11 +74,22 @@ pub(super) fn check<D: Disk>(disk: &D, log: &Recovered, is_only_voter: bool) -> 
     }
 }
 
-/// Keeps the evidence that a repair destroys when it truncates or replaces the log.
-pub(super) fn before_repair<D: Disk>(disk: &D) -> Result<(), Fault> {
-    let is_torn = || Log::read(disk, LOG).is_ok_and(|log| log.recovered.torn_tail.is_some());
-    let is_suspect = stop::read(disk)?.is_none() && (log::intact_end(disk, LOG)?.is_none() || is_torn());
-    if is_suspect { mark(disk) } else { Ok(()) }
+/// Keeps the evidence that a repair destroys when it truncates or replaces the log. Returns the argument for
+/// [`mark_if_cut`].
+pub(super) fn before_repair<D: Disk>(disk: &D) -> Result<bool, Fault> {
+    if stop::read(disk)?.is_some() {
+        return Ok(false);
+    }
+    let (last, is_flush) = log::scan_end(disk, LOG)?;
+    if last.is_none() || Log::read(disk, LOG).is_ok_and(|log| log.recovered.torn_tail.is_some()) {
+        mark(disk)?;
+    }
+    Ok(is_flush)
+}
+
+/// A file that has ended with its last record was cut, if this disk preallocates. Only the reopened `log` shows that.
+pub(super) fn mark_if_cut<D: Disk>(disk: &D, log: &Log<D>, was_flush: bool) -> Result<(), Fault> {
+    if was_flush && log.is_preallocated()? { mark(disk) } else { Ok(()) }
 }
 
 fn mark<D: Disk>(disk: &D) -> Result<(), Fault> {

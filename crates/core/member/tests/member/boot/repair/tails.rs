@@ -91,3 +91,12 @@ fn a_record_that_is_unsynced_foreign_or_superseded_refuses_nothing() {
         assert!(!disk.exists(dirs::PROGRESS).unwrap());
     }
 }
+
+#[test]
+fn a_repair_after_a_crash_doubts_no_whole_log_on_a_disk_that_does_not_preallocate() {
+    let files = flip_value(&PLAIN.files(), dirs::STORE, 30);
+    let path = paths(&files, dirs::LOG).pop().unwrap();
+    let disk = disk_with(&Damage::Cut(files[path].len() - 24).apply(&files, path), 1);
+    assert_eq!(PLAIN.start(&disk, &options()).unwrap().unwrap(), Some(Kind::StoreFromLog));
+    assert_eq!(open(&disk).core.status().doubt, Doubt::Settled);
+}
