@@ -109,6 +109,10 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     if let Some(cause) = &opened.lost_log_end {
         tracing::warn!(cause, "this member has lost entries that it had applied");
     }
+    if let Some(cause) = &opened.possible_loss {
+        tracing::error!(cause, "acknowledged writes may be lost");
+        node::repairs::possible_loss(&disk, cause.clone());
+    }
     if let Some(cause) = &opened.lost_store_end {
         repair_log::record(config, repair_log::Kind::StoreFromLog, cause, None);
     }

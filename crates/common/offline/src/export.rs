@@ -34,7 +34,7 @@ pub struct Summary {
     pub v2_nodes: usize,
     /// Damage in the data directory that did not affect the result.
     pub damage: Option<String>,
-    /// A description of the loss, if the member had applied entries that its files lack.
+    /// A description of the loss, if its files may lack entries that the member has acknowledged.
     pub loss: Option<String>,
 }
 

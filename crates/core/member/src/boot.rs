@@ -60,6 +60,8 @@ pub struct Opened<D: Disk> {
     pub lineage: store::Lineage,
     /// The file and offset at which a torn tail of the log was truncated.
     pub torn_tail: Option<(String, u64)>,
+    /// A description of acknowledged writes that this start may have lost, and that no peer will bring back.
+    pub possible_loss: Option<String>,
     /// A description of the loss, if the log lacks entries that this member has applied. The start was forced, the
     /// entries were not synced, or peers may have them.
     pub lost_log_end: Option<String>,
@@ -157,13 +159,15 @@ pub fn open_sized<D: Disk>(
     // A refused start must keep a torn tail. It shows a salvage that the end of the log may be lost.
     let (mut log, mut recovered) = Log::resume(disk.clone(), dirs::LOG, unopened, log_segment_bytes)?;
     let doubt = tail.after_resume(&disk, &log)?;
+    let is_cut = is_only_voter && tail.is_cut(&log)?;
+    let mut possible_loss = is_cut.then(|| format!("{} was cut after index {}", dirs::LOG, recovered.end().0));
     if is_blank(&recovered)
         && let Start::New(changes) = start
     {
         bootstrap(&mut log, &mut recovered, changes)?;
     }
     if recovered.base.0 > store.applied().0 {
-        keep_before_snapshot(&disk, &store.view(), recovered.base.0)?;
+        possible_loss = keep_before_snapshot(&disk, &store.view(), recovered.base.0)?.loss().or(possible_loss);
     }
     install_pending(&disk, &mut store, &recovered)?;
     force_new::foresee(&mut store, &recovered.entries);
@@ -194,6 +198,7 @@ pub fn open_sized<D: Disk>(
         identity,
         lineage,
         torn_tail,
+        possible_loss,
         lost_log_end,
         lost_store_end,
         has_unconfirmed_restriction,

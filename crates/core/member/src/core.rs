@@ -297,6 +297,9 @@ impl Core {
 
     /// Processes one input. [`Core::take`] returns the resulting work.
     pub fn step(&mut self, input: Input) {
+        if let Input::Down(id) | Input::Up(id, false) = input {
+            self.second_leader.forget(id);
+        }
         match input {
             Input::Tick => self.tick(),
             Input::Subtick => self.raft.subtick(),

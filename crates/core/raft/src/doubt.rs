@@ -14,6 +14,7 @@
 
 use bytes::Bytes;
 
+use crate::quorum::Tally;
 use crate::role::{Doubt, Heard, Inquiry, State};
 use crate::{Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
 
@@ -24,7 +25,7 @@ impl Raft {
     /// Declares that the log may have lost its end. Call it before any input. `committed` is the index and term of an
     /// entry that is known to be committed, or zeros.
     ///
-    /// The member waits for `ticks`, which count only while it has no leader and after a peer has answered.
+    /// The member waits for `ticks`, which count only while it has no leader and after a quorum has answered.
     pub fn doubt_tail(&mut self, (index, term): (Index, Term), ticks: u32) {
         let (doubt, last) = (Doubt::Waiting, self.tail.last_index());
         self.inquiry = Inquiry { doubt, last, committed: (term, index), ticks_left: ticks, ..Inquiry::default() };
@@ -55,7 +56,9 @@ impl Raft {
         if self.inquiry.doubt != Doubt::Waiting || !matches!(message.kind, Vote | PreVote | PreVoteResp) {
             return;
         }
-        self.inquiry.has_contact = true;
+        if self.voters.is_voter(message.from) || self.inquiry.contacts.is_empty() {
+            self.inquiry.contacts.insert(message.from);
+        }
         let term = match message.kind {
             PreVote => Some(message.term - 1),
             PreVoteResp => (message.context == INQUIRY).then_some(message.commit.min(message.term)),
@@ -85,17 +88,17 @@ impl Raft {
         if matches!(self.state, State::Follower { .. }) {
             self.send_vote_requests(MessageKind::PreVote, self.term + 1, Bytes::from_static(INQUIRY));
         }
-        self.inquiry.ticks_left = self.inquiry.ticks_left.saturating_sub(self.inquiry.has_contact.into());
+        self.inquiry.ticks_left = self.inquiry.ticks_left.saturating_sub(self.delays_election().into());
         self.abandon_if_due();
     }
 
     /// Ends the wait if its time is over, or if no voter has the entry that is known to be committed.
     fn abandon_if_due(&mut self) {
-        let Inquiry { committed, has_contact, ticks_left, .. } = self.inquiry;
+        let Inquiry { committed, ticks_left, .. } = self.inquiry;
         let is_lost = self.log_end() < committed
             && self.voters.is_voter(self.config.id)
             && self.all_voters_but(NO_MEMBER, |heard| heard.end < committed);
-        if !self.hears_leader() && (is_lost || has_contact && ticks_left == 0) {
+        if !self.hears_leader() && (is_lost || ticks_left == 0 && self.delays_election()) {
             self.inquiry.doubt = Doubt::Abandoned(self.inquiry.last);
         }
     }
@@ -122,6 +125,13 @@ impl Raft {
         if self.inquiry.doubt == Doubt::Waiting {
             self.inquiry = Inquiry::default();
         }
+    }
+
+    /// Whether a quorum has answered. Until then, waiting delays nothing.
+    fn delays_election(&self) -> bool {
+        let Inquiry { contacts, .. } = &self.inquiry;
+        let has_answered = |id| (id == self.config.id || contacts.contains(&id)).then_some(true);
+        !contacts.is_empty() && matches!(self.voters.tally(has_answered), Tally::Won)
     }
 
     fn hears_leader(&self) -> bool {

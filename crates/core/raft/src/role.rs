@@ -1,6 +1,6 @@
 //! The roles and their state. Changing the role drops the old role's state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::progress::Progress;
 use crate::read::Reads;
@@ -72,8 +72,8 @@ pub(crate) struct Inquiry {
     /// The term and index of an entry that is known to be committed.
     pub(crate) committed: (Term, Index),
     pub(crate) voters: BTreeMap<MemberId, Heard>,
-    /// Whether a peer has taken part in an election. A member that runs alone delays nothing by waiting.
-    pub(crate) has_contact: bool,
+    /// The peers that have taken part in an election.
+    pub(crate) contacts: BTreeSet<MemberId>,
     pub(crate) ticks_left: u32,
 }
 

@@ -191,7 +191,8 @@ pub fn lost_data(config: &Config, me: &Member, url: &str) -> StartError {
          mounted?), give that directory. If its data is lost \
          it must not rejoin under its old id, because it no longer knows what it has voted for and acknowledged, and \
          writes could be lost: replace it while a majority is left (docs/guides/repair.md, \"A member has lost its data\"): \
-         start all members with --auto-rejoin, or run `etcdctl member remove {:x}`, move aside whatever the directory contains, {}",
+         start all members with --auto-rejoin, or run `etcdctl member remove {:x}`, move aside whatever the directory contains, {}. \
+         If no majority has its data, see \"The majority is lost\"",
         me.id,
         config.data_dir.display(),
         me.id,

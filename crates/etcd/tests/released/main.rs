@@ -55,6 +55,7 @@ fn config(identity: Identity) -> member::core::Config {
     member::core::Config {
         tick_ms: 100,
         priority: 0,
+        torn_tail_timeout: std::time::Duration::ZERO,
         raft: raft::Config::new(identity.member_id, identity.member_id),
         catch_up_entries: 5_000,
         read_retry_ticks: 5,

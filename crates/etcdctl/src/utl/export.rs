@@ -35,7 +35,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     let exported = offline::export(&dir, wal_dir.as_deref(), lock_timeout(matches), &reporter(), |verified| {
         warn_of_damage(&dir, verified.damage.as_deref());
         if let Some(loss) = &verified.loss {
-            out::warning(&format!("the export lacks acknowledged writes, which only another member may have: {loss}"));
+            out::warning(&format!("the export may lack acknowledged writes that only another member has: {loss}"));
         }
         if verified.v2_nodes > 0 {
             out::warning(&format!(

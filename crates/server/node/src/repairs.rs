@@ -5,6 +5,7 @@
 
 use disk::{Disk, DiskFile, OpenMode, OsDisk};
 use std::io;
+use std::time::SystemTime;
 
 /// The file, relative to the data directory.
 pub const PATH: &str = "member/repairs";
@@ -74,6 +75,16 @@ pub fn read(disk: &OsDisk) -> Vec<Repair> {
     let mut bytes = Vec::new();
     let _ = disk.open(PATH, OpenMode::Read).and_then(|file| file.read_to_vec(0, FILE_BYTES_MAX, &mut bytes));
     String::from_utf8_lossy(&bytes).lines().filter_map(Repair::parse).collect()
+}
+
+/// Records that acknowledged writes may be lost, and returns the record.
+pub fn possible_loss(disk: &OsDisk, cause: String) -> Repair {
+    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let loss = Repair { time, kind: Kind::PossibleLoss, files: String::new(), cause };
+    if let Err(error) = append(disk, loss.clone()) {
+        tracing::warn!(%error, "cannot write {PATH}; a restart will forget the possible loss");
+    }
+    loss
 }
 
 /// Adds a repair durably, and drops the oldest one if the record is full.

@@ -24,7 +24,13 @@ const SHARED_HEADER: &str = "x-quorate-shared-revision";
 /// All such peers, by id. A call in the name of a connected member does not count.
 pub(super) fn list(transport: &Transport) -> Vec<OtherHistory> {
     let is_connected = |id| transport.member(id).is_some_and(|remote| remote.active_since().is_some());
-    transport.strangers.list(is_connected)
+    // A member that was just replaced has stopped calling, and its successor must not be mistaken for it.
+    let is_replaced = |other: &OtherHistory| {
+        let is_at_its_url = |remote: &Remote| remote.urls().iter().any(|url| other.peer_urls.contains(url));
+        transport.local.is_removed(other.id)
+            && transport.remotes.load().members.values().any(|remote| is_at_its_url(remote) && is_connected(remote.id))
+    };
+    transport.strangers.list(is_connected).into_iter().filter(|other| !is_replaced(other)).collect()
 }
 
 /// The sender of these headers, if its card is apart from this member's.

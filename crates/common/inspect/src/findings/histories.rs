@@ -121,8 +121,8 @@ fn keep(cluster: &Cluster<'_>, kept: &Side<'_>, lost: &Side<'_>) -> (String, Str
     };
     if !has_quorum {
         let advice = format!(
-            "{stop}. If {0} then has no leader, stop all members. Add the others as new members after you have started {0} \
-             once with this flag",
+            "{stop}. If {0} then has no leader, stop all members. Start {0} once with this flag, and then add the others \
+             as new members, as in \"The majority is lost\" in docs/guides/repair.md",
             kept.newest(lost).0.name
         );
         return (advice, "etcd FLAGS --force-new-cluster".to_owned());

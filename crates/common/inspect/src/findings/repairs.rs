@@ -18,8 +18,8 @@ pub(super) fn possible_losses(cluster: &Cluster<'_>) -> Vec<Finding> {
         let age = Some(observation.counters.as_ref()?.time - loss.time).filter(|age| *age < REPORTED_SECONDS)?;
         let summary = format!("{} may have lost acknowledged writes", member.name);
         let evidence = format!(
-            "its write-ahead log may have lost its end, and {} ago it stopped waiting for a peer that has it; \
-             member/repairs in its data directory names the index",
+            "{} ago it continued with a log that may have lost its end, or with a snapshot that lacked its writes; \
+             member/repairs in its data directory has the cause",
             duration(age.max(1.0))
         );
         let advice = "Copy the data of any member that is down before you start it, and see \"The end of a log is \

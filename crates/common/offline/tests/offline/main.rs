@@ -87,6 +87,7 @@ fn open(dir: &Path) -> boot::Opened<OsDisk> {
     let config = Config {
         tick_ms: 100,
         priority: 0,
+        torn_tail_timeout: std::time::Duration::ZERO,
         raft: raft::Config::new(identity.member_id, 3),
         catch_up_entries: 10,
         read_retry_ticks: 5,

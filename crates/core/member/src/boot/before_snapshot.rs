@@ -33,6 +33,14 @@ pub enum Kept {
     Skipped(String),
 }
 
+impl Kept {
+    /// A description for the operator, if the snapshot is known to lack writes.
+    pub fn loss(&self) -> Option<String> {
+        let Kept::Differs(path) = self else { return None };
+        Some(format!("a leader's snapshot lacked writes of this member, which remain in {path}"))
+    }
+}
+
 /// Call this with the view of the store before the received snapshot at `index` is [installed](super::install).
 ///
 /// # Errors

@@ -50,6 +50,11 @@ impl Tail {
         if self.is_suspect { mark(disk) } else { Ok(()) }
     }
 
+    /// Whether the file had lost its preallocated end, which no torn write explains. `log` is the resumed one.
+    pub fn is_cut<D: Disk>(&self, log: &Log<D>) -> Result<bool, Fault> {
+        Ok(self.is_flush && log.is_preallocated()?)
+    }
+
     /// Returns the arguments for [`raft::Raft::doubt_tail`], if the member must wait for its peers.
     pub fn after_resume<D: Disk>(&self, disk: &D, log: &Log<D>) -> Result<Option<(Index, Term)>, Fault> {
         mark_if_cut(disk, log, self.is_flush)?;

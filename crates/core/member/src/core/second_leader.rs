@@ -7,7 +7,7 @@
 //! The first append of such a leader has a lower commit index than the survivor has in that term. Otherwise only a late
 //! message has, so this is no proof, and appends are only delayed.
 
-use crate::ids::Term;
+use crate::ids::{MemberId, Term};
 use raft::{Message, MessageKind, Raft};
 
 /// Peers compare their cards three times within this time.
@@ -15,16 +15,26 @@ const DELAY_MS: u64 = 1_500;
 
 #[derive(Debug, Default)]
 pub(super) struct Guard {
-    /// The term of the last append that has passed. Late messages in it delay nothing.
-    trusted: Term,
+    /// The term and the sender of the last append that has passed. Its late messages delay nothing.
+    trusted: (Term, MemberId),
     /// The term in doubt, and the time from which its appends pass again.
     delayed: (Term, u64),
 }
 
 impl Guard {
+    /// Records that the process of a member may have ended. Its successor may be a second leader with the same id.
+    pub fn forget(&mut self, id: MemberId) {
+        if self.trusted.1 == id {
+            self.trusted = (0, 0);
+        }
+    }
+
     /// Whether to drop this message. `now_ms` is the time since the start.
     pub fn drops(&mut self, message: &Message, raft: &Raft, now_ms: u64) -> bool {
-        if message.kind != MessageKind::App || message.term == self.trusted || message.term < raft.term() {
+        if message.kind != MessageKind::App
+            || (message.term, message.from) == self.trusted
+            || message.term < raft.term()
+        {
             return false;
         }
         if message.commit < raft.commit() && raft.term_of(raft.commit()) == Some(message.term) {
@@ -32,8 +42,39 @@ impl Guard {
         }
         let is_delayed = message.term == self.delayed.0 && now_ms < self.delayed.1;
         if !is_delayed {
-            self.trusted = message.term;
+            self.trusted = (message.term, message.from);
         }
         is_delayed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raft::{ConfState, Config, Entry, HardState, Restored, SnapshotMeta};
+
+    #[test]
+    fn a_running_member_trusts_only_the_process_that_has_led_the_term() {
+        let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
+        let restored = Restored {
+            hard_state: HardState { term: 2, vote: 0, commit: 4 },
+            snapshot: SnapshotMeta { index: 3, term: 1, conf_state },
+            entries: vec![Entry { index: 4, term: 2, ..Entry::default() }],
+            applied: 4,
+        };
+        let raft = Raft::new(Config::new(3, 1), restored);
+        let append = |from, commit| Message { from, term: 2, commit, ..Message::new(MessageKind::App, 3) };
+        for (second, is_restarted) in [(1, true), (2, false)] {
+            let mut guard = Guard::default();
+            assert!(!guard.drops(&append(1, 4), &raft, 0));
+            guard.forget(2);
+            assert!(!guard.drops(&append(1, 3), &raft, 0), "a late message");
+            if is_restarted {
+                guard.forget(1);
+            }
+            assert!(guard.drops(&append(second, 3), &raft, 0));
+            assert!(guard.drops(&append(second, 9), &raft, DELAY_MS - 1));
+            assert!(!guard.drops(&append(second, 9), &raft, DELAY_MS));
+        }
     }
 }

@@ -44,7 +44,7 @@ pub struct Staged<D: Disk> {
     pub tail: usize,
     /// Damage in the member's files that did not affect the result.
     pub damage: Option<String>,
-    /// A description of the loss, if the member had applied entries that its files lack. It stops no export.
+    /// A description of the loss, if its files may lack entries that the member has acknowledged. It stops no export.
     pub loss: Option<String>,
 }
 
@@ -60,6 +60,7 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
         Ok::<_, Fault>((store, recovered))
     })?;
     let loss = boot::progress::Progress::missing_from(disk, &recovered)?.map(|(_, loss)| loss);
+    let loss = loss.or(boot::tail::is_unsettled(disk)?.then(|| "a crash has torn the end of its log".to_owned()));
     let (store, Recovered { identity, hard_state, entries, .. }) = apply_committed(store, recovered)?;
     let view = store.view();
     if view.roster().get(identity.member_id).is_none() || exists(disk, dirs::FIRST_START)? {

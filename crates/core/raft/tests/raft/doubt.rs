@@ -57,6 +57,17 @@ fn the_wait_counts_from_the_first_answer_and_ends_with_a_report() {
 }
 
 #[test]
+fn the_wait_does_not_run_out_while_no_quorum_runs() {
+    let mut cluster = Cluster::new(5);
+    cluster.elect(1);
+    (1..=5).for_each(|id| cluster.crash(id, 0, 0));
+    cluster.on(1, |raft| raft.doubt_tail((0, 0), 50));
+    (3..=5).for_each(|id| cluster.isolate(id));
+    cluster.run(200);
+    assert_eq!(cluster.member(1).raft.doubt(), Doubt::Waiting);
+}
+
+#[test]
 fn any_members_may_be_torn_without_a_delay_if_all_return() {
     for (size, pre_vote) in [(1, true), (2, true), (3, true), (3, false), (5, true)] {
         for torn in 1..1 << size {

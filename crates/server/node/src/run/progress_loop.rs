@@ -3,7 +3,7 @@
 //! No request waits for this thread, and it touches no file while nothing changes.
 
 use super::fail::Fatal;
-use crate::repairs::{self, Kind, Repair};
+use crate::repairs::{self, Repair};
 use arc_swap::ArcSwap;
 use disk::OsDisk;
 use member::Fault;
@@ -14,7 +14,7 @@ use member::log::Identity;
 use raft::Doubt;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use store::View;
 
 /// The interval between updates of the record.
@@ -38,8 +38,9 @@ pub struct Context {
 /// Runs until the sender of `stop` is dropped, which must follow the shutdown of Store.
 pub fn drive(mut context: Context, stop: &Receiver<()>) {
     let (mut written, mut is_failing, mut is_running) = (None, false, true);
+    // The start has removed the record of an orderly stop, so the first update is due at once.
+    let mut interval = Duration::ZERO;
     while is_running {
-        let interval = if context.is_in_doubt && !is_failing { DOUBT_INTERVAL } else { INTERVAL };
         is_running = stop.recv_timeout(interval) == Err(RecvTimeoutError::Timeout);
         if context.fatal.is_halted() {
             return;
@@ -50,6 +51,7 @@ pub fn drive(mut context: Context, stop: &Receiver<()>) {
             tracing::warn!(%error, "cannot record the progress of this member; a start may not notice lost writes");
         }
         is_failing = updated.is_err();
+        interval = if context.is_in_doubt && !is_failing { DOUBT_INTERVAL } else { INTERVAL };
     }
 }
 
@@ -61,7 +63,10 @@ impl Context {
                 // The record may name an entry that the log lacks, and the next start must still know that.
                 Doubt::Waiting => return Ok(()),
                 Doubt::Settled => {}
-                Doubt::Abandoned(index) => _ = self.possible_loss.get_or_init(|| report(&self.disk, index)),
+                Doubt::Abandoned(index) => {
+                    let cause = format!("entries after index {index} may be lost with the end of the write-ahead log");
+                    self.possible_loss.get_or_init(|| repairs::possible_loss(&self.disk, cause));
+                }
             }
             tail::conclude(&self.disk, doubt)?;
             self.is_in_doubt = false;
@@ -76,14 +81,4 @@ impl Context {
         }
         Ok(())
     }
-}
-
-fn report(disk: &OsDisk, index: u64) -> Repair {
-    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-    let cause = format!("entries after index {index} may be lost with the end of the write-ahead log");
-    let loss = Repair { time, kind: Kind::PossibleLoss, files: String::new(), cause };
-    if let Err(error) = repairs::append(disk, loss.clone()) {
-        tracing::warn!(%error, "cannot write {}; a restart will forget the possible loss", repairs::PATH);
-    }
-    loss
 }

@@ -9,6 +9,7 @@ use super::keeper_loop::KeeperInput;
 use super::reclaim::Reclaim;
 use super::waiters::AllWaiters;
 use crate::metrics::Counted;
+use crate::repairs::{self, Repair};
 use arc_swap::ArcSwap;
 use auth::Tokens;
 use disk::{OsDisk, OsFile};
@@ -18,8 +19,8 @@ use member::corruption::Adoption;
 use member::store_driver::{Effect, StoreDriver, Sync};
 use member::{Fault, boot, limits};
 use net::inline_poll;
-use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use store::auth::AuthChange;
 use store::{IndexWriter, SweepStep, View};
@@ -60,6 +61,8 @@ pub struct Context {
     pub indexes: Sender<IndexWriter<OsDisk>>,
     /// The threshold for logging a slow apply (`--warning-apply-duration`).
     pub slow_threshold: Duration,
+    /// See [`Settings::possible_loss`](crate::Settings::possible_loss).
+    pub possible_loss: Arc<OnceLock<Repair>>,
 }
 
 /// While jobs keep Store busy and no request waits for the sweeps, a pause is this many times as long as a sweep step.
@@ -194,7 +197,11 @@ impl Worker {
         let _applying = crate::metrics::InFlight::applying_snapshot();
         let Worker { driver, context, .. } = self;
         let keep = || boot::keep_before_snapshot(&context.disk, &driver.store().view(), meta.index);
-        log_kept(&context.disk, context.fatal.retry_while_full(LogKind::Revisions, keep)?);
+        let kept = context.fatal.retry_while_full(LogKind::Revisions, keep)?;
+        if let Some(cause) = kept.loss() {
+            let _ = context.possible_loss.set(repairs::possible_loss(&context.disk, cause));
+        }
+        log_kept(&context.disk, kept);
         let install = || boot::install(&context.disk, driver.store_mut(), meta);
         context.fatal.retry_while_full(LogKind::Revisions, install)?;
         driver.replaced(meta.index);
@@ -402,6 +409,7 @@ mod tests {
             syncs: mpsc::channel().0,
             sweeps: mpsc::channel().0,
             indexes: mpsc::channel().0,
+            possible_loss: Arc::default(),
             slow_threshold: Duration::MAX,
         };
         Worker::new(StoreDriver::new(store, 1, 0, SyncRule::after(10_000)), context)

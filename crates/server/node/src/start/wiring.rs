@@ -183,6 +183,7 @@ impl Wiring {
             syncs,
             sweeps,
             indexes,
+            possible_loss: self.options.settings.possible_loss.clone(),
             slow_threshold: self.options.settings.warning_apply_duration,
         };
         let rule = SyncRule::after(self.options.snapshot_count);

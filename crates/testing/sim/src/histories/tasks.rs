@@ -54,7 +54,7 @@ impl World {
         if self.processes[at].is_none() {
             return;
         }
-        if !is_first_start && !(may_return && self.state.machines[at].flags.auto_rejoin) {
+        if !(is_first_start || may_return && self.state.machines[at].flags.auto_rejoin) {
             return self.exit(at, Exit::Removed);
         }
         if is_first_start {

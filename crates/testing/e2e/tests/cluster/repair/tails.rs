@@ -149,7 +149,7 @@ async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_file
     damage::copy(&member.data, &exported);
     let export = command::run(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&exported), b"");
     let warnings = String::from_utf8_lossy(&export.stderr);
-    assert!(export.status.success() && warnings.contains("the export lacks acknowledged writes"), "{warnings}");
+    assert!(export.status.success() && warnings.contains("the export may lack acknowledged writes"), "{warnings}");
     assert!(!exported.join("member/progress").exists());
     expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster"]).await;
     for flag in ["--force-new-cluster", "--force-new-cluster=false"] {
