@@ -32,6 +32,8 @@ async fn start_without_survivor(cluster: &mut Cluster) {
 /// m1 and m2 have lost their data and have begun again.
 async fn second_bootstrap(title: &str) -> Cluster {
     let (mut cluster, _) = start(title).await;
+    // A member that is killed may not have stored that its last entry is committed.
+    cluster.members[2].terminate().await;
     cluster.kill_all();
     cluster.members[..2].iter().for_each(|member| damage::wipe(&member.data));
     start_without_survivor(&mut cluster).await;
@@ -109,7 +111,7 @@ async fn a_stopped_new_history_is_shown_at_every_endpoint_and_can_be_kept() {
 async fn the_older_history_can_be_kept() {
     let mut cluster = second_bootstrap("doctor-keep-old").await;
     let [.., keep_old] = findings(&cluster.members[0], "", "m3 has an older history").await;
-    assert!(keep_old.contains("Stop m1 and m2") && keep_old.contains("started m3 once"), "{keep_old}");
+    assert!(keep_old.contains("Stop m1 and m2") && keep_old.contains("Start m3 once"), "{keep_old}");
     cluster.kill_all();
     let survivor = &mut cluster.members[2];
     survivor.flags(&[advised(&keep_old, "FLAGS").trim_start_matches("etcd FLAGS ")]);

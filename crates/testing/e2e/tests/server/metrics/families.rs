@@ -129,6 +129,7 @@ async fn etcds_families_exist_or_are_listed_as_absent() {
             "quorate_leader_transfers_total",
             "quorate_log_lines_dropped_total",
             "quorate_member_stalled",
+            "quorate_peer_other_histories",
             "quorate_recorded_repairs"
         ],
         "the families that etcd lacks"

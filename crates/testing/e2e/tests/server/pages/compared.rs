@@ -75,7 +75,9 @@ fn shown(page: &Answer, path: &str) -> String {
     let mut line = page.status.as_u16().to_string();
     let headers: BTreeMap<&str, &str> =
         page.headers.keys().map(|name| (name.as_str(), page.header(name.as_str()))).collect();
-    for (name, value) in headers.into_iter().filter(|(name, _)| !IGNORED_HEADERS.contains(name)) {
+    // Quorate's peers learn each other's history from this header of the member list. etcd ignores it.
+    let ignored = |name: &str| IGNORED_HEADERS.contains(&name) || (path, name) == ("/members", "x-quorate-history");
+    for (name, value) in headers.into_iter().filter(|(name, _)| !ignored(name)) {
         let value = if name.starts_with("x-etcd-cluster") { "ID" } else { value };
         let _ = write!(line, " {name}={value:?}");
     }
