@@ -34,8 +34,9 @@ pub fn with_etcd() -> Result<()> {
     run(command(&[BENCH.to_owned()], &[])?, 1)
 }
 
-/// The tests that use further programs.
+/// The tests that use further programs. Some also use the real etcd.
 pub fn with_tools() -> Result<()> {
+    real_etcd::both()?;
     tools::minio()?;
     module(WITH_TOOLS)
 }

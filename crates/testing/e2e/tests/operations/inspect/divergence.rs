@@ -2,10 +2,10 @@
 
 use super::operator::{HASTY, Operator, Style, add_users, plan};
 use super::support::{PATIENT, etcdctl, put};
-use crate::import::{expect_etcdutl, restore};
+use crate::import::restore;
 use std::path::PathBuf;
 use testkit::certificates::Certificates;
-use testkit::{Cluster, Member, our_program, until};
+use testkit::{Cluster, Member, etcd_3_7, our_program, until};
 
 const EQUAL: &str = "the keys of a peer equal";
 const DIFFER: &str = "the keys of a peer differ";
@@ -13,6 +13,8 @@ const GOOD: &[&str] = &["put a good"];
 const BAD: &[&str] = &["put a bad"];
 
 /// Starts each program on a data directory of etcd, after these commands. The last of three members leads.
+///
+/// The real etcd runs first, because Quorate keeps members apart that were restored from different backups.
 async fn imported(title: &str, members: &[(PathBuf, &[&str])]) -> (Cluster, Certificates) {
     let programs = members.iter().map(|(program, _)| program.clone()).collect();
     let (mut cluster, files) = plan(title, programs, &[&testkit::ELECTIONS[..], &[HASTY]].concat());
@@ -22,15 +24,16 @@ async fn imported(title: &str, members: &[(PathBuf, &[&str])]) -> (Cluster, Cert
             etcdctl(&source.members[0], &format!("{line} {PATIENT}")).await.expect(0, &[]);
         }
         etcdctl(&source.members[0], &format!("snapshot save {}", file.display())).await.expect(0, &[]);
-        restore(&cluster, number, title, &file, None, 0);
+        restore(&cluster, number, title, &file, Some(&etcd_3_7("etcdutl")), 0);
     }
     let programs: Vec<_> =
-        cluster.members.iter_mut().map(|it| std::mem::replace(&mut it.program, our_program())).collect();
+        cluster.members.iter_mut().map(|it| std::mem::replace(&mut it.program, etcd_3_7("etcd"))).collect();
     cluster.start_all();
+    // The leader stops last. An election would leave a member behind, which would then get the leader's keys.
+    cluster.make_leader(members.len() - 1).await;
     add_users(&cluster).await;
-    cluster.kill_all();
     for (member, program) in cluster.members.iter_mut().zip(programs) {
-        expect_etcdutl(member, &["export"], 0, "Start etcd");
+        member.terminate().await;
         std::fs::remove_file(&member.log).expect("it can be removed");
         member.program = program;
         member.flags(&testkit::STABLE);
@@ -126,7 +129,7 @@ mod with_tools {
 
 mod with_etcd {
     use super::*;
-    use testkit::{etcd_3_5, etcd_3_7};
+    use testkit::etcd_3_5;
 
     /// Waits for a finding about one member of Quorate and two of etcd. Returns how often the latter have hashed.
     async fn mixed([first, second, third]: [&[&str]; 3], code: &str, words: &str, command: &str) -> Vec<u32> {
