@@ -11,7 +11,7 @@ use store::{AlarmKind, View};
 /// What must hold. The message of a violation begins with the name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// An entry has one result, whoever applies it with whatever flags.
+    /// Applying an entry gives the same result on every member, regardless of its flags.
     OneResult,
     /// Members with different histories exchange no entries or snapshots.
     NoExchange,
