@@ -3,4 +3,5 @@
 mod export;
 mod fixture;
 mod import;
+mod learners;
 mod source;

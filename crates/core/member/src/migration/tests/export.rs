@@ -19,7 +19,7 @@ fn quorate(seed: u64) -> SimDisk {
 }
 
 /// What `etcdutl export` does.
-fn run_export(disk: &SimDisk) -> Result<(), Fault> {
+pub(super) fn run_export(disk: &SimDisk) -> Result<(), Fault> {
     match find(disk)? {
         Found::Member => return Ok(()),
         Found::Exporting => {}

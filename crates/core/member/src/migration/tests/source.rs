@@ -20,7 +20,7 @@ fn refusal(disk: &SimDisk) -> String {
 }
 
 /// A member whose log has all entries, committed, and whose database has applied `in_database`.
-fn member(in_database: &[Entry], in_log: &[Entry]) -> SimDisk {
+pub(super) fn member(in_database: &[Entry], in_log: &[Entry]) -> SimDisk {
     let disk = etcd();
     write(&disk, DATABASE, &database(in_database.to_vec()));
     write(&disk, FILE, &log(in_log.iter().cloned().map(Record::Entry).collect(), in_log.len() as u64));
