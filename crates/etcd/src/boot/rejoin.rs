@@ -131,7 +131,7 @@ pub async fn replace_damaged(
     requester.files = Some(disk);
     let survey = requester.survey().await;
     let admitted = requester.run(survey, cause).await?.expect("a member without usable data never keeps its id");
-    finish(config, admitted, Some(disk), cause)
+    finish(config, Admitted { has_lost_data: true, ..admitted }, Some(disk), cause)
 }
 
 /// For a running member that has learned of its removal. Returns an error if its next start can join under a new id,
@@ -173,9 +173,10 @@ fn known_urls(config: &Config, roster: &Roster) -> Vec<String> {
     named.chain(roster.members().flat_map(|member| member.peer_urls.clone())).collect()
 }
 
-/// Sets the `old` files aside, and records the repair.
+/// Sets the `old` files aside. Records a repair if the member had lost its data, and not if an operator has only removed
+/// and added it.
 fn finish(config: &Config, admitted: Admitted, old: Option<&OsDisk>, cause: &str) -> Result<Plan, StartError> {
-    let Admitted { plan, has_replaced } = admitted;
+    let Admitted { plan, has_lost_data } = admitted;
     let Identity { member_id: id, cluster_id } = plan.identity;
     let urls: BTreeSet<_> = plan.join_members.iter().flat_map(|member| member.peer_urls.clone()).collect();
     let peers = Peers { cluster_id, urls: urls.into_iter().collect() };
@@ -185,7 +186,7 @@ fn finish(config: &Config, admitted: Admitted, old: Option<&OsDisk>, cause: &str
     // A start that failed later may already have recorded this rejoin.
     let prefix = format!("now member {id:x}: ");
     let is_recorded = || repair_log::last_cause(config).is_some_and(|last| last.starts_with(&prefix));
-    if files.is_some() || ((has_replaced || is_successor(id)) && !is_recorded()) {
+    if (has_lost_data || is_successor(id)) && (files.is_some() || !is_recorded()) {
         repair_log::record(config, repair_log::Kind::Rejoin, &format!("{prefix}{cause}"), files.as_deref());
     }
     Ok(plan)

@@ -42,8 +42,8 @@ const AHEAD: &str = "this member's files have committed entries that no respondi
 /// A member that has a new id.
 pub struct Admitted {
     pub plan: Plan,
-    /// Whether it has asked the leader to replace a member that had run.
-    pub has_replaced: bool,
+    /// Whether it takes the place of a member that had run, and whose data is lost.
+    pub has_lost_data: bool,
 }
 
 /// A member that may need a new id.
@@ -149,7 +149,7 @@ impl<'a> Requester<'a> {
     pub async fn run(mut self, mut survey: Survey, cause: &str) -> Result<Option<Admitted>, StartError> {
         let grace = GRACE_MAX.min(GRACE_ELECTIONS * self.config.election_timeout);
         let (mut pause, mut final_since, mut warnings) = (PAUSE_MIN, None, Throttle::new(LOG_INTERVAL));
-        let mut has_replaced = false;
+        let mut has_lost_data = false;
         loop {
             let request = match self.step(&mut survey).await {
                 Step::Start => return Ok(None),
@@ -157,7 +157,7 @@ impl<'a> Requester<'a> {
                     if self.config.auto_rejoin {
                         self.check_files(&survey, cause)?;
                     }
-                    return Ok(Some(Admitted { plan: self.plan(id, &survey), has_replaced }));
+                    return Ok(Some(Admitted { plan: self.plan(id, &survey), has_lost_data }));
                 }
                 Step::Ask(request) => request,
             };
@@ -169,7 +169,7 @@ impl<'a> Requester<'a> {
             }
             // The peer that has shown the loss may be unreachable in the next round.
             self.data = request.stored.or(ran.map(|(me, _)| me.id)).map_or(Data::Empty, Data::Lost);
-            has_replaced |= ran.is_some();
+            has_lost_data |= ran.is_some();
             let is_ahead = self.config.auto_rejoin && self.check_files(&survey, cause)?;
             let answer = match ran {
                 _ if is_ahead => Err(RejoinError::Failed(AHEAD.to_owned())),
@@ -178,7 +178,7 @@ impl<'a> Requester<'a> {
                 None => request.old.ok_or_else(|| Refusal::NotMember.into()),
             };
             let error = match answer {
-                Ok(id) => return Ok(Some(Admitted { plan: self.plan(id, &survey), has_replaced })),
+                Ok(id) => return Ok(Some(Admitted { plan: self.plan(id, &survey), has_lost_data })),
                 Err(error) => error,
             };
             final_since = error.is_final().then(|| final_since.unwrap_or_else(Instant::now));

@@ -1,6 +1,7 @@
 //! `etcdctl doctor`, `top`, `du`, `history`, `diff` and `revert`, and the server side of the console.
 
 mod activity;
+mod added_again;
 mod advice;
 mod console;
 mod decoding;
