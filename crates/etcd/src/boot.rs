@@ -85,7 +85,8 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     let is_founder = matches!(plan.start, Start::New(_));
     // A refused start must not leave the marker of a first one.
     let joins = matches!(plan.start, member::boot::Start::Join);
-    member::boot::progress::check_logs_exist(&disk, plan.identity, joins).map_err(|fault| unreadable(config, fault))?;
+    member::boot::progress::check_logs_exist(&disk, plan.identity, joins)
+        .map_err(|fault| errors::lost_logs(config, fault))?;
     let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk, is_founder) };
     let first_start =
         marked.and_then(|()| first_start::check(&disk, plan.identity.member_id, config.strict_first_start));
@@ -100,7 +101,12 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
         core_config(config, plan.identity, settings.request_timeout, seed),
         store::Settings { hindsight, ..store_settings(config, plan.identity) },
     )
-    .map_err(|fault| unreadable(config, fault))?;
+    .map_err(|fault| match &fault {
+        member::Fault::Incomplete { what, .. } if what.contains(member::boot::dirs::PROGRESS) => {
+            errors::lost_logs(config, fault)
+        }
+        _ => unreadable(config, fault),
+    })?;
     if opened.identity != plan.identity {
         let data_dir = config.data_dir.display();
         let message = format!("data directory {data_dir} was claimed by another member while this one was starting");

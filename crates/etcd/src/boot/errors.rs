@@ -70,6 +70,17 @@ pub fn unreadable(config: &Config, fault: Fault) -> StartError {
     }
 }
 
+/// Like [`unreadable`], for two logs that are gone or have lost the same end. The advice for damaged files does not apply.
+pub fn lost_logs(config: &Config, fault: Fault) -> StartError {
+    let Fault::Incomplete { path, what } = fault else { return unreadable(config, fault) };
+    let message = format!(
+        "data directory {}: {what} (docs/guides/repair.md, \"The end of a log is lost\"). If a majority runs \
+         without this member, keep its files and replace it instead (\"A member has lost its data\")",
+        config.data_dir.display()
+    );
+    damaged(config, &path, message)
+}
+
 /// The error for a fault during an import. Damage in etcd's files is not [`StartError::Damaged`], because it needs
 /// a different repair.
 pub fn unimportable(config: &Config, fault: Fault) -> StartError {

@@ -140,7 +140,8 @@ async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_file
     let (member, intact) = (&mut cluster.members[0], cluster.directory.join("intact"));
     damage::copy(&member.data, &intact);
     delete_both_logs(member);
-    expect_refusal(member, &["member/progress records index", "Put the files back, restore a backup, or move"]).await;
+    let (choices, section) = ("Put the files back, restore a backup, or move", "The end of a log is lost");
+    expect_refusal(member, &["member/progress records index", choices, section]).await;
     assert!(!member.data.join("member/first-start").exists());
 
     damage::copy(&intact, &member.data);
@@ -151,7 +152,8 @@ async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_file
     let warnings = String::from_utf8_lossy(&export.stderr);
     assert!(export.status.success() && warnings.contains("the export may lack acknowledged writes"), "{warnings}");
     assert!(!exported.join("member/progress").exists());
-    expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster"]).await;
+    expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster", section]).await;
+    assert!(!member.output().contains("A damaged log"));
     for flag in ["--force-new-cluster", "--force-new-cluster=false"] {
         member.flags(&[flag]);
         member.start();
