@@ -41,6 +41,8 @@ pub struct Surveyor {
     pub members: Vec<MemberSurvey>,
     /// The given endpoints that have answered, with the ids of their members.
     pub endpoints: Vec<(String, u64)>,
+    /// Those of them at which advised commands can run.
+    client_urls: Vec<(String, u64)>,
 }
 
 impl Surveyor {
@@ -54,7 +56,7 @@ impl Surveyor {
             with_password = Some(client.clone());
             client = client.without_credentials()?;
         }
-        let (clients, members, endpoints) = Default::default();
+        let (clients, members, endpoints, client_urls) = Default::default();
         let (trusts_members, needs_tls) = (false, session.uses_tls);
         let has_credentials = session.credentials.is_some();
         Ok(Surveyor {
@@ -68,6 +70,7 @@ impl Surveyor {
             clients,
             members,
             endpoints,
+            client_urls,
         })
     }
 
@@ -103,6 +106,7 @@ impl Surveyor {
             match answer {
                 Ok((client, answer)) => {
                     self.endpoints.push((endpoint.clone(), answer.observation.id));
+                    self.client_urls.extend(answer.serves_clients.then(|| (endpoint.clone(), answer.observation.id)));
                     self.clients.insert(answer.observation.id, client);
                     answers.push(answer);
                 }
@@ -124,8 +128,9 @@ impl Surveyor {
                         --strict-first-start it waits for all initial members, and its log names them";
             return Err(Failure { troubles, ..Failure::new(Exit::Error, text) });
         };
-        // Endpoints of other clusters are skipped.
-        let same = answers.iter().filter(|answer| answer.cluster_id == first.cluster_id);
+        // Endpoints of other clusters are skipped. The metrics do not tell the cluster.
+        let cluster_id = answers.iter().map(|answer| answer.cluster_id).find(|id| *id != 0).unwrap_or(0);
+        let same = answers.iter().filter(|answer| answer.cluster_id == cluster_id);
         self.members = newest_list(same, &[]).unwrap_or_else(|| {
             let ids = first.observation.links.keys().chain([&first.observation.id]);
             let member = |&id| {
@@ -153,7 +158,7 @@ impl Surveyor {
                 failed => (None, failed.and_then(|result| result.err()).unwrap_or_default()),
             };
         }
-        let mut diagnosis = inspect::diagnose(&mut members, &self.members);
+        let mut diagnosis = inspect::diagnose_at(&mut members, &self.members, &self.client_urls);
         for finding in &mut diagnosis.findings {
             self.protect_credentials(finding, &members);
             (finding.advice, finding.command) = (advice::text(&finding.advice), advice::command(&finding.command));

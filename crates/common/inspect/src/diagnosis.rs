@@ -28,11 +28,17 @@ pub fn members_of(list: Vec<Member>) -> Vec<MemberSurvey> {
 ///
 /// Members with another history than the [judged](crate::judged) one do not count for the quorum, and have no lag.
 pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diagnosis {
+    diagnose_at(members, previous, &[])
+}
+
+/// Like [`diagnose`], with the client URLs that the user has given, and the ids of the members that have answered there.
+/// A member list may lack the URLs of another history.
+pub fn diagnose_at(members: &mut [MemberSurvey], previous: &[MemberSurvey], endpoints: &[(String, u64)]) -> Diagnosis {
     let histories = Histories::of(members);
     let is_judged = |member: &&MemberSurvey| histories.others.iter().all(|other| other.id != member.id);
     let previous: Vec<MemberSurvey> = previous.iter().filter(is_judged).cloned().collect();
     let withheld: Vec<_> = members.iter_mut().map(|it| histories.has(it).then(|| it.observation.take())?).collect();
-    let diagnosis = diagnose_history(members, &previous, &histories);
+    let diagnosis = diagnose_history(members, &previous, &histories, endpoints);
     for (member, observation) in members.iter_mut().zip(withheld) {
         let Some(it) = observation else { continue };
         member.set_state(match it.has_leader {
@@ -46,7 +52,12 @@ pub fn diagnose(members: &mut [MemberSurvey], previous: &[MemberSurvey]) -> Diag
     diagnosis
 }
 
-fn diagnose_history(members: &mut [MemberSurvey], previous: &[MemberSurvey], histories: &Histories) -> Diagnosis {
+fn diagnose_history(
+    members: &mut [MemberSurvey],
+    previous: &[MemberSurvey],
+    histories: &Histories,
+    endpoints: &[(String, u64)],
+) -> Diagnosis {
     let observations = || members.iter().filter_map(|member| member.observation.as_ref());
     let committed = observations().map(|observation| observation.committed).max().unwrap_or(0);
     let leader = leader(members, previous);
@@ -82,7 +93,8 @@ fn diagnose_history(members: &mut [MemberSurvey], previous: &[MemberSurvey], his
         ..Diagnosis::default()
     };
     diagnosis.summary = summary(members, histories, &diagnosis, has_leader, has_list);
-    let cluster = findings::Cluster { members, previous, histories, diagnosis: &diagnosis, has_leader, has_list };
+    let cluster =
+        findings::Cluster { members, previous, histories, endpoints, diagnosis: &diagnosis, has_leader, has_list };
     let transfers = findings::transfers(&cluster).into_iter().map(|(.., sentence)| sentence).collect();
     (diagnosis.findings, diagnosis.transfers) = (findings::all(&cluster), transfers);
     diagnosis.findings.sort_by_key(|finding| Reverse(finding.severity));
@@ -148,6 +160,8 @@ fn summary(
     let others: Vec<&str> = histories.others.iter().map(|member| member.name.as_str()).collect();
     if !others.is_empty() {
         parts.push(format!("{} {} another history", list(&others), if others.len() == 1 { "has" } else { "have" }));
+    } else if !histories.vague_reporters.is_empty() {
+        parts.push("a peer has another history".to_owned());
     }
     if !silent.is_empty() {
         parts.push(format!("{} {} unreachable", list(&silent), if silent.len() == 1 { "is" } else { "are" }));

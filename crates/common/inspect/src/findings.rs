@@ -23,6 +23,7 @@ use proto::quoratepb::Finding;
 pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Finding> {
     let rules = [
         histories::choices,
+        histories::unidentified,
         availability::leader,
         availability::silent_members,
         histories::strangers,

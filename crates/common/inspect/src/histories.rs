@@ -8,6 +8,10 @@ use std::cmp::Reverse;
 use proto::etcdserverpb::AlarmType;
 use proto::quoratepb::{MemberSurvey, Observation, OtherHistory};
 
+/// The id in a report that comes from the metrics, which have only the number of such peers. With authentication, a
+/// member tells no more without a user.
+pub(crate) const UNIDENTIFIED: u64 = 0;
+
 /// The members that the diagnosis does not judge, and the peers outside the member list.
 #[derive(Default)]
 pub(crate) struct Histories {
@@ -15,6 +19,8 @@ pub(crate) struct Histories {
     pub others: Vec<MemberSurvey>,
     /// Machines outside the member list that have not stopped the cluster.
     pub strangers: Vec<OtherHistory>,
+    /// The names of the members whose report is [`UNIDENTIFIED`].
+    pub vague_reporters: Vec<String>,
 }
 
 impl Histories {
@@ -32,8 +38,9 @@ impl Histories {
                     || member.observation.as_ref().is_some_and(|it| are_apart(it, judged)))
         };
         let mut others: Vec<MemberSurvey> = members.iter().filter(is_other).cloned().collect();
-        let mut unlisted: Vec<OtherHistory> =
-            reports().filter(|report| !members.iter().any(|member| is_about(report, member))).cloned().collect();
+        let is_unlisted =
+            |it: &&OtherHistory| it.id != UNIDENTIFIED && !members.iter().any(|member| is_about(it, member));
+        let mut unlisted: Vec<OtherHistory> = reports().filter(is_unlisted).cloned().collect();
         unlisted.sort_by_key(|it| (it.peer_urls.clone(), it.id, Reverse(it.is_older)));
         unlisted.dedup_by(|one, other| (one.id, &one.peer_urls) == (other.id, &other.peer_urls));
         let (former, strangers): (Vec<_>, Vec<_>) =
@@ -44,7 +51,16 @@ impl Histories {
             peer_urls: it.peer_urls,
             ..MemberSurvey::default()
         }));
-        Histories { others, strangers }
+        let is_vague = |member: &&MemberSurvey| {
+            member.observation.iter().flat_map(|it| &it.other_histories).any(|report| report.id == UNIDENTIFIED)
+        };
+        let vague_reporters = members.iter().filter(is_vague).map(|member| member.name.clone()).collect();
+        Histories { others, strangers, vague_reporters }
+    }
+
+    /// Whether any member reports another history.
+    pub fn are_reported(&self) -> bool {
+        !(self.others.is_empty() && self.strangers.is_empty() && self.vague_reporters.is_empty())
     }
 
     /// Whether this entry of the member list has another history.

@@ -19,7 +19,7 @@ pub mod words;
 
 use std::time::SystemTime;
 
-pub use diagnosis::{diagnose, members_of};
+pub use diagnosis::{diagnose, diagnose_at, members_of};
 pub use findings::{client_tls_advice, production, rejection, tls_error};
 pub use histories::{are_apart, judged};
 pub use metrics::{measure_clock, observe};

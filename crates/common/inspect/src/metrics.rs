@@ -1,9 +1,10 @@
 //! Builds the observation of a member from its status and its metrics, in Prometheus' text format.
 
 use proto::etcdserverpb::{AlarmMember, AlarmType, StatusResponse};
-use proto::quoratepb::{Certificate, Counters, Histogram, Observation, Repair};
+use proto::quoratepb::{Certificate, Counters, Histogram, Observation, OtherHistory, Repair};
 
 use crate::histogram::add_bucket;
+use crate::histories::UNIDENTIFIED;
 
 /// Part of the error in a status while the disk is full.
 const DISK_FULL: &str = "no space left on device";
@@ -97,6 +98,9 @@ fn read_state(observation: &mut Observation, sample: &Sample<'_>) {
         }
         "etcd_network_known_peers" if value > 0.0 => _ = observation.links.entry(sample.id("Remote")).or_default(),
         "etcd_network_active_peers" if value > 0.0 => _ = observation.links.insert(sample.id("Remote"), true),
+        "quorate_peer_other_histories" if value > 0.0 => {
+            observation.other_histories = vec![OtherHistory { id: UNIDENTIFIED, ..OtherHistory::default() }];
+        }
         "quorate_recorded_repairs" => {
             observation.recorded_repairs = observation.recorded_repairs.saturating_add(value as u64)
         }

@@ -20,6 +20,8 @@ pub struct Answer {
     /// Its member list, without observations. Empty if it refuses that.
     pub members: Vec<MemberSurvey>,
     pub observation: Observation,
+    /// False for a port that has only the metrics.
+    pub serves_clients: bool,
 }
 
 /// Asks the only endpoint of `client`. Fails at once if there is no connection.
@@ -36,7 +38,10 @@ pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) 
     let response = tokio::select! {
         response = client.survey(request.clone()) => response,
         // A metrics port has no gRPC.
-        error = refused => return with_etcds_api(&until(deadline), async { Err(error) }).await,
+        error = refused => {
+            let answer = with_etcds_api(&until(deadline), async { Err(error) }).await?;
+            return Ok(Answer { serves_clients: false, ..answer });
+        }
     };
     match response {
         Ok(response) => {
@@ -44,7 +49,12 @@ pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) 
             let mut observation = members.iter_mut().find_map(|member| member.observation.take()).unwrap_or_default();
             let time = observation.counters.as_ref().map(|counters| counters.time);
             measure_clock(&mut observation, time, [sent, now()], 0.0);
-            Ok(Answer { cluster_id: response.header.unwrap_or_default().cluster_id, members, observation })
+            Ok(Answer {
+                cluster_id: response.header.unwrap_or_default().cluster_id,
+                members,
+                observation,
+                serves_clients: true,
+            })
         }
         Err(error) if error.code() == Some(Code::DeadlineExceeded) || is_wrong_password(&error) => Err(error),
         Err(_) => with_etcds_api(&until(deadline), status_and_list(&until(deadline))).await,
@@ -90,7 +100,7 @@ async fn with_etcds_api(
         Err(error) => observation.metrics_error = error,
     }
     let cluster_id = status.and_then(|status| status.header).unwrap_or_default().cluster_id;
-    Ok(Answer { cluster_id, members: members_of(list.unwrap_or_default().members), observation })
+    Ok(Answer { cluster_id, members: members_of(list.unwrap_or_default().members), observation, serves_clients: true })
 }
 
 fn now() -> f64 {

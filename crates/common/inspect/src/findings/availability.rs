@@ -6,7 +6,9 @@ use proto::quoratepb::finding::Severity::{self, Critical, Note, Warning};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation};
 
-use super::cluster::{Cluster, STATUS, finding, is_new, rejection, rejection_at, replacement, tls_error, tls_error_at};
+use super::cluster::{
+    Cluster, KEEP_DATA, STATUS, finding, is_new, rejection, rejection_at, replacement, tls_error, tls_error_at,
+};
 use super::successors::is_successor;
 use crate::rates::readings;
 use crate::words::{count, duration, grouped, list};
@@ -153,8 +155,8 @@ pub(super) fn silent_members(cluster: &Cluster<'_>) -> Vec<Finding> {
                 // A resumed replacement cannot look up the name of the removed member.
                 let keep_name = if shell_word(name) == *name { format!(" --name={name}") } else { String::new() };
                 let replace = format!(
-                    "It has stopped, hangs, or is cut off. If its data is lost, run `{}{keep_name}`. First read its log, \
-                     on its machine",
+                    "It has stopped, hangs, or is cut off. If its data is lost, run `{}{keep_name}`. {KEEP_DATA}. \
+                     First read its log, on its machine",
                     replacement(member)
                 );
                 // A replacement needs a quorum, and the URLs from the member list.
@@ -268,8 +270,10 @@ pub(super) fn lag(cluster: &Cluster<'_>) -> Vec<Finding> {
             duration(seconds)
         );
         let advice = if is_stuck(member, cluster.previous) {
-            "It makes no progress, so it does not count as available. If its disk was rolled back, replace it and \
-             keep its data. Its serializable reads and watches are out of date. See whether it catches up"
+            &format!(
+                "It makes no progress, so it does not count as available. If its disk was rolled back, replace it. \
+                 {KEEP_DATA}. Its serializable reads and watches are out of date. See whether it catches up"
+            )
         } else {
             "Its serializable reads and watches are out of date. See whether it catches up"
         };

@@ -13,12 +13,18 @@ pub(super) const STATUS: &str = "etcdctl endpoint status --cluster -w table";
 /// The command that shows the hashes of all members.
 pub(super) const HASHES: &str = "etcdctl endpoint hashkv --cluster -w table";
 
+/// Part of all advice that replaces a member. A majority is no proof that the data of that member is worthless.
+pub(super) const KEEP_DATA: &str =
+    "Move the data of a member aside before you replace it, and keep it: it may have writes that the others lack";
+
 /// A survey with its derived states.
 pub(crate) struct Cluster<'a> {
     /// Those with another history have no observation here.
     pub members: &'a [MemberSurvey],
     pub previous: &'a [MemberSurvey],
     pub histories: &'a Histories,
+    /// Client URLs that the user has given, with the ids of the members that have answered there.
+    pub endpoints: &'a [(String, u64)],
     /// Without findings.
     pub diagnosis: &'a Diagnosis,
     pub has_leader: bool,

@@ -5,8 +5,12 @@ use proto::quoratepb::key_comparison::Outcome::{self, Different, Equal};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Finding, KeyComparison, MemberSurvey};
 
-use super::cluster::{Cluster, HASHES, finding, replacement};
+use super::cluster::{Cluster, HASHES, KEEP_DATA, finding, replacement};
+use super::repairs::possible_loss;
 use crate::words::list;
+
+const CHOOSE: &str = "You have to choose. Keep every data directory, and see \"Choose between different keys\" in \
+    docs/guides/repair.md. First compare the hashes";
 
 pub(super) fn keys(cluster: &Cluster<'_>) -> Vec<Finding> {
     let differing = pairs(cluster).filter(|(a, b)| (&a.name, a.id) < (&b.name, b.id));
@@ -20,19 +24,33 @@ pub(super) fn keys(cluster: &Cluster<'_>) -> Vec<Finding> {
     let majority = majority(cluster).unwrap_or_default();
     // Members are replaced one at a time.
     let wrong = cluster.members.iter().find(|it| majority.iter().any(|right| found(it, right, Different).is_some()));
-    let (summary, advice, command) = match wrong {
-        Some(member) => (
+    let doubt =
+        doubt(cluster.members.iter().filter(|it| wrong.is_none() || majority.iter().any(|one| one.id == it.id)));
+    let (summary, advice, command) = match (wrong, doubt) {
+        (Some(member), None) => (
             format!("the keys of {} differ from those of {}", member.name, names(majority)),
-            "Replace it, with an empty data directory. Move the old one aside: it may have writes that the majority lacks",
+            format!("{KEEP_DATA}. Replace {}", member.name),
             replacement(member),
         ),
-        None => (
-            "the members have different keys".to_owned(),
-            "It is not known which are right. See \"Members with different data\" in the manual. First compare the hashes",
-            HASHES.to_owned(),
-        ),
+        (_, doubt) => {
+            let advice = doubt.unwrap_or_else(|| format!("It is not known which are right. {CHOOSE}"));
+            ("the members have different keys".to_owned(), advice, HASHES.to_owned())
+        }
     };
-    vec![finding("diverged", Critical, summary, differences.join("; "), (advice, &command))]
+    vec![finding("diverged", Critical, summary, differences.join("; "), (&advice, &command))]
+}
+
+/// The advice if these members may agree only because a snapshot has overwritten one of them. It leads to
+/// [`HASHES`]. The age of the report does not matter, because the overwritten keys never return.
+pub(super) fn doubt<'a>(members: impl Iterator<Item = &'a MemberSurvey>) -> Option<String> {
+    let reporters: Vec<_> = members.filter(|it| it.observation.as_ref().and_then(possible_loss).is_some()).collect();
+    (!reporters.is_empty()).then(|| {
+        format!(
+            "Even a majority may be wrong: {} reported a possible loss in member/repairs, so a leader's snapshot may have \
+             replaced other keys there. {CHOOSE}",
+            names(reporters)
+        )
+    })
 }
 
 /// Whether no member has inherited keys that differ, or that remain to be compared.
@@ -112,16 +130,16 @@ fn names(members: Vec<&MemberSurvey>) -> String {
 #[cfg(test)]
 mod tests {
     use proto::etcdserverpb::{AlarmMember, AlarmType};
-    use proto::quoratepb::Observation;
     use proto::quoratepb::key_comparison::Hash;
+    use proto::quoratepb::{Observation, Repair};
 
     use super::*;
 
     /// The reporter, its peer, the outcome and the peer's hash.
     type Report = (u64, u64, Outcome, Option<u32>);
 
-    /// The summaries and commands for three running members.
-    fn judged(program: &str, alarms: &[AlarmMember], reports: &[Report]) -> Vec<(String, String)> {
+    /// Three running members.
+    fn survey(program: &str, alarms: &[AlarmMember], reports: &[Report]) -> [MemberSurvey; 3] {
         let comparison = |&(_, of, outcome, value): &Report| {
             let hash = value.map(|value| Hash { revision: 2, compacted: 0, value });
             (of, KeyComparison { outcome: outcome.into(), hash, ..KeyComparison::default() })
@@ -142,7 +160,12 @@ mod tests {
             }),
             ..MemberSurvey::default()
         };
-        let findings = crate::diagnose(&mut [1, 2, 3].map(member), &[]).findings;
+        [1, 2, 3].map(member)
+    }
+
+    /// The summaries and commands for them.
+    fn judged(program: &str, alarms: &[AlarmMember], reports: &[Report]) -> Vec<(String, String)> {
+        let findings = crate::diagnose(&mut survey(program, alarms, reports), &[]).findings;
         findings.into_iter().map(|it| (it.summary, it.command)).collect()
     }
 
@@ -158,6 +181,24 @@ mod tests {
             (&[(1, 2, Equal, None), (2, 3, Equal, None), (3, 1, Different, None)], unknown),
         ] {
             assert_eq!(judged(crate::QUORATE, &[], reports), [(summary.into(), command.into())], "{reports:?}");
+        }
+    }
+
+    #[test]
+    fn a_majority_with_an_overwritten_member_blames_nobody() {
+        let alarm = [AlarmMember { member_id: 2, alarm: AlarmType::Corrupt.into() }];
+        let reports = [(1, 2, Different, None), (1, 3, Equal, None)];
+        for members in [survey(crate::QUORATE, &alarm, &[]), survey(crate::QUORATE, &[], &reports)] {
+            let with_loss_at = |number: usize| {
+                let mut members = members.clone();
+                let loss = Repair { kind: "possible-loss".to_owned(), ..Repair::default() };
+                members[number].observation.as_mut().unwrap().repairs.push(loss);
+                crate::diagnose(&mut members, &[]).findings.remove(0)
+            };
+            let choice = with_loss_at(0);
+            assert!(choice.command == HASHES && choice.advice.contains("m1 reported a possible loss"), "{choice:?}");
+            let blame = with_loss_at(1);
+            assert!(blame.command.contains("member replace 2") && blame.advice.contains(KEEP_DATA), "{blame:?}");
         }
     }
 

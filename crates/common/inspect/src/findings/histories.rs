@@ -18,12 +18,14 @@ struct Side<'a> {
     members: Vec<&'a MemberSurvey>,
     /// What its members report about the other side.
     reports: Vec<&'a OtherHistory>,
+    /// See [`Cluster::endpoints`].
+    endpoints: &'a [(String, u64)],
 }
 
 impl<'a> Side<'a> {
-    fn new(members: Vec<&'a MemberSurvey>) -> Side<'a> {
+    fn new(members: Vec<&'a MemberSurvey>, endpoints: &'a [(String, u64)]) -> Side<'a> {
         let reports = members.iter().flat_map(|it| &it.observation).flat_map(|it| &it.other_histories).collect();
-        Side { members, reports }
+        Side { members, reports, endpoints }
     }
 
     fn observations(&self) -> impl Iterator<Item = &Observation> {
@@ -44,9 +46,19 @@ impl<'a> Side<'a> {
         all.max_by_key(|(_, revision)| *revision).expect("a side has a member")
     }
 
+    /// A client URL of its newest member, or else of any other.
+    fn url(&self, other: &Side<'_>) -> Option<&String> {
+        // An id that both sides have does not tell which of them has answered.
+        let is_at = |member: &MemberSurvey, id: u64| member.id == id && other.members.iter().all(|it| it.id != id);
+        [self.newest(other).0].into_iter().chain(self.members.iter().copied()).find_map(|member| {
+            let given = self.endpoints.iter().filter(|(_, id)| is_at(member, *id)).map(|(url, _)| url);
+            member.client_urls.iter().chain(given).next()
+        })
+    }
+
     /// A command for one of its members. The user's own endpoints may include the other side.
     fn command(&self, other: &Side<'_>, line: &str) -> String {
-        let url = self.newest(other).0.client_urls.first().map_or("URL".to_owned(), |url| shell_word(url));
+        let url = self.url(other).map_or("URL".to_owned(), |url| shell_word(url));
         format!("ETCDCTL_ENDPOINTS={url} {line}")
     }
 
@@ -79,8 +91,8 @@ pub(super) fn choices(cluster: &Cluster<'_>) -> Vec<Finding> {
     let is_connected = |id| cluster.observed().any(|(_, it)| it.links.get(&id) == Some(&true));
     let is_judged =
         |it: &&MemberSurvey| !cluster.histories.has(it) && (it.observation.is_some() || is_connected(it.id));
-    let own = Side::new(cluster.members.iter().filter(is_judged).collect());
-    let other = Side::new(cluster.histories.others.iter().collect());
+    let own = Side::new(cluster.members.iter().filter(is_judged).collect(), cluster.endpoints);
+    let other = Side::new(cluster.histories.others.iter().collect(), cluster.endpoints);
     let concerns = |report: &&OtherHistory| own.members.iter().chain(&other.members).any(|it| is_about(report, it));
     let shared = own.reports.iter().chain(&other.reports).copied().filter(concerns);
     let shared = shared.map(|it| it.shared_revision).filter(|revision| *revision > 0).min();
@@ -88,10 +100,17 @@ pub(super) fn choices(cluster: &Cluster<'_>) -> Vec<Finding> {
         format!("they share the writes up to revision {revision}, and each later one exists on only one side")
     });
     let evidence = format!("{}; {}; {common}", own.describe(&other), other.describe(&own));
-    let unknown = if other.newest(&own).0.client_urls.is_empty() { " URL is a client URL of that side." } else { "" };
+    let unknown = [(&own, &other), (&other, &own)].into_iter().find(|(side, rest)| side.url(rest).is_none());
+    let unknown = unknown.map(|(side, _)| format!(" URL is a client URL of {}.", side.names())).unwrap_or_default();
+    let user = match list(&cluster.histories.vague_reporters) {
+        names if names.is_empty() => names,
+        names => {
+            format!(" Only the metrics of {names} could be read; with authentication, add --user to the commands.")
+        }
+    };
     let advice = format!(
-        "Delete no data, and choose one history: see \"Two histories\" in the manual.{unknown} First save that of {} with \
-         `{}`, and that of {}",
+        "Delete no data, and choose one history: see \"Two histories\" in the manual.{unknown}{user} First save that of \
+         {} with `{}`, and that of {}",
         own.names(),
         own.save(&other),
         other.names()
@@ -106,6 +125,19 @@ pub(super) fn choices(cluster: &Cluster<'_>) -> Vec<Finding> {
         finding("keep-history", Critical, summary, evidence, (&advice, &command))
     };
     vec![both, choice(&own, &other), choice(&other, &own)]
+}
+
+/// Without a user, it is unknown whether the peer is a member, so this is as serious as [`choices`].
+pub(super) fn unidentified(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let reporters = &cluster.histories.vague_reporters;
+    if reporters.is_empty() || !cluster.histories.others.is_empty() {
+        return Vec::new();
+    }
+    let summary = "a peer has another history, and the choices are unknown".to_owned();
+    let evidence = format!("the metrics of {} report it, but not which peer or revision it is", list(reporters));
+    let advice = "Delete no data, and replace no member. Repeat this check at the client URLs, with a user if \
+                  authentication is on";
+    vec![finding("other-history", Critical, summary, evidence, (advice, "ETCDCTL_USER=NAME etcdctl doctor"))]
 }
 
 /// The advice and the command that continue with one side.
@@ -155,12 +187,12 @@ pub(super) fn strangers(cluster: &Cluster<'_>) -> Vec<Finding> {
 
 /// Changes a finding so that it advises nothing that gives up either history. `None` if [`choices`] explains it.
 pub(super) fn withhold_advice(cluster: &Cluster<'_>, mut finding: Finding) -> Option<Finding> {
-    let (has_others, has_strangers) = (!cluster.histories.others.is_empty(), !cluster.histories.strangers.is_empty());
+    let has_others = !cluster.histories.others.is_empty();
     let is_corrupt = finding.code == "alarm" && finding.summary.contains("CORRUPT");
     if has_others && is_corrupt && cluster.observed().any(|(_, it)| is_stopped(it)) {
         return None;
     }
-    if (has_others || has_strangers) && (is_corrupt || DESTRUCTIVE.contains(&finding.code.as_str())) {
+    if cluster.histories.are_reported() && (is_corrupt || DESTRUCTIVE.contains(&finding.code.as_str())) {
         finding.advice = "Start members that are down, with their data. Change nothing else while another history \
                           exists. Then check again"
             .to_owned();
@@ -275,9 +307,12 @@ mod tests {
     fn a_wiped_first_member_shows_former_peers_that_it_does_not_list() {
         let mut alone = stopped(answer(1, 1, 2, vec![report(2, true), report(3, true)]));
         alone.links.clear();
-        let findings = found(&mut survey(1, &[alone]), &CHOICES);
+        let mut members = survey(1, &[alone]);
+        let findings = found(&mut members, &CHOICES);
         assert_eq!(findings[1].command, "ETCDCTL_ENDPOINTS=client1 etcdctl alarm disarm");
         assert_eq!(findings[2].command, "ETCDCTL_ENDPOINTS=URL etcdctl member replace 1 peer1");
+        let findings = crate::diagnose_at(&mut members, &[], &[("given3".to_owned(), 3)]).findings;
+        assert_eq!(findings[2].command, "ETCDCTL_ENDPOINTS=given3 etcdctl member replace 1 peer1");
     }
 
     #[test]

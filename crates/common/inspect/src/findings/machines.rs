@@ -142,7 +142,10 @@ pub(super) fn not_examined(cluster: &Cluster<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     if !cluster.has_list {
         let summary = "the member list is unknown, and so are names, learners and spare failures".to_owned();
-        let evidence = "only the metrics of the given endpoints could be read".to_owned();
+        let evidence =
+            "only the metrics of the given endpoints could be read, which show neither diverged keys nor which \
+                        peers have another history"
+                .to_owned();
         let advice =
             "If authentication is on, give a user; etcd needs a quorum for the login. Otherwise name all members";
         found.push(finding("not-examined", Note, summary, evidence, (advice, "ETCDCTL_USER=NAME etcdctl doctor")));

@@ -12,9 +12,14 @@ const REPORTED_SECONDS: f64 = 86_400.0;
 /// The kind of record that reports a loss and no repair.
 const POSSIBLE_LOSS: &str = "possible-loss";
 
+/// The last possible loss that a member has recorded.
+pub(super) fn possible_loss(observation: &Observation) -> Option<&Repair> {
+    observation.repairs.iter().find(|repair| repair.kind == POSSIBLE_LOSS)
+}
+
 pub(super) fn possible_losses(cluster: &Cluster<'_>) -> Vec<Finding> {
     let of = |(member, observation): (&MemberSurvey, &Observation)| {
-        let loss = observation.repairs.iter().find(|repair| repair.kind == POSSIBLE_LOSS)?;
+        let loss = possible_loss(observation)?;
         let age = Some(observation.counters.as_ref()?.time - loss.time).filter(|age| *age < REPORTED_SECONDS)?;
         let summary = format!("{} may have lost acknowledged writes", member.name);
         let evidence = format!(
@@ -22,8 +27,9 @@ pub(super) fn possible_losses(cluster: &Cluster<'_>) -> Vec<Finding> {
              member/repairs in its data directory has the cause",
             duration(age.max(1.0))
         );
-        let advice = "Copy the data of any member that is down before you start it, and see \"The end of a log is \
-                      lost\" in docs/guides/repair.md. Check the disk on its machine";
+        let advice = "After a snapshot, keep the file that the cause names, and see \"Copies that a member keeps\" in \
+                      docs/guides/repair.md. For a log, copy the data of any member that is down before you start it, \
+                      see \"The end of a log is lost\" there, and check the disk on its machine";
         Some(finding(POSSIBLE_LOSS, Warning, summary, evidence, (advice, "dmesg --level=err,warn")))
     };
     cluster.observed().filter_map(of).collect()

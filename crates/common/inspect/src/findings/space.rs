@@ -7,8 +7,8 @@ use proto::quoratepb::finding::Severity::{Critical, Warning};
 use proto::quoratepb::{Finding, Observation};
 use syntax::go::size::si;
 
-use super::cluster::{Cluster, HASHES, finding, replacement};
-use super::divergence::all_agree;
+use super::cluster::{Cluster, HASHES, KEEP_DATA, finding, replacement};
+use super::divergence::{all_agree, doubt};
 use crate::words::{count, duration, list};
 
 /// The shares of the quota at which a warning begins, and at which it becomes critical.
@@ -23,8 +23,8 @@ const COMPACTION_SECONDS_MAX: f64 = 86_400.0;
 const DU: &str = "etcdctl du --depth 2";
 /// The advice for an alarm CORRUPT that names no minority. A peer that showed an older history may have stopped since.
 const FIND_CORRUPT: &str = "Keep every data directory, also of members that are down. If this cluster is new, one of them \
-    may have its older data: see \"Two histories\" in the manual. Otherwise find the member whose hash differs, replace \
-    it, and run `etcdctl alarm disarm`";
+    may have its older data: see \"Two histories\" in the manual. Otherwise follow \"Members with different data\" there, \
+    and run `etcdctl alarm disarm` at its end. First compare the hashes";
 
 pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
     let mut raised: BTreeMap<AlarmType, Vec<u64>> = BTreeMap::new();
@@ -41,14 +41,15 @@ pub(super) fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
         let name = |id: &u64| if *id == 0 { "the cluster".to_owned() } else { cluster.name(*id) };
         let names: Vec<String> = ids.iter().map(name).collect();
         let replace = cluster.members.iter().find(|member| ids.contains(&member.id)).map(replacement);
-        let next = match (kind, &replace) {
-            (AlarmType::Nospace, _) => (free_space.as_str(), DU),
-            _ if ids.contains(&0) || !names_minority => (FIND_CORRUPT, HASHES),
-            (_, Some(replace)) => (
-                "Its data differs. Replace it, and disarm the alarm afterwards. Keep its old data: it may have writes that the majority lacks",
-                replace.as_str(),
-            ),
-            (_, None) => ("That member was removed. Disarm the alarm", "etcdctl alarm disarm"),
+        let doubt = doubt(cluster.members.iter().filter(|member| !ids.contains(&member.id)));
+        let differs = format!("Its data differs. {KEEP_DATA}. Replace it, and disarm the alarm afterwards");
+        let next = match (kind, &replace, &doubt) {
+            (AlarmType::Nospace, ..) => (free_space.as_str(), DU),
+            _ if ids.contains(&0) => (FIND_CORRUPT, HASHES),
+            (_, Some(_), Some(doubt)) => (doubt.as_str(), HASHES),
+            _ if !names_minority => (FIND_CORRUPT, HASHES),
+            (_, Some(replace), None) => (differs.as_str(), replace.as_str()),
+            (_, None, _) => ("That member was removed. Disarm the alarm", "etcdctl alarm disarm"),
         };
         let summary = format!("the alarm {} is active, so writes are refused", kind.as_str_name());
         finding("alarm", Critical, summary, format!("it was raised for {}", list(&names)), next)

@@ -47,7 +47,9 @@ impl Kept {
 /// If the snapshot cannot be read, or a store that [differs](Kept::Differs) cannot be copied. The call can be repeated.
 pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> Result<Kept, Fault> {
     let (own, sent) = (view.lineage(), snapshot::lineage(&read_sidecar(disk, index)?));
-    if view.revision() == FIRST_REVISION || sent.as_ref().is_some_and(|sent| own.is_ancestor_of(sent)) {
+    let is_ancestor = sent.as_ref().is_some_and(|sent| own.is_ancestor_of(sent));
+    // A lineage covers only entries. Inherited keys may have differed before them, as under etcd.
+    if view.revision() == FIRST_REVISION || (is_ancestor && !view.has_inherited_chain()) {
         return Ok(Kept::NotNeeded);
     }
     let image = Reader::open(open_snapshot(disk, index)?)?;
@@ -55,6 +57,9 @@ pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> 
     if sent.is_some_and(|sent| own.is_apart_from(&sent)) || contradicts(image, view)? {
         let path = format!("{BEFORE_SNAPSHOT}/differs-{}-{}.db", view.revision(), view.applied());
         return write(disk, &view.image()?, &path).map(|()| Kept::Differs(path));
+    }
+    if is_ancestor {
+        return Ok(Kept::NotNeeded);
     }
     Ok(keep_in_doubt(disk, view, needed_bytes).unwrap_or_else(|fault| Kept::Skipped(fault.to_string())))
 }

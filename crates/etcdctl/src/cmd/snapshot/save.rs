@@ -69,7 +69,11 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let version = download(&session, endpoint, part, &mut cancellation).await?;
     log::line("info", "saved", &[("path", &shown)]);
     if let Err(cause) = freshness {
-        let text = format!("the snapshot may be stale: {endpoint} {cause}. Save another one from a healthy voter");
+        // After a lost quorum or beside another history, this file can be the only copy.
+        let text = format!(
+            "the snapshot may be stale: {endpoint} {cause}. Keep it, because it may have writes that no other member \
+             has. If there is a healthy voter, save its snapshot under another name"
+        );
         log::line("warn", &text, &[]);
     }
     out::line(&format!("Snapshot saved at {shown}"))?;

@@ -361,7 +361,8 @@ impl Context {
 }
 
 fn log_kept(disk: &OsDisk, kept: Kept) {
-    const ADVICE: &str = "`etcdutl snapshot restore FILE --skip-hash-check` restores it (docs/guides/repair.md)";
+    const ADVICE: &str = "`etcdutl snapshot restore FILE --skip-hash-check` restores it (docs/guides/repair.md, \
+        \"Copies that a member keeps\")";
     let file = |path: String| disk.root().join(path).display().to_string();
     match kept {
         Kept::NotNeeded => {}

@@ -210,8 +210,8 @@ async fn removal_reported(handle: &Handle, mut reports: watch::Receiver<BTreeSet
         }
         tracing::error!(
             "remote-peer-id" = hex_list(&reporters),
-            advice = "stop that peer and replace it: it was probably started with --force-new-cluster, and serves a \
-                      separate copy of the data",
+            advice = "stop that peer, move its data aside and keep it, and replace it: it was probably started with \
+                      --force-new-cluster, and may have writes that exist nowhere else",
             "a peer reports that this member was removed, but a quorum confirms that it was not"
         );
         refuted = reporters;

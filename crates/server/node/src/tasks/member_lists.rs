@@ -34,8 +34,8 @@ pub async fn compare_member_lists(handle: Handle) {
                 tracing::warn!(
                     "remote-peer-id" = hex(id),
                     difference,
-                    advice =
-                        "compare all lists with `etcdctl migration status`, and replace the member whose list is wrong",
+                    advice = "compare all lists with `etcdctl migration status`, and replace the member whose list is wrong; \
+                         move its data aside and keep it",
                     "the member list of a peer differs from this member's"
                 );
             }

@@ -25,7 +25,7 @@ pub async fn check(session: &Session) -> Result<(), String> {
     let status =
         status.map_err(|error| format!("could not be checked, because it did not report its status ({error})"))?;
     match (status.leader, status.is_learner) {
-        (0, _) => Err("has no leader, so it is cut off or the cluster has no quorum".to_owned()),
+        (0, _) => Err("has no leader, so it is cut off, has another history, or the cluster has no quorum".to_owned()),
         (_, false) => confirm_voter(&client, limit).await,
         (_, true) => confirm_learner(session, status.raft_applied_index, limit / 3).await,
     }
@@ -38,6 +38,9 @@ async fn confirm_voter(client: &Client, limit: Duration) -> Result<(), String> {
             "has not confirmed its data with a leader and a quorum within {}, so it is cut off or lags behind",
             go::Duration::from(limit)
         )),
+        Err(error) if error.has_message("etcdserver: corrupt cluster") => {
+            Err("is stopped by the alarm CORRUPT, so other members may have different data".to_owned())
+        }
         Err(error) if error.code() != Some(Code::PermissionDenied) => {
             Err(format!("cannot confirm its data with a leader and a quorum ({error})"))
         }

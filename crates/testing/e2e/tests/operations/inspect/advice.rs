@@ -28,6 +28,7 @@ const EXECUTED: &[(&str, &[&str])] = &[
     ("mixed_versions_are_found", &["migration status", "migration status", "doctor"]),
     ("checks_that_were_not_possible", &["doctor", "doctor"]),
     ("a_forgotten_machine_is_a_warning", &["doctor"]),
+    ("without_a_user_another_history", &["doctor"]),
     ("a_command_without_a_leader", &["doctor"]),
     ("the_refusals_of_a_replacement", &["member replace", "member list", "member add"]),
     ("the_refusals_of_a_replacement", &["member promote"; 3]),

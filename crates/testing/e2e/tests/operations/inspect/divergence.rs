@@ -16,6 +16,12 @@ const BAD: &[&str] = &["put a bad"];
 ///
 /// The real etcd runs first, because Quorate keeps members apart that were restored from different backups.
 async fn imported(title: &str, members: &[(PathBuf, &[&str])]) -> (Cluster, Certificates) {
+    let (mut cluster, files) = on_etcd(title, members).await;
+    switch(&mut cluster, members).await;
+    (cluster, files)
+}
+
+async fn on_etcd(title: &str, members: &[(PathBuf, &[&str])]) -> (Cluster, Certificates) {
     let programs = members.iter().map(|(program, _)| program.clone()).collect();
     let (mut cluster, files) = plan(title, programs, &[&testkit::ELECTIONS[..], &[HASTY]].concat());
     for (number, (_, lines)) in members.iter().enumerate() {
@@ -26,20 +32,24 @@ async fn imported(title: &str, members: &[(PathBuf, &[&str])]) -> (Cluster, Cert
         etcdctl(&source.members[0], &format!("snapshot save {}", file.display())).await.expect(0, &[]);
         restore(&cluster, number, title, &file, Some(&etcd_3_7("etcdutl")), 0);
     }
-    let programs: Vec<_> =
-        cluster.members.iter_mut().map(|it| std::mem::replace(&mut it.program, etcd_3_7("etcd"))).collect();
+    cluster.members.iter_mut().for_each(|it| it.program = etcd_3_7("etcd"));
     cluster.start_all();
-    // The leader stops last. An election would leave a member behind, which would then get the leader's keys.
     cluster.make_leader(members.len() - 1).await;
     add_users(&cluster).await;
-    for (member, program) in cluster.members.iter_mut().zip(programs) {
-        member.terminate().await;
+    (cluster, files)
+}
+
+async fn switch(cluster: &mut Cluster, members: &[(PathBuf, &[&str])]) {
+    // The leader stops last. An election would leave a member behind, which would then get the leader's keys.
+    for (member, (program, _)) in cluster.members.iter_mut().zip(members) {
+        if member.is_running() {
+            member.terminate().await;
+        }
         std::fs::remove_file(&member.log).expect("it can be removed");
-        member.program = program;
+        member.program.clone_from(program);
         member.flags(&testkit::STABLE);
     }
-    start_with_the_first_last(&mut cluster).await;
-    (cluster, files)
+    start_with_the_first_last(cluster).await;
 }
 
 /// The first member thus finds the third as the leader.
@@ -93,9 +103,60 @@ mod with_tools {
         operator.etcdctl("put b value").await.expect(0, &[]);
         cluster.kill_all();
         cluster.start_all();
-        operator.replace(&operator.finding("diverged", summary).await, &mut cluster, 2).await;
+        let finding = operator.finding("diverged", summary).await;
+        assert!(finding.contains("aside before you replace it, and keep it"), "{finding}");
+        operator.replace(&finding, &mut cluster, 2).await;
         operator.ended("diverged").await;
         assert_eq!(testkit::appears(&cluster.members[2].client(), "a").await.value, "good");
+    }
+
+    /// m1 has the keys of m3 now, and m2 alone has the value `good`.
+    async fn expect_a_choice(cluster: &Cluster, files: &Certificates) {
+        assert_eq!(testkit::appears(&cluster.members[0].client(), "a").await.value, "bad");
+        let operator = Operator::at(&cluster.members[1], files, Style::Password);
+        let finding = operator.finding("diverged", "m1 reported a possible loss").await;
+        assert!(finding.starts_with("diverged: the members have different keys."), "{finding}");
+        let report = operator.etcdctl("doctor").await;
+        assert!(!report.expect(1, &["You have to choose"]).stdout.contains("member replace"), "{report:?}");
+
+        // The guide finds the member that still has the keys of the copy.
+        let mut copies = cluster.members[0].data.join("member/before-snapshot").read_dir().expect("a folder");
+        let copy = copies.next().expect("a copy").expect("its name");
+        assert!(copy.file_name().to_string_lossy().starts_with("differs-2-"), "{copy:?}");
+        let kept = operator.paste(&format!("etcdutl hashkv -w json {}", copy.path().display())).await.json();
+        let hashes = operator.etcdctl("endpoint hashkv --cluster --rev 2 -w json").await.json();
+        let same = hashes.as_array().expect("a list").iter().filter(|it| it["HashKV"]["hash"] == kept["hash"]);
+        assert_eq!(same.map(|it| &it["Endpoint"]).collect::<Vec<_>>(), [&cluster.members[1].client_url()]);
+    }
+
+    #[tokio::test]
+    async fn a_majority_that_a_snapshot_has_made_at_the_import_blames_nobody() {
+        let members = [GOOD, GOOD, BAD].map(|lines| (our_program(), lines));
+        let (mut cluster, files) = on_etcd("diverged-lagging", &members).await;
+        cluster.wait_for_membership().await;
+        cluster.members[0].terminate().await;
+        put(&cluster.members[2].client(), "b", "missed").await;
+        testkit::appears(&cluster.members[1].client(), "b").await;
+        switch(&mut cluster, &members).await;
+        expect_a_choice(&cluster, &files).await;
+    }
+
+    /// The lineage of m1 is then an ancestor of the leader's.
+    #[tokio::test]
+    async fn a_later_snapshot_with_other_inherited_keys_leaves_a_copy_too() {
+        let members = [GOOD, GOOD, BAD].map(|lines| (our_program(), lines));
+        let (mut cluster, files) = on_etcd("diverged-later", &members).await;
+        cluster.members[2].flags(&["--snapshot-count=20", "--snapshot-catchup-entries=10"]);
+        switch(&mut cluster, &members).await;
+        until("m1 has compared", async || cluster.members[0].output().contains(DIFFER).then_some(())).await;
+        cluster.kill_for_snapshot(0).await;
+        cluster.make_leader(2).await;
+        let client = cluster.members[2].client();
+        for _ in 0..100 {
+            put(&client, "b", "missed").await;
+        }
+        cluster.members[0].start();
+        expect_a_choice(&cluster, &files).await;
     }
 
     #[tokio::test]

@@ -1,6 +1,6 @@
 //! `doctor` shows two histories at any endpoint, and its commands keep either one.
 
-use super::support::{PATIENT, diagnosed, etcdctl, put};
+use super::support::{PATIENT, ROOT, diagnosed, enable_auth, etcdctl, put};
 use proto::quoratepb::SurveyRequest;
 use serde_json::Value;
 use testkit::manual::{Page, advised};
@@ -14,7 +14,9 @@ const CHOICES: [&str; 3] = [
 
 /// Three members that have all run, and have the key `shared`. Returns its revision too.
 async fn start(title: &str) -> (Cluster, i64) {
-    let cluster = Cluster::start(title, 3, &[&ELECTIONS[..], &["--strict-reconfig-check=false"]].concat()).await;
+    let cluster =
+        Cluster::start(title, 3, &[&ELECTIONS[..], &["--strict-reconfig-check=false", "--bcrypt-cost=4"]].concat())
+            .await;
     cluster.wait_for_membership().await;
     let revision = put(&cluster.client(), "shared", "").await;
     cluster.wait_until_consistent().await;
@@ -27,11 +29,16 @@ async fn start_without_survivor(cluster: &mut Cluster) {
     let client = cluster.client_of(&[0, 1]);
     until("they accept a write", async || client.kv().put("new", "").await.ok()).await;
     cluster.members[2].start();
+    // A `doctor` that is refused at first reads only the metrics.
+    until("m3 opens its port", async || cluster.members[2].client().metrics().await.ok()).await;
 }
 
 /// m1 and m2 have lost their data and have begun again.
 async fn second_bootstrap(title: &str) -> Cluster {
-    let (mut cluster, _) = start(title).await;
+    begin_again(start(title).await.0).await
+}
+
+async fn begin_again(mut cluster: Cluster) -> Cluster {
     // A member that is killed may not have stored that its last entry is committed.
     cluster.members[2].terminate().await;
     cluster.kill_all();
@@ -56,7 +63,8 @@ async fn findings(member: &Member, flags: &str, evidence: &str) -> [String; 3] {
 async fn save_both(page: &Page, finding: &str) -> Vec<i64> {
     let mut revisions = Vec::new();
     for line in finding.split('`').filter(|line| line.contains("snapshot save")) {
-        page.run(&format!("unset ETCDCTL_COMMAND_TIMEOUT; {line}")).await;
+        let saved = page.run(&format!("unset ETCDCTL_COMMAND_TIMEOUT; {line}")).await;
+        assert_eq!(saved.contains("may be stale"), saved.contains("Keep it"), "{saved}");
         let file = line.split(' ').find(|word| word.starts_with("history-")).expect("a file");
         let status = page.run(&format!("etcdutl snapshot status -w json {file}")).await;
         revisions.push(serde_json::from_str::<Value>(&status).expect("JSON")["revision"].as_i64().expect("a number"));
@@ -84,10 +92,9 @@ async fn replace_survivor(cluster: &mut Cluster, page: &Page, finding: &str) {
 #[tokio::test]
 async fn a_stopped_new_history_is_shown_at_every_endpoint_and_can_be_kept() {
     let mut cluster = second_bootstrap("doctor-keep-new").await;
-    let [new, _, old] = &cluster.members[..] else { unreachable!() };
+    let (new, old) = (&cluster.members[0], &cluster.members[2]);
     let evidence = "which the alarm CORRUPT has stopped; m3 has an older history at revision 2";
     let both = format!("--endpoints={} ", new.client_url());
-    // The survivor opens its port last.
     let at_old = findings(old, "", evidence).await;
     let (at_new, at_both) = tokio::join!(findings(new, "", evidence), findings(old, &both, evidence));
     assert_eq!(at_old, at_both);
@@ -104,7 +111,34 @@ async fn a_stopped_new_history_is_shown_at_every_endpoint_and_can_be_kept() {
 
     let page = Page::read(&cluster);
     assert_eq!(save_both(&page, &at_old[0]).await, [2, 2]);
+    for (member, cause) in [(new, "is stopped by the alarm CORRUPT"), (old, "has another history")] {
+        let line = format!("snapshot save {} {PATIENT}", cluster.directory.join("again.db").display());
+        etcdctl(member, &line).await.expect(0, &["may be stale", cause, "Keep it"]);
+    }
     replace_survivor(&mut cluster, &page, &at_old[1]).await;
+}
+
+#[tokio::test]
+async fn without_a_user_another_history_is_still_critical() {
+    let (cluster, _) = start("doctor-histories-users").await;
+    enable_auth(&cluster.members[2]).await;
+    let cluster = begin_again(cluster).await;
+    let (new, old) = (&cluster.members[0], &cluster.members[2]);
+    findings(old, &format!("{ROOT} "), "CORRUPT has stopped").await;
+
+    let expected = ["other-history", "no-quorum", "unreachable", "unreachable", "not-examined"];
+    let report = diagnosed(old, "", &expected).await;
+    assert!(report["summary"].as_str().is_some_and(|it| it.contains("another history")), "{report}");
+    let again = report["findings"][0]["command"].as_str().filter(|line| line.contains("doctor")).expect("a command");
+    let again = format!("unset ETCDCTL_COMMAND_TIMEOUT; {}", again.replace("NAME", "root:r"));
+    assert!(Page::read(&cluster).try_run(&again).await.expect_err("it is critical").contains("two histories"));
+
+    // Only the endpoints have the client URL of m3, in either order.
+    for (first, second) in [(new, old), (old, new)] {
+        let all = findings(first, &format!("--endpoints={} ", second.client_url()), "CORRUPT has stopped").await;
+        assert!(all[0].contains(&format!("ETCDCTL_ENDPOINTS={} ", old.client_url())), "{all:?}");
+        assert!(all[0].contains("add --user") && !all.concat().contains("=URL"), "{all:?}");
+    }
 }
 
 #[tokio::test]
