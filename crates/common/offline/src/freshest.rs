@@ -11,7 +11,7 @@ use member::log::Identity;
 use member::migration;
 use store::snapshot;
 
-use crate::location::{Location, LockTimeout, open_image, read_logs};
+use crate::location::{Defects, Location, LockTimeout, open_image, read_logs};
 use crate::{Error, histories};
 
 /// The log position and state of a data directory.
@@ -29,8 +29,8 @@ pub struct Survivor {
     pub applied: u64,
     /// The main revision at `applied`.
     pub revision: i64,
-    /// Damage in the data directory that did not affect the result.
-    pub damage: Option<String>,
+    /// What is wrong with a data directory.
+    pub defects: Defects,
     /// The number of its history, from 1. The order of the histories has no meaning.
     pub history: usize,
     /// The last revision that it is known to share with the other histories, if there are any.
@@ -73,7 +73,7 @@ pub fn freshest(dirs: &[PathBuf], lock_timeout: LockTimeout) -> Result<Vec<Survi
 fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprint), Error> {
     match Location::of(dir) {
         Location::Member(root) => {
-            let (locked, recovered, damage) = read_logs(&root, lock_timeout)?;
+            let (locked, recovered, defects) = read_logs(&root, lock_timeout)?;
             let view = locked.store.view();
             let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
             let survivor = Survivor {
@@ -83,7 +83,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
                 last_index: last.0,
                 applied: view.applied(),
                 revision: view.revision(),
-                damage,
+                defects,
                 history: 1,
                 shared_revision: None,
             };
@@ -103,7 +103,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
                 last_index: last.0,
                 applied: position.applied,
                 revision: position.revision,
-                damage: None,
+                defects: Defects::default(),
                 history: 1,
                 shared_revision: None,
             };

@@ -43,7 +43,7 @@ pub use freshest::{Survivor, freshest};
 pub use guard::check_guard;
 pub use hash_kv::hash_kv;
 pub use histories::describe_shared;
-pub use location::{Location, LockTimeout, incomplete_etcd};
+pub use location::{Defects, Location, LockTimeout, incomplete_etcd};
 pub use member::migration::{Progress, Rules};
 pub use restore::{Restore, Restored, restore};
 pub use salvage::{BUMP_MARGIN, Salvaged, salvage};

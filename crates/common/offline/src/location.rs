@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use disk::{DirectoryLock, Disk, OsDisk, Overlay};
-use member::boot::{RepairedCopy, dirs, repair};
+use member::boot::{RepairedCopy, dirs, progress, repair, tail};
 use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{Log, Recovered};
 use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN, WAL};
@@ -172,14 +172,20 @@ fn lock_store(dir: &Path, lock_timeout: LockTimeout) -> Result<(OsDisk, Vec<Dire
     Ok((disk, locks))
 }
 
-/// Opens both logs without modifying any file. Damage is repaired in memory if possible, and its description returned.
+/// What is wrong with the files of a member that could be read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Defects {
+    /// A description of damage that was repaired in memory.
+    pub damage: Option<String>,
+    /// A description of the evidence that the logs have lost their end.
+    pub loss: Option<String>,
+}
+
+/// Opens both logs without modifying any file. Damage is repaired in memory if possible.
 ///
 /// The write-ahead log may be a symlink, which copies of the data directory share. It is then locked separately, to
 /// detect a running member.
-pub(crate) fn read_logs(
-    dir: &Path,
-    lock_timeout: LockTimeout,
-) -> Result<(Locked<Overlay>, Recovered, Option<String>), Error> {
+pub(crate) fn read_logs(dir: &Path, lock_timeout: LockTimeout) -> Result<(Locked<Overlay>, Recovered, Defects), Error> {
     let (disk, _locks) = lock_store(dir, lock_timeout)?;
     let log = dir.join(dirs::LOG);
     let _lock = match std::fs::read_link(&log) {
@@ -204,8 +210,13 @@ pub(crate) fn read_logs(
         Some(RepairedCopy { store, recovered, cause }) => Ok((store, recovered, Some(cause))),
         None => Err(fault),
     });
-    let (store, recovered, damage) = opened.map_err(|fault| Error::of_member(dir, fault))?;
-    Ok((Locked { store, _owner: None, _locks }, recovered, damage))
+    let examined = opened.and_then(|(store, mut recovered, damage)| {
+        progress::raise_commit(&disk, &mut recovered)?;
+        let loss = tail::possible_loss(&disk, &recovered)?;
+        Ok((store, recovered, Defects { damage, loss }))
+    });
+    let (store, recovered, defects) = examined.map_err(|fault| Error::of_member(dir, fault))?;
+    Ok((Locked { store, _owner: None, _locks }, recovered, defects))
 }
 
 /// Locks a data directory.

@@ -23,7 +23,7 @@ use member::migration::guard;
 use store::{RestoredCluster, Settings};
 
 use crate::cluster::Cluster;
-use crate::location::{Location, LockTimeout, lock};
+use crate::location::{Defects, Location, LockTimeout, lock};
 use crate::ownership::AsOwner;
 use crate::source::Source;
 use crate::{Error, foreign, stray};
@@ -70,8 +70,8 @@ pub struct Restored {
     pub revision: i64,
     /// The compaction revision, or −1 if there is none.
     pub compacted: i64,
-    /// Damage in the data directory that did not affect the result.
-    pub damage: Option<String>,
+    /// What is wrong with a data directory.
+    pub defects: Defects,
 }
 
 /// Creates the data directory. Members restored from the same backup with the same flags form one cluster, including
@@ -119,7 +119,7 @@ fn stage(
         disk = disk.with_directory(dirs::LOG, dir.log());
         disk.link_directory(dirs::LOG).map_err(Error::file("link", &dir.log()))?;
     }
-    let damage = source.damage.clone();
+    let defects = source.defects.clone();
     let image = source.into_image(&disk)?;
     let beginning = RestoredCluster {
         members: cluster.members.clone(),
@@ -141,7 +141,7 @@ fn stage(
     }
     guard::place(&disk)?;
     let view = store.view();
-    Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted(), damage }))
+    Ok((partial, disk, Restored { cluster, revision: view.revision(), compacted: view.compacted(), defects }))
 }
 
 /// Refuses a data directory that has more than stray files, and the record of a start that was refused.

@@ -16,7 +16,7 @@ use store::{Entry, EntryKind, Settings, Store, View};
 
 use crate::Error;
 use crate::file::Backup;
-use crate::location::{Location, LockTimeout, Locked, open_image, read_logs};
+use crate::location::{Defects, Location, LockTimeout, Locked, open_image, read_logs};
 
 /// Temporary files in the staging directory.
 const IMAGE: &str = "db";
@@ -32,8 +32,8 @@ pub(crate) struct Source {
     entries: Vec<raft::Entry>,
     /// The backup, if the caller must verify its hash.
     pub(crate) unverified: Option<Arc<Backup>>,
-    /// Damage in the data directory that did not affect the result.
-    pub(crate) damage: Option<String>,
+    /// What is wrong with a data directory.
+    pub(crate) defects: Defects,
 }
 
 enum State {
@@ -55,7 +55,7 @@ impl Source {
             let applied = snapshot::position(&*backup)?.applied;
             let disk = OsDisk::new(path).map_err(Error::file("open", path))?;
             let (_, entries) = migration::entries_after(&disk, applied)?;
-            return Ok(Source { state: State::Image(backup), entries, unverified: None, damage: None });
+            return Ok(Source { state: State::Image(backup), entries, unverified: None, defects: Defects::default() });
         }
         if !skip_hash_check && !backup.has_hash() {
             let mut text = "snapshot missing hash but --skip-hash-check=false".to_owned();
@@ -65,11 +65,11 @@ impl Source {
             return Err(Error::Refused(text));
         }
         let unverified = (!skip_hash_check).then(|| backup.clone());
-        Ok(Source { state: State::Image(backup), entries: Vec::new(), unverified, damage: None })
+        Ok(Source { state: State::Image(backup), entries: Vec::new(), unverified, defects: Defects::default() })
     }
 
     fn of_member(dir: &Path, lock_timeout: LockTimeout) -> Result<Source, Error> {
-        let (locked, mut recovered, damage) = read_logs(dir, lock_timeout)?;
+        let (locked, mut recovered, defects) = read_logs(dir, lock_timeout)?;
         let (applied, _) = locked.store.applied();
         let (base, _) = recovered.base;
         if base > applied && !dir.join(member::boot::snapshot_path(base)).exists() {
@@ -83,7 +83,7 @@ impl Source {
             )));
         }
         recovered.entries.retain(|entry| entry.index > applied);
-        Ok(Source { state: State::Member(Box::new(locked)), entries: recovered.entries, unverified: None, damage })
+        Ok(Source { state: State::Member(Box::new(locked)), entries: recovered.entries, unverified: None, defects })
     }
 
     /// Returns the image with all entries applied. Temporary files are written to `disk`.

@@ -449,7 +449,12 @@ impl DiskFile for OsFile {
         if present >= len {
             return Ok(());
         }
-        os::allocate(&self.open.file, present, len).map_err(|error| self.with_path(error))
+        match os::allocate(&self.open.file, present, len) {
+            // A hole needs no space. Without one, the file would later look as if its end had been cut off.
+            Err(error) if crate::is_full(&error) => self.open.file.set_len(len),
+            allocated => allocated,
+        }
+        .map_err(|error| self.with_path(error))
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {

@@ -56,8 +56,8 @@ pub struct Opened<D: Disk> {
     pub store: Store<D>,
     /// The member and cluster that the data belongs to.
     pub identity: Identity,
-    /// The entries that are known to be committed. Store may not have applied all of them yet.
-    pub lineage: store::Lineage,
+    /// What the write-ahead log shows about the member's history.
+    pub history: history::AtStart,
     /// The file and offset at which a torn tail of the log was truncated.
     pub torn_tail: Option<(String, u64)>,
     /// A description of acknowledged writes that this start may have lost, and that no peer will bring back.
@@ -158,6 +158,7 @@ pub fn open_sized<D: Disk>(
     tail.before_resume(&disk)?;
     // A refused start must keep a torn tail. It shows a salvage that the end of the log may be lost.
     let (mut log, mut recovered) = Log::resume(disk.clone(), dirs::LOG, unopened, log_segment_bytes)?;
+    progress::raise_commit(&disk, &mut recovered)?;
     let doubt = tail.after_resume(&disk, &log)?;
     let is_cut = is_only_voter && tail.is_cut(&log)?;
     let mut possible_loss = is_cut.then(|| format!("{} was cut after index {}", dirs::LOG, recovered.end().0));
@@ -184,19 +185,20 @@ pub fn open_sized<D: Disk>(
     if let Some(committed) = doubt {
         core.doubt_tail(committed);
     }
+    let is_unused_restore = history::is_unused_restore(recovered.base.0, recovered.end().1);
     let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
     let has_unconfirmed_restriction = entries.iter().any(|entry| {
         entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
     });
-    let lineage = history::committed(store.view().lineage(), &entries, commit);
-    repair::aside::prune(&disk, &lineage);
+    let committed = history::committed(store.view().lineage(), &entries, commit);
+    repair::aside::prune(&disk, &committed);
     let lost_log_end = lost_logs.or(tail.loss);
     Ok(Opened {
         core,
         log,
         store,
         identity,
-        lineage,
+        history: history::AtStart { committed, is_unused_restore },
         torn_tail,
         possible_loss,
         lost_log_end,

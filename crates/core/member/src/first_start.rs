@@ -38,14 +38,21 @@ fn has_run<D: Disk>(disk: &D, id: MemberId) -> Result<bool, Fault> {
     Ok(files::exists(disk, HAS_RUN)? && files::read(disk, HAS_RUN)? == format!("{id:x}\n").as_bytes())
 }
 
-/// The check that the member `id` must make, if its first start is in progress. `is_strict` is `--strict-first-start`,
-/// which concerns only the members that begin a cluster.
+/// The check that the member `id` must make, if its first start is in progress. `is_strict` is `--strict-first-start`.
 ///
 /// # Errors
 /// If a disk operation fails.
 pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<Check>, Fault> {
-    let needs_all = has_run(disk, id)? || (is_strict && unconfirmed::minutes(disk)?.is_some());
-    Ok(files::exists(disk, FIRST_START)?.then(|| Check::new(needs_all)))
+    if !files::exists(disk, FIRST_START)? {
+        return Ok(None);
+    }
+    Ok(Some(match unconfirmed::minutes(disk)? {
+        // The record of any member shows that a cluster has existed, also in a directory that was copied.
+        Some(_) => Check::new(is_strict || files::exists(disk, HAS_RUN)?),
+        None if has_run(disk, id)? => Check::new(true),
+        None if is_strict => Check::of_strict_join(),
+        None => Check::new(false),
+    }))
 }
 
 /// Removes the marker durably. Call this after a read through a leader, and before peers can learn that this member

@@ -4,6 +4,7 @@
 //! nobody. Only a history that is [unconfirmed] stops serving, and only when a peer proves that it has replaced an
 //! older one.
 
+mod at_start;
 mod card;
 mod footprint;
 pub mod unconfirmed;
@@ -11,7 +12,9 @@ pub mod unconfirmed;
 use crate::core::entry::store_entry;
 use crate::ids::{Index, Term};
 use raft::Entry;
+use store::lineage::FOUNDING_TERM;
 
+pub use at_start::AtStart;
 pub use card::Card;
 pub use footprint::Footprint;
 pub use store::{Lineage, Relation};
@@ -24,6 +27,12 @@ pub fn committed(store: &Lineage, entries: &[Entry], commit: Index) -> Lineage {
         lineage.push(&store_entry(entry.clone()));
     }
     lineage
+}
+
+/// Whether a write-ahead log that begins after `base` is that of a restore, and has no entry of a leader. Its member has
+/// then never run, because it publishes its URLs only after it has applied such an entry.
+pub(crate) fn is_unused_restore(base: Index, last_term: Term) -> bool {
+    base > 0 && last_term == FOUNDING_TERM
 }
 
 /// The lineage that a write-ahead log shows by itself, from the position before `entries` up to `commit`.

@@ -250,7 +250,10 @@ impl<F: DiskFile> Applier<'_, F> {
             Command::Alarm(request) => Ok(self.alarm(request)),
             Command::Auth(request) => self.auth(entry, request),
             Command::ClusterVersion(request) => Ok(self.cluster_version(entry, request.ver.clone())),
-            Command::Attributes(request) => {
+            Command::Attributes(request, is_native) => {
+                if !is_native {
+                    self.state.lineage.end_native();
+                }
                 let attributes = request.member_attributes.clone().unwrap_or_default();
                 Ok(self.attributes(entry, request.member_id, attributes.name, attributes.client_urls)?)
             }
@@ -263,6 +266,7 @@ impl<F: DiskFile> Applier<'_, F> {
             }
             Command::Legacy(LegacyChange::ClusterVersion(version)) => Ok(self.cluster_version(entry, version.clone())),
             Command::Legacy(LegacyChange::Attributes { id, name, client_urls }) => {
+                self.state.lineage.end_native();
                 Ok(self.attributes(entry, *id, name.clone(), client_urls.clone())?)
             }
             Command::Legacy(LegacyChange::Keys(request)) => {
@@ -489,6 +493,9 @@ impl<F: DiskFile> Applier<'_, F> {
             self.change_roster(entry, ClusterChange::Attributes(id), |roster| {
                 roster.set_attributes(id, name, client_urls);
             });
+        } else {
+            // The lineage may have changed.
+            self.store_roster();
         }
         Ok(Reply::Done)
     }

@@ -29,7 +29,8 @@ pub(crate) enum Command {
     LeaseCheckpoint(pb::LeaseCheckpointRequest),
     Alarm(pb::AlarmRequest),
     ClusterVersion(mb::ClusterVersionSetRequest),
-    Attributes(mb::ClusterMemberAttrSetRequest),
+    /// With whether the lineage of that member is native.
+    Attributes(mb::ClusterMemberAttrSetRequest, bool),
     Downgrade(mb::DowngradeInfoSetRequest),
     Legacy(LegacyChange),
     Auth(Box<auth::Request>),
@@ -62,7 +63,7 @@ impl Command {
             | Command::LeaseCheckpoint(_)
             | Command::Alarm(_)
             | Command::ClusterVersion(_)
-            | Command::Attributes(_)
+            | Command::Attributes(..)
             | Command::Downgrade(_)
             | Command::Legacy(_)
             | Command::Nothing => Operation::Open,
@@ -75,8 +76,8 @@ const LEGACY_ID: u32 = 1;
 const LEGACY_V2: u32 = 2;
 const HEADER: u32 = 100;
 const DOWNGRADE_VERSION_TEST: u32 = 9900;
-/// Quorate's own field, which etcd and older builds skip: see [`with_final_ttl`].
-const FINAL_TTL: u32 = 20_001;
+/// Quorate's own field, which etcd and older builds skip: see [`with_flag`].
+const FLAG: u32 = 20_001;
 /// The field numbers of a grant, a revocation and a checkpoint.
 const LEASE_CHANGES: [u32; 3] = [8, 9, 11];
 
@@ -85,12 +86,12 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command)
     let mut rest = &data[..];
     let (mut id, mut legacy_id) = (0, 0);
     let mut caller = CallerRef::default();
-    let (mut request, mut has_final_ttl) = (None, false);
+    let (mut request, mut has_flag) = (None, false);
     while !rest.is_empty() {
         let (field, wire_type) = decode_key(&mut rest).map_err(|_| malformed())?;
         match (field, wire_type) {
             (LEGACY_ID, WireType::Varint) => legacy_id = decode_varint(&mut rest).map_err(|_| malformed())?,
-            (FINAL_TTL, WireType::Varint) => has_final_ttl = decode_varint(&mut rest).map_err(|_| malformed())? != 0,
+            (FLAG, WireType::Varint) => has_flag = decode_varint(&mut rest).map_err(|_| malformed())? != 0,
             (_, WireType::LengthDelimited) => {
                 let length = decode_varint(&mut rest).map_err(|_| malformed())?;
                 let length = usize::try_from(length).map_err(|_| malformed())?;
@@ -112,24 +113,26 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command)
     let Some((field, body)) = request else { return Err("no request".into()) };
     let id = if id == 0 { legacy_id } else { id };
     let mut command = command(field, body)?;
-    if let Command::LeaseGrant(_, is_final) = &mut command {
-        *is_final = has_final_ttl;
+    if let Command::LeaseGrant(_, flag) | Command::Attributes(_, flag) = &mut command {
+        *flag = has_flag;
     }
     Ok((id, caller, command))
 }
 
-/// Marks an encoded grant whose TTL is at least its proposer's minimum. No member raises it again, so the lease is the
-/// same with any `--election-timeout`.
-pub fn with_final_ttl(grant: &[u8]) -> Bytes {
-    let mut data = grant.to_vec();
-    uint32::encode(FINAL_TTL, &1, &mut data);
+/// Adds Quorate's own flag to an encoded request.
+///
+/// A grant has it if its TTL is at least its proposer's minimum. No member raises it again, so the lease is the same
+/// with any `--election-timeout`. A member's attributes have it if its lineage [is native](crate::Lineage::is_native).
+pub fn with_flag(request: &[u8]) -> Bytes {
+    let mut data = request.to_vec();
+    uint32::encode(FLAG, &1, &mut data);
     data.into()
 }
 
 /// The member whose name and client URLs a normal entry publishes, if any.
 pub(crate) fn published_by(data: &Bytes) -> Option<MemberId> {
     match decode(data).ok()?.2 {
-        Command::Attributes(request) => Some(request.member_id),
+        Command::Attributes(request, _) => Some(request.member_id),
         Command::Legacy(LegacyChange::Attributes { id, .. }) => Some(id),
         _ => None,
     }
@@ -223,7 +226,7 @@ fn command(field: u32, body: Bytes) -> Result<Command, String> {
         10 => Command::Alarm(read("alarm", body)?),
         11 => Command::LeaseCheckpoint(read("lease_checkpoint", body)?),
         1300 => Command::ClusterVersion(read("cluster_version_set", body)?),
-        1301 => Command::Attributes(read("cluster_member_attr_set", body)?),
+        1301 => Command::Attributes(read("cluster_member_attr_set", body)?, false),
         1302 => Command::Downgrade(read("downgrade_info_set", body)?),
         DOWNGRADE_VERSION_TEST => Command::Nothing,
         _ => match auth::Request::decode(field, &body) {

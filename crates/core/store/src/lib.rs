@@ -74,7 +74,7 @@ mod write;
 pub use admit::request_cost_bytes;
 pub use alarm::{Alarm, AlarmKind, Alarms};
 pub use apply::{Interest, Undecodable, check_decodable};
-pub use command::{ChangedLeases, leases_changed_by, may_restrict_access, with_final_ttl};
+pub use command::{ChangedLeases, leases_changed_by, may_restrict_access, with_flag};
 pub use compact::{FinishedCompaction, SweepStep};
 pub use entry::{Entry, EntryKind};
 pub use event::{Applied, AppliedEvents, ClusterChange, Event, EventKind, Events, LeaseChange, RosterChange};

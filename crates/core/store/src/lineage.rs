@@ -21,12 +21,14 @@ use crate::revision::FIRST_REVISION;
 /// How many marks are kept. A term usually has two.
 const MARKS_MAX: usize = 512;
 /// The term of a bootstrap and of a restore. It has no leader, and its entries may differ between members.
-const FOUNDING_TERM: Term = 1;
+pub const FOUNDING_TERM: Term = 1;
+/// The end of the text of a native origin.
+const NATIVE: &str = ".1";
 
 /// The position of a store, and how it got there. The default is that of an empty store.
 ///
 /// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID`, then each mark as
-/// `INDEX.TERM.REVISION.TAG`, separated by commas. An unknown origin is `0.0`.
+/// `INDEX.TERM.REVISION.TAG`, separated by commas. An unknown origin is `0.0`, and a native one ends with `.1`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
     /// The last applied entry.
@@ -47,6 +49,8 @@ struct Origin {
     revision: i64,
     /// The tag of the first request.
     id: u64,
+    /// See [`Lineage::is_native`].
+    is_native: bool,
 }
 
 /// An entry at the beginning of a term.
@@ -83,7 +87,8 @@ impl Default for Lineage {
 impl Lineage {
     /// The lineage of a store at this position that has kept no marks.
     pub fn unmarked(applied: Index, term: Term, revision: i64) -> Lineage {
-        let origin = Origin { revision: if term <= FOUNDING_TERM { revision } else { 0 }, id: 0 };
+        let is_native = term <= FOUNDING_TERM && revision != 0;
+        let origin = Origin { revision: if is_native { revision } else { 0 }, id: 0, is_native };
         Lineage { applied, term, revision, origin, marks: Arc::default() }
     }
 
@@ -137,6 +142,16 @@ impl Lineage {
     /// Whether this store knows how its history began. It does not if that was before an upgrade or an import.
     pub fn has_origin(&self) -> bool {
         self.origin.revision != 0
+    }
+
+    /// Whether every member that has run in this history has known its origin. A store without one is then a stranger.
+    pub fn is_native(&self) -> bool {
+        self.origin.is_native
+    }
+
+    /// Records that a member has run that may not know the origin, such as one of etcd or an older build.
+    pub(crate) fn end_native(&mut self) {
+        self.origin.is_native = false;
     }
 
     /// Whether it has marks. Without them, it is provably an ancestor only if it [is blank](Lineage::is_blank).
@@ -211,6 +226,7 @@ impl fmt::Display for Lineage {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Lineage { applied, term, revision, origin, marks } = self;
         write!(out, "{applied:x}.{term:x}.{revision:x},{:x}.{:x}", origin.revision, origin.id)?;
+        out.write_str(if origin.is_native { NATIVE } else { "" })?;
         marks.iter().try_for_each(|it| write!(out, ",{:x}.{:x}.{:x}.{:x}", it.index, it.term, it.revision, it.tag))
     }
 }
@@ -226,13 +242,15 @@ impl FromStr for Lineage {
     fn from_str(text: &str) -> Result<Lineage, Malformed> {
         let mut parts = text.split(',');
         let [applied, term, revision] = numbers(parts.next())?;
-        let [origin_revision, id] = numbers(parts.next())?;
+        let origin = parts.next().ok_or(Malformed)?;
+        let native = origin.strip_suffix(NATIVE).filter(|rest| rest.contains('.'));
+        let [origin_revision, id] = numbers(native.or(Some(origin)))?;
         let mark = |[index, term, revision, tag]: [u64; 4]| Mark { index, term, revision: revision.cast_signed(), tag };
         let marks: Arc<[Mark]> = parts.map(|part| numbers(Some(part)).map(mark)).collect::<Result<_, _>>()?;
         if marks.len() > MARKS_MAX || !marks.is_sorted_by(|one, two| one.index < two.index) {
             return Err(Malformed);
         }
-        let origin = Origin { revision: origin_revision.cast_signed(), id };
+        let origin = Origin { revision: origin_revision.cast_signed(), id, is_native: native.is_some() };
         Ok(Lineage { applied, term, revision: revision.cast_signed(), origin, marks })
     }
 }

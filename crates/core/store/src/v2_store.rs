@@ -77,7 +77,7 @@ impl V2Store {
     /// Whether [`V2Store::apply`] needs an entry.
     pub fn is_affected_by(entry: &Entry) -> bool {
         let is_needed =
-            |command| matches!(command, Command::Legacy(_) | Command::Attributes(_) | Command::ClusterVersion(_));
+            |command| matches!(command, Command::Legacy(_) | Command::Attributes(..) | Command::ClusterVersion(_));
         entry.kind != EntryKind::Normal || command::decode(&entry.data).is_ok_and(|(_, _, command)| is_needed(command))
     }
 
@@ -96,7 +96,7 @@ impl V2Store {
             Command::Legacy(LegacyChange::Attributes { id, name, client_urls }) => {
                 self.roster.set_attributes(id, name, client_urls);
             }
-            Command::Attributes(request) => {
+            Command::Attributes(request, _) => {
                 let attributes = request.member_attributes.unwrap_or_default();
                 self.roster.set_attributes(request.member_id, attributes.name, attributes.client_urls);
             }

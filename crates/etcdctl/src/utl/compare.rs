@@ -12,7 +12,7 @@ use crate::out;
 use crate::print::Format;
 use crate::spec::CommandSpec;
 use crate::utl::args::{WRITE_OUT, lock_timeout, paths, usage_error};
-use crate::utl::salvage::warn_of_damage;
+use crate::utl::salvage::warn_of_defects;
 use crate::utl::show::{format, table};
 
 /// The command.
@@ -34,7 +34,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     }
     let format = if WRITE_OUT.is_given(matches) { format(matches)? } else { Format::Table };
     let found = offline::freshest(&dirs, lock_timeout(matches))?;
-    found.iter().for_each(|one| warn_of_damage(&one.dir, one.damage.as_deref()));
+    found.iter().for_each(|one| warn_of_defects(&one.dir, &one.defects));
     let position = |one: &Survivor| (one.last_term, one.last_index);
     let histories = found.last().map_or(1, |last| last.history);
     let is_newest = |one: &Survivor| histories == 1 && position(one) == position(&found[0]);

@@ -12,7 +12,7 @@ use crate::out;
 use crate::spec::CommandSpec;
 use crate::utl::args::{lock_timeout, optional_path, require};
 use crate::utl::progress::reporter;
-use crate::utl::salvage::warn_of_damage;
+use crate::utl::salvage::warn_of_defects;
 
 const DATA_DIR: Flag = Flag::text("data-dir", "", "Required. The data directory of a stopped member.");
 const WAL_DIR: Flag = Flag::text("wal-dir", "", "The --wal-dir of that member. etcd must get the same one.");
@@ -33,10 +33,7 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
     let (dir, wal_dir) = (PathBuf::from(DATA_DIR.value(matches)), optional_path(&WAL_DIR, matches));
     let mut summary = None;
     let exported = offline::export(&dir, wal_dir.as_deref(), lock_timeout(matches), &reporter(), |verified| {
-        warn_of_damage(&dir, verified.damage.as_deref());
-        if let Some(loss) = &verified.loss {
-            out::warning(&format!("the export may lack acknowledged writes that only another member has: {loss}"));
-        }
+        warn_of_defects(&dir, &offline::Defects { damage: verified.damage.clone(), loss: verified.loss.clone() });
         if verified.v2_nodes > 0 {
             out::warning(&format!(
                 "etcd will not serve the keys and directories of API version 2 ({}) through that API. They remain as \

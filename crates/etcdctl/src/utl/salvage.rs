@@ -29,13 +29,16 @@ pub const COMMAND: CommandSpec = CommandSpec {
         .flags(&[OUTPUT, ALLOW_LOSS])
 };
 
-/// Warns if another command has read a data directory despite damage or a rollback.
-pub fn warn_of_damage(dir: &Path, damage: Option<&str>) {
+/// Warns if another command has read a data directory despite damage, a rollback or a lost end.
+pub fn warn_of_defects(dir: &Path, offline::Defects { damage, loss }: &offline::Defects) {
     if offline::Location::of(dir).is_rolled_back() {
         let dir = dir.display();
         out::warning(&format!(
             "{dir} was rolled back (member/rolled-back), and may lack writes that it has acknowledged"
         ));
+    }
+    if let Some(loss) = loss {
+        out::warning(&format!("{} may lack acknowledged writes: {loss}", dir.display()));
     }
     if let Some(damage) = damage {
         let dir = dir.display();

@@ -11,7 +11,7 @@ use crate::flag::{Flag, Kind};
 use crate::log;
 use crate::spec::CommandSpec;
 use crate::utl::args::{lock_timeout, paths};
-use crate::utl::salvage::warn_of_damage;
+use crate::utl::salvage::warn_of_defects;
 use crate::utl::show::{Report, format, show};
 
 /// `etcdctl` uses this flag with a different help text.
@@ -135,7 +135,7 @@ pub fn restore_with(
         bump_revision,
         lock_timeout,
     })?;
-    warn_of_damage(snapshot, restored.damage.as_deref());
+    warn_of_defects(snapshot, &restored.defects);
     log_changes(&restored, bump_revision);
     let result = [
         ("cluster-id", format!("{:x}", restored.cluster.id)),

@@ -90,7 +90,7 @@ pub fn start(
     let fatal = wiring.fatal.clone();
     let mut guard = StartGuard { fatal: fatal.clone(), inbox: wiring.inbox.clone(), log: None, is_complete: false };
     threads::on_panic(move || fatal.panicked());
-    let Opened { core, log, store, lineage, has_unconfirmed_restriction, .. } = opened;
+    let Opened { core, log, store, history, has_unconfirmed_restriction, .. } = opened;
     let committed_at_start = core.status().commit;
     // Peer traffic has its own threads, so a message wakes only one thread and busy clients do not delay heartbeats.
     // Appends are separate from the other messages, because their thread may block on the disk.
@@ -105,7 +105,7 @@ pub fn start(
     let queues = Queues { log: wiring.start_log(log)?, store, hub, keeper };
     guard.log = Some(queues.log.clone());
     let handle = Handle::new(|handle| {
-        let peers = wiring.peers(&queues, Runtimes { links: links.clone(), appends }, handle, lineage);
+        let peers = wiring.peers(&queues, Runtimes { links: links.clone(), appends }, handle, history);
         wiring.handle_parts(&queues, peers, runtime)
     });
 

@@ -35,9 +35,11 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                 Ok(cluster) if cluster.id == transport.identity.cluster_id => {
                     let (me, has_leader) =
                         (transport.identity.member_id, cluster.card.as_ref().map(|it| it.has_leader));
-                    transport
-                        .sender_filter
-                        .record(remote.id, Answer::of(me, &cluster.members, has_leader == Some(true)));
+                    transport.sender_filter.record(
+                        remote.id,
+                        Answer::of(me, &cluster.members, has_leader),
+                        &cluster.members,
+                    );
                     if let Some(me) = cluster.has_run(me) {
                         return transport.local.has_run(&url, me.clone());
                     }

@@ -5,6 +5,7 @@ use member::first_start::{Answer, Check};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use store::roster::Member;
 
 /// While enabled, accepts only the peers that have passed the check.
 #[derive(Default)]
@@ -62,10 +63,13 @@ impl SenderFilter {
         failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
     }
 
-    pub fn record(&self, id: u64, answer: Answer) {
+    pub fn record(&self, id: u64, answer: Answer, listed: &[Member]) {
         let State { check, failures, .. } = &mut *lock(&self.state);
         failures.remove(&id);
-        check.iter_mut().for_each(|check| check.record(id, answer));
+        if let Some(check) = check {
+            check.record(id, answer);
+            check.note_learners(listed);
+        }
     }
 
     pub fn record_failure(&self, id: u64, url: &str, error: &str) {

@@ -27,5 +27,6 @@ mod trail;
 mod world;
 
 pub use event::Event;
+pub use operator::Past;
 pub use options::{Mutant, Options};
 pub use record::{Counts, Rule};

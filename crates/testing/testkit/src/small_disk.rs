@@ -72,6 +72,14 @@ impl SmallDisk {
         while file.write_all(&[0; 4096]).is_ok() {}
     }
 
+    /// Like `fill`, but leaves up to this many bytes free.
+    pub fn fill_except(&self, bytes: u64) {
+        self.fill();
+        let file = File::options().write(true).open(self.filler()).expect("the filler exists");
+        let len = file.metadata().expect("the filler exists").len();
+        file.set_len(len.saturating_sub(bytes)).expect("the filler can shrink");
+    }
+
     /// Undoes `fill`.
     pub fn free(&self) {
         std::fs::remove_file(self.filler()).expect("the filler can be removed");

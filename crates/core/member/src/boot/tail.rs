@@ -124,6 +124,15 @@ pub fn conclude<D: Disk>(disk: &D, doubt: Doubt) -> Result<(), Fault> {
     }
 }
 
+/// A description of the evidence that `log`, of a stopped member, has lost its end.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn possible_loss<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<String>, Fault> {
+    let loss = Progress::missing_from(disk, log)?.map(|(_, loss)| loss);
+    Ok(loss.or(is_unsettled(disk)?.then(|| "a crash has torn the end of its log".to_owned())))
+}
+
 /// Whether a start has found that the log may have lost entries, and no peer has shown otherwise.
 pub(crate) fn is_unsettled<D: Disk>(disk: &D) -> Result<bool, Fault> {
     Ok(files::exists(disk, TAIL_IN_DOUBT)? || files::exists(disk, POSSIBLE_LOSS)?)

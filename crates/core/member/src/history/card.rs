@@ -22,6 +22,9 @@ pub struct Card {
     pub has_leader: bool,
     /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`Card::new`] does not set it.
     pub is_confirmed: bool,
+    /// See [`is_unused_restore`](super::is_unused_restore). [`Card::new`] does not set it, and the text omits it: by the
+    /// time that a peer reads the text, this member may have run.
+    pub is_unused_restore: bool,
     /// Whether it has served in this history.
     has_run: bool,
     /// The initial members that have not. Empty while this member itself catches up.
@@ -35,24 +38,33 @@ impl Card {
         // Only an initial member has a name before it has run.
         let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
         let awaited = awaited.filter(|_| has_run || lineage.is_fresh_restore()).map(|member| member.id).collect();
-        Card { id, lineage, has_leader, is_confirmed: false, has_run, awaited }
+        Card { id, lineage, has_leader, is_confirmed: false, is_unused_restore: false, has_run, awaited }
     }
 
     /// Compares the histories of two members with the same cluster id.
     ///
     /// A cluster that began before an upgrade or an import has no marks as early as those of a new one. An initial
     /// member that has served, although the other side still waits for its first start, then counts as apart, unless
-    /// it waits for that side too.
+    /// it waits for that side too. So does any member that lacks an origin and is ahead of a
+    /// [native](Lineage::is_native) history, because it could win an election there.
     ///
     /// A member that has bootstrapped is apart from a restored one. It has nothing to lose, but its log ends at the
     /// index and term of the restore. Raft would append to it, and the member would serve without the backup.
+    ///
+    /// A member that was restored again is apart from those that have seen it run, even if their history began with the
+    /// same backup. They would undo the restore. Only its own card shows that.
     pub fn relation(&self, other: &Card) -> Relation {
         let surprises = |one: &Card, other: &Card| {
             let is_awaited = one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
-            is_awaited && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
+            let is_ahead = one.has_run && one.lineage.is_native() && one.lineage.applied < other.lineage.applied;
+            (is_awaited || is_ahead) && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
         };
         let lacks_backup = |one: &Lineage, other: &Lineage| one.is_blank() && one.applied > 0 && other.is_restored();
-        if lacks_backup(&self.lineage, &other.lineage) || lacks_backup(&other.lineage, &self.lineage) {
+        let is_restored_again = self.is_unused_restore && other.has_run && !other.awaited.contains(&self.id);
+        if is_restored_again
+            || lacks_backup(&self.lineage, &other.lineage)
+            || lacks_backup(&other.lineage, &self.lineage)
+        {
             return Relation::Apart { shared: None };
         }
         match self.lineage.relation(&other.lineage) {
@@ -75,6 +87,7 @@ impl Card {
             has_run: words.next()? == "1",
             has_leader: words.next()? == "1",
             is_confirmed: words.next()? == "1",
+            is_unused_restore: false,
             awaited: words.next()?.split('-').filter(|hex| !hex.is_empty()).map(id).collect::<Option<_>>()?,
             lineage: words.next()?.parse().ok()?,
         })
@@ -126,10 +139,19 @@ mod tests {
     }
 
     #[test]
+    fn an_upgraded_member_is_apart_from_a_shorter_history_in_which_no_older_build_has_run() {
+        let new = Card::new(1, new_history(), &roster(&[1, 2, 3]), true);
+        for old in [upgraded(3), upgraded(4)] {
+            assert_eq!([new.relation(&old), old.relation(&new)], [Relation::Apart { shared: None }; 2]);
+        }
+    }
+
+    #[test]
     fn a_member_that_catches_up_with_an_upgraded_cluster_is_not_apart() {
         let joining = Card::new(4, new_history(), &roster(&[]), true);
         assert_eq!(joining.relation(&upgraded(3)), Relation::Unknown);
-        let lagging = Card::new(1, new_history(), &roster(&[1, 2, 3]), true);
+        let mixed = new_history().to_string().replacen(".1,4.", ",4.", 1).parse().unwrap();
+        let lagging = Card::new(1, mixed, &roster(&[1, 2, 3]), true);
         assert_eq!(lagging.relation(&upgraded(4)), Relation::Unknown);
         // The others were restored with it, and have run on an older build.
         let late = Card::new(3, Lineage::unmarked(3, 1, 50), &roster(&[]), false);
@@ -146,6 +168,16 @@ mod tests {
         assert_eq!(bootstrapped.relation(&restored), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&bootstrapped), Relation::Apart { shared: None });
         assert_eq!(Card::default().relation(&restored), Relation::Same);
+    }
+
+    #[test]
+    fn a_restore_is_apart_from_its_own_continuation_only_if_it_has_run_there() {
+        let restored =
+            Card { is_unused_restore: true, ..Card::new(3, Lineage::unmarked(3, 1, 1), &roster(&[]), false) };
+        let running = |ran| Card::new(1, new_history(), &roster(ran), true);
+        assert_eq!(restored.relation(&running(&[1, 2, 3])), Relation::Apart { shared: None });
+        assert_eq!(restored.relation(&running(&[1, 2])), Relation::Same);
+        assert_eq!(restored.relation(&running(&[])), Relation::Same);
     }
 
     #[test]

@@ -59,8 +59,7 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
         damage = Some(cause);
         Ok::<_, Fault>((store, recovered))
     })?;
-    let loss = boot::progress::Progress::missing_from(disk, &recovered)?.map(|(_, loss)| loss);
-    let loss = loss.or(boot::tail::is_unsettled(disk)?.then(|| "a crash has torn the end of its log".to_owned()));
+    let loss = boot::tail::possible_loss(disk, &recovered)?;
     let (store, Recovered { identity, hard_state, entries, .. }) = apply_committed(store, recovered)?;
     let view = store.view();
     if view.roster().get(identity.member_id).is_none() || exists(disk, dirs::FIRST_START)? {

@@ -94,7 +94,7 @@ pub enum Objection {
 /// Ask this before files are replaced. `own` are the [cards of the member's files](crate::boot::repair::Contents::cards),
 /// and `peers` those that members of its cluster have shown. One peer suffices, because it may be the one that leads.
 pub fn objection(own: &[Card], peers: &[Card]) -> Option<Objection> {
-    if own.first().is_some_and(|card| card.lineage.is_fresh_restore()) {
+    if own.first().is_some_and(|card| card.is_unused_restore || card.lineage.is_fresh_restore()) {
         return Some(Objection::Restored);
     }
     // A bootstrap is apart from a restore, but has nothing to lose.

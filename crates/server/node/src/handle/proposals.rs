@@ -198,13 +198,14 @@ impl Handle {
     #[inline]
     fn prepare(&self, mut request: InternalRaftRequest) -> Result<Proposal, Error> {
         v2_expiry::check(&request, || self.view())?;
-        let is_grant = request.lease_grant.is_some();
+        let has_flag = request.lease_grant.is_some()
+            || (request.cluster_member_attr_set.is_some() && self.view().lineage().is_native());
         if let Some(grant) = &mut request.lease_grant {
             grant.ttl = grant.ttl.max(store::Settings::lease_seconds_min_for(self.0.settings.election_timeout));
         }
         let mut proposal = Proposal::new(self.next_id(), request, None);
-        if is_grant {
-            proposal.data = store::with_final_ttl(&proposal.data);
+        if has_flag {
+            proposal.data = store::with_flag(&proposal.data);
         }
         if proposal.data.len() > self.0.settings.max_request_bytes {
             return Err(Refusal::RequestTooLarge.into());

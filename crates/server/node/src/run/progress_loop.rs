@@ -75,7 +75,7 @@ impl Context {
             return Ok(());
         }
         let progress = Progress::of(&self.disk, self.identity, &self.view.load());
-        if progress.applied.0 > 0 && *written != Some(progress) {
+        if progress.applied.0 > 0 && written.as_ref() != Some(&progress) {
             progress.write(&self.disk)?;
             *written = Some(progress);
         }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use disk::{Disk, DiskFile, OsDisk};
 use member::boot::{self, ReceivedSnapshots};
 use member::core::{Input, Status};
-use member::history::{Card, Lineage};
+use member::history::{AtStart, Card};
 use peer::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
 };
@@ -38,8 +38,7 @@ pub struct LocalMember {
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
     /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
-    /// The entries that were known to be committed at the start. Store may take some time to apply them.
-    pub lineage_at_start: Lineage,
+    pub history: AtStart,
     pub status: Arc<ArcSwap<Status>>,
     /// Serves the lease, promotion and downgrade requests of peers.
     pub handle: WeakHandle,
@@ -146,10 +145,7 @@ impl Local for LocalMember {
 
     fn card(&self) -> Card {
         let (view, status) = (self.view.load(), self.status.load());
-        let lineage =
-            if view.applied() < self.lineage_at_start.applied { &self.lineage_at_start } else { view.lineage() };
-        let mut card =
-            Card::new(status.id, lineage.clone(), view.roster(), status.leader != 0 && !status.leader_is_silent);
+        let mut card = self.history.card(status.id, &view, status.leader != 0 && !status.leader_is_silent);
         card.is_confirmed = self.handle.upgrade().is_ok_and(|handle| handle.is_confirmed());
         card
     }
@@ -318,7 +314,7 @@ mod tests {
             received: Arc::default(),
             removed: tokio::sync::watch::Sender::default(),
             has_run: tokio::sync::watch::channel(None).0,
-            lineage_at_start: Lineage::default(),
+            history: AtStart::default(),
             status: Arc::default(),
             handle: WeakHandle::default(),
         }

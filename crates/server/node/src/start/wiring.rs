@@ -17,6 +17,7 @@ use arc_swap::ArcSwap;
 use auth::{self, Passwords, Tokens};
 use disk::{BackgroundGuard, OsDisk};
 use member::core::{Core, Status};
+use member::history::AtStart;
 use member::hub;
 use member::ids::{IdGenerator, Index};
 use member::log::{Log, LogReader};
@@ -29,8 +30,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use store::Store;
 use store::roster::Member;
-use store::{Lineage, Store};
 use tokio::runtime;
 use tokio::sync::{oneshot, watch};
 
@@ -236,7 +237,7 @@ impl Wiring {
     }
 
     /// Creates the peer transport, without any links yet.
-    pub fn peers(&self, queues: &Queues, runtimes: Runtimes, handle: WeakHandle, lineage: Lineage) -> Peers {
+    pub fn peers(&self, queues: &Queues, runtimes: Runtimes, handle: WeakHandle, history: AtStart) -> Peers {
         let local = LocalMember {
             inbox: self.inbox.clone(),
             log: queues.log.clone(),
@@ -247,7 +248,7 @@ impl Wiring {
             has_run: self.has_run.clone(),
             parts: AtomicU64::new(0),
             received: Arc::default(),
-            lineage_at_start: lineage,
+            history,
             status: self.latest_status.clone(),
             handle,
         };

@@ -8,6 +8,7 @@ use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use store::lineage::FOUNDING_TERM;
 use store::roster::Member;
 use syntax::{Url, Version};
 use tokio::sync::watch;
@@ -63,7 +64,14 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
     };
     let mut changes = handle.status_changes();
     loop {
-        match handle.propose(request.clone()).await {
+        let attempt = async {
+            // Once peers know that a restored member has run, a log without an entry of a leader means another restore.
+            if handle.view().term() <= FOUNDING_TERM {
+                handle.linearizable().await?;
+            }
+            handle.propose(request.clone()).await
+        };
+        match attempt.await {
             Ok(_) => {
                 tracing::info!(
                     local_member_id = format!("{:x}", handle.settings().member_id),

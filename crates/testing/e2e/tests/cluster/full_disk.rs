@@ -257,6 +257,22 @@ mod privileged {
 
     /// The disk has free space but no free inodes. Both logs try to create a segment after 64 MB.
     #[tokio::test]
+    async fn a_log_that_could_not_be_preallocated_does_not_look_cut() {
+        let mut cluster = Cluster::plan("full-not-cut", 1, &[]);
+        let member = &mut cluster.members[0];
+        let disk = SmallDisk::mount(&member.data, "size=80m");
+        disk.attach_to(member);
+        disk.fill_except(8 << 20);
+        for _ in 0..2 {
+            member.start();
+            until_accepted(&member.client()).await;
+            member.kill();
+            disk.fill_except(80 << 20);
+        }
+        assert!(!member.output().contains("may be lost"), "{}", member.output());
+    }
+
+    #[tokio::test]
     async fn without_free_inodes_the_logs_keep_their_current_segments() {
         const STORE: &str = "member/store";
         const LOG: &str = "member/log";

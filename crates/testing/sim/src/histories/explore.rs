@@ -5,7 +5,7 @@
 
 use super::event::Event;
 use super::machine::Flags;
-use super::operator::Origin;
+use super::operator::{Origin, Past};
 use super::options::Options;
 use super::record::Counts;
 use super::trail::hash_of;
@@ -40,15 +40,17 @@ pub enum Schedule {
 pub struct Setting {
     /// When the members run.
     pub schedule: Schedule,
-    /// Whether the cluster has grown from machine 0 and has kept its whole log. Otherwise it has begun with all three.
-    pub is_grown: bool,
+    /// How the cluster has come about. Unless it was founded, it has kept its whole log.
+    pub past: Past,
 }
 
 impl Setting {
     /// Every setting.
     pub fn all() -> impl Iterator<Item = Setting> {
         let schedules = [Schedule::Rolling, Schedule::Absent, Schedule::Outage];
-        [false, true].into_iter().flat_map(move |is_grown| schedules.map(|schedule| Setting { schedule, is_grown }))
+        [Past::Founded, Past::Grown, Past::Imported]
+            .into_iter()
+            .flat_map(move |past| schedules.map(|schedule| Setting { schedule, past }))
     }
 
     /// The events that can occur.
@@ -59,13 +61,13 @@ impl Setting {
 
     /// The machines that have the same role.
     fn interchangeable(self) -> Range<usize> {
-        usize::from(self.is_grown)..if self.schedule == Schedule::Rolling { MACHINES } else { LAST }
+        usize::from(self.past != Past::Founded)..if self.schedule == Schedule::Rolling { MACHINES } else { LAST }
     }
 
     fn root(self, options: Options) -> State {
-        let Setting { schedule, is_grown } = self;
+        let (Setting { schedule, past }, is_grown) = (self, self.past != Past::Founded);
         let origin =
-            Origin { seed: 1, machines: MACHINES, is_grown, keeps_log: [is_grown, !is_grown], flags: Flags::default() };
+            Origin { seed: 1, machines: MACHINES, past, keeps_log: [is_grown, !is_grown], flags: Flags::default() };
         let mut world = World::established(origin, options);
         if schedule != Schedule::Rolling {
             world.apply(Event::Stop(LAST));
@@ -124,8 +126,8 @@ impl Setting {
 
 impl fmt::Display for Setting {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let schedule = format!("{:?}", self.schedule).to_lowercase();
-        write!(out, "{}{schedule}", if self.is_grown { "grown-" } else { "" })
+        let name = format!("{:?}-{:?}", self.past, self.schedule).to_lowercase();
+        out.write_str(name.trim_start_matches("founded-"))
     }
 }
 

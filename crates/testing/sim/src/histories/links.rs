@@ -77,7 +77,9 @@ impl World {
     /// Whether the member at `at` refuses the card of `sender`.
     fn finds_apart(&mut self, at: usize, sender: usize) -> bool {
         let (sent, is_mutant) = (self.running(sender).cards().1.clone(), self.has_mutant(Mutant::ComparesPositions));
-        let (own, _) = self.running(at).cards();
+        let forgets_restore = self.has_mutant(Mutant::ForgetsRestore);
+        let (own, own_sent) = self.running(at).cards();
+        let own = if forgets_restore { own_sent } else { own };
         let is_apart = matches!(own.relation(&sent), Relation::Apart { .. })
             || is_mutant && own.lineage.applied > sent.lineage.applied + 1;
         if is_apart {
@@ -99,7 +101,7 @@ impl World {
             if asked.is_empty() || peer.identity.cluster_id != own.identity.cluster_id {
                 continue;
             }
-            let answer = Answer::of(own.id(), &peer.list(), peer.has_leader());
+            let answer = Answer::of(own.id(), &peer.list(), Some(peer.has_leader()));
             if answer == Answer::HasRun {
                 let (disk, id) = (own.disk.clone(), own.id());
                 self.remember_run(at, &disk, id);
@@ -108,8 +110,10 @@ impl World {
             if self.has_mutant(Mutant::NeverBeginsAnew) && self.state.record.has_writes() && !peer.has_leader() {
                 continue;
             }
+            let listed = peer.list();
             let check = self.running(at).first_start.as_mut().expect("the first start is in progress");
             asked.into_iter().for_each(|id| check.record(id, answer));
+            check.note_learners(&listed);
         }
     }
 

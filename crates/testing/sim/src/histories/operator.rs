@@ -8,8 +8,10 @@ use super::trail::{Trail, hash_of};
 use super::world::{State, World};
 use crate::damage::Damage;
 use fastrand::Rng;
+use member::Fault;
 use member::boot::{self, dirs};
 use member::core::Input;
+use member::migration::{Source, export, import};
 use member::rejoin::Change;
 use prost::Message as _;
 use proto::raftpb::{ConfChange, ConfChangeType};
@@ -23,13 +25,23 @@ const TWIN_WRITES: u16 = 1_000;
 /// The machine of a learner that never starts.
 const SPARE: usize = 9;
 
+/// What has happened to a cluster before the events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Past {
+    /// It has begun with all its members.
+    Founded,
+    /// It has grown from machine 0, beside a spare learner.
+    Grown,
+    /// It has grown, and then all members were exported and imported. Like an upgraded one, it has no origin.
+    Imported,
+}
+
 /// How a cluster has begun.
 #[derive(Clone, Copy, Debug)]
 pub struct Origin {
     pub seed: u64,
     pub machines: usize,
-    /// Whether it has grown from machine 0, beside a spare learner.
-    pub is_grown: bool,
+    pub past: Past,
     pub keeps_log: [bool; 2],
     pub flags: Flags,
 }
@@ -38,6 +50,10 @@ impl World {
     /// A healthy cluster that has taken writes before and after a backup.
     pub fn established(origin: Origin, options: Options) -> World {
         let mut world = World::found(origin, options, 0);
+        if origin.past == Past::Imported {
+            world.machines().for_each(|at| world.import(at).expect("a healthy member is exported and imported"));
+            world.run_phase();
+        }
         world.back_up(0);
         world.run_phase();
         let twin =
@@ -49,11 +65,8 @@ impl World {
         world
     }
 
-    fn found(
-        Origin { seed, machines, is_grown, keeps_log, flags }: Origin,
-        options: Options,
-        last_write: u16,
-    ) -> World {
+    fn found(Origin { seed, machines, past, keeps_log, flags }: Origin, options: Options, last_write: u16) -> World {
+        let is_grown = past != Past::Founded;
         let founders = if is_grown { 1 } else { machines };
         let machines = (0..machines).map(|at| Machine { flags, is_on: at < founders, ..Machine::default() }).collect();
         let mut record = Record::default();
@@ -80,6 +93,22 @@ impl World {
         assert!(world.machines().all(is_whole), "the cluster has formed");
         world.state.record.counts.cases = 0;
         world
+    }
+
+    fn import(&mut self, at: usize) -> Result<(), Fault> {
+        let identity = self.running(at).identity;
+        self.kill(at);
+        let Machine { directory, flags, .. } = &mut self.state.machines[at];
+        let disk = directory.to_disk();
+        export::stage(&disk, &|_| {})?;
+        export::commit(&disk)?;
+        export::finish(&disk)?;
+        import::convert(&disk, &Source::read(&disk, flags.learners_max())?, flags.store_settings(identity), &|_| {})?;
+        import::finish(&disk)?;
+        // The replaced files would count as copies of the writes.
+        let in_use = [dirs::LOG, dirs::STORE].into_iter().flat_map(|dir| crate::damage::copy(&disk, dir));
+        directory.set_files(in_use.collect());
+        Ok(())
     }
 
     /// Carries out an event. Returns false if it has no effect. The files must have been saved.

@@ -36,11 +36,17 @@ pub enum Mutant {
     NeverBeginsAnew,
     /// A rejoin deletes the files that it replaces, whatever their history is.
     DeletesOldFiles,
+    /// Only the two logs have the marks of a history.
+    RecordsNoMarks,
+    /// A member that was restored again looks like one that starts late.
+    ForgetsRestore,
+    /// Each history looks as if an older build had run in it.
+    NeverNative,
 }
 
 impl Mutant {
     /// Every mutant.
-    pub const ALL: [Mutant; 12] = [
+    pub const ALL: [Mutant; 15] = [
         Mutant::IgnoresCards,
         Mutant::IgnoresCardOfSnapshot,
         Mutant::IgnoresStrictStart,
@@ -53,5 +59,8 @@ impl Mutant {
         Mutant::ComparesPositions,
         Mutant::NeverBeginsAnew,
         Mutant::DeletesOldFiles,
+        Mutant::RecordsNoMarks,
+        Mutant::ForgetsRestore,
+        Mutant::NeverNative,
     ];
 }

@@ -6,10 +6,11 @@ use super::trail::Trail;
 use crate::member::Content;
 use disk::{Disk as _, SimDisk};
 use member::Fault;
+use member::boot::progress::Progress;
 use member::boot::{self, Opened};
 use member::core::{Applied, Apply, Core, Input, Outputs};
 use member::first_start::Check;
-use member::history::{Card, Lineage, unconfirmed};
+use member::history::{AtStart, Card, Lineage, unconfirmed};
 use member::ids::{IdGenerator, MemberId};
 use member::log::{Identity, Log};
 use raft::{Message, Role, SnapshotMeta};
@@ -26,8 +27,9 @@ pub struct Process {
     log: Log<SimDisk>,
     store: Store<SimDisk>,
     pub view: View<SimDisk>,
-    /// The committed entries at the start, until the store has reached them.
-    opened: Lineage,
+    history: AtStart,
+    /// Whether it writes `member/progress`.
+    pub records_progress: bool,
     /// The last card, and what its peers read from its text.
     card: Option<(Card, Card)>,
     pub ids: IdGenerator,
@@ -47,7 +49,7 @@ pub struct Process {
 
 impl Process {
     pub fn new(disk: SimDisk, opened: Opened<SimDisk>, incarnation: u64) -> Process {
-        let Opened { core, log, store, identity, lineage, .. } = opened;
+        let Opened { core, log, store, identity, history, .. } = opened;
         Process {
             identity,
             disk,
@@ -55,7 +57,8 @@ impl Process {
             log,
             view: store.view(),
             store,
-            opened: lineage,
+            history,
+            records_progress: true,
             card: None,
             ids: IdGenerator::new(identity.member_id, incarnation),
             join_members: Vec::new(),
@@ -111,14 +114,14 @@ impl Process {
     }
 
     pub fn lineage(&self) -> &Lineage {
-        if self.view.applied() < self.opened.applied { &self.opened } else { self.view.lineage() }
+        self.history.lineage(&self.view)
     }
 
     /// Its card, and the one that its peers receive.
     pub fn cards(&mut self) -> &(Card, Card) {
         let now = (self.lineage().applied, self.has_leader());
         if self.card.as_ref().is_none_or(|(card, _)| (card.lineage.applied, card.has_leader) != now) {
-            let card = Card::new(self.id(), self.lineage().clone(), self.roster(), now.1);
+            let card = self.history.card(self.id(), &self.view, now.1);
             let sent = Card::parse(&card.to_string()).expect("the text of a card is valid");
             self.card = Some((card, sent));
         }
@@ -210,6 +213,9 @@ impl Process {
         self.core.step(Input::Applied(Applied { index, changes, data_bytes: 0 }));
         if index == self.store.durable() || index >= self.store.durable() + SYNC_ENTRIES {
             self.core.step(Input::Synced(self.store.sync()?));
+            if self.records_progress {
+                Progress::of(&self.disk, self.identity, &self.view).write(&self.disk)?;
+            }
         }
         Ok(())
     }

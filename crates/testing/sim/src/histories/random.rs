@@ -2,7 +2,7 @@
 
 use super::event::Event;
 use super::machine::Flags;
-use super::operator::Origin;
+use super::operator::{Origin, Past};
 use super::options::Options;
 use super::record::Counts;
 use super::world::World;
@@ -20,8 +20,13 @@ pub fn run(seed: u64, options: Options) -> Counts {
     let rng = &mut Rng::with_seed(seed);
     let machines = if seed.is_multiple_of(2) { 3 } else { 5 };
     let flags = Flags { is_strict: rng.u8(..3) == 0, auto_rejoin: rng.bool(), ..Flags::default() };
-    let origin =
-        Origin { seed, machines, is_grown: rng.u8(..3) == 0, keeps_log: [rng.u8(..3) == 0, rng.bool()], flags };
+    let origin = Origin {
+        seed,
+        machines,
+        past: if rng.u8(..3) == 0 { Past::Grown } else { Past::Founded },
+        keeps_log: [rng.u8(..3) == 0, rng.bool()],
+        flags,
+    };
     let mut world = World::established(origin, options);
     world.note(format_args!("{origin:?}"));
     // A run that repeats few kinds of mistakes makes them on a majority more often.
@@ -47,7 +52,7 @@ pub fn run(seed: u64, options: Options) -> Counts {
 /// # Panics
 /// If the run breaks a rule.
 pub fn run_phases(seed: u64, phases: &[Vec<Event>]) -> Counts {
-    let origin = Origin { seed, machines: 3, is_grown: false, keeps_log: [true; 2], flags: Flags::default() };
+    let origin = Origin { seed, machines: 3, past: Past::Founded, keeps_log: [true; 2], flags: Flags::default() };
     let mut world = World::established(origin, Options::default());
     for events in phases {
         for &event in events {

@@ -1,12 +1,13 @@
 //! The checkers. They compare what the members do with the [trails](Trail) and the bytes on the disks.
 
-use super::machine::{Writes, is_at, key};
+use super::machine::{Writes, initial_cluster, is_at, key};
 use super::process::Process;
 use super::record::{Rule, require};
 use super::trail::Trail;
 use super::world::{Link, World};
 use raft::MessageKind;
 use store::AlarmKind;
+use store::roster::Member;
 
 /// A receiver before a message arrives.
 #[derive(Clone, Copy)]
@@ -21,7 +22,15 @@ impl World {
     }
 
     fn differ(&self, one: usize, other: usize) -> bool {
-        self.trail(one).differs_from(self.trail(other))
+        self.would_replace(one, other) || self.would_replace(other, one)
+    }
+
+    /// Whether the data of `from` would mix with that of `to`, or undo its restore.
+    fn would_replace(&self, from: usize, to: usize) -> bool {
+        let id = self.process(to).map(Process::id);
+        let is_receiver = |member: &Member| id.map_or_else(|| is_at(member, to), |id| member.id == id);
+        let (sent, own) = (self.trail(from), self.trail(to));
+        sent.differs_from(own) || (own.is_fresh_restore() && sent.ran.iter().any(is_receiver))
     }
 
     fn progress(&self, at: usize) -> (u64, u64) {
@@ -39,7 +48,7 @@ impl World {
     }
 
     pub fn check_image(&self, from: usize, to: usize) {
-        let is_foreign = self.trail(to).has_data() && self.differ(from, to);
+        let is_foreign = self.trail(to).has_data() && self.would_replace(from, to);
         require(Rule::NoExchange, !is_foreign, format_args!("m{to} is repaired from m{from} of another history"));
     }
 
@@ -91,7 +100,13 @@ impl World {
         let is_blank = |at: usize| {
             self.directory(at).writes.is_empty() && self.process(at).is_none_or(|it| it.join_members.is_empty())
         };
-        let is_stuck = is_empty && has_founders && self.machines().all(is_blank);
+        // Copies of one empty member have one id, and so no quorum.
+        let is_own = |at: usize| {
+            let stored = member::boot::identity(&self.directory(at).to_disk()).ok().flatten();
+            stored.is_none_or(|stored| stored == initial_cluster(at, self.state.founders).0)
+        };
+        let is_stuck =
+            is_empty && has_founders && self.machines().all(is_blank) && (0..self.state.founders).all(is_own);
         require(Rule::NoOutage, !is_stuck, format_args!("empty members do not begin anew"));
         self.state.record.counts.cases += 1;
     }

@@ -80,7 +80,9 @@ impl World {
         if !own.has_published() {
             let attributes = Attributes { name: format!("m{at}"), client_urls: vec![format!("http://m{at}:2379")] };
             let set = ClusterMemberAttrSetRequest { member_id: own.id(), member_attributes: Some(attributes) };
-            self.propose(at, InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() });
+            let request = InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
+            let is_native = own.view.lineage().is_native() && !self.has_mutant(Mutant::NeverNative);
+            self.propose_flagged(at, request, is_native);
         }
     }
 

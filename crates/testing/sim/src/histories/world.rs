@@ -160,15 +160,16 @@ impl World {
             let ttl = if is_final { self.state.machines[at].flags.lease_seconds_min() } else { 1 };
             let grant = LeaseGrantRequest { id: self.state.record.next_write().into(), ttl };
             let request = InternalRaftRequest { lease_grant: Some(grant), ..Default::default() };
-            self.call(at, |id| {
-                let plain = Proposal::new(id, request, None);
-                Input::Propose(if is_final {
-                    Proposal { data: store::with_final_ttl(&plain.data), ..plain }
-                } else {
-                    plain
-                })
-            });
+            self.propose_flagged(at, request, is_final);
         }
+    }
+
+    /// Proposes a request, with or without [Quorate's flag](store::with_flag).
+    pub fn propose_flagged(&mut self, at: usize, request: InternalRaftRequest, has_flag: bool) {
+        self.call(at, |id| {
+            let plain = Proposal::new(id, request, None);
+            Input::Propose(if has_flag { Proposal { data: store::with_flag(&plain.data), ..plain } } else { plain })
+        });
     }
 
     /// Runs the members until nothing changes. With `has_load`, each leader takes writes as soon as it can, and so

@@ -20,6 +20,9 @@ const MUTANTS: [(Mutant, Rule, &str); Mutant::ALL.len()] = [
     (Mutant::ComparesPositions, Rule::NoOutage, "absent strict"),
     (Mutant::NeverBeginsAnew, Rule::NoOutage, "rolling wipe0 wipe1 wipe2"),
     (Mutant::DeletesOldFiles, Rule::Kept, "rolling rejoin force0 damage0"),
+    (Mutant::RecordsNoMarks, Rule::NoExchange, "absent copy02 damage0 damage1 rollback0"),
+    (Mutant::ForgetsRestore, Rule::NoExchange, "rolling restore0 restore1 restore2 restore0"),
+    (Mutant::NeverNative, Rule::NoExchange, "imported-absent twin0"),
 ];
 
 #[track_caller]
@@ -96,4 +99,9 @@ fn a_restored_member_is_not_repaired_from_an_empty_peer() {
 #[test]
 fn a_member_that_is_ahead_of_its_peers_does_not_rejoin() {
     assert_eq!(run("absent rejoin force0 damage0", None).rejoins, 0);
+}
+
+#[test]
+fn a_copied_record_of_a_run_prevents_a_second_bootstrap() {
+    assert_eq!(run("absent twin0 wipe1 copy01 wipe1", None).stops, 0);
 }

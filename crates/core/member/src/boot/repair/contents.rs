@@ -6,9 +6,11 @@ use super::proof::Proof;
 use super::suffix::Suffix;
 use crate::Fault;
 use crate::boot::dirs;
+use crate::boot::progress::Progress;
 use crate::history::{self, Card, Lineage};
 use crate::ids::MemberId;
 use disk::Disk;
+use store::lineage::FOUNDING_TERM;
 use store::{Roster, Survey};
 
 /// What the files of a member have committed, as far as they can be read.
@@ -22,6 +24,10 @@ pub struct Contents {
     tail: Lineage,
     /// The store after the committed entries that continue it.
     both: Lineage,
+    /// The lineage in `member/progress`, if that belongs to the log.
+    recorded: Option<Lineage>,
+    /// See [`history::is_unused_restore`].
+    is_unused_restore: bool,
     /// Whether each file was written by this version, for the log in which it lies.
     is_known: bool,
 }
@@ -35,21 +41,29 @@ impl Contents {
         let log = unless_foreign(Suffix::read(disk))?;
         let store = unless_foreign(Survey::of(disk, dirs::STORE).map_err(Fault::from))?;
         let is_known = log.is_some() && store.is_some();
-        Ok(Contents { is_known, ..Contents::of(&log.unwrap_or_default(), &store.unwrap_or_default()) })
+        Ok(Contents { is_known, ..Contents::of(disk, &log.unwrap_or_default(), &store.unwrap_or_default())? })
     }
 
-    pub(super) fn of(log: &Suffix, store: &Survey) -> Contents {
+    pub(super) fn of<D: Disk>(disk: &D, log: &Suffix, store: &Survey) -> Result<Contents, Fault> {
         let commit = log.reliable_commit();
         let continued = if log.continues(store.applied) { commit } else { 0 };
         let both = history::committed(&store.lineage, &log.entries, continued);
         let (earlier, tail) = (log.earlier.clone(), log.lineage(log.last()));
-        Contents { store: store.clone(), log: log.lineage(commit), earlier, tail, both, is_known: true }
+        let progress = Progress::read(disk)?.filter(|it| log.identity.is_none_or(|own| own == it.identity));
+        let recorded = progress.and_then(|progress| progress.lineage);
+        // Damage may have removed the later entries from the log.
+        let last_term = tail.term.max(store.applied.1).max(recorded.as_ref().map_or(0, |recorded| recorded.term));
+        let is_unused_restore = history::is_unused_restore(log.base, last_term);
+        let (store, log) = (store.clone(), log.lineage(commit));
+        Ok(Contents { store, log, earlier, tail, both, recorded, is_unused_restore, is_known: true })
     }
 
     /// The cards that the member `id` would show: first for the whole, and then for each part of these files.
     pub fn cards(&self, id: MemberId) -> Vec<Card> {
         let parts = self.parts().map(|part| Card::new(id, part.clone(), &Roster::default(), false));
-        [Card::new(id, self.both.clone(), &self.store.roster, false)].into_iter().chain(parts).collect()
+        let mut whole = Card::new(id, self.both.clone(), &self.store.roster, false);
+        whole.is_unused_restore = self.is_unused_restore;
+        [whole].into_iter().chain(parts).collect()
     }
 
     /// Whether any part has another history than `other`.
@@ -58,9 +72,15 @@ impl Contents {
     }
 
     /// Whether an image must not replace these files. That of a mere bootstrap is apart from nothing, and ends at the
-    /// same position as a restore.
+    /// same position as a restore. That of a running cluster may undo a restore.
     pub(super) fn refuses(&self, image: &Lineage) -> bool {
-        image.is_blank() || self.is_apart_from(image)
+        // As between cards. Only these two parts would show the origin if the member knew it.
+        let is_ahead = |own: &Lineage| !own.has_origin() && own.applied > image.applied;
+        let is_stranger = image.is_native() && [&self.store.marked].into_iter().chain(&self.recorded).any(is_ahead);
+        image.is_blank()
+            || is_stranger
+            || self.is_apart_from(image)
+            || (self.is_unused_restore && image.term > FOUNDING_TERM)
     }
 
     /// Whether the two logs have different histories.
@@ -95,7 +115,7 @@ impl Contents {
     }
 
     fn parts(&self) -> impl Iterator<Item = &Lineage> {
-        [&self.store.lineage, self.store_marks()].into_iter().chain(self.log_parts())
+        [&self.store.lineage, self.store_marks()].into_iter().chain(self.log_parts()).chain(&self.recorded)
     }
 
     fn log_parts(&self) -> impl Iterator<Item = &Lineage> {

@@ -3,6 +3,7 @@
 use super::*;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType};
+use testkit::{command, ours};
 
 const WAITING: &str = "waiting for all initial members to confirm that this member has never run";
 
@@ -134,6 +135,35 @@ async fn a_forgotten_machine_does_not_stop_a_cluster_that_began_anew() {
     }
     logged(&cluster.members[0], "they serve separate data").await;
     assert_eq!((stored(&forgotten, "old").await, stored(&forgotten, "new").await), (3, 0));
+}
+
+#[tokio::test]
+async fn an_imported_member_does_not_take_over_a_shorter_new_history() {
+    let mut cluster = start("histories-imported", 3, &[]).await;
+    write(&cluster.members[0], "old", 30).await;
+    stop_all(&mut cluster).await;
+    // Like an upgrade, an import leaves a member without an origin.
+    for member in &mut cluster.members {
+        command::succeed(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&member.data), b"");
+        member.start();
+    }
+    write(&cluster.members[0], "old", 1).await;
+    stop_all(&mut cluster).await;
+    let old = cluster.directory.join("old");
+    damage::copy(&cluster.members[2].data, &old);
+    cluster.members.iter_mut().for_each(wipe);
+    cluster.start_all();
+    cluster.wait_for_membership().await;
+    write(&cluster.members[0], "new", 1).await;
+    stop_all(&mut cluster).await;
+
+    damage::copy(&old, &cluster.members[2].data);
+    cluster.members[1..].iter_mut().for_each(Member::start);
+    logged(&cluster.members[1], APART).await;
+    cluster.members[0].start();
+    write(&cluster.members[0], "new", 2).await;
+    assert_eq!((stored(&cluster.members[0], "old").await, stored(&cluster.members[0], "new").await), (0, 2));
+    assert_eq!((stored(&cluster.members[2], "old").await, stored(&cluster.members[2], "new").await), (30, 0));
 }
 
 #[tokio::test]

@@ -55,19 +55,26 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
     cluster.wait_until_consistent().await;
 
     let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
-    for (number, member) in cluster.members.iter_mut().enumerate() {
-        wipe(member);
-        let mut restore = command::new(ours("etcdutl"));
-        restore.args(["snapshot", "restore", "--initial-cluster", &pairs, "--initial-cluster-token", TITLE]);
-        restore.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
-        command::succeed(restore.arg("--data-dir").arg(&member.data).arg(&backup), b"");
-        member.start();
-        // The last one has no peer with the old data.
-        logged(member, if number < 2 { APART } else { "serving peer traffic" }).await;
-    }
-    for member in &cluster.members {
-        write(member, "later", 1).await;
-        reports(member, 0).await;
-        assert_eq!((stored(member, "saved").await, stored(member, "unsaved").await), (5, 0));
+    // In the second round, the running cluster has begun with the same backup.
+    for _ in 0..2 {
+        for (number, member) in cluster.members.iter_mut().enumerate() {
+            wipe(member);
+            let mut restore = command::new(ours("etcdutl"));
+            restore.args(["snapshot", "restore", "--initial-cluster", &pairs, "--initial-cluster-token", TITLE]);
+            restore.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
+            command::succeed(restore.arg("--data-dir").arg(&member.data).arg(&backup), b"");
+            std::fs::write(&member.log, "").unwrap();
+            member.start();
+            // The last one has no peer with the old data.
+            logged(member, if number < 2 { APART } else { "serving peer traffic" }).await;
+        }
+        for member in &cluster.members {
+            reports(member, 0).await;
+            assert_eq!((stored(member, "saved").await, stored(member, "unsaved").await), (5, 0));
+        }
+        for member in &cluster.members {
+            write(member, "unsaved", 1).await;
+        }
+        cluster.wait_until_consistent().await;
     }
 }

@@ -148,9 +148,15 @@ async fn a_single_member_refuses_two_logs_that_have_lost_their_end_or_their_file
     cut_both_logs(member);
     let exported = cluster.directory.join("exported");
     damage::copy(&member.data, &exported);
+    let mut restore = command::new(ours("etcdutl"));
+    restore.args(["snapshot", "restore"]).arg(&exported).arg("--data-dir").arg(cluster.directory.join("restored"));
+    for command in [&mut restore, command::new(ours("etcdutl")).arg("compare").arg(&exported)] {
+        let warnings = command::run(command, b"").stderr;
+        assert!(String::from_utf8_lossy(&warnings).contains("member/progress records index"), "{command:?}");
+    }
     let export = command::run(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&exported), b"");
     let warnings = String::from_utf8_lossy(&export.stderr);
-    assert!(export.status.success() && warnings.contains("the export may lack acknowledged writes"), "{warnings}");
+    assert!(export.status.success() && warnings.contains("may lack acknowledged writes"), "{warnings}");
     assert!(!exported.join("member/progress").exists());
     expect_refusal(member, &["acknowledged writes are lost", "restore a backup", "--force-new-cluster", section]).await;
     assert!(!member.output().contains("A damaged log"));

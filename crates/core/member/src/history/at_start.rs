@@ -1,0 +1,29 @@
+//! Makes the card of a running member, whose store may still be behind its write-ahead log.
+
+use super::card::Card;
+use crate::ids::MemberId;
+use disk::Disk;
+use store::lineage::FOUNDING_TERM;
+use store::{Lineage, View};
+
+/// What the write-ahead log of a member has shown at its start.
+#[derive(Clone, Debug, Default)]
+pub struct AtStart {
+    /// The entries that were known to be committed.
+    pub(crate) committed: Lineage,
+    pub(crate) is_unused_restore: bool,
+}
+
+impl AtStart {
+    /// The entries that the member knows to be committed.
+    pub fn lineage<'a, D: Disk>(&'a self, view: &'a View<D>) -> &'a Lineage {
+        if view.applied() < self.committed.applied { &self.committed } else { view.lineage() }
+    }
+
+    /// The present card of the member `id`.
+    pub fn card<D: Disk>(&self, id: MemberId, view: &View<D>, has_leader: bool) -> Card {
+        let mut card = Card::new(id, self.lineage(view).clone(), view.roster(), has_leader);
+        card.is_unused_restore = self.is_unused_restore && view.term() == FOUNDING_TERM;
+        card
+    }
+}
