@@ -10,6 +10,8 @@ pub const STORE: &str = "member/store";
 pub const SNAPSHOTS: &str = "member/snap";
 /// Copies of the store from before a snapshot that may lack some of its writes.
 pub const BEFORE_SNAPSHOT: &str = "member/before-snapshot";
+/// The marker of a member whose inherited keys differ from those of a peer.
+pub const KEYS_DIFFER: &str = "member/keys-differ";
 /// Start scripts take a data directory without these for an empty one. The second is the place of etcd's log.
 pub const EXPECTED: [&str; 2] = [SNAPSHOTS, "member/wal"];
 /// The marker of an incomplete first start.

@@ -170,7 +170,7 @@ async fn run_member(
     spawn(tasks::report_awaited(handle.clone()));
     spawn(tasks::maintain_version(handle.clone()));
     if !host.is_passive {
-        spawn_upkeep(config, &running);
+        spawn_upkeep(config, &running, &disk);
     }
     spawn(api::serve_inspection(handle.clone()));
     spawn(expiry::watch(secure.clone(), issued));
@@ -289,10 +289,10 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) {
 }
 
 /// Spawns the tasks that may change keys, members and alarms.
-fn spawn_upkeep(config: &Config, running: &Running) {
+fn spawn_upkeep(config: &Config, running: &Running, disk: &OsDisk) {
     let handle = &running.handle;
     spawn(tasks::compare_member_lists(handle.clone()));
-    spawn(tasks::compare_inherited_keys(handle.clone()));
+    spawn(tasks::compare_inherited_keys(handle.clone(), disk.clone()));
     spawn(tasks::complete_replacements(handle.clone()));
     if config.auto_disarm_nospace {
         spawn(tasks::auto_disarm_nospace(handle.clone(), running.committed_at_start));

@@ -8,6 +8,7 @@ mod history;
 mod inherited_keys;
 mod initial_auth;
 mod leaderless;
+mod markers;
 mod member_lists;
 mod replacements;
 mod upkeep;

@@ -4,7 +4,7 @@
 //! Such copies therefore have two places, the first and the last, and never take scarce space. A copy whose keys
 //! contradict the snapshot is the one that matters. It gets a name of its own, and is never replaced or skipped.
 
-use super::dirs::BEFORE_SNAPSHOT;
+use super::dirs::{BEFORE_SNAPSHOT, KEYS_DIFFER};
 use super::received::{open_snapshot, read_sidecar};
 use crate::Fault;
 use crate::files::{self, at};
@@ -41,13 +41,25 @@ impl Kept {
     }
 }
 
+/// Records whether the keys of this member are known to differ from a peer's. While they do, a lineage proves nothing.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn record_differing_keys<D: Disk>(disk: &D, differ: bool) -> Result<(), Fault> {
+    match differ {
+        true if files::exists(disk, KEYS_DIFFER)? => Ok(()),
+        true => files::write(disk, KEYS_DIFFER, b""),
+        false => files::remove(disk, KEYS_DIFFER),
+    }
+}
+
 /// Call this with the view of the store before the received snapshot at `index` is [installed](super::install).
 ///
 /// # Errors
 /// If the snapshot cannot be read, or a store that [differs](Kept::Differs) cannot be copied. The call can be repeated.
 pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> Result<Kept, Fault> {
     let (own, sent) = (view.lineage(), snapshot::lineage(&read_sidecar(disk, index)?));
-    let is_ancestor = sent.as_ref().is_some_and(|sent| own.is_ancestor_of(sent));
+    let is_ancestor = sent.as_ref().is_some_and(|sent| own.is_ancestor_of(sent)) && !files::exists(disk, KEYS_DIFFER)?;
     // A lineage covers only entries. Inherited keys may have differed before them, as under etcd.
     if view.revision() == FIRST_REVISION || (is_ancestor && !view.has_inherited_chain()) {
         return Ok(Kept::NotNeeded);

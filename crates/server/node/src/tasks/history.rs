@@ -1,5 +1,6 @@
 //! Stops a history that has replaced an older one, or confirms it. `member/src/history/unconfirmed.rs` has the rules.
 
+use super::markers::with_marker;
 use crate::handle::Handle;
 use disk::OsDisk;
 use futures_util::future::join_all;
@@ -94,14 +95,4 @@ async fn stop(handle: &Handle, url: &str) -> bool {
     );
     let raised = handle.propose(*alarm_request(UNKNOWN_MEMBER)).await;
     raised.inspect_err(|error| tracing::warn!(%error, "failed to raise the CORRUPT alarm; will retry")).is_ok()
-}
-
-/// A failure is only logged, because the next start repeats the step.
-async fn with_marker<T: Send + 'static>(
-    disk: &OsDisk,
-    step: impl FnOnce(&OsDisk) -> Result<T, member::Fault> + Send + 'static,
-) -> Option<T> {
-    let disk = disk.clone();
-    let done = tokio::task::spawn_blocking(move || step(&disk)).await.ok()?;
-    done.inspect_err(|error| tracing::warn!(%error, "cannot update the marker of an unconfirmed history")).ok()
 }

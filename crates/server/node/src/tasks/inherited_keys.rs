@@ -8,7 +8,10 @@
 mod reference;
 
 use self::reference::{Reference, undecided};
+use super::markers::with_marker;
 use crate::handle::Handle;
+use disk::OsDisk;
+use member::boot::record_differing_keys;
 use proto::quoratepb::KeyComparison;
 use proto::quoratepb::key_comparison::Outcome::{Different, Equal, Undecided};
 use std::collections::BTreeMap;
@@ -47,7 +50,7 @@ impl Peer {
 type Peers = BTreeMap<u64, Peer>;
 
 /// Runs until all peers have agreed or are removed. Members that are added later compare their own keys.
-pub async fn compare_inherited_keys(handle: Handle) {
+pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
     while !handle.view().has_inherited_chain() {
         tokio::time::sleep(PAUSE_MIN).await;
         if handle.is_stopping() {
@@ -72,6 +75,10 @@ pub async fn compare_inherited_keys(handle: Handle) {
         }
         let started = Instant::now();
         round(&handle, &mut peers).await;
+        let differ = peers.values().any(|peer| peer.comparison.outcome() == Different);
+        if differ || !peers.values().any(is_open) {
+            with_marker(&disk, move |disk| record_differing_keys(disk, differ)).await;
+        }
         tokio::time::sleep(pause.max(PAUSE_FACTOR * started.elapsed())).await;
         pause = PAUSE_MAX.min(2 * pause);
     }

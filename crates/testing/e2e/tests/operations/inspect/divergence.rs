@@ -148,7 +148,8 @@ mod with_tools {
         let (mut cluster, files) = on_etcd("diverged-later", &members).await;
         cluster.members[2].flags(&["--snapshot-count=20", "--snapshot-catchup-entries=10"]);
         switch(&mut cluster, &members).await;
-        until("m1 has compared", async || cluster.members[0].output().contains(DIFFER).then_some(())).await;
+        let marker = cluster.members[0].data.join("member/keys-differ");
+        until("m1 has compared", async || marker.exists().then_some(())).await;
         cluster.kill_for_snapshot(0).await;
         cluster.make_leader(2).await;
         let client = cluster.members[2].client();

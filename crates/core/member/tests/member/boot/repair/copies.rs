@@ -204,6 +204,17 @@ fn a_snapshot_without_proof_leaves_a_bounded_number_of_copies() {
 }
 
 #[test]
+fn an_ancestor_is_copied_while_its_keys_are_known_to_differ() {
+    let disk = disk();
+    for (differ, kept) in
+        [(true, Kept::InDoubt(format!("{}/first.db", dirs::BEFORE_SNAPSHOT))), (false, Kept::NotNeeded)]
+    {
+        boot::record_differing_keys(&disk, differ).unwrap();
+        assert_eq!(keep(&disk, &PLAIN.store(20), &PLAIN.store(LAST), true), kept);
+    }
+}
+
+#[test]
 fn only_a_copy_that_differs_takes_scarce_space() {
     let disk = disk();
     disk.set_faults(SimFaults { capacity_bytes: Some(10 << 20), ..SimFaults::default() });
