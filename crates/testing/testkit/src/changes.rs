@@ -1,7 +1,7 @@
 //! Forwards changes of the membership to a leader, as a member of etcd or of an older build does.
 
-use crate::Member;
 use crate::http1::{self, Connection};
+use crate::{Member, peer_port};
 use prost::Message as _;
 use proto::raftpb::{ConfChange, ConfChangeType, Entry, EntryType, Message, MessageType};
 
@@ -31,13 +31,6 @@ pub async fn forward_over(connection: impl Connection, leader: &Member, from: u6
     let entries = vec![Entry { r#type: EntryType::EntryConfChange.into(), data: change.into(), ..Entry::default() }];
     let message =
         Message { r#type: MessageType::MsgProp.into(), to: header.member_id, from, entries, ..Message::default() };
-    let (from, cluster_id) = (format!("{from:x}"), format!("{:x}", header.cluster_id));
-    let headers = [
-        ("x-server-from", from.as_str()),
-        ("x-server-version", "3.7.0"),
-        ("x-min-cluster-version", "3.0.0"),
-        ("x-etcd-cluster-id", &cluster_id),
-    ];
-    let request = http1::request("POST", "/raft", &headers, message.encode_to_vec());
+    let request = peer_port::raft_request(header.cluster_id, &message);
     assert_eq!(http1::send(connection, request).await.expect("a response").status, 204);
 }

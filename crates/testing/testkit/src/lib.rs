@@ -22,6 +22,7 @@ pub mod manual;
 mod member;
 mod no_ipv6;
 mod paths;
+pub mod peer_port;
 mod ports;
 mod process;
 mod programs;

@@ -1,11 +1,11 @@
 //! A non-member that knows the cluster id sends to the peer port. Invalid messages are refused and logged, and every
 //! member keeps running.
 
-use crate::peer::post;
 use prost::Message as _;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RangeRequest, ResponseHeader};
 use proto::raftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 use testkit::load::{self, Load};
+use testkit::peer_port::post;
 use testkit::{Cluster, Member, http1};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;

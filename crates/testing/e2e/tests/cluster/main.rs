@@ -1,8 +1,7 @@
 //! Black-box tests of a cluster's guarantees, with real processes on loopback, real disks and real kills.
 //!
-//! Each test file covers one guarantee. `peer` and `records` are shared helpers.
+//! Each test file covers one guarantee. `records` is a shared helper.
 
-mod peer;
 mod records;
 
 mod catch_up;

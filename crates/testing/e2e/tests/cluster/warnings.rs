@@ -1,12 +1,12 @@
 //! A healthy member logs no warnings, and repeated warnings are rate-limited.
 
 use crate::SHORT;
-use crate::peer::post;
 use crate::records::{NO_QUORUM, all_records, records};
 use proto::raftpb::{Message, MessageType};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::time::Instant;
+use testkit::peer_port::post;
 use testkit::{Cluster, Member, http1};
 
 /// Keeps a busy machine from causing warnings about slow requests.

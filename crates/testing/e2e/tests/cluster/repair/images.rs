@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use testkit::certificates::{self, authority, sign};
 use testkit::damage::Log;
-use testkit::{Cluster, Member, http1, in_time, until};
+use testkit::{Cluster, Member, http1, in_time, peer_port, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -274,22 +274,8 @@ async fn ask(source: &Member, cluster_id: u64, from: u64, index_min: &str) -> u1
 }
 
 /// Sends a request such as `GET /members` in the name of a member.
-async fn send(
-    source: &Member,
-    line: &str,
-    (cluster_id, from): (u64, u64),
-    more: &[(&str, &str)],
-    body: &[u8],
-) -> http1::Answer {
-    let (method, path) = line.split_once(' ').unwrap();
-    let (cluster_id, from) = (format!("{cluster_id:x}"), format!("{from:x}"));
-    let headers = [
-        ("x-etcd-cluster-id", &*cluster_id),
-        ("x-server-from", &from),
-        ("x-server-version", syntax::version::SERVER),
-        ("x-min-cluster-version", syntax::version::MIN_CLUSTER),
-    ];
-    http1::ask(source.peer_port, http1::request(method, path, &[&headers[..], more].concat(), body)).await
+async fn send(source: &Member, line: &str, sender: (u64, u64), more: &[(&str, &str)], body: &[u8]) -> http1::Answer {
+    http1::ask(source.peer_port, peer_port::request(line, sender, more, body)).await
 }
 
 #[tokio::test]
