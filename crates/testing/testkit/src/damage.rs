@@ -57,6 +57,15 @@ pub fn zero(file: &Path, offset: u64, len: u64) {
     open(file).write_all_at(&vec![0; len.min(left) as usize], offset).expect("the file can be written");
 }
 
+/// Zeroes a sector of the last entry of the write-ahead log, which has this `value` of at least two sectors. The member
+/// seems to have crashed before it learned that the entry is committed, if the caller also puts an older store back.
+pub fn tear(data_dir: &Path, value: &[u8]) {
+    let (file, offset) = find(data_dir, Log::WriteAhead, value);
+    zero(&file, offset + value.len() as u64, 4096);
+    zero(&file, offset.next_multiple_of(512), 512);
+    let _ = std::fs::remove_file(data_dir.join("member/progress"));
+}
+
 /// Truncates a file to `len` bytes.
 pub fn cut(file: &Path, len: u64) {
     open(file).set_len(len).expect("the file can be truncated");

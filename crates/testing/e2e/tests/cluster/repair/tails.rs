@@ -25,13 +25,9 @@ async fn crash_with_damage(title: &str, flags: &[&str]) -> Cluster {
     let put = PutRequest { key: "last".into(), value: "last".repeat(1000).into(), ..Default::default() };
     cluster.members[0].client().put(put).await.expect("a put");
     cluster.kill_all();
-    // The crash came before this member had learned that the entry is committed.
     let data = &cluster.members[1].data;
-    let (file, offset) = damage::find(data, Log::WriteAhead, b"lastlast");
-    damage::zero(&file, offset + 4000, 4096);
-    damage::zero(&file, offset.next_multiple_of(512), 512);
+    damage::tear(data, "last".repeat(1000).as_bytes());
     damage::copy(&image.join("member/store"), &data.join("member/store"));
-    let _ = std::fs::remove_file(data.join("member/progress"));
     cluster
 }
 

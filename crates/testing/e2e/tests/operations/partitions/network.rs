@@ -1,0 +1,137 @@
+//! Five members behind relays that can separate them into two sides.
+//!
+//! A member that starts or asks for a member list does not name itself in the request. The relays therefore identify a
+//! caller by the process that owns its socket.
+
+use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
+use std::io;
+use std::ops::{Deref, DerefMut};
+use testkit::{Cluster, ELECTIONS};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
+/// The members that are cut off, and their processes. All other processes are on the side of the majority.
+#[derive(Default)]
+struct Minority {
+    numbers: Vec<usize>,
+    pids: Vec<u32>,
+}
+
+impl Minority {
+    /// Whether this connection to the member `to` comes from the other side.
+    fn separates(&self, (caller, relay): (u16, u16), to: usize) -> bool {
+        if self.numbers.is_empty() {
+            return false;
+        }
+        let is_minority = socket(caller, relay).is_some_and(|name| self.pids.iter().any(|&pid| has_open(pid, &name)));
+        // A socket that was closed during the search may have been on either side.
+        is_minority != self.numbers.contains(&to) || socket(caller, relay).is_none()
+    }
+}
+
+/// The name in /proc/PID/fd of the loopback socket with these ports, unless it is closed. This follows sock_diag(7),
+/// because reading /proc/net/tcp for each connection takes so long that no election succeeds.
+fn socket(local: u16, remote: u16) -> Option<String> {
+    const SOCK_DIAG_BY_FAMILY: [u8; 2] = 20u16.to_ne_bytes();
+    let header = [&72u32.to_ne_bytes()[..], &SOCK_DIAG_BY_FAMILY, &1u16.to_ne_bytes(), &[0; 8]].concat();
+    let (tcp_in_any_state, any_interface_and_cookie) = ([[2, 6, 0, 0], [0xff; 4]], [[0; 4], [0xff; 4], [0xff; 4]]);
+    let (ports, loopback) = ([local, remote].map(u16::to_be_bytes), [[127, 0, 0, 1], [0; 4], [0; 4], [0; 4]].concat());
+    let id = [ports.concat(), loopback.repeat(2), any_interface_and_cookie.concat()].concat();
+
+    let kernel = socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, Some(netlink::SOCK_DIAG));
+    let (kernel, mut response) = (kernel.expect("Linux has sock_diag"), [0; 512]);
+    rustix::io::write(&kernel, &[header, tcp_in_any_state.concat(), id].concat()).expect("a request");
+    rustix::io::read(&kernel, &mut response).expect("a response");
+    let inode = u32::from_ne_bytes(*response[84..].first_chunk()?);
+    (response[4..6] == SOCK_DIAG_BY_FAMILY && inode != 0).then(|| format!("socket:[{inode}]"))
+}
+
+fn has_open(pid: u32, socket: &str) -> bool {
+    let mut files = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    files.any(|file| file.path().read_link().is_ok_and(|target| target.as_os_str() == socket))
+}
+
+/// A connection across the partition is silent, and is closed when the partition ends.
+async fn relay(mut from: TcpStream, to: usize, port: u16, mut minority: watch::Receiver<Minority>) -> io::Result<()> {
+    let ports = (from.peer_addr()?.port(), from.local_addr()?.port());
+    let mut member = TcpStream::connect(("127.0.0.1", port)).await?;
+    from.set_nodelay(true)?;
+    member.set_nodelay(true)?;
+    tokio::select! {
+        biased;
+        _ = minority.wait_for(|it| it.separates(ports, to)) => {}
+        copied = tokio::io::copy_bidirectional(&mut from, &mut member) => return copied.map(drop),
+    }
+    let mut dropped = tokio::io::sink();
+    tokio::select! {
+        _ = minority.wait_for(|it| !it.separates(ports, to)) => Ok(()),
+        copied = tokio::io::copy(&mut from, &mut dropped) => copied.map(drop),
+    }
+}
+
+/// The cluster. During a partition, its members must be started with [`Five::run`].
+pub struct Five {
+    cluster: Cluster,
+    minority: watch::Sender<Minority>,
+}
+
+impl Five {
+    /// Takes the ports up to number 14. A member that misses 50 writes and an election needs a snapshot.
+    pub async fn plan(title: &str, flags: &[&str]) -> Five {
+        let snapshots = ["--snapshot-count=20", "--snapshot-catchup-entries=5"];
+        let mut cluster = Cluster::plan(title, 5, &[&ELECTIONS, &snapshots[..], flags].concat());
+        let minority = watch::Sender::default();
+        for (number, member) in cluster.members.iter_mut().enumerate() {
+            let (port, minority) = (cluster.ports.port(10 + number as u16), minority.subscribe());
+            member.flags(&["--listen-peer-urls", &format!("http://127.0.0.1:{port}")]);
+            let listener = TcpListener::bind(("127.0.0.1", member.peer_port)).await.expect("a reserved port");
+            tokio::spawn(async move {
+                while let Ok((from, _)) = listener.accept().await {
+                    tokio::spawn(relay(from, number, port, minority.clone()));
+                }
+            });
+        }
+        Five { cluster, minority }
+    }
+
+    /// Starts all members, with the leader m1.
+    pub async fn start(title: &str, flags: &[&str]) -> Five {
+        let mut five = Five::plan(title, flags).await;
+        five.start_all();
+        five.make_leader(0).await;
+        five.wait_for_membership().await;
+        five
+    }
+
+    /// Separates these members from the others, in place of any earlier partition.
+    pub fn cut_off(&self, numbers: &[usize]) {
+        let running = numbers.iter().map(|&number| &self.members[number]).filter(|member| member.is_running());
+        let pids = running.map(testkit::Member::pid).collect();
+        self.minority.send_replace(Minority { numbers: numbers.to_vec(), pids });
+    }
+
+    pub fn heal(&self) {
+        self.cut_off(&[]);
+    }
+
+    /// Starts members on their side. The relays run on this thread, so none sees a process before it is listed.
+    pub fn run(&mut self, numbers: impl IntoIterator<Item = usize>) {
+        numbers.into_iter().for_each(|number| self.members[number].start());
+        let numbers = self.minority.borrow().numbers.clone();
+        self.cut_off(&numbers);
+    }
+}
+
+impl Deref for Five {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.cluster
+    }
+}
+
+impl DerefMut for Five {
+    fn deref_mut(&mut self) -> &mut Cluster {
+        &mut self.cluster
+    }
+}
