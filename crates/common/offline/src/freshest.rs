@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use disk::OsDisk;
-use member::history::{Footprint, Lineage};
+use member::history::{Footprint, Lineage, origin};
 use member::log::Identity;
 use member::migration;
 use store::snapshot;
@@ -87,7 +87,9 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
                 history: 1,
                 shared_revision: None,
             };
-            Ok((survivor, Footprint::new(view.lineage(), Some(view.roster()), Some(&recovered))))
+            let origin = origin::recall(&OsDisk::new(&root).map_err(Error::file("open", &root))?);
+            let lineage = view.lineage().clone().or_origin_of(origin.as_ref());
+            Ok((survivor, Footprint::new(&lineage, Some(view.roster()), Some(&recovered))))
         }
         Location::Image(database) if dir.is_dir() => {
             // The lock also keeps etcd from running while its log is read.

@@ -129,6 +129,7 @@ pub fn open_sized<D: Disk>(
     if !Log::exists(&disk, dirs::LOG)? {
         if !Store::exists(&disk, dirs::STORE)? {
             tail::forget(&disk)?;
+            history::origin::forget(&disk)?;
         }
         // Create the store first, because a log without a store is rejected below.
         create_store(&disk, &store)?;
@@ -192,13 +193,14 @@ pub fn open_sized<D: Disk>(
     });
     let committed = history::committed(store.view().lineage(), &entries, commit);
     repair::aside::prune(&disk, &committed);
+    let origin = history::origin::recall(&disk);
     let lost_log_end = lost_logs.or(tail.loss);
     Ok(Opened {
         core,
         log,
         store,
         identity,
-        history: history::AtStart { committed, is_unused_restore },
+        history: history::AtStart { committed, origin, is_unused_restore },
         torn_tail,
         possible_loss,
         lost_log_end,

@@ -22,13 +22,13 @@ use crate::revision::FIRST_REVISION;
 const MARKS_MAX: usize = 512;
 /// The term of a bootstrap and of a restore. It has no leader, and its entries may differ between members.
 pub const FOUNDING_TERM: Term = 1;
-/// The end of the text of a native origin.
-const NATIVE: &str = ".1";
+/// [`Origin::rest`] without users, roles and leases.
+const NO_REST: u64 = 1;
 
 /// The position of a store, and how it got there. The default is that of an empty store.
 ///
-/// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID`, then each mark as
-/// `INDEX.TERM.REVISION.TAG`, separated by commas. An unknown origin is `0.0`, and a native one ends with `.1`.
+/// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID.REST.NATIVE`, then each mark as
+/// `INDEX.TERM.REVISION.TAG`, separated by commas. `.0.0` at the end of the origin is omitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
     /// The last applied entry.
@@ -49,6 +49,8 @@ struct Origin {
     revision: i64,
     /// The tag of the first request.
     id: u64,
+    /// Identifies the users, roles and leases before the first election. They do not raise the revision.
+    rest: u64,
     /// See [`Lineage::is_native`].
     is_native: bool,
 }
@@ -88,7 +90,7 @@ impl Lineage {
     /// The lineage of a store at this position that has kept no marks.
     pub fn unmarked(applied: Index, term: Term, revision: i64) -> Lineage {
         let is_native = term <= FOUNDING_TERM && revision != 0;
-        let origin = Origin { revision: if is_native { revision } else { 0 }, id: 0, is_native };
+        let origin = Origin { revision: if is_native { revision } else { 0 }, is_native, ..Origin::default() };
         Lineage { applied, term, revision, origin, marks: Arc::default() }
     }
 
@@ -101,6 +103,23 @@ impl Lineage {
             }
             _ => Lineage::unmarked(applied, term, revision),
         }
+    }
+
+    /// Completes the origin of a store that has no entry of a leader yet. `rest` is 0 without users, roles and leases.
+    pub(crate) fn with_rest(mut self, rest: u64) -> Lineage {
+        if self.term == FOUNDING_TERM {
+            self.origin.rest = rest.saturating_add(NO_REST);
+        }
+        self
+    }
+
+    /// The same lineage, with the origin of an `earlier` state of its store if it has lost its own.
+    #[must_use]
+    pub fn or_origin_of(mut self, earlier: Option<&Lineage>) -> Lineage {
+        if let Some(earlier) = earlier.filter(|_| !self.has_origin()) {
+            self.origin = Origin { is_native: false, ..earlier.origin };
+        }
+        self
     }
 
     /// Advances over the next entry, except for the revision. Returns whether the entry got a mark.
@@ -129,9 +148,9 @@ impl Lineage {
         Lineage { marks: newest(&self.marks, count).into(), ..self.clone() }
     }
 
-    /// Whether this history is known to have begun with the keys of a backup.
+    /// Whether this history is known to have begun with the data of a backup.
     pub fn is_restored(&self) -> bool {
-        self.origin.revision > FIRST_REVISION
+        self.origin.revision > FIRST_REVISION || self.origin.rest > NO_REST
     }
 
     /// The number that identifies the bootstrap or restore that began this history, if this store has seen it.
@@ -161,19 +180,21 @@ impl Lineage {
 
     /// Whether this store has applied nothing but a bootstrap, and so has nothing to lose.
     pub fn is_blank(&self) -> bool {
-        self.term <= FOUNDING_TERM && self.revision == FIRST_REVISION
+        self.term <= FOUNDING_TERM && self.revision == FIRST_REVISION && !self.is_restored()
     }
 
     /// Whether the two are known to come from different bootstraps or restores.
     pub fn has_other_origin(&self, other: &Lineage) -> bool {
         let (one, two) = (self.origin, other.origin);
         let differs = |one: u64, two: u64| one != 0 && two != 0 && one != two;
-        differs(one.revision.cast_unsigned(), two.revision.cast_unsigned()) || differs(one.id, two.id)
+        differs(one.revision.cast_unsigned(), two.revision.cast_unsigned())
+            || differs(one.id, two.id)
+            || differs(one.rest, two.rest)
     }
 
     /// Whether this is a restored backup to which no leader has added anything.
     pub fn is_fresh_restore(&self) -> bool {
-        self.term == FOUNDING_TERM && self.revision > FIRST_REVISION
+        self.term == FOUNDING_TERM && self.is_restored()
     }
 
     /// Whether `other` provably has everything that this store has applied.
@@ -225,8 +246,11 @@ fn newest(marks: &[Mark], count: usize) -> &[Mark] {
 impl fmt::Display for Lineage {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Lineage { applied, term, revision, origin, marks } = self;
-        write!(out, "{applied:x}.{term:x}.{revision:x},{:x}.{:x}", origin.revision, origin.id)?;
-        out.write_str(if origin.is_native { NATIVE } else { "" })?;
+        let Origin { revision: first, id, rest, is_native } = *origin;
+        write!(out, "{applied:x}.{term:x}.{revision:x},{first:x}.{id:x}")?;
+        if rest != 0 || is_native {
+            write!(out, ".{rest:x}.{}", u8::from(is_native))?;
+        }
         marks.iter().try_for_each(|it| write!(out, ",{:x}.{:x}.{:x}.{:x}", it.index, it.term, it.revision, it.tag))
     }
 }
@@ -242,15 +266,14 @@ impl FromStr for Lineage {
     fn from_str(text: &str) -> Result<Lineage, Malformed> {
         let mut parts = text.split(',');
         let [applied, term, revision] = numbers(parts.next())?;
-        let origin = parts.next().ok_or(Malformed)?;
-        let native = origin.strip_suffix(NATIVE).filter(|rest| rest.contains('.'));
-        let [origin_revision, id] = numbers(native.or(Some(origin)))?;
+        let origin = parts.next();
+        let [first, id, rest, native] = numbers(origin).or(numbers(origin).map(|[first, id]| [first, id, 0, 0]))?;
         let mark = |[index, term, revision, tag]: [u64; 4]| Mark { index, term, revision: revision.cast_signed(), tag };
         let marks: Arc<[Mark]> = parts.map(|part| numbers(Some(part)).map(mark)).collect::<Result<_, _>>()?;
         if marks.len() > MARKS_MAX || !marks.is_sorted_by(|one, two| one.index < two.index) {
             return Err(Malformed);
         }
-        let origin = Origin { revision: origin_revision.cast_signed(), id, is_native: native.is_some() };
+        let origin = Origin { revision: first.cast_signed(), id, rest, is_native: native == 1 };
         Ok(Lineage { applied, term, revision: revision.cast_signed(), origin, marks })
     }
 }

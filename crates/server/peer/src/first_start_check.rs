@@ -12,7 +12,6 @@
 
 use super::remote::Remote;
 use super::transport::Transport;
-use member::first_start::Answer;
 use std::sync::{Arc, Weak};
 
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
@@ -33,13 +32,8 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                 // The check has ended meanwhile, so the list may already reflect the current run.
                 _ if transport.sender_filter.accepts(remote.id) => return,
                 Ok(cluster) if cluster.id == transport.identity.cluster_id => {
-                    let (me, has_leader) =
-                        (transport.identity.member_id, cluster.card.as_ref().map(|it| it.has_leader));
-                    transport.sender_filter.record(
-                        remote.id,
-                        Answer::of(me, &cluster.members, has_leader),
-                        &cluster.members,
-                    );
+                    let me = transport.identity.member_id;
+                    transport.sender_filter.record(remote.id, me, &cluster.members, cluster.card.as_ref());
                     if let Some(me) = cluster.has_run(me) {
                         return transport.local.has_run(&url, me.clone());
                     }

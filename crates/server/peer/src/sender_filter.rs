@@ -2,6 +2,7 @@
 
 use super::remote::lock;
 use member::first_start::{Answer, Check};
+use member::history::Card;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,10 +51,16 @@ impl SenderFilter {
         }
     }
 
-    /// See [`Check::awaited`].
+    /// See [`Check::awaited`]. Nobody is awaited once a peer is accepted.
     pub fn awaited(&self) -> Vec<u64> {
         let State { check, peers, .. } = &*lock(&self.state);
-        check.iter().filter(|_| self.is_enabled()).flat_map(|check| check.awaited(peers.iter().copied())).collect()
+        let is_waiting = |check: &&Check| !peers.iter().any(|&peer| check.accepts(peer, peers.iter().copied()));
+        check
+            .iter()
+            .filter(|_| self.is_enabled())
+            .filter(is_waiting)
+            .flat_map(|check| check.awaited(peers.iter().copied()))
+            .collect()
     }
 
     /// Why a peer's messages are dropped, once a request has failed.
@@ -63,12 +70,12 @@ impl SenderFilter {
         failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
     }
 
-    pub fn record(&self, id: u64, answer: Answer, listed: &[Member]) {
+    pub fn record(&self, id: u64, me: u64, listed: &[Member], card: Option<&Card>) {
         let State { check, failures, .. } = &mut *lock(&self.state);
         failures.remove(&id);
         if let Some(check) = check {
-            check.record(id, answer);
-            check.note_learners(listed);
+            check.record(id, Answer::of(me, listed, card));
+            check.note_list(me, listed);
         }
     }
 

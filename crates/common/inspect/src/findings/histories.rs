@@ -108,8 +108,14 @@ pub(super) fn choices(cluster: &Cluster<'_>) -> Vec<Finding> {
             format!(" Only the metrics of {names} could be read; with authentication, add --user to the commands.")
         }
     };
+    let silent = match other.observations().next() {
+        None => {
+            " A member that was just restored answers no client; its data directory then takes the place of a snapshot."
+        }
+        Some(_) => "",
+    };
     let advice = format!(
-        "Delete no data, and choose one history: see \"Two histories\" in the manual.{unknown}{user} First save that of \
+        "Delete no data, and choose one history: see \"Two histories\" in the manual.{unknown}{user}{silent} First save that of \
          {} with `{}`, and that of {}",
         own.names(),
         own.save(&other),

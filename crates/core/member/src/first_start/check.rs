@@ -1,5 +1,6 @@
 //! Decides whose raft messages a member accepts during its first start.
 
+use crate::history::Card;
 use crate::ids::MemberId;
 use std::collections::{BTreeMap, BTreeSet};
 use store::roster::Member;
@@ -11,19 +12,22 @@ pub enum Answer {
     HasRun,
     /// It has not, as far as the peer knows.
     NeverRan {
-        /// Whether the peer knows a leader. Its list is then that of a running quorum. etcd and older builds do not say.
-        has_leader: Option<bool>,
+        /// Whether the peer knows a leader. Its list is then that of a running quorum.
+        has_leader: bool,
+        /// Whether it has known none since its start. Its list may then be very old.
+        is_isolated: bool,
     },
     /// It is not in the list. The peer lags, or has removed it.
     Unlisted,
 }
 
 impl Answer {
-    /// The answer for the member `me` in a list of its cluster.
-    pub fn of(me: MemberId, listed: &[Member], has_leader: Option<bool>) -> Answer {
+    /// The answer for the member `me` in a list of its cluster. etcd and older builds show no `card`.
+    pub fn of(me: MemberId, listed: &[Member], card: Option<&Card>) -> Answer {
+        let (has_leader, is_isolated) = card.map_or((false, false), |card| (card.has_leader, card.is_isolated));
         match listed.iter().find(|member| member.id == me) {
             Some(me) if me.has_run() => Answer::HasRun,
-            Some(_) => Answer::NeverRan { has_leader },
+            Some(_) => Answer::NeverRan { has_leader, is_isolated },
             None => Answer::Unlisted,
         }
     }
@@ -33,29 +37,28 @@ impl Answer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
     needs_all: bool,
-    is_join: bool,
-    /// The members for which a join does not wait.
-    excused: BTreeSet<MemberId>,
+    /// In a strict join, the other voters that the lists of the peers name.
+    voters: Option<BTreeSet<MemberId>>,
     answers: BTreeMap<MemberId, Answer>,
 }
 
 impl Check {
     /// With `needs_all`, a single peer that has data prevents a second bootstrap, even while it is down.
     pub fn new(needs_all: bool) -> Check {
-        Check { needs_all, is_join: false, excused: BTreeSet::new(), answers: BTreeMap::new() }
+        Check { needs_all, voters: None, answers: BTreeMap::new() }
     }
 
-    /// The strict check of a member that joins. A peer without a leader may have been down since before its first run.
-    ///
-    /// The cluster may have no leader until this member starts. So it waits neither for learners nor for the unknown
-    /// peer 0, and trusts a peer that cannot say whether it knows a leader.
+    /// The strict check of a member that joins. The cluster may have no leader until this member starts, so it waits for
+    /// all voters only if its peers may have been down since before its first run.
     pub fn of_strict_join() -> Check {
-        Check { is_join: true, excused: BTreeSet::from([0]), ..Check::new(true) }
+        Check { voters: Some(BTreeSet::new()), ..Check::new(true) }
     }
 
-    /// Notes the learners in a peer's list.
-    pub fn note_learners(&mut self, listed: &[Member]) {
-        self.excused.extend(listed.iter().filter(|member| self.is_join && member.is_learner).map(|member| member.id));
+    /// Notes the list of a peer. A joining member that has restarted knows the other members only from such lists.
+    pub fn note_list(&mut self, me: MemberId, listed: &[Member]) {
+        if let Some(voters) = &mut self.voters {
+            voters.extend(listed.iter().filter(|member| member.id != me && !member.is_learner).map(|member| member.id));
+        }
     }
 
     /// Records the newest answer of a peer. [`Answer::HasRun`] is final.
@@ -68,17 +71,18 @@ impl Check {
     /// Those of the other members, `peers`, without whose answer this member elects no leader.
     pub fn awaited(&self, peers: impl IntoIterator<Item = MemberId>) -> Vec<MemberId> {
         let has_confirmed = |peer: &MemberId| matches!(self.answers.get(peer), Some(Answer::NeverRan { .. }));
-        peers
-            .into_iter()
-            .filter(|peer| self.needs_all && !has_confirmed(peer) && !self.excused.contains(peer))
-            .collect()
+        let listed = self.voters.as_ref().filter(|voters| !voters.is_empty());
+        let needed: Vec<MemberId> =
+            listed.map_or_else(|| peers.into_iter().collect(), |it| it.iter().copied().collect());
+        needed.into_iter().filter(|peer| self.needs_all && !has_confirmed(peer)).collect()
     }
 
     /// Whether the messages of `from` are accepted. Until then, it is asked again.
     pub fn accepts(&self, from: MemberId, peers: impl IntoIterator<Item = MemberId>) -> bool {
         match self.answers.get(&from) {
             _ if self.answers.values().any(|answer| *answer == Answer::HasRun) => false,
-            Some(Answer::NeverRan { has_leader }) if has_leader.unwrap_or(self.is_join) => true,
+            Some(Answer::NeverRan { has_leader: true, .. }) => true,
+            Some(Answer::NeverRan { is_isolated: false, .. }) if self.voters.is_some() => true,
             Some(_) => self.awaited(peers).is_empty(),
             None => false,
         }
@@ -89,7 +93,7 @@ impl Check {
 mod tests {
     use super::*;
 
-    const EMPTY: Answer = Answer::NeverRan { has_leader: Some(false) };
+    const EMPTY: Answer = Answer::NeverRan { has_leader: false, is_isolated: true };
 
     fn accepted(needs_all: bool, answers: &[(MemberId, Answer)]) -> Vec<MemberId> {
         let mut check = Check::new(needs_all);
@@ -105,15 +109,18 @@ mod tests {
     }
 
     #[test]
-    fn a_strict_join_trusts_a_single_peer_only_if_that_may_know_a_leader() {
-        for (has_leader, is_trusted) in [(Some(false), false), (Some(true), true), (None, true)] {
-            let mut check = Check::of_strict_join();
-            check.record(2, Answer::NeverRan { has_leader });
-            assert_eq!(check.accepts(2, [2, 3]), is_trusted, "{has_leader:?}");
-            check.note_learners(&[Member { id: 3, is_learner: true, ..Member::default() }]);
-            assert!(check.accepts(2, [2, 3]) && check.accepts(2, [0]));
-        }
-        assert_eq!(accepted(true, &[(2, Answer::NeverRan { has_leader: None })]), [0; 0]);
+    fn a_strict_join_needs_all_voters_if_its_peers_are_isolated() {
+        let member = |id| Member { id, is_learner: id == 4, ..Member::default() };
+        let mut check = Check::of_strict_join();
+        check.record(2, EMPTY);
+        check.note_list(1, &[1, 2, 3, 4].map(member));
+        assert!(!check.accepts(2, [2, 3, 4]) && !check.accepts(2, [0]));
+        assert_eq!(check.awaited([0]), [3]);
+        let mut trusting = check.clone();
+        trusting.record(2, Answer::of(1, &[member(1)], None));
+        check.record(3, EMPTY);
+        assert!(check.accepts(2, [0]) && trusting.accepts(2, [0]));
+        assert_eq!(accepted(true, &[(2, Answer::of(1, &[member(1)], None))]), [0; 0]);
     }
 
     #[test]
@@ -121,7 +128,7 @@ mod tests {
         assert_eq!(accepted(true, &[(2, EMPTY)]), [0; 0]);
         assert_eq!(accepted(true, &[(2, EMPTY), (3, Answer::Unlisted)]), [0; 0]);
         assert_eq!(accepted(true, &[(2, EMPTY), (3, EMPTY)]), [2, 3]);
-        assert_eq!(accepted(true, &[(2, EMPTY), (2, Answer::NeverRan { has_leader: Some(true) })]), [2]);
+        assert_eq!(accepted(true, &[(2, EMPTY), (2, Answer::NeverRan { has_leader: true, is_isolated: false })]), [2]);
     }
 
     #[test]

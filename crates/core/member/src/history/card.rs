@@ -10,8 +10,8 @@ const SENT_MARKS: usize = 16;
 
 /// The history of one member.
 ///
-/// Its text has six words: the id; `has_run`, `has_leader` and `is_confirmed` as 0 or 1; the awaited ids after a `-`
-/// each; and the lineage. Later versions may add words.
+/// Its text has seven words: the id; `has_run`, `has_leader` and `is_confirmed` as 0 or 1; the awaited ids after a `-`
+/// each; the lineage; and `is_isolated`. Later versions may add words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
     /// The member.
@@ -20,6 +20,8 @@ pub struct Card {
     pub lineage: Lineage,
     /// Whether it knows a leader.
     pub has_leader: bool,
+    /// Whether it has known no leader since its start. [`Card::new`] does not set it.
+    pub is_isolated: bool,
     /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`Card::new`] does not set it.
     pub is_confirmed: bool,
     /// See [`is_unused_restore`](super::is_unused_restore). [`Card::new`] does not set it, and the text omits it: by the
@@ -38,15 +40,15 @@ impl Card {
         // Only an initial member has a name before it has run.
         let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
         let awaited = awaited.filter(|_| has_run || lineage.is_fresh_restore()).map(|member| member.id).collect();
-        Card { id, lineage, has_leader, is_confirmed: false, is_unused_restore: false, has_run, awaited }
+        Card { id, lineage, has_leader, has_run, awaited, ..Card::default() }
     }
 
     /// Compares the histories of two members with the same cluster id.
     ///
     /// A cluster that began before an upgrade or an import has no marks as early as those of a new one. An initial
     /// member that has served, although the other side still waits for its first start, then counts as apart, unless
-    /// it waits for that side too. So does any member that lacks an origin and is ahead of a
-    /// [native](Lineage::is_native) history, because it could win an election there.
+    /// it waits for that side too. So does any member that has served without knowing an origin, if the other history is
+    /// [native](Lineage::is_native).
     ///
     /// A member that has bootstrapped is apart from a restored one. It has nothing to lose, but its log ends at the
     /// index and term of the restore. Raft would append to it, and the member would serve without the backup.
@@ -56,8 +58,8 @@ impl Card {
     pub fn relation(&self, other: &Card) -> Relation {
         let surprises = |one: &Card, other: &Card| {
             let is_awaited = one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
-            let is_ahead = one.has_run && one.lineage.is_native() && one.lineage.applied < other.lineage.applied;
-            (is_awaited || is_ahead) && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
+            let is_native = one.has_run && one.lineage.is_native();
+            (is_awaited || is_native) && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
         };
         let lacks_backup = |one: &Lineage, other: &Lineage| one.is_blank() && one.applied > 0 && other.is_restored();
         let is_restored_again = self.is_unused_restore && other.has_run && !other.awaited.contains(&self.id);
@@ -90,6 +92,7 @@ impl Card {
             is_unused_restore: false,
             awaited: words.next()?.split('-').filter(|hex| !hex.is_empty()).map(id).collect::<Option<_>>()?,
             lineage: words.next()?.parse().ok()?,
+            is_isolated: words.next() == Some("1"),
         })
     }
 }
@@ -97,9 +100,10 @@ impl Card {
 impl fmt::Display for Card {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let awaited: Vec<String> = self.awaited.iter().map(|id| format!("{id:x}")).collect();
-        let [run, leader, confirmed] = [self.has_run, self.has_leader, self.is_confirmed].map(u8::from);
+        let [run, leader, confirmed, isolated] =
+            [self.has_run, self.has_leader, self.is_confirmed, self.is_isolated].map(u8::from);
         let lineage = self.lineage.shortened(SENT_MARKS);
-        write!(out, "{:x} {run} {leader} {confirmed} -{} {lineage}", self.id, awaited.join("-"))
+        write!(out, "{:x} {run} {leader} {confirmed} -{} {lineage} {isolated}", self.id, awaited.join("-"))
     }
 }
 
@@ -139,9 +143,11 @@ mod tests {
     }
 
     #[test]
-    fn an_upgraded_member_is_apart_from_a_shorter_history_in_which_no_older_build_has_run() {
+    fn an_upgraded_member_is_apart_from_a_history_in_which_no_older_build_has_run() {
         let new = Card::new(1, new_history(), &roster(&[1, 2, 3]), true);
-        for old in [upgraded(3), upgraded(4)] {
+        let recalled = upgraded(3).lineage.or_origin_of(Some(&new.lineage));
+        assert_eq!(new.relation(&Card { lineage: recalled, ..upgraded(3) }), Relation::Unknown);
+        for old in [upgraded(3), upgraded(4), Card { lineage: Lineage::unmarked(4, 2, 2), ..upgraded(3) }] {
             assert_eq!([new.relation(&old), old.relation(&new)], [Relation::Apart { shared: None }; 2]);
         }
     }
@@ -150,7 +156,7 @@ mod tests {
     fn a_member_that_catches_up_with_an_upgraded_cluster_is_not_apart() {
         let joining = Card::new(4, new_history(), &roster(&[]), true);
         assert_eq!(joining.relation(&upgraded(3)), Relation::Unknown);
-        let mixed = new_history().to_string().replacen(".1,4.", ",4.", 1).parse().unwrap();
+        let mixed = new_history().to_string().replacen(".1,4.", ".0,4.", 1).parse().unwrap();
         let lagging = Card::new(1, mixed, &roster(&[1, 2, 3]), true);
         assert_eq!(lagging.relation(&upgraded(4)), Relation::Unknown);
         // The others were restored with it, and have run on an older build.
@@ -182,7 +188,7 @@ mod tests {
 
     #[test]
     fn the_text_is_parsed_again() {
-        for card in [Card::new(1, new_history(), &roster(&[1]), true), upgraded(3)] {
+        for card in [Card::new(1, new_history(), &roster(&[1]), true), Card { is_isolated: true, ..upgraded(3) }] {
             assert_eq!(Card::parse(&format!("{card} later")), Some(card));
         }
         assert_eq!(Card::parse("1 0 0 0 -x 0.0.1,1.0"), None);

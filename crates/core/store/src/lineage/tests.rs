@@ -50,6 +50,15 @@ fn a_second_bootstrap_is_apart_whichever_log_is_longer() {
 }
 
 #[test]
+fn users_and_leases_belong_to_the_origin() {
+    let [empty, one, two] = [0, 7, 8].map(|rest| founded().with_rest(rest));
+    assert!(empty.is_blank() && one.is_fresh_restore() && !one.is_blank());
+    assert_eq!(relation(&term(&one, 2, 0..5), &two), APART);
+    assert_eq!(one.to_string().parse(), Ok(one));
+    assert_eq!("3.1.1,1.0".parse::<Lineage>().map(|short| short.is_native()), Ok(false));
+}
+
+#[test]
 fn a_fork_names_the_last_shared_revision() {
     let shared = term(&founded(), 2, 0..10);
     let fork = term(&shared, 3, 100..200);

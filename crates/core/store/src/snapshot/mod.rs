@@ -72,8 +72,8 @@ pub(crate) fn state(
     }
     Arc::make_mut(&mut roster).set_conf_state(conf_state);
     let (keys, chain, counts) = (Keys::new(), Chain::default(), Counts::default());
-    let lineage = lineage(snapshot_data).unwrap_or_default().at(applied, term, revision);
-    State {
+    let lineage = lineage(snapshot_data).unwrap_or_default();
+    let mut state = State {
         keys,
         leases,
         roster,
@@ -87,7 +87,9 @@ pub(crate) fn state(
         lineage,
         etcd_v2_keys,
         counts,
-    }
+    };
+    state.continue_lineage();
+    state
 }
 
 /// The lineage that was sent with a snapshot. etcd and older builds send none.

@@ -1,4 +1,5 @@
 //! Keeps the files current that describe the end of the write-ahead log: `member/progress`, and the marker of a doubt.
+//! It also writes `member/origin`, once.
 //!
 //! No request waits for this thread, and it touches no file while nothing changes.
 
@@ -10,6 +11,7 @@ use member::Fault;
 use member::boot::progress::{self, Progress};
 use member::boot::tail;
 use member::core::Status;
+use member::history::origin;
 use member::log::Identity;
 use raft::Doubt;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -33,6 +35,8 @@ pub struct Context {
     pub possible_loss: Arc<OnceLock<Repair>>,
     /// Whether the end of a doubt has yet to be recorded.
     pub is_in_doubt: bool,
+    /// Whether `member/origin` is known to be current.
+    pub has_origin: bool,
 }
 
 /// Runs until the sender of `stop` is dropped, which must follow the shutdown of Store.
@@ -79,6 +83,7 @@ impl Context {
             progress.write(&self.disk)?;
             *written = Some(progress);
         }
+        self.has_origin = self.has_origin || origin::record(&self.disk, self.view.load().lineage())?;
         Ok(())
     }
 }

@@ -145,7 +145,7 @@ impl Local for LocalMember {
 
     fn card(&self) -> Card {
         let (view, status) = (self.view.load(), self.status.load());
-        let mut card = self.history.card(status.id, &view, status.leader != 0 && !status.leader_is_silent);
+        let mut card = self.history.card(&view, &status);
         card.is_confirmed = self.handle.upgrade().is_ok_and(|handle| handle.is_confirmed());
         card
     }

@@ -75,12 +75,14 @@ pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
         }
         let started = Instant::now();
         round(&handle, &mut peers).await;
-        let differ = peers.values().any(|peer| peer.comparison.outcome() == Different);
-        if differ || !peers.values().any(is_open) {
-            with_marker(&disk, move |disk| record_differing_keys(disk, differ)).await;
+        if peers.values().any(|peer| peer.comparison.outcome() == Different) {
+            with_marker(&disk, |disk| record_differing_keys(disk, true)).await;
         }
         tokio::time::sleep(pause.max(PAUSE_FACTOR * started.elapsed())).await;
         pause = PAUSE_MAX.min(2 * pause);
+    }
+    if !handle.is_stopping() {
+        with_marker(&disk, |disk| record_differing_keys(disk, false)).await;
     }
 }
 

@@ -27,8 +27,7 @@ pub async fn report_awaited(handle: Handle) {
         if awaited != logged {
             tracing::warn!(
                 awaited = awaited.join(","),
-                advice =
-                    "start them. If one has data of this cluster, see docs/guides/repair.md, \"The majority is lost\"",
+                advice = "start them. docs/reference/errors.md says how to continue without them, or if they run",
                 "waiting for all initial members to confirm that this member has never run"
             );
         }

@@ -255,7 +255,6 @@ mod privileged {
         assert_eq!(last.matches(&directory).count(), 1, "{last}");
     }
 
-    /// The disk has free space but no free inodes. Both logs try to create a segment after 64 MB.
     #[tokio::test]
     async fn a_log_that_could_not_be_preallocated_does_not_look_cut() {
         let mut cluster = Cluster::plan("full-not-cut", 1, &[]);
@@ -272,6 +271,7 @@ mod privileged {
         assert!(!member.output().contains("may be lost"), "{}", member.output());
     }
 
+    /// The disk has free space but no free inodes. Both logs try to create a segment after 64 MB.
     #[tokio::test]
     async fn without_free_inodes_the_logs_keep_their_current_segments() {
         const STORE: &str = "member/store";

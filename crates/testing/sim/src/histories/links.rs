@@ -101,7 +101,8 @@ impl World {
             if asked.is_empty() || peer.identity.cluster_id != own.identity.cluster_id {
                 continue;
             }
-            let answer = Answer::of(own.id(), &peer.list(), Some(peer.has_leader()));
+            let (me, listed) = (own.id(), peer.list());
+            let answer = Answer::of(me, &listed, Some(&peer.card()));
             if answer == Answer::HasRun {
                 let (disk, id) = (own.disk.clone(), own.id());
                 self.remember_run(at, &disk, id);
@@ -110,10 +111,9 @@ impl World {
             if self.has_mutant(Mutant::NeverBeginsAnew) && self.state.record.has_writes() && !peer.has_leader() {
                 continue;
             }
-            let listed = peer.list();
             let check = self.running(at).first_start.as_mut().expect("the first start is in progress");
             asked.into_iter().for_each(|id| check.record(id, answer));
-            check.note_learners(&listed);
+            check.note_list(me, &listed);
         }
     }
 

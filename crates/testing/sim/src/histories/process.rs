@@ -117,11 +117,15 @@ impl Process {
         self.history.lineage(&self.view)
     }
 
+    pub fn card(&self) -> Card {
+        self.history.card(&self.view, &self.core.status())
+    }
+
     /// Its card, and the one that its peers receive.
     pub fn cards(&mut self) -> &(Card, Card) {
         let now = (self.lineage().applied, self.has_leader());
         if self.card.as_ref().is_none_or(|(card, _)| (card.lineage.applied, card.has_leader) != now) {
-            let card = self.history.card(self.id(), &self.view, now.1);
+            let card = self.card();
             let sent = Card::parse(&card.to_string()).expect("the text of a card is valid");
             self.card = Some((card, sent));
         }

@@ -26,6 +26,8 @@ pub struct Contents {
     both: Lineage,
     /// The lineage in `member/progress`, if that belongs to the log.
     recorded: Option<Lineage>,
+    /// Whether the member has run in a history whose origin it has never known.
+    lacks_origin: bool,
     /// See [`history::is_unused_restore`].
     is_unused_restore: bool,
     /// Whether each file was written by this version, for the log in which it lies.
@@ -54,8 +56,13 @@ impl Contents {
         // Damage may have removed the later entries from the log.
         let last_term = tail.term.max(store.applied.1).max(recorded.as_ref().map_or(0, |recorded| recorded.term));
         let is_unused_restore = history::is_unused_restore(log.base, last_term);
+        // Only these two parts would show the origin if the member knew it.
+        let origin = history::origin::recall(disk);
+        let lacks = |own: &Lineage| own.applied > 0 && !own.has_origin();
+        let lacks_origin = origin.is_none() && (lacks(&store.marked) || recorded.as_ref().is_some_and(lacks));
+        let both = both.or_origin_of(origin.as_ref());
         let (store, log) = (store.clone(), log.lineage(commit));
-        Ok(Contents { store, log, earlier, tail, both, recorded, is_unused_restore, is_known: true })
+        Ok(Contents { store, log, earlier, tail, both, recorded, lacks_origin, is_unused_restore, is_known: true })
     }
 
     /// The cards that the member `id` would show: first for the whole, and then for each part of these files.
@@ -74,9 +81,7 @@ impl Contents {
     /// Whether an image must not replace these files. That of a mere bootstrap is apart from nothing, and ends at the
     /// same position as a restore. That of a running cluster may undo a restore.
     pub(super) fn refuses(&self, image: &Lineage) -> bool {
-        // As between cards. Only these two parts would show the origin if the member knew it.
-        let is_ahead = |own: &Lineage| !own.has_origin() && own.applied > image.applied;
-        let is_stranger = image.is_native() && [&self.store.marked].into_iter().chain(&self.recorded).any(is_ahead);
+        let is_stranger = self.lacks_origin && image.is_native();
         image.is_blank()
             || is_stranger
             || self.is_apart_from(image)

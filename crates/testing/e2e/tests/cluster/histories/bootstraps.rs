@@ -137,14 +137,33 @@ async fn a_forgotten_machine_does_not_stop_a_cluster_that_began_anew() {
     assert_eq!((stored(&forgotten, "old").await, stored(&forgotten, "new").await), (3, 0));
 }
 
+fn export(member: &Member) {
+    command::succeed(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&member.data), b"");
+}
+
+#[tokio::test]
+async fn a_member_that_has_missed_an_export_and_an_import_catches_up() {
+    let mut cluster = start("histories-round-trip", 3, &[]).await;
+    stop_all(&mut cluster).await;
+    for member in &mut cluster.members[..2] {
+        export(member);
+        member.start();
+    }
+    write(&cluster.members[0], "missed", 1).await;
+    cluster.members[2].start();
+    write(&cluster.members[2], "later", 1).await;
+    assert!(!cluster.members[2].output().contains(APART));
+}
+
 #[tokio::test]
 async fn an_imported_member_does_not_take_over_a_shorter_new_history() {
     let mut cluster = start("histories-imported", 3, &[]).await;
     write(&cluster.members[0], "old", 30).await;
     stop_all(&mut cluster).await;
-    // Like an upgrade, an import leaves a member without an origin.
     for member in &mut cluster.members {
-        command::succeed(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&member.data), b"");
+        export(member);
+        // The cluster now looks like one that has begun on etcd.
+        std::fs::remove_file(member.data.join("member/origin")).expect("the record exists");
         member.start();
     }
     write(&cluster.members[0], "old", 1).await;

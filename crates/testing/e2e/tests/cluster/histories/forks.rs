@@ -43,6 +43,30 @@ async fn the_last_copies_outlast_a_rollback_of_five() {
     a_rollback_forks("histories-fork-5", 5).await;
 }
 
+fn restore(member: &Member, pairs: &str, token: &str, backup: &std::path::Path) {
+    let mut restore = command::new(ours("etcdutl"));
+    restore.args(["snapshot", "restore", "--initial-cluster", pairs, "--initial-cluster-token", token]);
+    restore.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
+    command::succeed(restore.arg("--data-dir").arg(&member.data).arg(backup), b"");
+}
+
+#[tokio::test]
+async fn an_empty_member_does_not_follow_a_backup_that_has_only_users() {
+    const TITLE: &str = "histories-users";
+    let mut cluster = start(TITLE, 3, &[]).await;
+    let (backup, endpoint) = (cluster.directory.join("backup.db"), cluster.members[0].endpoint());
+    for words in [["user", "add", "root:secret"], ["snapshot", "save", backup.to_str().expect("it is UTF-8")]] {
+        command::succeed(command::new(ours("etcdctl")).args(["--endpoints", &endpoint]).args(words), b"");
+    }
+    cluster.members.iter_mut().for_each(wipe);
+    let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    cluster.members[..2].iter().for_each(|member| restore(member, &pairs, TITLE, &backup));
+    cluster.start_all();
+    write(&cluster.members[0], "new", 1).await;
+    logged(&cluster.members[2], APART).await;
+    reports(&cluster.members[0], 1).await;
+}
+
 #[tokio::test]
 async fn a_restore_of_one_member_after_the_other_takes_effect() {
     const TITLE: &str = "histories-restore";
@@ -59,10 +83,7 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
     for _ in 0..2 {
         for (number, member) in cluster.members.iter_mut().enumerate() {
             wipe(member);
-            let mut restore = command::new(ours("etcdutl"));
-            restore.args(["snapshot", "restore", "--initial-cluster", &pairs, "--initial-cluster-token", TITLE]);
-            restore.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
-            command::succeed(restore.arg("--data-dir").arg(&member.data).arg(&backup), b"");
+            restore(member, &pairs, TITLE, &backup);
             std::fs::write(&member.log, "").unwrap();
             member.start();
             // The last one has no peer with the old data.
