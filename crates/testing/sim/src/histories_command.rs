@@ -2,7 +2,6 @@
 
 use crate::processor_time::processor_seconds;
 use sim::failure::{Failure, catch};
-use sim::histories::Past;
 use sim::histories::explore::{Case, Setting, explore};
 use sim::histories::{Counts, Mutant, Options, random};
 use std::collections::BTreeMap;
@@ -45,8 +44,6 @@ fn threads() -> usize {
 fn orders(settings: impl IntoIterator<Item = Setting>, depth: usize, options: Options) -> Vec<(String, Failure)> {
     let (mut failures, mut total) = (Vec::new(), 0);
     for setting in settings {
-        // A grown cluster has less symmetry, and would take three times as long as the others.
-        let depth = if setting.past != Past::Founded && depth > 3 { depth - 1 } else { depth };
         let explored = explore(setting, depth, threads(), options);
         let events = setting.events().len();
         let orders: usize = (1..=depth).map(|length| events.pow(length as u32)).sum();

@@ -175,8 +175,9 @@ fn simulate() -> Result<()> {
 
 /// Runs every order of four mistakes of an operator, and longer random ones.
 fn explore_histories() -> Result<()> {
-    let program = build::programs(&["sim"])?.join("sim");
-    [["seeds", "2000"], ["orders", "4"]].iter().try_for_each(|arguments| {
+    shell::run(shell::cargo(&["build", "-q", "--profile", "explorer", "--package", "sim", "--bin", "sim"]))?;
+    let program = shell::target().join("explorer/sim");
+    [["seeds", "20000"], ["orders", "4"]].iter().try_for_each(|arguments| {
         let mut command = Command::new(&program);
         command.current_dir(shell::root()).arg("histories").args(arguments);
         shell::run(command)
