@@ -6,9 +6,11 @@
 use std::path::{Path, PathBuf};
 
 use disk::OsDisk;
-use member::history::{Footprint, Lineage, origin};
+use member::history::{Footprint, Lineage, saved};
 use member::log::Identity;
 use member::migration;
+use store::lineage::FOUNDING_TERM;
+use store::revision::FIRST_REVISION;
 use store::snapshot;
 
 use crate::location::{Defects, Location, LockTimeout, open_image, read_logs};
@@ -87,8 +89,8 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
                 history: 1,
                 shared_revision: None,
             };
-            let origin = origin::recall(&OsDisk::new(&root).map_err(Error::file("open", &root))?);
-            let lineage = view.lineage().clone().or_origin_of(origin.as_ref());
+            let saved = saved::read(&OsDisk::new(&root).map_err(Error::file("open", &root))?);
+            let lineage = view.lineage().clone().continuing(saved.as_ref());
             Ok((survivor, Footprint::new(&lineage, Some(view.roster()), Some(&recovered))))
         }
         Location::Image(database) if dir.is_dir() => {
@@ -112,6 +114,8 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
             // etcd 3.4 records no term. The members in the database of etcd 3.5 may be out of date.
             let lineage = match position.term {
                 0 => Lineage::default(),
+                // This may be a bootstrap, or the restore of a backup without keys.
+                FOUNDING_TERM if position.revision == FIRST_REVISION => Lineage::default(),
                 term => Lineage::unmarked(position.applied, term, position.revision),
             };
             Ok((survivor, Footprint::new(&lineage, None, None)))

@@ -2,7 +2,7 @@
 
 use disk::{OsDisk, Overlay};
 use member::boot::dirs;
-use member::history::{Footprint, Relation, origin};
+use member::history::{Footprint, Relation, saved};
 use member::limits::LOG_SEGMENT_BYTES;
 use member::log::{self, Log, Record, Scanned};
 use member::salvage::Source;
@@ -67,7 +67,7 @@ fn footprint(disk: &OsDisk) -> Option<Footprint> {
     let log = Log::open(Overlay::new(disk.clone()), dirs::LOG, LOG_SEGMENT_BYTES).ok().map(|(_, recovered)| recovered);
     // Damage can hide a later roster.
     let roster = survey.damage.is_none().then_some(&*survey.roster);
-    Some(Footprint::new(&survey.lineage.clone().or_origin_of(origin::recall(disk).as_ref()), roster, log.as_ref()))
+    Some(Footprint::new(&survey.lineage.clone().continuing(saved::read(disk).as_ref()), roster, log.as_ref()))
 }
 
 fn cluster_id(disk: &OsDisk) -> Option<u64> {

@@ -129,7 +129,7 @@ pub fn open_sized<D: Disk>(
     if !Log::exists(&disk, dirs::LOG)? {
         if !Store::exists(&disk, dirs::STORE)? {
             tail::forget(&disk)?;
-            history::origin::forget(&disk)?;
+            history::saved::forget(&disk)?;
         }
         // Create the store first, because a log without a store is rejected below.
         create_store(&disk, &store)?;
@@ -152,6 +152,7 @@ pub fn open_sized<D: Disk>(
     }
     let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
     check(&disk, &store, &unopened.recovered)?;
+    store.continue_lineage(history::saved::read(&disk).as_ref());
     let lost_store_end = lost_store_end(&disk, &store, &unopened)?;
     let roster = force_new::store_roster_after(&store, &unopened.recovered.entries);
     let is_only_voter = progress::is_only_voter(&roster, unopened.recovered.identity.member_id);
@@ -193,14 +194,13 @@ pub fn open_sized<D: Disk>(
     });
     let committed = history::committed(store.view().lineage(), &entries, commit);
     repair::aside::prune(&disk, &committed);
-    let origin = history::origin::recall(&disk);
     let lost_log_end = lost_logs.or(tail.loss);
     Ok(Opened {
         core,
         log,
         store,
         identity,
-        history: history::AtStart { committed, origin, is_unused_restore },
+        history: history::AtStart { committed, is_unused_restore },
         torn_tail,
         possible_loss,
         lost_log_end,

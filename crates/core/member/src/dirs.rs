@@ -20,8 +20,8 @@ pub const FIRST_START: &str = "member/first-start";
 pub const HAS_RUN: &str = "has-run";
 /// The marker of a member that has begun a history which may have replaced an older one.
 pub const UNCONFIRMED: &str = "member/unconfirmed";
-/// The record of how the history of a member has begun.
-pub const ORIGIN: &str = "member/origin";
+/// A copy of the lineage of the store.
+pub const LINEAGE: &str = "member/lineage";
 /// The marker of a member that lacks entries which it has acknowledged.
 pub const ROLLED_BACK: &str = "member/rolled-back";
 /// The marker of an incomplete repair.

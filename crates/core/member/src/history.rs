@@ -7,7 +7,7 @@
 mod at_start;
 mod card;
 mod footprint;
-pub mod origin;
+pub mod saved;
 pub mod unconfirmed;
 
 use crate::core::entry::store_entry;

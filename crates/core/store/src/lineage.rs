@@ -95,13 +95,14 @@ impl Lineage {
     }
 
     /// This lineage at a later position of the same store. An older build may have applied the entries in between. If
-    /// one of them needed a mark, all marks are dropped.
+    /// one of them needed a mark, all marks are dropped, and only a complete origin remains.
     pub(crate) fn at(&self, applied: Index, term: Term, revision: i64) -> Lineage {
         match self.marks.last() {
             Some(last) if last.term == term && (last.tag != 0 || last.index == applied) => {
                 Lineage { applied, term, revision, ..self.clone() }
             }
-            _ => Lineage::unmarked(applied, term, revision),
+            None if (self.applied, self.term, self.revision) == (applied, term, revision) => self.clone(),
+            _ => Lineage::unmarked(applied, term, revision).with_origin_of(self),
         }
     }
 
@@ -113,13 +114,31 @@ impl Lineage {
         self
     }
 
-    /// The same lineage, with the origin of an `earlier` state of its store if it has lost its own.
+    /// Completes a lineage that an older build or an import has cut with a `saved` one of the same store. One from a later
+    /// position cannot be that, and is ignored.
     #[must_use]
-    pub fn or_origin_of(mut self, earlier: Option<&Lineage>) -> Lineage {
-        if let Some(earlier) = earlier.filter(|_| !self.has_origin()) {
-            self.origin = Origin { is_native: false, ..earlier.origin };
+    pub fn continuing(self, saved: Option<&Lineage>) -> Lineage {
+        let is_earlier =
+            |it: &&Lineage| it.applied <= self.applied && it.term <= self.term && it.revision <= self.revision;
+        match saved.filter(is_earlier).filter(|_| !self.has_origin()) {
+            Some(saved) if self.has_marks() => self.with_origin_of(saved),
+            Some(saved) => saved.at(self.applied, self.term, self.revision).with_origin_of(saved),
+            None => self,
         }
+    }
+
+    /// Another program may have run in between, so the result is not native.
+    fn with_origin_of(mut self, earlier: &Lineage) -> Lineage {
+        if earlier.id().is_some() {
+            self.origin = earlier.origin;
+        }
+        self.origin.is_native &= self.term <= FOUNDING_TERM;
         self
+    }
+
+    /// Whether the two differ at most in their position.
+    pub fn has_marks_of(&self, other: &Lineage) -> bool {
+        self.origin == other.origin && self.marks == other.marks
     }
 
     /// Advances over the next entry, except for the revision. Returns whether the entry got a mark.

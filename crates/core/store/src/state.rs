@@ -44,7 +44,7 @@ impl State {
     }
 
     /// Moves the lineage, which was stored or sent with an earlier state, to this one.
-    pub(crate) fn continue_lineage(&mut self) {
+    pub(crate) fn move_lineage(&mut self) {
         let rest = self.auth.chain_hash().wrapping_add(self.leases.len() as u64);
         self.lineage = self.lineage.at(self.applied, self.term, self.revision).with_rest(rest);
     }

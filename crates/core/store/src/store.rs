@@ -63,6 +63,11 @@ impl<D: Disk> Store<D> {
         Store { settings, writer, state, stats: Stats::default(), reclaimer }
     }
 
+    /// See [`Lineage::continuing`](crate::Lineage::continuing). The result is stored with the next change of the roster.
+    pub fn continue_lineage(&mut self, saved: Option<&crate::Lineage>) {
+        self.state.lineage = self.state.lineage.clone().continuing(saved);
+    }
+
     /// Sets the function to call while the disk is full. Applying resumes when there is free space. Without such a
     /// function, a full disk is a fault.
     pub fn wait_when_full(&mut self, wait: WaitForSpace) {

@@ -3,11 +3,8 @@
 //! It names an applied entry, which is committed and was durable in the write-ahead log. Such an entry is never
 //! truncated, so an outdated record is still true, and refuses no healthy start.
 //!
-//! It also has the newest marks of the lineage. Damage to the store may destroy its own, and a repair could then not tell
-//! an image of a fork from one of this history.
-//!
-//! The file has two parts, each with a CRC-32C. The first is five little-endian u64: member id, cluster id, index, term
-//! and flags. The second is the text of the lineage, padded with spaces. It is overwritten in place, within one sector.
+//! The file has five little-endian u64 and their CRC-32C: member id, cluster id, index, term and flags. It is
+//! overwritten in place, within one sector.
 
 use super::repair::stop;
 use crate::Fault;
@@ -17,17 +14,14 @@ use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Log, Recovered};
 use bytes::Buf;
 use disk::{Disk, DiskFile, OpenMode};
-use store::{Lineage, Roster, Store, View};
+use store::{Roster, Store, View};
 
 const ONLY_VOTER: u64 = 1;
 const UNSYNCED: u64 = 2;
 const FIELDS_BYTES: usize = 40;
-const LINEAGE_BYTES: usize = 464;
-/// As many marks as always fit. They usually cover two terms.
-const MARKS: usize = 5;
 
 /// The contents of the record.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// The member that has written it.
     pub identity: Identity,
@@ -37,16 +31,13 @@ pub struct Progress {
     pub is_only_voter: bool,
     /// False with `--unsafe-no-fsync`. A power loss can then keep the record and lose the entry.
     pub is_synced: bool,
-    /// The lineage at that entry, unless this part is damaged.
-    pub lineage: Option<Lineage>,
 }
 
 impl Progress {
     /// The progress of a running member.
     pub fn of<D: Disk>(disk: &D, identity: Identity, view: &View<D>) -> Progress {
         let is_only_voter = is_only_voter(view.roster(), identity.member_id);
-        let lineage = Some(view.lineage().shortened(MARKS));
-        Progress { identity, applied: (view.applied(), view.term()), is_only_voter, is_synced: disk.syncs(), lineage }
+        Progress { identity, applied: (view.applied(), view.term()), is_only_voter, is_synced: disk.syncs() }
     }
 
     /// Replaces the record durably.
@@ -54,11 +45,10 @@ impl Progress {
     /// # Errors
     /// If a disk operation fails. The call can be repeated.
     pub fn write<D: Disk>(&self, disk: &D) -> Result<(), Fault> {
-        let Progress { identity, applied: (index, term), is_only_voter, is_synced, .. } = *self;
+        let Progress { identity, applied: (index, term), is_only_voter, is_synced } = *self;
         let flags = if is_only_voter { ONLY_VOTER } else { 0 } | if is_synced { 0 } else { UNSYNCED };
-        let fields = [identity.member_id, identity.cluster_id, index, term, flags].map(u64::to_le_bytes).concat();
-        let text = format!("{:LINEAGE_BYTES$}", self.lineage.as_ref().map(Lineage::to_string).unwrap_or_default());
-        let bytes = [&fields, text.as_bytes()].map(|part| [part, &checksum(part)].concat()).concat();
+        let mut bytes = [identity.member_id, identity.cluster_id, index, term, flags].map(u64::to_le_bytes).concat();
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         if !files::exists(disk, PROGRESS)? {
             return files::write(disk, PROGRESS, &bytes);
         }
@@ -71,20 +61,19 @@ impl Progress {
         if !files::exists(disk, PROGRESS)? {
             return Ok(None);
         }
-        let bytes = match files::read(disk, PROGRESS) {
+        let mut bytes = match files::read(disk, PROGRESS) {
             // A bad sector here says nothing about the logs.
             Err(Fault::File { source, .. }) if disk::is_unreadable(&source) => return Ok(None),
             read => read?,
         };
-        Ok(intact_part(&bytes, FIELDS_BYTES).map(|(mut fields, rest)| {
-            let [member_id, cluster_id, index, term, flags] = std::array::from_fn(|_| fields.get_u64_le());
-            let text = intact_part(rest, LINEAGE_BYTES).and_then(|(text, _)| str::from_utf8(text).ok());
+        let is_intact = |(fields, sum): (&[u8], &[u8])| sum.starts_with(&crc32c::crc32c(fields).to_le_bytes());
+        Ok(bytes.split_at_checked(FIELDS_BYTES).is_some_and(is_intact).then(|| {
+            let [member_id, cluster_id, index, term, flags] = std::array::from_fn(|_| bytes.get_u64_le());
             Progress {
                 identity: Identity { member_id, cluster_id },
                 applied: (index, term),
                 is_only_voter: flags & ONLY_VOTER != 0,
                 is_synced: flags & UNSYNCED == 0,
-                lineage: text.and_then(|text| text.trim_end().parse().ok()),
             }
         }))
     }
@@ -99,24 +88,13 @@ impl Progress {
     pub(crate) fn missing_from<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<(Progress, String)>, Fault> {
         let record = Progress::read(disk)?.filter(|it| it.identity == log.identity && it.is_beyond(log.end()));
         let (last, _) = log.end();
-        let loss = |it: &Progress| format!("{LOG} ends at index {last}, but {PROGRESS} records index {}", it.applied.0);
-        Ok(record.map(|record| (record.clone(), loss(&record))))
+        Ok(record.map(|it| (it, format!("{LOG} ends at index {last}, but {PROGRESS} records index {}", it.applied.0))))
     }
 
     /// Whether the member on this disk may rely on finding the entry.
     pub(crate) fn is_binding<D: Disk>(&self, disk: &D) -> bool {
         self.is_synced && disk.syncs()
     }
-}
-
-fn checksum(part: &[u8]) -> [u8; 4] {
-    crc32c::crc32c(part).to_le_bytes()
-}
-
-/// The first `len` bytes and those after their checksum, if it matches.
-fn intact_part(bytes: &[u8], len: usize) -> Option<(&[u8], &[u8])> {
-    let (part, rest) = bytes.split_at_checked(len)?;
-    Some((part, rest.strip_prefix(&checksum(part))?))
 }
 
 /// Raises the commit index of `log` to the recorded entry, if it has that. The log syncs the index only with later entries.

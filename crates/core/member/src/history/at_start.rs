@@ -11,8 +11,6 @@ use store::{Lineage, View};
 pub struct AtStart {
     /// The entries that were known to be committed.
     pub(crate) committed: Lineage,
-    /// See [`origin::recall`](super::origin::recall).
-    pub(crate) origin: Option<Lineage>,
     pub(crate) is_unused_restore: bool,
 }
 
@@ -25,8 +23,7 @@ impl AtStart {
     /// The present card of the member.
     pub fn card<D: Disk>(&self, view: &View<D>, status: &Status) -> Card {
         let (id, has_leader) = (status.id, status.leader != 0 && !status.leader_is_silent);
-        let lineage = self.lineage(view).clone().or_origin_of(self.origin.as_ref());
-        let mut card = Card::new(id, lineage, view.roster(), has_leader);
+        let mut card = Card::new(id, self.lineage(view).clone(), view.roster(), has_leader);
         card.is_unused_restore = self.is_unused_restore && view.term() == FOUNDING_TERM;
         card.is_isolated = status.leader_changes == 0;
         card

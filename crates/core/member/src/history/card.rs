@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn an_upgraded_member_is_apart_from_a_history_in_which_no_older_build_has_run() {
         let new = Card::new(1, new_history(), &roster(&[1, 2, 3]), true);
-        let recalled = upgraded(3).lineage.or_origin_of(Some(&new.lineage));
+        let recalled = Lineage::unmarked(98, 3, 90).continuing(Some(&new.lineage));
         assert_eq!(new.relation(&Card { lineage: recalled, ..upgraded(3) }), Relation::Unknown);
         for old in [upgraded(3), upgraded(4), Card { lineage: Lineage::unmarked(4, 2, 2), ..upgraded(3) }] {
             assert_eq!([new.relation(&old), old.relation(&new)], [Relation::Apart { shared: None }; 2]);

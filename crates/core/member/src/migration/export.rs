@@ -17,6 +17,7 @@ use crate::Fault;
 use crate::boot::archive::Archive;
 use crate::boot::{self, RepairedCopy, dirs, force_new};
 use crate::files::{self, at, exists};
+use crate::history::saved;
 use crate::ids::Index;
 use crate::log::{Identity, Log, Recovered};
 use disk::{Disk, DiskFile, Overlay};
@@ -81,6 +82,7 @@ pub fn stage<D: Disk>(disk: &D, report: &dyn Fn(Progress)) -> Result<Staged<D>, 
     }
     guard::place(disk)?;
     discard(disk)?;
+    saved::update(disk, &mut None, &view.lineage().clone().continuing(saved::read(disk).as_ref()))?;
     let tail: Vec<Entry> = entries.into_iter().filter(|entry| entry.index > view.applied()).collect();
     let staged = Staged { identity, view, hard_state, tail: tail.len(), damage, loss };
     match write(disk, &staged, tail, report).and_then(|()| Archive::begin(disk, ARCHIVE)) {

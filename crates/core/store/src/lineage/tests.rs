@@ -59,6 +59,16 @@ fn users_and_leases_belong_to_the_origin() {
 }
 
 #[test]
+fn a_saved_lineage_completes_only_a_later_state() {
+    let saved = term(&founded(), 2, 0..5);
+    let imported = Lineage::unmarked(20, 2, 17).continuing(Some(&saved));
+    assert!(saved.is_ancestor_of(&imported) && !imported.is_native());
+    let upgraded = term(&Lineage::unmarked(20, 4, 17), 5, 0..1).continuing(Some(&saved));
+    assert_eq!((upgraded.id(), relation(&saved, &upgraded)), (saved.id(), Relation::Unknown));
+    assert!(!Lineage::unmarked(6, 2, 2).continuing(Some(&saved)).has_origin());
+}
+
+#[test]
 fn a_fork_names_the_last_shared_revision() {
     let shared = term(&founded(), 2, 0..10);
     let fork = term(&shared, 3, 100..200);
@@ -102,7 +112,8 @@ fn the_marks_are_bounded_and_the_origin_outlasts_them() {
 fn marks_that_an_older_build_has_not_continued_are_dropped() {
     let (open, closed) = (term(&founded(), 2, []), term(&founded(), 2, 0..1));
     assert_eq!(closed.at(54, 2, 51), puts(&closed, 1..50));
-    assert_eq!(closed.at(54, 3, 51), Lineage::unmarked(54, 3, 51));
+    let later = closed.at(54, 3, 51);
+    assert!(!later.has_marks() && later.id() == closed.id() && !later.is_native());
     assert_eq!(open.at(4, 2, 1), open);
     assert_eq!(open.at(5, 2, 2), Lineage::unmarked(5, 2, 2));
 }

@@ -88,7 +88,7 @@ pub(crate) fn state(
         etcd_v2_keys,
         counts,
     };
-    state.continue_lineage();
+    state.move_lineage();
     state
 }
 

@@ -275,7 +275,7 @@ impl Replay {
         };
         self.state.chain = Chain::of(&self.state.roster, &self.state.alarms, base, offset, sum.wrapping_add(offset));
         self.state.chain.unwritten = self.chain.is_none();
-        self.state.continue_lineage();
+        self.state.move_lineage();
         (self.state, log.all().map(|segment| segment.id).zip(dead).collect())
     }
 }

@@ -1,5 +1,5 @@
 //! Keeps the files current that describe the end of the write-ahead log: `member/progress`, and the marker of a doubt.
-//! It also writes `member/origin`, once.
+//! It also updates `member/lineage`.
 //!
 //! No request waits for this thread, and it touches no file while nothing changes.
 
@@ -11,7 +11,7 @@ use member::Fault;
 use member::boot::progress::{self, Progress};
 use member::boot::tail;
 use member::core::Status;
-use member::history::origin;
+use member::history::{Lineage, saved};
 use member::log::Identity;
 use raft::Doubt;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -35,8 +35,8 @@ pub struct Context {
     pub possible_loss: Arc<OnceLock<Repair>>,
     /// Whether the end of a doubt has yet to be recorded.
     pub is_in_doubt: bool,
-    /// Whether `member/origin` is known to be current.
-    pub has_origin: bool,
+    /// The last contents of `member/lineage`.
+    pub saved: Option<Lineage>,
 }
 
 /// Runs until the sender of `stop` is dropped, which must follow the shutdown of Store.
@@ -79,11 +79,10 @@ impl Context {
             return Ok(());
         }
         let progress = Progress::of(&self.disk, self.identity, &self.view.load());
-        if progress.applied.0 > 0 && written.as_ref() != Some(&progress) {
+        if progress.applied.0 > 0 && *written != Some(progress) {
             progress.write(&self.disk)?;
             *written = Some(progress);
         }
-        self.has_origin = self.has_origin || origin::record(&self.disk, self.view.load().lineage())?;
-        Ok(())
+        saved::update(&self.disk, &mut self.saved, self.view.load().lineage())
     }
 }

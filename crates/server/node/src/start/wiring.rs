@@ -213,7 +213,7 @@ impl Wiring {
             status: self.latest_status.clone(),
             fatal: self.fatal.clone(),
             possible_loss: possible_loss.clone(),
-            has_origin: false,
+            saved: None,
             is_in_doubt: self.latest_status.load().doubt == raft::Doubt::Waiting,
         };
         let (stop, stopped) = mpsc::channel();

@@ -35,6 +35,8 @@ pub enum Event {
     Add(usize),
     /// Takes a new backup from this member, and new copies of all directories.
     Backup(usize),
+    /// Exports the member to etcd, and imports it again.
+    Import(usize),
 }
 
 impl Event {
@@ -53,7 +55,7 @@ impl Event {
         use Event::*;
         match self {
             Wipe(at) | Restore(at) | Rollback(at) | Twin(at) | Force(at) | Damage(at) => [Some(at), None],
-            Stop(at) | Start(at) | Add(at) | Backup(at) => [Some(at), None],
+            Stop(at) | Start(at) | Add(at) | Backup(at) | Import(at) => [Some(at), None],
             Copy(at, from) => [Some(at), Some(from)],
             Limits(at) | Strict(at) | Rejoin(at) => [at, None],
             Split(_) => [None, None],

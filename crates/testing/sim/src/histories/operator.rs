@@ -3,6 +3,7 @@
 use super::event::Event;
 use super::machine::{Directory, Flags, Machine, TOKEN, initial_cluster, is_at, url};
 use super::options::Options;
+use super::process::Process;
 use super::record::Record;
 use super::trail::{Trail, hash_of};
 use super::world::{State, World};
@@ -32,7 +33,7 @@ pub enum Past {
     Founded,
     /// It has grown from machine 0, beside a spare learner.
     Grown,
-    /// It has grown, and then all members were exported and imported. Like an upgraded one, it has no origin.
+    /// It has grown, on etcd as far as its members can tell. Like an upgraded one, it has no origin.
     Imported,
 }
 
@@ -51,7 +52,7 @@ impl World {
     pub fn established(origin: Origin, options: Options) -> World {
         let mut world = World::found(origin, options, 0);
         if origin.past == Past::Imported {
-            world.machines().for_each(|at| world.import(at).expect("a healthy member is exported and imported"));
+            world.machines().for_each(|at| world.import(at, false).expect("a healthy member is exported and imported"));
             world.run_phase();
         }
         world.back_up(0);
@@ -95,7 +96,8 @@ impl World {
         world
     }
 
-    fn import(&mut self, at: usize) -> Result<(), Fault> {
+    /// Exports a running member and imports it again. Unless it `keeps_lineage`, it seems to have begun on etcd.
+    fn import(&mut self, at: usize, keeps_lineage: bool) -> Result<(), Fault> {
         let identity = self.running(at).identity;
         self.kill(at);
         let Machine { directory, flags, .. } = &mut self.state.machines[at];
@@ -106,8 +108,10 @@ impl World {
         import::convert(&disk, &Source::read(&disk, flags.learners_max())?, flags.store_settings(identity), &|_| {})?;
         import::finish(&disk)?;
         // The replaced files would count as copies of the writes.
-        let in_use = [dirs::LOG, dirs::STORE].into_iter().flat_map(|dir| crate::damage::copy(&disk, dir));
-        directory.set_files(in_use.collect());
+        let is_replaced = |path: &str| [export::ARCHIVE, import::ARCHIVE].iter().any(|name| path.contains(name));
+        let mut files = crate::damage::copy(&disk, "");
+        files.retain(|file| !is_replaced(&file.path) && (keeps_lineage || file.path != dirs::LINEAGE));
+        directory.set_files(files);
         Ok(())
     }
 
@@ -145,6 +149,7 @@ impl World {
                 self.check_kept();
                 true
             }
+            Event::Import(at) => self.process(at).is_some_and(Process::has_published) && self.import(at, true).is_ok(),
             Event::Backup(at) => self.back_up(at),
         };
         self.accept_disks();

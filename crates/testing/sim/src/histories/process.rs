@@ -6,11 +6,10 @@ use super::trail::Trail;
 use crate::member::Content;
 use disk::{Disk as _, SimDisk};
 use member::Fault;
-use member::boot::progress::Progress;
 use member::boot::{self, Opened};
 use member::core::{Applied, Apply, Core, Input, Outputs};
 use member::first_start::Check;
-use member::history::{AtStart, Card, Lineage, unconfirmed};
+use member::history::{AtStart, Card, Lineage, saved, unconfirmed};
 use member::ids::{IdGenerator, MemberId};
 use member::log::{Identity, Log};
 use raft::{Message, Role, SnapshotMeta};
@@ -28,8 +27,9 @@ pub struct Process {
     store: Store<SimDisk>,
     pub view: View<SimDisk>,
     history: AtStart,
-    /// Whether it writes `member/progress`.
-    pub records_progress: bool,
+    /// Whether it writes `member/lineage`, and the last contents.
+    pub saves_lineage: bool,
+    saved: Option<Lineage>,
     /// The last card, and what its peers read from its text.
     card: Option<(Card, Card)>,
     pub ids: IdGenerator,
@@ -58,7 +58,8 @@ impl Process {
             view: store.view(),
             store,
             history,
-            records_progress: true,
+            saves_lineage: true,
+            saved: None,
             card: None,
             ids: IdGenerator::new(identity.member_id, incarnation),
             join_members: Vec::new(),
@@ -217,8 +218,8 @@ impl Process {
         self.core.step(Input::Applied(Applied { index, changes, data_bytes: 0 }));
         if index == self.store.durable() || index >= self.store.durable() + SYNC_ENTRIES {
             self.core.step(Input::Synced(self.store.sync()?));
-            if self.records_progress {
-                Progress::of(&self.disk, self.identity, &self.view).write(&self.disk)?;
+            if self.saves_lineage {
+                saved::update(&self.disk, &mut self.saved, self.view.lineage())?;
             }
         }
         Ok(())

@@ -33,7 +33,7 @@ pub fn run(seed: u64, options: Options) -> Counts {
     let kinds: Vec<u8> = (0..rng.usize(1..=4)).map(|_| rng.u8(..10)).collect();
     for _ in 0..PHASES {
         for _ in 0..rng.usize(1..=EVENTS_MAX) {
-            let kind = if rng.bool() { kinds[rng.usize(..kinds.len())] } else { rng.u8(10..20) };
+            let kind = if rng.bool() { kinds[rng.usize(..kinds.len())] } else { rng.u8(10..21) };
             world.apply(draw(kind, machines, rng));
         }
         world.state.load_rounds = rng.u8(1..=3);
@@ -81,6 +81,7 @@ fn draw(kind: u8, machines: usize, rng: &mut Rng) -> Event {
         13 | 14 => Event::Start(at),
         15..=17 => Event::Split(rng.usize(..1 << machines)),
         18 => Event::Add(at),
+        19 => Event::Import(at),
         _ => Event::Backup(at),
     }
 }

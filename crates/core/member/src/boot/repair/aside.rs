@@ -73,7 +73,7 @@ pub fn set_aside<D: Disk>(disk: &D) -> Result<String, Fault> {
     let archive = begin(disk, dirs::SETTING_ASIDE, b"", contents.as_ref().and_then(Contents::proof_of_all).as_ref())?;
     DIRS.iter().try_for_each(|dir| archive.take(disk, dir))?;
     crate::boot::tail::forget(disk)?;
-    crate::history::origin::forget(disk)?;
+    crate::history::saved::forget(disk)?;
     [dirs::STOPPED, dirs::REPAIRING, dirs::SETTING_ASIDE].iter().try_for_each(|marker| files::remove(disk, marker))?;
     // A member that rejoins repeatedly may never start with its data.
     if let Some(present) = contents.as_ref().and_then(Contents::intact_store) {

@@ -6,7 +6,6 @@ use super::proof::Proof;
 use super::suffix::Suffix;
 use crate::Fault;
 use crate::boot::dirs;
-use crate::boot::progress::Progress;
 use crate::history::{self, Card, Lineage};
 use crate::ids::MemberId;
 use disk::Disk;
@@ -24,10 +23,8 @@ pub struct Contents {
     tail: Lineage,
     /// The store after the committed entries that continue it.
     both: Lineage,
-    /// The lineage in `member/progress`, if that belongs to the log.
-    recorded: Option<Lineage>,
-    /// Whether the member has run in a history whose origin it has never known.
-    lacks_origin: bool,
+    /// See [`history::saved`].
+    saved: Option<Lineage>,
     /// See [`history::is_unused_restore`].
     is_unused_restore: bool,
     /// Whether each file was written by this version, for the log in which it lies.
@@ -43,26 +40,19 @@ impl Contents {
         let log = unless_foreign(Suffix::read(disk))?;
         let store = unless_foreign(Survey::of(disk, dirs::STORE).map_err(Fault::from))?;
         let is_known = log.is_some() && store.is_some();
-        Ok(Contents { is_known, ..Contents::of(disk, &log.unwrap_or_default(), &store.unwrap_or_default())? })
+        Ok(Contents { is_known, ..Contents::of(disk, &log.unwrap_or_default(), &store.unwrap_or_default()) })
     }
 
-    pub(super) fn of<D: Disk>(disk: &D, log: &Suffix, store: &Survey) -> Result<Contents, Fault> {
-        let commit = log.reliable_commit();
+    pub(super) fn of<D: Disk>(disk: &D, log: &Suffix, store: &Survey) -> Contents {
+        let (commit, saved) = (log.reliable_commit(), history::saved::read(disk));
         let continued = if log.continues(store.applied) { commit } else { 0 };
-        let both = history::committed(&store.lineage, &log.entries, continued);
+        let both = history::committed(&store.lineage.clone().continuing(saved.as_ref()), &log.entries, continued);
         let (earlier, tail) = (log.earlier.clone(), log.lineage(log.last()));
-        let progress = Progress::read(disk)?.filter(|it| log.identity.is_none_or(|own| own == it.identity));
-        let recorded = progress.and_then(|progress| progress.lineage);
         // Damage may have removed the later entries from the log.
-        let last_term = tail.term.max(store.applied.1).max(recorded.as_ref().map_or(0, |recorded| recorded.term));
+        let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(0, |saved| saved.term));
         let is_unused_restore = history::is_unused_restore(log.base, last_term);
-        // Only these two parts would show the origin if the member knew it.
-        let origin = history::origin::recall(disk);
-        let lacks = |own: &Lineage| own.applied > 0 && !own.has_origin();
-        let lacks_origin = origin.is_none() && (lacks(&store.marked) || recorded.as_ref().is_some_and(lacks));
-        let both = both.or_origin_of(origin.as_ref());
         let (store, log) = (store.clone(), log.lineage(commit));
-        Ok(Contents { store, log, earlier, tail, both, recorded, lacks_origin, is_unused_restore, is_known: true })
+        Contents { store, log, earlier, tail, both, saved, is_unused_restore, is_known: true }
     }
 
     /// The cards that the member `id` would show: first for the whole, and then for each part of these files.
@@ -81,7 +71,9 @@ impl Contents {
     /// Whether an image must not replace these files. That of a mere bootstrap is apart from nothing, and ends at the
     /// same position as a restore. That of a running cluster may undo a restore.
     pub(super) fn refuses(&self, image: &Lineage) -> bool {
-        let is_stranger = self.lacks_origin && image.is_native();
+        // As between cards. Unlike the other parts, these would show the origin if the member knew it.
+        let known = self.saved.as_ref().unwrap_or(&self.store.marked);
+        let is_stranger = known.applied > 0 && !known.has_origin() && image.is_native();
         image.is_blank()
             || is_stranger
             || self.is_apart_from(image)
@@ -120,7 +112,7 @@ impl Contents {
     }
 
     fn parts(&self) -> impl Iterator<Item = &Lineage> {
-        [&self.store.lineage, self.store_marks()].into_iter().chain(self.log_parts()).chain(&self.recorded)
+        [&self.store.lineage, self.store_marks()].into_iter().chain(self.log_parts()).chain(&self.saved)
     }
 
     fn log_parts(&self) -> impl Iterator<Item = &Lineage> {

@@ -68,7 +68,7 @@ impl Evidence {
         if stop.is_some_and(|stop| *log.identity.get_or_insert(stop.identity) != stop.identity) {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
         }
-        let contents = Contents::of(disk, &log, &store)?;
+        let contents = Contents::of(disk, &log, &store);
         if contents.is_mixed() {
             return Err(Fault::corrupt(dirs::STORE, format!("{} has another history than {}", dirs::STORE, dirs::LOG)));
         }

@@ -3,7 +3,6 @@
 use super::*;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmType};
-use testkit::{command, ours};
 
 const WAITING: &str = "waiting for all initial members to confirm that this member has never run";
 
@@ -137,10 +136,6 @@ async fn a_forgotten_machine_does_not_stop_a_cluster_that_began_anew() {
     assert_eq!((stored(&forgotten, "old").await, stored(&forgotten, "new").await), (3, 0));
 }
 
-fn export(member: &Member) {
-    command::succeed(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&member.data), b"");
-}
-
 #[tokio::test]
 async fn a_member_that_has_missed_an_export_and_an_import_catches_up() {
     let mut cluster = start("histories-round-trip", 3, &[]).await;
@@ -163,7 +158,7 @@ async fn an_imported_member_does_not_take_over_a_shorter_new_history() {
     for member in &mut cluster.members {
         export(member);
         // The cluster now looks like one that has begun on etcd.
-        std::fs::remove_file(member.data.join("member/origin")).expect("the record exists");
+        std::fs::remove_file(member.data.join("member/lineage")).expect("the record exists");
         member.start();
     }
     write(&cluster.members[0], "old", 1).await;

@@ -1,7 +1,6 @@
 //! Histories that begin with older data of the same cluster.
 
 use super::*;
-use testkit::{command, ours};
 
 /// The members before `away` are a majority. The first of them is rolled back, and the others have missed its writes.
 async fn a_rollback_forks(title: &str, size: u16) {
@@ -18,6 +17,8 @@ async fn a_rollback_forks(title: &str, size: u16) {
     stop_all(&mut cluster).await;
 
     damage::copy(&image, &cluster.members[0].data);
+    // An export and an import must not hide the fork.
+    cluster.members[away + 1..].iter().for_each(export);
     cluster.members[..away].iter_mut().for_each(Member::start);
     write(&cluster.members[0], "later", SNAPSHOT_WRITES).await;
     cluster.start_all();

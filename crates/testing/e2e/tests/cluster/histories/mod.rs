@@ -4,7 +4,7 @@ mod bootstraps;
 mod forks;
 
 use proto::etcdserverpb::{PutRequest, RangeRequest};
-use testkit::{Cluster, ELECTIONS, Member, damage, http1, until};
+use testkit::{Cluster, ELECTIONS, Member, command, damage, http1, ours, until};
 
 /// A member that has missed this many writes gets a snapshot.
 const SNAPSHOT_WRITES: usize = 150;
@@ -52,6 +52,10 @@ async fn stops_serving(member: &Member) {
     let range = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
     until(CORRUPT, async || member.client().range(range.clone()).await.err().filter(|it| it.has_message(CORRUPT)))
         .await;
+}
+
+fn export(member: &Member) {
+    command::succeed(command::new(ours("etcdutl")).args(["export", "--data-dir"]).arg(&member.data), b"");
 }
 
 fn wipe(member: &mut Member) {

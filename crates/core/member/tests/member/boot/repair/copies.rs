@@ -3,7 +3,7 @@
 use super::*;
 use member::boot::Kept;
 use member::boot::repair::Contents;
-use member::history::{Card, Lineage};
+use member::history::{Card, Lineage, saved};
 use member::rejoin::{self, Objection};
 
 const TWIN: History = History { is_twin: true, ..PLAIN };
@@ -212,6 +212,19 @@ fn an_ancestor_is_copied_while_its_keys_are_known_to_differ() {
         boot::record_differing_keys(&disk, differ).unwrap();
         assert_eq!(keep(&disk, &PLAIN.store(20), &PLAIN.store(LAST), true), kept);
     }
+}
+
+#[test]
+fn the_saved_lineage_counts_only_while_it_is_intact_and_has_its_data() {
+    let (disk, own) = (disk_with(&PLAIN.files(), 1), lineage(PLAIN, APPLIED));
+    saved::update(&disk, &mut None, &own).unwrap();
+    assert_eq!(saved::read(&disk), Some(own));
+    let files = read(&disk, "member");
+    assert_eq!(saved::read(&disk_with(&Damage::Cut(40).apply(&files, dirs::LINEAGE), 1)), None);
+    assert_eq!(saved::read(&set_aside(&files)), None);
+    let without_logs = disk_with(&files.into_iter().filter(|(path, _)| path == dirs::LINEAGE).collect(), 1);
+    drop(open(&without_logs));
+    assert_eq!(saved::read(&without_logs), None);
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn cut(history: History) -> Files {
     files.into_iter().filter(|(path, _)| path != dirs::STOPPED).collect()
 }
 
-fn with_record(files: &Files, record: &Progress) -> SimDisk {
+fn with_record(files: &Files, record: Progress) -> SimDisk {
     let disk = disk_with(files, 1);
     record.write(&disk).unwrap();
     disk
@@ -23,7 +23,7 @@ fn losses(disk: &SimDisk) -> Vec<Loss> {
 }
 
 const RECORD: Progress =
-    Progress { identity: IDENTITY, applied: (APPLIED, TERM), is_only_voter: true, is_synced: true, lineage: None };
+    Progress { identity: IDENTITY, applied: (APPLIED, TERM), is_only_voter: true, is_synced: true };
 
 #[test]
 fn a_doubt_survives_a_power_loss_at_any_step_of_a_start_or_repair() {
@@ -59,7 +59,7 @@ fn a_salvage_reports_a_lost_end_after_a_start() {
 
 #[test]
 fn the_only_voter_refuses_logs_that_end_before_its_record() {
-    let disk = with_record(&cut(SOLE), &RECORD);
+    let disk = with_record(&cut(SOLE), RECORD);
     let before = read(&disk, "member");
     assert!(refusal(&disk).contains("member/log ends at index 49, but member/progress records index 60"));
     assert!(matches!(boot::repair(&disk, &options()), Ok(Outcome::NotDamage)) && read(&disk, "member") == before);
@@ -71,7 +71,7 @@ fn the_only_voter_refuses_logs_that_end_before_its_record() {
 #[test]
 fn a_member_with_peers_doubts_logs_that_end_before_its_record() {
     let opened =
-        open(&with_record(&PLAIN.files(), &Progress { applied: (LAST + 1, TERM), is_only_voter: false, ..RECORD }));
+        open(&with_record(&PLAIN.files(), Progress { applied: (LAST + 1, TERM), is_only_voter: false, ..RECORD }));
     assert!(opened.lost_log_end.is_some() && opened.core.status().doubt == Doubt::Waiting);
 }
 
@@ -79,22 +79,22 @@ fn a_member_with_peers_doubts_logs_that_end_before_its_record() {
 fn the_recorded_entry_is_committed_if_the_log_has_it() {
     for (term, commit) in [(TERM, LAST), (TERM + 1, COMMIT)] {
         let record = Progress { applied: (LAST, term), is_only_voter: false, ..RECORD };
-        assert_eq!(open(&with_record(&PLAIN.files(), &record)).core.status().commit, commit);
+        assert_eq!(open(&with_record(&PLAIN.files(), record)).core.status().commit, commit);
     }
 }
 
 #[test]
 fn a_record_that_is_unsynced_foreign_or_superseded_refuses_nothing() {
-    assert!(open(&with_record(&cut(SOLE), &Progress { is_synced: false, ..RECORD })).lost_log_end.is_some());
+    assert!(open(&with_record(&cut(SOLE), Progress { is_synced: false, ..RECORD })).lost_log_end.is_some());
     let foreign = Progress { identity: Identity { member_id: 99, ..IDENTITY }, ..RECORD };
     let [outdated, superseded] = [(49, TERM), (APPLIED, TERM - 1)].map(|applied| Progress { applied, ..RECORD });
-    for record in [foreign.clone(), outdated, superseded] {
-        assert_eq!(open(&with_record(&cut(SOLE), &record)).lost_log_end, None, "{record:?}");
+    for record in [foreign, outdated, superseded] {
+        assert_eq!(open(&with_record(&cut(SOLE), record)).lost_log_end, None, "{record:?}");
     }
     // A rejoin sets the files aside, or was made by a build that leaves the record.
-    let disk = with_record(&PLAIN.files(), &RECORD);
+    let disk = with_record(&PLAIN.files(), RECORD);
     repair::set_aside(&disk).unwrap();
-    for disk in [disk, with_record(&Files::new(), &foreign)] {
+    for disk in [disk, with_record(&Files::new(), foreign)] {
         assert_eq!(try_open(&disk, Start::Join).unwrap().lost_log_end, None);
         assert!(!disk.exists(dirs::PROGRESS).unwrap());
     }

@@ -1,0 +1,39 @@
+//! A copy of the lineage outside both logs.
+//!
+//! Damage can destroy the marks of a store, and older builds and etcd drop them. Without this copy, a repair could take
+//! the image of a fork, and a member that returns from etcd would be a stranger to peers that have missed that.
+//!
+//! The file has the text of the lineage, a space, and its CRC-32C in hexadecimal.
+
+use crate::dirs::LINEAGE;
+use crate::{Fault, files};
+use disk::Disk;
+use store::Lineage;
+
+/// Replaces the copy durably, unless the lineage that was `written` last has the same marks.
+///
+/// # Errors
+/// If a disk operation fails. The call can be repeated.
+pub fn update<D: Disk>(disk: &D, written: &mut Option<Lineage>, lineage: &Lineage) -> Result<(), Fault> {
+    if lineage.applied > 0 && written.as_ref().is_none_or(|written| !written.has_marks_of(lineage)) {
+        files::replace(disk, LINEAGE, line(&lineage.to_string()).as_bytes())?;
+        *written = Some(lineage.clone());
+    }
+    Ok(())
+}
+
+/// The copy, if it is readable and intact.
+pub fn read<D: Disk>(disk: &D) -> Option<Lineage> {
+    let bytes = files::read(disk, LINEAGE).ok()?;
+    let (text, _) = str::from_utf8(&bytes).ok()?.split_once(' ')?;
+    text.parse().ok().filter(|_| line(text).as_bytes() == bytes)
+}
+
+/// Removes the copy with the data that it describes.
+pub(crate) fn forget<D: Disk>(disk: &D) -> Result<(), Fault> {
+    files::remove(disk, LINEAGE)
+}
+
+fn line(text: &str) -> String {
+    format!("{text} {:08x}\n", crc32c::crc32c(text.as_bytes()))
+}
