@@ -187,7 +187,7 @@ pub fn open_sized<D: Disk>(
     if let Some(committed) = doubt {
         core.doubt_tail(committed);
     }
-    let is_unused_restore = history::is_unused_restore(recovered.base.0, recovered.end().1);
+    let has_request = recovered.entries.iter().any(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty());
     let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
     let has_unconfirmed_restriction = entries.iter().any(|entry| {
         entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
@@ -200,7 +200,7 @@ pub fn open_sized<D: Disk>(
         log,
         store,
         identity,
-        history: history::AtStart { committed, is_unused_restore },
+        history: history::AtStart { committed, has_request },
         torn_tail,
         possible_loss,
         lost_log_end,

@@ -12,8 +12,8 @@ pub mod unconfirmed;
 
 use crate::core::entry::store_entry;
 use crate::ids::{Index, Term};
+use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use raft::Entry;
-use store::lineage::FOUNDING_TERM;
 
 pub use at_start::AtStart;
 pub use card::Card;
@@ -30,10 +30,17 @@ pub fn committed(store: &Lineage, entries: &[Entry], commit: Index) -> Lineage {
     lineage
 }
 
-/// Whether a write-ahead log that begins after `base` is that of a restore, and has no entry of a leader. Its member has
-/// then never run, because it publishes its URLs only after it has applied such an entry.
-pub(crate) fn is_unused_restore(base: Index, last_term: Term) -> bool {
-    base > 0 && last_term == FOUNDING_TERM
+/// The request that a member proposes before it publishes its URLs, if it needs one. It has no effect.
+///
+/// Two restores of one backup differ only from their first request on. Until then, a restored member recognises the
+/// other by its claim that this member has run. That claim must therefore be false in its own history.
+pub fn first_request(lineage: &Lineage) -> Option<InternalRaftRequest> {
+    let list = || InternalRaftRequest { alarm: Some(AlarmRequest::default()), ..InternalRaftRequest::default() };
+    lacks_first_request(lineage).then(list)
+}
+
+fn lacks_first_request(lineage: &Lineage) -> bool {
+    lineage.is_restored() && lineage.id().is_none()
 }
 
 /// The lineage that a write-ahead log shows by itself, from the position before `entries` up to `commit`.

@@ -3,7 +3,6 @@
 use super::card::Card;
 use crate::core::Status;
 use disk::Disk;
-use store::lineage::FOUNDING_TERM;
 use store::{Lineage, View};
 
 /// What the write-ahead log of a member has shown at its start.
@@ -11,7 +10,8 @@ use store::{Lineage, View};
 pub struct AtStart {
     /// The entries that were known to be committed.
     pub(crate) committed: Lineage,
-    pub(crate) is_unused_restore: bool,
+    /// Whether it had a request, committed or not.
+    pub(crate) has_request: bool,
 }
 
 impl AtStart {
@@ -24,7 +24,7 @@ impl AtStart {
     pub fn card<D: Disk>(&self, view: &View<D>, status: &Status) -> Card {
         let (id, has_leader) = (status.id, status.leader != 0 && !status.leader_is_silent);
         let mut card = Card::new(id, self.lineage(view).clone(), view.roster(), has_leader);
-        card.is_unused_restore = self.is_unused_restore && view.term() == FOUNDING_TERM;
+        card.is_unused_restore = !self.has_request && super::lacks_first_request(&card.lineage);
         card.is_isolated = status.leader_changes == 0;
         card
     }

@@ -24,8 +24,8 @@ pub struct Card {
     pub is_isolated: bool,
     /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`Card::new`] does not set it.
     pub is_confirmed: bool,
-    /// See [`is_unused_restore`](super::is_unused_restore). [`Card::new`] does not set it, and the text omits it: by the
-    /// time that a peer reads the text, this member may have run.
+    /// Whether it was restored, and has no [first request](super::first_request) yet. [`Card::new`] does not set it, and
+    /// the text omits it: by the time that a peer reads the text, this member may have run.
     pub is_unused_restore: bool,
     /// Whether it has served in this history.
     has_run: bool,

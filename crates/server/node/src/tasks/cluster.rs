@@ -8,7 +8,6 @@ use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use store::lineage::FOUNDING_TERM;
 use store::roster::Member;
 use syntax::{Url, Version};
 use tokio::sync::watch;
@@ -65,9 +64,9 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
     let mut changes = handle.status_changes();
     loop {
         let attempt = async {
-            // Once peers know that a restored member has run, a log without an entry of a leader means another restore.
-            if handle.view().term() <= FOUNDING_TERM {
-                handle.linearizable().await?;
+            let first = member::history::first_request(handle.view().lineage());
+            if let Some(first) = first {
+                handle.propose(first).await?;
             }
             handle.propose(request.clone()).await
         };

@@ -116,6 +116,10 @@ impl World {
         let leader = self.process(at).expect("a serving member is running");
         let is_told_about = |holder: usize| {
             let Some(process) = self.process(holder) else { return true };
+            // An operator has added it again, and then replaced the cluster that it waits for.
+            if !self.trail(holder).has_data() && !process.join_members.is_empty() {
+                return true;
+            }
             let is_refused = |other| self.link(holder, other).is_some_and(|link| link != Link::Open);
             let has_met = holder == at || self.link(holder, at).is_some();
             !has_met || self.machines().any(is_refused) || process.view.alarms().any(AlarmKind::CORRUPT)

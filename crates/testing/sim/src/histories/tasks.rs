@@ -8,7 +8,7 @@ use member::chain_driver::alarm_request;
 use member::core::{Input, Promotion};
 use member::corruption::UNKNOWN_MEMBER;
 use member::first_start;
-use member::history::unconfirmed;
+use member::history::{self, unconfirmed};
 use member::rejoin::{self, Change, Data, Request, Step};
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -75,6 +75,9 @@ impl World {
             first_start::end(&own.disk).expect("the disk is healthy");
             own.first_start = None;
             self.state.machines[at].directory.was_told = false;
+        }
+        if history::first_request(self.running(at).view.lineage()).is_some_and(|first| !self.propose(at, first)) {
+            return;
         }
         let own = self.running(at);
         if !own.has_published() {

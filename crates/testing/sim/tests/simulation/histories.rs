@@ -102,6 +102,14 @@ fn a_member_that_is_ahead_of_its_peers_does_not_rejoin() {
 }
 
 #[test]
+fn members_that_are_restored_again_stay_apart_during_their_first_election() {
+    let restores = |machines: &[usize]| machines.iter().map(|&at| Event::Restore(at)).collect::<Vec<_>>();
+    for seed in 0..12 {
+        assert!(random::run_phases(seed, &[restores(&[0, 1, 2]), restores(&[1]), restores(&[2])]).refusals > 0);
+    }
+}
+
+#[test]
 fn a_copied_record_of_a_run_prevents_a_second_bootstrap() {
     assert_eq!(run("absent twin0 wipe1 copy01 wipe1", None).stops, 0);
 }

@@ -25,7 +25,7 @@ pub struct Contents {
     both: Lineage,
     /// See [`history::saved`].
     saved: Option<Lineage>,
-    /// See [`history::is_unused_restore`].
+    /// Whether these are the files of a restore, without any entry of a leader.
     is_unused_restore: bool,
     /// Whether each file was written by this version, for the log in which it lies.
     is_known: bool,
@@ -50,7 +50,7 @@ impl Contents {
         let (earlier, tail) = (log.earlier.clone(), log.lineage(log.last()));
         // Damage may have removed the later entries from the log.
         let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(0, |saved| saved.term));
-        let is_unused_restore = history::is_unused_restore(log.base, last_term);
+        let is_unused_restore = log.base > 0 && last_term == FOUNDING_TERM;
         let (store, log) = (store.clone(), log.lineage(commit));
         Contents { store, log, earlier, tail, both, saved, is_unused_restore, is_known: true }
     }
