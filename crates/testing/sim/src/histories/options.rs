@@ -36,8 +36,6 @@ pub enum Mutant {
     NeverBeginsAnew,
     /// A rejoin deletes the files that it replaces, whatever their history is.
     DeletesOldFiles,
-    /// Only the two logs have the marks of a history.
-    RecordsNoMarks,
     /// A member that was restored again looks like one that starts late.
     ForgetsRestore,
     /// Each history looks as if an older build had run in it.
@@ -46,7 +44,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// Every mutant.
-    pub const ALL: [Mutant; 15] = [
+    pub const ALL: [Mutant; 14] = [
         Mutant::IgnoresCards,
         Mutant::IgnoresCardOfSnapshot,
         Mutant::IgnoresStrictStart,
@@ -59,7 +57,6 @@ impl Mutant {
         Mutant::ComparesPositions,
         Mutant::NeverBeginsAnew,
         Mutant::DeletesOldFiles,
-        Mutant::RecordsNoMarks,
         Mutant::ForgetsRestore,
         Mutant::NeverNative,
     ];

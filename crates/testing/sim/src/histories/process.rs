@@ -27,8 +27,7 @@ pub struct Process {
     store: Store<SimDisk>,
     pub view: View<SimDisk>,
     history: AtStart,
-    /// Whether it writes `member/lineage`, and the last contents.
-    pub saves_lineage: bool,
+    /// The last contents of `member/lineage`.
     saved: Option<Lineage>,
     /// The last card, and what its peers read from its text.
     card: Option<(Card, Card)>,
@@ -58,7 +57,6 @@ impl Process {
             view: store.view(),
             store,
             history,
-            saves_lineage: true,
             saved: None,
             card: None,
             ids: IdGenerator::new(identity.member_id, incarnation),
@@ -218,9 +216,7 @@ impl Process {
         self.core.step(Input::Applied(Applied { index, changes, data_bytes: 0 }));
         if index == self.store.durable() || index >= self.store.durable() + SYNC_ENTRIES {
             self.core.step(Input::Synced(self.store.sync()?));
-            if self.saves_lineage {
-                saved::update(&self.disk, &mut self.saved, self.view.lineage())?;
-            }
+            saved::update(&self.disk, &mut self.saved, self.view.lineage())?;
         }
         Ok(())
     }

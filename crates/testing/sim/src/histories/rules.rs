@@ -30,7 +30,7 @@ impl World {
         let id = self.process(to).map(Process::id);
         let is_receiver = |member: &Member| id.map_or_else(|| is_at(member, to), |id| member.id == id);
         let (sent, own) = (self.trail(from), self.trail(to));
-        sent.differs_from(own) || (own.is_fresh_restore() && sent.ran.iter().any(is_receiver))
+        sent.differs_from(own) || (own.is_restored && !own.has_request && sent.ran.iter().any(is_receiver))
     }
 
     fn progress(&self, at: usize) -> (u64, u64) {

@@ -316,7 +316,6 @@ impl World {
         process.first_start = first_start::check(disk, identity.member_id, is_strict)?;
         process.is_unconfirmed = unconfirmed::minutes(disk)?.is_some();
         process.join_members = join_members;
-        process.saves_lineage = !self.has_mutant(Mutant::RecordsNoMarks);
         self.processes[at] = Some(Box::new(process));
         let machine = &mut self.state.machines[at];
         machine.directory.trail.is_established |= is_forced;

@@ -14,6 +14,8 @@ pub struct Trail {
     pub is_restored: bool,
     /// Whether it has an entry of a leader.
     pub has_elected: bool,
+    /// Whether one of these is a request.
+    pub has_request: bool,
     /// Whether it was restored or forced, or has had several members that had all run.
     pub is_established: bool,
     /// The members that have run, also those that were removed since.
@@ -48,6 +50,7 @@ impl Trail {
             assert_eq!(index, self.end() + 1, "the trail has no gap");
             self.hashes.push(hash_of((self.at(index - 1), term, data)));
             self.has_elected |= term > 1;
+            self.has_request |= term > 1 && !data.is_empty();
         }
     }
 

@@ -20,7 +20,6 @@ const MUTANTS: [(Mutant, Rule, &str); Mutant::ALL.len()] = [
     (Mutant::ComparesPositions, Rule::NoOutage, "absent strict"),
     (Mutant::NeverBeginsAnew, Rule::NoOutage, "rolling wipe0 wipe1 wipe2"),
     (Mutant::DeletesOldFiles, Rule::Kept, "rolling rejoin force0 damage0"),
-    (Mutant::RecordsNoMarks, Rule::NoExchange, "absent copy02 damage0 damage1 rollback0"),
     (Mutant::ForgetsRestore, Rule::NoExchange, "rolling restore0 restore1 restore2 restore0"),
     (Mutant::NeverNative, Rule::NoExchange, "imported-absent twin0"),
 ];

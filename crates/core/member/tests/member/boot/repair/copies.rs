@@ -149,6 +149,18 @@ fn an_image_of_another_history_is_refused() {
 }
 
 #[test]
+fn only_the_saved_lineage_tells_the_history_of_a_lost_store() {
+    let files = with(&RELEASED.files(), dirs::STORE, &Files::new());
+    for is_saved in [false, true] {
+        let disk = disk_with(&files, 1);
+        if is_saved {
+            saved::update(&disk, &mut None, &lineage(PLAIN, APPLIED)).unwrap();
+        }
+        assert_eq!(TWIN.repair_peer(&disk, APPLIED).is_err(), is_saved);
+    }
+}
+
+#[test]
 fn an_empty_mount_point_loses_nothing_when_the_store_returns() {
     let files = RELEASED.files();
     let disk = disk_with(&with(&files, dirs::STORE, &Files::new()), 1);
