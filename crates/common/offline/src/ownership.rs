@@ -126,7 +126,7 @@ impl AsOwner {
 
 /// Whether an export writes to this entry of `member` or of `--wal-dir`.
 fn is_exported(path: &Path) -> bool {
-    dirs::EXPECTED.iter().any(|dir| path.ends_with(dir))
+    dirs::EXPECTED.iter().chain([&dirs::LINEAGE]).any(|dir| path.ends_with(dir))
         || path.file_stem().is_some_and(|stem| stem == ARCHIVE)
         || path.to_string_lossy().trim_end_matches(".staged").ends_with(".wal")
 }
