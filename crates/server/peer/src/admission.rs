@@ -118,6 +118,10 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     if header(headers, "x-raft-to") != Some(&hex(transport.identity.member_id)) {
         return Err(Refusal::Receiver);
     }
+    // It may be that only the peer sees why they are apart. Its streams would open and close ten times a second.
+    if transport.strangers.excludes(from) {
+        return Err(Refusal::History);
+    }
     remote.set_lacks_auth(lacks_auth(headers));
     remote.set_version(header(headers, "x-server-version").and_then(Version::parse));
     let (outbox, inbox) = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));

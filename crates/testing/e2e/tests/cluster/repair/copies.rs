@@ -145,13 +145,19 @@ async fn auto_rejoin_does_not_undo_a_second_restore_of_the_same_backup() {
     cluster.start_all();
     cluster.make_leader(0).await;
     fill(&cluster).await;
+    cluster.wait_for_membership().await;
 
     cluster.members[2].kill();
     std::fs::remove_dir_all(&cluster.members[2].data).unwrap();
     restore(&cluster, 2, &backup);
+    cluster.members[2].start();
+    await_log(&cluster.members[2], "a member has another history").await;
+    await_log(&cluster.members[0], "history mismatch").await;
+
+    // Damage does not let it rejoin either.
     let member = &mut cluster.members[2];
-    member.start();
-    member.ended().await;
+    member.kill();
+    damage::segments(&member.data, Log::WriteAhead).iter().for_each(|file| damage::cut(file, 0));
     expect_refusal(member, &["a backup that was just restored", "stop all members"]).await;
 }
 
