@@ -227,7 +227,10 @@ fn lost_store_end<D: Disk>(disk: &D, store: &Store<D>, log: &Unopened) -> Result
 pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> Result<(), Fault> {
     let image = open_snapshot(disk, meta.index)?;
     let sidecar = read_sidecar(disk, meta.index)?;
+    let has_marks = store::snapshot::lineage(&sidecar).is_some_and(|sent| sent.has_marks());
+    let saved = if has_marks { history::saved::read(disk) } else { history::saved::keep_origin(disk)? };
     store.install_with(&image, meta.index, meta.term, store_conf_state(&meta.conf_state), &sidecar)?;
+    store.continue_lineage(saved.as_ref());
     sweep_snapshots(disk, meta.index)
 }
 

@@ -29,6 +29,15 @@ pub fn read<D: Disk>(disk: &D) -> Option<Lineage> {
     text.parse().ok().filter(|_| line(text).as_bytes() == bytes)
 }
 
+/// Drops the marks of the copy, before a snapshot without any replaces the store. They may not be those of the
+/// snapshot. Returns what remains.
+pub(crate) fn keep_origin<D: Disk>(disk: &D) -> Result<Option<Lineage>, Fault> {
+    let Some(origin) = read(disk).map(|saved| saved.shortened(0)) else { return Ok(None) };
+    // A full disk must not stop the installation.
+    update(disk, &mut None, &origin).or_else(|_| forget(disk))?;
+    Ok(Some(origin))
+}
+
 /// Removes the copy with the data that it describes.
 pub(crate) fn forget<D: Disk>(disk: &D) -> Result<(), Fault> {
     files::remove(disk, LINEAGE)

@@ -6,6 +6,7 @@ use super::proof::Proof;
 use super::suffix::Suffix;
 use crate::Fault;
 use crate::boot::dirs;
+use crate::boot::progress::Progress;
 use crate::history::{self, Card, Lineage};
 use crate::ids::MemberId;
 use disk::Disk;
@@ -25,6 +26,8 @@ pub struct Contents {
     both: Lineage,
     /// See [`history::saved`].
     saved: Option<Lineage>,
+    /// The position in `member/progress`. Both logs may have lost it, and the saved lineage ends at its last mark.
+    reached: Option<Lineage>,
     /// Whether these are the files of a restore, without any entry of a leader.
     is_unused_restore: bool,
     /// Whether each file was written by this version, for the log in which it lies.
@@ -51,8 +54,11 @@ impl Contents {
         // Damage may have removed the later entries from the log.
         let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(0, |saved| saved.term));
         let is_unused_restore = log.base > 0 && last_term == FOUNDING_TERM;
+        let progress =
+            Progress::read(disk).ok().flatten().filter(|it| log.identity.is_none_or(|own| own == it.identity));
+        let reached = progress.map(|Progress { applied: (index, term), .. }| Lineage::unmarked(index, term, 0));
         let (store, log) = (store.clone(), log.lineage(commit));
-        Contents { store, log, earlier, tail, both, saved, is_unused_restore, is_known: true }
+        Contents { store, log, earlier, tail, both, saved, reached, is_unused_restore, is_known: true }
     }
 
     /// The cards that the member `id` would show: first for the whole, and then for each part of these files.
@@ -112,7 +118,11 @@ impl Contents {
     }
 
     fn parts(&self) -> impl Iterator<Item = &Lineage> {
-        [&self.store.lineage, self.store_marks()].into_iter().chain(self.log_parts()).chain(&self.saved)
+        [&self.store.lineage, self.store_marks()]
+            .into_iter()
+            .chain(self.log_parts())
+            .chain(&self.saved)
+            .chain(&self.reached)
     }
 
     fn log_parts(&self) -> impl Iterator<Item = &Lineage> {

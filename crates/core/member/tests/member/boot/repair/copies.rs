@@ -2,6 +2,7 @@
 
 use super::*;
 use member::boot::Kept;
+use member::boot::progress::Progress;
 use member::boot::repair::Contents;
 use member::history::{Card, Lineage, saved};
 use member::rejoin::{self, Objection};
@@ -158,6 +159,30 @@ fn only_the_saved_lineage_tells_the_history_of_a_lost_store() {
         }
         assert_eq!(TWIN.repair_peer(&disk, APPLIED).is_err(), is_saved);
     }
+}
+
+#[test]
+fn a_snapshot_without_a_lineage_keeps_the_origin_and_no_marks() {
+    let (disk, own) = (disk_with(&with(&RELEASED.files(), dirs::STORE, &Files::new()), 1), lineage(PLAIN, 20));
+    saved::update(&disk, &mut None, &own).unwrap();
+    send(&PLAIN.store(APPLIED), &disk, false).unwrap();
+    repair::install_image(&disk, &options(), APPLIED, TERM).unwrap();
+    let repaired = open(&disk).store.view().lineage().clone();
+    assert!(own.id().is_some() && repaired.id() == own.id() && !repaired.has_marks(), "{repaired}");
+}
+
+#[test]
+fn the_recorded_progress_shows_a_fork_after_both_logs_are_lost() {
+    let (disk, mut fork) = (disk(), lineage(PLAIN, 20));
+    for index in 21..=LAST {
+        fork.push(&store::Entry { index, term: TERM + 1, kind: store::EntryKind::Normal, data: "request".into() });
+    }
+    saved::update(&disk, &mut None, &lineage(PLAIN, 10)).unwrap();
+    let peers = [Card::new(8, fork, &Default::default(), true)];
+    let objection = || rejoin::objection(&Contents::read(&disk).unwrap().cards(7), &peers);
+    assert_eq!(objection(), None);
+    Progress::of(&disk, IDENTITY, &PLAIN.store(APPLIED).view()).write(&disk).unwrap();
+    assert!(matches!(objection(), Some(Objection::Apart { peer: 8, .. })));
 }
 
 #[test]
