@@ -51,7 +51,7 @@ impl SenderFilter {
         }
     }
 
-    /// See [`Check::awaited`]. Nobody is awaited once a peer is accepted.
+    /// The members whose answers still block this first start. Empty once the messages of any peer are accepted.
     pub fn awaited(&self) -> Vec<u64> {
         let State { check, peers, .. } = &*lock(&self.state);
         let is_waiting = |check: &&Check| !peers.iter().any(|&peer| check.accepts(peer, peers.iter().copied()));
