@@ -33,7 +33,9 @@ pub(crate) fn make_sole_member<D: Disk>(
     } else {
         log.append_atomically(&append)?;
     }
-    apply(store, &recovered.entries)
+    apply(store, &recovered.entries)?;
+    store.sync()?;
+    Ok(())
 }
 
 /// Changes `recovered` for a store with this applied index and roster. Returns the same change as an append.

@@ -110,6 +110,7 @@ fn die_after(disk: &SimDisk, steps: u64) {
 fn expect_sole_member(mut disk: SimDisk, puts: i64, case: &str) {
     for (mode, puts) in [Start::ForceNewCluster, Start::ForceNewCluster, Start::Join].into_iter().zip(puts..) {
         let mut opened = start(&disk, mode).unwrap_or_else(|fault| panic!("{case}: {fault}"));
+        assert_eq!(opened.store.durable(), opened.core.status().applied, "{case}: the log may release these entries");
         lead(&mut opened).unwrap();
         let revision = opened.store.view().revision();
         assert!(revision > puts, "{case}: revision {revision} after {puts} puts");
