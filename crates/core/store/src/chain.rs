@@ -182,7 +182,8 @@ pub(crate) fn lease(id: LeaseId, ttl_seconds: i64, remaining_seconds: i64) -> u6
     mix(mix(id as u64, ttl_seconds as u64), remaining_seconds as u64)
 }
 
-fn alarms(active: &Alarms) -> u64 {
+/// The hash of the active alarms.
+pub(crate) fn alarms(active: &Alarms) -> u64 {
     active.iter().fold(0, |sum, alarm| sum.wrapping_add(mix(alarm.member, alarm.kind.0 as u64)))
 }
 

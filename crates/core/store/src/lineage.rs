@@ -22,12 +22,12 @@ use crate::revision::FIRST_REVISION;
 const MARKS_MAX: usize = 512;
 /// The term of a bootstrap and of a restore. It has no leader, and its entries may differ between members.
 pub const FOUNDING_TERM: Term = 1;
-/// [`Origin::rest`] without users, roles and leases.
-const NO_REST: u64 = 1;
+/// [`Origin::data`] without keys, users, roles, leases and alarms.
+const NO_DATA: u64 = 1;
 
 /// The position of a store, and how it got there. The default is that of an empty store.
 ///
-/// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID.REST.NATIVE`, then each mark as
+/// Its text has hexadecimal numbers: `APPLIED.TERM.REVISION`, then the origin as `REVISION.ID.DATA.NATIVE`, then each mark as
 /// `INDEX.TERM.REVISION.TAG`, separated by commas. `.0.0` at the end of the origin is omitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
@@ -49,8 +49,8 @@ struct Origin {
     revision: i64,
     /// The tag of the first request.
     id: u64,
-    /// Identifies the users, roles and leases before the first election. They do not raise the revision.
-    rest: u64,
+    /// Identifies the keys, users, roles, leases and alarms before the first election.
+    data: u64,
     /// See [`Lineage::is_native`].
     is_native: bool,
 }
@@ -106,11 +106,14 @@ impl Lineage {
         }
     }
 
-    /// Completes the origin of a store that has no entry of a leader yet. `rest` is 0 without users, roles and leases.
-    pub(crate) fn with_rest(mut self, rest: u64) -> Lineage {
-        if self.term == FOUNDING_TERM {
-            self.origin.rest = rest.saturating_add(NO_REST);
-        }
+    /// Whether this store has no entry of a leader yet, and its origin is incomplete.
+    pub(crate) fn lacks_data_hash(&self) -> bool {
+        self.term == FOUNDING_TERM && self.origin.data == 0
+    }
+
+    /// Completes that origin. `hash` is 0 without keys, users, roles, leases and alarms.
+    pub(crate) fn with_data_hash(mut self, hash: u64) -> Lineage {
+        self.origin.data = hash.saturating_add(NO_DATA);
         self
     }
 
@@ -125,6 +128,12 @@ impl Lineage {
             Some(saved) => saved.at(self.applied, self.term, self.revision).with_origin_of(saved),
             None => self,
         }
+    }
+
+    /// This lineage at the position of an `earlier` state of the same store.
+    #[must_use]
+    pub fn back_to(&self, earlier: &Lineage) -> Lineage {
+        Lineage { origin: self.origin, marks: self.marks_in(0, earlier.applied).into(), ..*earlier }
     }
 
     /// Another program may have run in between, so the result is not native.
@@ -169,7 +178,7 @@ impl Lineage {
 
     /// Whether this history is known to have begun with the data of a backup.
     pub fn is_restored(&self) -> bool {
-        self.origin.revision > FIRST_REVISION || self.origin.rest > NO_REST
+        self.origin.revision > FIRST_REVISION || self.origin.data > NO_DATA
     }
 
     /// The number that identifies the bootstrap or restore that began this history, if this store has seen it.
@@ -208,7 +217,7 @@ impl Lineage {
         let differs = |one: u64, two: u64| one != 0 && two != 0 && one != two;
         differs(one.revision.cast_unsigned(), two.revision.cast_unsigned())
             || differs(one.id, two.id)
-            || differs(one.rest, two.rest)
+            || differs(one.data, two.data)
     }
 
     /// Whether this is a restored backup to which no leader has added anything.
@@ -265,10 +274,10 @@ fn newest(marks: &[Mark], count: usize) -> &[Mark] {
 impl fmt::Display for Lineage {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Lineage { applied, term, revision, origin, marks } = self;
-        let Origin { revision: first, id, rest, is_native } = *origin;
+        let Origin { revision: first, id, data, is_native } = *origin;
         write!(out, "{applied:x}.{term:x}.{revision:x},{first:x}.{id:x}")?;
-        if rest != 0 || is_native {
-            write!(out, ".{rest:x}.{}", u8::from(is_native))?;
+        if data != 0 || is_native {
+            write!(out, ".{data:x}.{}", u8::from(is_native))?;
         }
         marks.iter().try_for_each(|it| write!(out, ",{:x}.{:x}.{:x}.{:x}", it.index, it.term, it.revision, it.tag))
     }
@@ -286,13 +295,13 @@ impl FromStr for Lineage {
         let mut parts = text.split(',');
         let [applied, term, revision] = numbers(parts.next())?;
         let origin = parts.next();
-        let [first, id, rest, native] = numbers(origin).or(numbers(origin).map(|[first, id]| [first, id, 0, 0]))?;
+        let [first, id, data, native] = numbers(origin).or(numbers(origin).map(|[first, id]| [first, id, 0, 0]))?;
         let mark = |[index, term, revision, tag]: [u64; 4]| Mark { index, term, revision: revision.cast_signed(), tag };
         let marks: Arc<[Mark]> = parts.map(|part| numbers(Some(part)).map(mark)).collect::<Result<_, _>>()?;
         if marks.len() > MARKS_MAX || !marks.is_sorted_by(|one, two| one.index < two.index) {
             return Err(Malformed);
         }
-        let origin = Origin { revision: first.cast_signed(), id, rest, is_native: native == 1 };
+        let origin = Origin { revision: first.cast_signed(), id, data, is_native: native == 1 };
         Ok(Lineage { applied, term, revision: revision.cast_signed(), origin, marks })
     }
 }

@@ -43,12 +43,6 @@ impl State {
         self.chain.link(self.leases.sum(), self.auth.chain_hash(), self.revision, self.compacted)
     }
 
-    /// Moves the lineage, which was stored or sent with an earlier state, to this one.
-    pub(crate) fn move_lineage(&mut self) {
-        let rest = self.auth.chain_hash().wrapping_add(self.leases.len() as u64);
-        self.lineage = self.lineage.at(self.applied, self.term, self.revision).with_rest(rest);
-    }
-
     /// Adds the link after the last entry to the samples that are sent to peers.
     pub(crate) fn sample_link(&mut self) -> Link {
         let link = self.link();

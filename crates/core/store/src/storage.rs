@@ -12,6 +12,7 @@ mod layout;
 mod ledger;
 mod name;
 mod open;
+mod origin;
 mod part;
 mod replay;
 mod rewrite;

@@ -51,7 +51,7 @@ fn a_second_bootstrap_is_apart_whichever_log_is_longer() {
 
 #[test]
 fn users_and_leases_belong_to_the_origin() {
-    let [empty, one, two] = [0, 7, 8].map(|rest| founded().with_rest(rest));
+    let [empty, one, two] = [0, 7, 8].map(|hash| founded().with_data_hash(hash));
     assert!(empty.is_blank() && one.is_fresh_restore() && !one.is_blank());
     assert_eq!(relation(&term(&one, 2, 0..5), &two), APART);
     assert_eq!(one.to_string().parse(), Ok(one));

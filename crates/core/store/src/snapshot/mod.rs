@@ -73,7 +73,7 @@ pub(crate) fn state(
     Arc::make_mut(&mut roster).set_conf_state(conf_state);
     let (keys, chain, counts) = (Keys::new(), Chain::default(), Counts::default());
     let lineage = lineage(snapshot_data).unwrap_or_default();
-    let mut state = State {
+    State {
         keys,
         leases,
         roster,
@@ -87,9 +87,7 @@ pub(crate) fn state(
         lineage,
         etcd_v2_keys,
         counts,
-    };
-    state.move_lineage();
-    state
+    }
 }
 
 /// The lineage that was sent with a snapshot. etcd and older builds send none.

@@ -91,6 +91,7 @@ impl<D: Disk> Installer<D> {
         names.push(name);
         state.keys = keys;
         state.chain = chain;
+        state.lineage = super::origin::lineage_of(&state, &log)?;
         let writer = Writer::after(layout, base, next_id, Some((names, log)), &state)?;
         old.remove_files()?;
         Ok((writer, state))

@@ -87,7 +87,8 @@ pub(super) fn replay<D: Disk>(layout: &Layout<D>, names: &[Name], loaded: Loaded
     if log.all().any(|segment| segment.summary.cleaned > replay.state.compacted) {
         return Err(Fault::corrupt(&log.active.path, tail.offset, "the log ends before a completed compaction"));
     }
-    let (state, dead) = replay.finish(&log, &indexed);
+    let (mut state, dead) = replay.finish(&log, &indexed);
+    state.lineage = super::origin::lineage_of(&state, &log)?;
     Ok(Replayed { log, state, tail, dead, indexed, replayed_bytes })
 }
 
@@ -275,7 +276,6 @@ impl Replay {
         };
         self.state.chain = Chain::of(&self.state.roster, &self.state.alarms, base, offset, sum.wrapping_add(offset));
         self.state.chain.unwritten = self.chain.is_none();
-        self.state.move_lineage();
         (self.state, log.all().map(|segment| segment.id).zip(dead).collect())
     }
 }

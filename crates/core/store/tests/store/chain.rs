@@ -120,3 +120,27 @@ fn one_different_byte_changes_the_chain_permanently() {
     }
     assert_ne!(one.view().link().keys, other.view().link().keys, "even after the differing value is compacted");
 }
+
+#[test]
+fn restores_have_one_origin_only_if_they_have_the_same_data() {
+    let restore = |image: &[u8], bump| {
+        let (disk, mut store) = new();
+        store.restore(image, &store::RestoredCluster { index: 1, term: 1, bump, ..Default::default() }).unwrap();
+        let lineage = store.view().lineage().clone();
+        let view = reopened(&disk, store).view();
+        assert_eq!(view.lineage(), &lineage);
+        view
+    };
+    let backup = |value, lease| {
+        let (_, mut store) = new();
+        apply_all(&mut store, vec![put("a", "old"), put("a", value), put("b", ""), delete("b", ""), grant(lease, 60)]);
+        image_of(&store.view())
+    };
+    for bump in [0, 100] {
+        let first = restore(&backup("1", 7), bump);
+        let is_apart = |image: Vec<u8>, bump| restore(&image, bump).lineage().is_apart_from(first.lineage());
+        assert!(is_apart(backup("2", 7), bump) && is_apart(backup("1", 8), bump));
+        assert!(!is_apart(backup("1", 7), bump));
+        assert!(!is_apart(image_of(&first), 0), "an import drops the records that the bump has compacted");
+    }
+}
