@@ -31,16 +31,16 @@ impl Guard {
 
     /// Whether to drop this message. `now_ms` is the time since the start.
     pub fn drops(&mut self, message: &Message, raft: &Raft, now_ms: u64) -> bool {
-        if message.kind != MessageKind::App
-            || (message.term, message.from) == self.trusted
-            || message.term < raft.term()
-        {
+        if message.kind != MessageKind::App || message.term < raft.term() {
             return false;
         }
-        if message.commit < raft.commit() && raft.term_of(raft.commit()) == Some(message.term) {
+        let is_trusted = (message.term, message.from) == self.trusted;
+        let is_in_term = |index| raft.term_of(index) == Some(message.term);
+        // The first append of a new process can overtake the report of that process.
+        if message.commit < raft.commit() && is_in_term(raft.commit()) && !(is_trusted && is_in_term(message.commit)) {
             self.delayed = (message.term, now_ms + DELAY_MS);
         }
-        let is_delayed = message.term == self.delayed.0 && now_ms < self.delayed.1;
+        let is_delayed = !is_trusted && message.term == self.delayed.0 && now_ms < self.delayed.1;
         if !is_delayed {
             self.trusted = (message.term, message.from);
         }
@@ -76,5 +76,9 @@ mod tests {
             assert!(guard.drops(&append(second, 9), &raft, DELAY_MS - 1));
             assert!(!guard.drops(&append(second, 9), &raft, DELAY_MS));
         }
+        let mut guard = Guard::default();
+        assert!([4, 3, 4].iter().all(|&commit| !guard.drops(&append(1, commit), &raft, 0)));
+        guard.forget(1);
+        assert!(guard.drops(&append(1, 9), &raft, 0), "the report came after the first append");
     }
 }
