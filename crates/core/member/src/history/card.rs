@@ -29,7 +29,7 @@ pub struct Card {
     pub is_unused_restore: bool,
     /// Whether it has served in this history.
     has_run: bool,
-    /// The initial members that have not. Empty while this member itself catches up.
+    /// The initial members that have not. Empty while this member itself catches up, unless the history is restored.
     awaited: Vec<MemberId>,
 }
 
@@ -39,7 +39,7 @@ impl Card {
         let has_run = roster.get(id).is_some_and(Member::has_run);
         // Only an initial member has a name before it has run.
         let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
-        let awaited = awaited.filter(|_| has_run || lineage.is_fresh_restore()).map(|member| member.id).collect();
+        let awaited = awaited.filter(|_| has_run || lineage.is_restored()).map(|member| member.id).collect();
         Card { id, lineage, has_leader, has_run, awaited, ..Card::default() }
     }
 
@@ -57,12 +57,14 @@ impl Card {
     /// same backup. They would undo the restore. Only its own card shows that.
     pub fn relation(&self, other: &Card) -> Relation {
         let surprises = |one: &Card, other: &Card| {
-            let is_awaited = one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
+            let is_current = one.has_run || one.lineage.is_fresh_restore();
+            let is_awaited = is_current && one.awaited.contains(&other.id) && !other.awaited.contains(&one.id);
             let is_native = one.has_run && one.lineage.is_native();
             (is_awaited || is_native) && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
         };
         let lacks_backup = |one: &Lineage, other: &Lineage| one.is_blank() && one.applied > 0 && other.is_restored();
-        let is_restored_again = self.is_unused_restore && other.has_run && !other.awaited.contains(&self.id);
+        let lists_awaited = other.has_run || other.lineage.is_restored();
+        let is_restored_again = self.is_unused_restore && lists_awaited && !other.awaited.contains(&self.id);
         if is_restored_again
             || lacks_backup(&self.lineage, &other.lineage)
             || lacks_backup(&other.lineage, &self.lineage)
@@ -184,6 +186,10 @@ mod tests {
         assert_eq!(restored.relation(&running(&[1, 2, 3])), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&running(&[1, 2])), Relation::Same);
         assert_eq!(restored.relation(&running(&[])), Relation::Same);
+        let unpublished = |ran| Card::new(1, Lineage::unmarked(3, 1, 50), &roster(ran), true);
+        let restored = Card { lineage: Lineage::unmarked(3, 1, 50), ..restored };
+        assert_eq!(restored.relation(&unpublished(&[2, 3])), Relation::Apart { shared: None });
+        assert_eq!(restored.relation(&unpublished(&[2])), Relation::Unknown);
     }
 
     #[test]
