@@ -70,6 +70,8 @@ pub fn convert<D: Disk>(
     }
     clear_all()?;
     crate::boot::tail::forget(disk)?;
+    // The marker may date from before an export, however long etcd has served since.
+    crate::history::unconfirmed::confirm(disk)?;
     let written = write_logs(disk, source, settings, report).and_then(|()| Archive::begin(disk, ARCHIVE));
     if written.is_err() && clear_all().is_ok() && !exists(disk, MOVED_DATABASE)? {
         // If the marker remains, the next start cleans up again.

@@ -21,6 +21,14 @@ fn a_member_keeps_its_vote_and_its_entries() {
 }
 
 #[test]
+fn an_imported_history_is_confirmed() {
+    let disk = etcd();
+    crate::history::unconfirmed::record(&disk, 10).unwrap();
+    run_import(&disk).unwrap();
+    assert_eq!(crate::history::unconfirmed::minutes(&disk).unwrap(), None);
+}
+
+#[test]
 fn a_crash_at_any_point_loses_nothing() {
     interrupt(etcd_with_seed, run_import, |disk| {
         if find(disk).unwrap() != Found::Nothing {
