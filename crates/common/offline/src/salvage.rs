@@ -142,7 +142,8 @@ fn open(dir: &Path, locks: &mut Vec<(PathBuf, DirectoryLock)>, timeout: LockTime
             locks.push((path.clone(), lock(&path, timeout)?));
         }
     }
-    let is_set_aside = member.file_stem().is_some_and(|stem| stem == "damaged");
+    let is_set_aside =
+        member.file_stem().is_some_and(|stem| stem == "damaged" || stem == member::migration::export::ARCHIVE);
     let mut disk = OsDisk::new(&root).map_err(Error::file("open", dir))?.with_directory("member", member.clone());
     if let Some(folder) = member.file_name().filter(|_| is_set_aside) {
         // The files of a log on another file system are set aside inside its own directory.

@@ -8,7 +8,7 @@ pub struct Source<D> {
     pub name: String,
     /// A data directory. Either log may be missing.
     pub disk: D,
-    /// Whether a repair has replaced these files. The member may have acknowledged later entries.
+    /// Whether a repair or an export has replaced these files. The member may have acknowledged later entries.
     pub is_set_aside: bool,
 }
 
