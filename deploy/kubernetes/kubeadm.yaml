@@ -11,3 +11,7 @@ etcd:
     imageRepository: localhost/quorate
     # kubeadm reads the tag as etcd's version and chooses flags by it, so the tag begins with that version.
     imageTag: 3.7.4-quorate.0.1.0
+    # Unlike a flag, a variable does not stop etcd's own image from starting.
+    extraEnvs:
+      - name: ETCD_STRICT_FIRST_START
+        value: "true"
