@@ -152,7 +152,9 @@ pub fn open_sized<D: Disk>(
     }
     let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
     check(&disk, &store, &unopened.recovered)?;
-    store.continue_lineage(history::saved::read(&disk).as_ref());
+    store.continue_lineage(
+        history::saved::read_for(&disk, store.view().lineage(), &unopened.recovered.entries).as_ref(),
+    );
     let lost_store_end = lost_store_end(&disk, &store, &unopened)?;
     let roster = force_new::store_roster_after(&store, &unopened.recovered.entries);
     let is_only_voter = progress::is_only_voter(&roster, unopened.recovered.identity.member_id);
@@ -187,7 +189,8 @@ pub fn open_sized<D: Disk>(
     if let Some(committed) = doubt {
         core.doubt_tail(committed);
     }
-    let has_request = recovered.entries.iter().any(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty());
+    let has_request = history::has_request(&recovered.entries);
+    let is_confirmed = !files::exists(&disk, dirs::FIRST_START)? && !files::exists(&disk, dirs::UNCONFIRMED)?;
     let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
     let has_unconfirmed_restriction = entries.iter().any(|entry| {
         entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
@@ -200,7 +203,7 @@ pub fn open_sized<D: Disk>(
         log,
         store,
         identity,
-        history: history::AtStart { committed, has_request },
+        history: history::AtStart { committed, has_request, is_confirmed },
         torn_tail,
         possible_loss,
         lost_log_end,
@@ -231,6 +234,7 @@ pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> 
     let saved = if has_marks { history::saved::read(disk) } else { history::saved::keep_origin(disk)? };
     store.install_with(&image, meta.index, meta.term, store_conf_state(&meta.conf_state), &sidecar)?;
     store.continue_lineage(saved.as_ref());
+    record_differing_keys(disk, false)?;
     sweep_snapshots(disk, meta.index)
 }
 
@@ -347,6 +351,7 @@ pub(crate) fn check<D: Disk>(disk: &impl Disk, store: &Store<D>, recovered: &Rec
 fn restored<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Restored {
     let (index, term) = recovered.base;
     let (applied, _) = store.applied();
+    assert_eq!(store.durable(), applied, "Core lets the log release the entries that were applied before its start");
     let mut hard_state = recovered.hard_state;
     // An update that changes only the commit index is not always synced, but every applied entry was committed.
     hard_state.commit = hard_state.commit.max(applied);

@@ -13,7 +13,7 @@ pub mod unconfirmed;
 use crate::core::entry::store_entry;
 use crate::ids::{Index, Term};
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
-use raft::Entry;
+use raft::{Entry, EntryKind};
 
 pub use at_start::AtStart;
 pub use card::Card;
@@ -39,7 +39,12 @@ pub fn first_request(lineage: &Lineage) -> Option<InternalRaftRequest> {
     lacks_first_request(lineage).then(list)
 }
 
-fn lacks_first_request(lineage: &Lineage) -> bool {
+/// Whether one of these entries is a request, committed or not.
+pub(crate) fn has_request(entries: &[Entry]) -> bool {
+    entries.iter().any(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty())
+}
+
+pub(crate) fn lacks_first_request(lineage: &Lineage) -> bool {
     lineage.is_restored() && lineage.id().is_none()
 }
 

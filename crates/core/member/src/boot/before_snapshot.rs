@@ -8,6 +8,7 @@ use super::dirs::{BEFORE_SNAPSHOT, KEYS_DIFFER};
 use super::received::{open_snapshot, read_sidecar};
 use crate::Fault;
 use crate::files::{self, at};
+use crate::history::saved;
 use crate::ids::Index;
 use bytes::Bytes;
 use disk::{Disk, DiskFile};
@@ -27,17 +28,17 @@ pub enum Kept {
     NotNeeded,
     /// That is unknown, and the store was copied to this path.
     InDoubt(String),
-    /// The snapshot lacks writes of the store, which was copied to this path.
+    /// The keys of the store contradict the snapshot, or differ from a peer's. It was copied to this path.
     Differs(String),
     /// That is unknown, and there is no copy, for this reason.
     Skipped(String),
 }
 
 impl Kept {
-    /// A description for the operator, if the snapshot is known to lack writes.
+    /// A description for the operator, if the snapshot may lack writes.
     pub fn loss(&self) -> Option<String> {
         let Kept::Differs(path) = self else { return None };
-        Some(format!("a leader's snapshot lacked writes of this member, which remain in {path}"))
+        Some(format!("a leader's snapshot may lack writes of this member, which remain in {path}"))
     }
 }
 
@@ -59,18 +60,23 @@ pub fn record_differing_keys<D: Disk>(disk: &D, differ: bool) -> Result<(), Faul
 /// If the snapshot cannot be read, or a store that [differs](Kept::Differs) cannot be copied. The call can be repeated.
 pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> Result<Kept, Fault> {
     let (own, sent) = (view.lineage(), snapshot::lineage(&read_sidecar(disk, index)?));
-    let is_ancestor = sent.as_ref().is_some_and(|sent| own.is_ancestor_of(sent)) && !files::exists(disk, KEYS_DIFFER)?;
-    // A lineage covers only entries. Inherited keys may have differed before them, as under etcd.
-    if view.revision() == FIRST_REVISION || (is_ancestor && !view.has_inherited_chain()) {
+    let has_users = view.auth().users().next().is_some() || view.auth().roles().next().is_some();
+    if view.revision() == FIRST_REVISION && !has_users && view.lease_count() == 0 {
         return Ok(Kept::NotNeeded);
     }
     let image = Reader::open(open_snapshot(disk, index)?)?;
     let needed_bytes = 2 * image.size_bytes() + RESERVE_BYTES;
-    if sent.is_some_and(|sent| own.is_apart_from(&sent)) || contradicts(image, view)? {
+    // A lineage misses keys that differed under etcd, and a leader whose memory was rolled back within its term.
+    let is_foreign = sent.as_ref().is_some_and(|sent| own.is_apart_from(sent)) || contradicts(image, view)?;
+    if is_foreign {
+        // The snapshot must not inherit the origin of this store.
+        saved::forget(disk)?;
+    }
+    if is_foreign || files::exists(disk, KEYS_DIFFER)? {
         let path = format!("{BEFORE_SNAPSHOT}/differs-{}-{}.db", view.revision(), view.applied());
         return write(disk, &view.image()?, &path).map(|()| Kept::Differs(path));
     }
-    if is_ancestor {
+    if sent.is_some_and(|sent| own.is_ancestor_of(&sent)) {
         return Ok(Kept::NotNeeded);
     }
     Ok(keep_in_doubt(disk, view, needed_bytes).unwrap_or_else(|fault| Kept::Skipped(fault.to_string())))

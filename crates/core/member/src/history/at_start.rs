@@ -5,13 +5,15 @@ use crate::core::Status;
 use disk::Disk;
 use store::{Lineage, View};
 
-/// What the write-ahead log of a member has shown at its start.
+/// What the files of a member have shown at its start.
 #[derive(Clone, Debug, Default)]
 pub struct AtStart {
     /// The entries that were known to be committed.
     pub(crate) committed: Lineage,
-    /// Whether it had a request, committed or not.
+    /// Whether the write-ahead log had a request, committed or not.
     pub(crate) has_request: bool,
+    /// Whether the history was [confirmed](super::unconfirmed) already.
+    pub(crate) is_confirmed: bool,
 }
 
 impl AtStart {
@@ -25,6 +27,7 @@ impl AtStart {
         let (id, has_leader) = (status.id, status.leader != 0 && !status.leader_is_silent);
         let mut card = Card::new(id, self.lineage(view).clone(), view.roster(), has_leader);
         card.is_unused_restore = !self.has_request && super::lacks_first_request(&card.lineage);
+        card.is_confirmed = self.is_confirmed;
         card.is_isolated = status.leader_changes == 0;
         card
     }

@@ -8,6 +8,7 @@
 use crate::dirs::LINEAGE;
 use crate::{Fault, files};
 use disk::Disk;
+use raft::Entry;
 use store::Lineage;
 
 /// Replaces the copy durably, unless the lineage that was `written` last has the same marks.
@@ -29,12 +30,18 @@ pub fn read<D: Disk>(disk: &D) -> Option<Lineage> {
     text.parse().ok().filter(|_| line(text).as_bytes() == bytes)
 }
 
+/// The copy for a `store` that this log continues. A power loss can leave the store behind the copy.
+pub(crate) fn read_for<D: Disk>(disk: &D, store: &Lineage, log: &[Entry]) -> Option<Lineage> {
+    let saved = read(disk)?;
+    let is_logged = log.iter().any(|entry| (entry.index, entry.term) == (saved.applied, saved.term));
+    Some(if is_logged && store.applied < saved.applied { saved.back_to(store) } else { saved })
+}
+
 /// Drops the marks of the copy, before a snapshot without any replaces the store. They may not be those of the
 /// snapshot. Returns what remains.
 pub(crate) fn keep_origin<D: Disk>(disk: &D) -> Result<Option<Lineage>, Fault> {
     let Some(origin) = read(disk).map(|saved| saved.shortened(0)) else { return Ok(None) };
-    // A full disk must not stop the installation.
-    update(disk, &mut None, &origin).or_else(|_| forget(disk))?;
+    update(disk, &mut None, &origin)?;
     Ok(Some(origin))
 }
 

@@ -27,6 +27,9 @@ pub fn begin<D: Disk>(disk: &D, marker: &str, contents: &[u8], proof: Option<&Pr
     } else {
         let archive = Archive::begin(disk, NAME)?;
         proof.map_or_else(|| files::remove(disk, &archive.record()), |proof| proof.write(disk, &archive))?;
+        if files::exists(disk, dirs::KEYS_DIFFER)? {
+            keep_all(disk)?;
+        }
         files::write(disk, marker, contents)?;
     }
     Archive::last(disk, NAME)
@@ -74,6 +77,7 @@ pub fn set_aside<D: Disk>(disk: &D) -> Result<String, Fault> {
     DIRS.iter().try_for_each(|dir| archive.take(disk, dir))?;
     crate::boot::tail::forget(disk)?;
     crate::history::saved::forget(disk)?;
+    files::remove(disk, dirs::KEYS_DIFFER)?;
     [dirs::STOPPED, dirs::REPAIRING, dirs::SETTING_ASIDE].iter().try_for_each(|marker| files::remove(disk, marker))?;
     // A member that rejoins repeatedly may never start with its data.
     if let Some(present) = contents.as_ref().and_then(Contents::intact_store) {
@@ -91,7 +95,8 @@ pub fn kept_folders<D: Disk>(disk: &D) -> Result<Vec<String>, Fault> {
     Ok(Archive::all(disk, NAME)?.iter().map(Archive::path).chain(copies).collect())
 }
 
-/// Keeps all existing folders permanently. A forced start may drop writes that only they still have.
+/// Keeps all existing folders permanently. A forced start may drop writes that only they still have, and a lineage
+/// proves nothing about keys that differ from a peer's.
 pub fn keep_all<D: Disk>(disk: &D) -> Result<(), Fault> {
     Archive::all(disk, NAME)?.iter().try_for_each(|archive| files::remove(disk, &archive.record()))
 }

@@ -28,7 +28,7 @@ pub struct Contents {
     saved: Option<Lineage>,
     /// The position in `member/progress`. Both logs may have lost it, and the saved lineage ends at its last mark.
     reached: Option<Lineage>,
-    /// Whether these are the files of a restore, without any entry of a leader.
+    /// Whether these are the files of a restore, without a [first request](history::first_request).
     is_unused_restore: bool,
     /// Whether each file was written by this version, for the log in which it lies.
     is_known: bool,
@@ -53,7 +53,9 @@ impl Contents {
         let (earlier, tail) = (log.earlier.clone(), log.lineage(log.last()));
         // Damage may have removed the later entries from the log.
         let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(0, |saved| saved.term));
-        let is_unused_restore = log.base > 0 && last_term == FOUNDING_TERM;
+        let known = saved.iter().chain([&store.lineage]).max_by_key(|known| (known.applied, known.has_origin()));
+        let lacks_request = known.is_some_and(history::lacks_first_request) && !history::has_request(&log.entries);
+        let is_unused_restore = lacks_request || (log.base > 0 && last_term == FOUNDING_TERM);
         let progress =
             Progress::read(disk).ok().flatten().filter(|it| log.identity.is_none_or(|own| own == it.identity));
         let reached = progress.map(|Progress { applied: (index, term), .. }| Lineage::unmarked(index, term, 0));

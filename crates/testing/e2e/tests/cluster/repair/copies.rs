@@ -176,8 +176,12 @@ mod with_etcd {
         for _ in 0..60 {
             client.put(PutRequest { key: "k000".into(), ..PutRequest::default() }).await.unwrap();
         }
-        // After a restart, etcd has only the entries since its last snapshot.
-        cluster.kill_all();
+        // After a restart, etcd has only the entries since its last snapshot. Either may lead then, so both must have
+        // applied the puts. etcd 3.5.1 can lose an applied write if it is killed.
+        cluster.wait_until_consistent().await;
+        for etcd in cluster.members[..2].iter_mut().rev() {
+            etcd.terminate().await;
+        }
         cluster.start_all();
         await_log(&cluster.members[2], "kept a copy of this member's data, because").await;
         cluster.wait_until_consistent().await;

@@ -212,8 +212,14 @@ fn a_rejoin_spares_another_history_and_a_restore() {
     }
     let (disk, members) = (disk(), vec![store::roster::Member { id: 7, ..Default::default() }]);
     let cluster = store::RestoredCluster { members, index: 1, term: 1, bump: 0 };
-    boot::restore(&disk, IDENTITY, &PLAIN.image(LAST)[..], &cluster, settings()).unwrap();
+    let mut store = boot::restore(&disk, IDENTITY, &PLAIN.image(LAST)[..], &cluster, settings()).unwrap();
     assert_eq!(objection(&disk, &[]), Some(Objection::Restored));
+    // A leader's empty entry is the same after every restore.
+    for (index, data, expected) in [(2, Bytes::new(), Some(Objection::Restored)), (3, put(1, "k"), None)] {
+        store.apply(&[store::Entry { index, term: 2, kind: store::EntryKind::Normal, data }], &|_| false).unwrap();
+        store.sync().unwrap();
+        assert_eq!(objection(&disk, &[]), expected);
+    }
 }
 
 fn keep(disk: &SimDisk, own: &Store<SimDisk>, leader: &Store<SimDisk>, has_lineage: bool) -> Kept {
@@ -244,7 +250,7 @@ fn a_snapshot_without_proof_leaves_a_bounded_number_of_copies() {
 fn an_ancestor_is_copied_while_its_keys_are_known_to_differ() {
     let disk = disk();
     for (differ, kept) in
-        [(true, Kept::InDoubt(format!("{}/first.db", dirs::BEFORE_SNAPSHOT))), (false, Kept::NotNeeded)]
+        [(true, Kept::Differs(format!("{}/differs-18-20.db", dirs::BEFORE_SNAPSHOT))), (false, Kept::NotNeeded)]
     {
         boot::record_differing_keys(&disk, differ).unwrap();
         assert_eq!(keep(&disk, &PLAIN.store(20), &PLAIN.store(LAST), true), kept);
@@ -282,4 +288,52 @@ fn a_start_keeps_the_copy_before_it_installs_a_pending_snapshot() {
     log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot, must_sync: true }]).unwrap();
     assert_eq!(open(&disk).store.applied(), (70, TERM));
     assert!(read(&disk, dirs::BEFORE_SNAPSHOT).into_values().eq([PLAIN.image(APPLIED)]));
+}
+
+#[test]
+fn files_whose_keys_differ_from_a_peers_are_never_redundant() {
+    for differ in [false, true] {
+        let disk = disk_with(&PLAIN.files(), 1);
+        boot::record_differing_keys(&disk, differ).unwrap();
+        repair::set_aside(&disk).unwrap();
+        assert_eq!(repair::free_space(&disk, &lineage(PLAIN, LAST)).unwrap(), !differ);
+        assert!(!disk.exists(dirs::KEYS_DIFFER).unwrap());
+    }
+}
+
+/// The store of [`PLAIN`] at `index`, with one more request in the same term.
+fn continued(index: u64, data: Bytes) -> Store<SimDisk> {
+    let mut store = PLAIN.store(index);
+    let entry = store::Entry { index: index + 1, term: store.applied().1, kind: store::EntryKind::Normal, data };
+    store.apply(&[entry], &|_| false).unwrap();
+    store
+}
+
+#[test]
+fn a_fork_within_a_term_leaves_a_copy_and_no_saved_lineage() {
+    let (disk, own, leader) = (disk(), continued(40, put(1, "lost")), PLAIN.store(50));
+    assert!(own.view().lineage().is_ancestor_of(leader.view().lineage()));
+    saved::update(&disk, &mut None, own.view().lineage()).unwrap();
+    assert!(matches!(keep(&disk, &own, &leader, true), Kept::Differs(_)));
+    assert_eq!(saved::read(&disk), None);
+}
+
+#[test]
+fn a_store_without_keys_is_copied_for_its_roles() {
+    let role = proto::etcdserverpb::AuthRoleAddRequest { name: "reader".into() };
+    let request = proto::etcdserverpb::InternalRaftRequest { auth_role_add: Some(role), ..Default::default() };
+    let own = continued(3, request.encode_to_vec().into());
+    assert!(matches!(keep(&disk(), &own, &PLAIN.store(LAST), false), Kept::InDoubt(_)));
+}
+
+#[test]
+fn a_store_that_is_behind_its_saved_lineage_keeps_the_origin() {
+    let disk = disk_with(&with(&RELEASED.files(), dirs::STORE, &Files::new()), 1);
+    send(&PLAIN.store(APPLIED), &disk, false).unwrap();
+    repair::install_image(&disk, &options(), APPLIED, TERM).unwrap();
+    assert!(!open(&disk).store.view().lineage().has_origin());
+    let later = lineage(PLAIN, LAST);
+    saved::update(&disk, &mut None, &later).unwrap();
+    let opened = open(&disk).store.view().lineage().clone();
+    assert!(opened.applied < LAST && opened.id() == later.id() && opened.is_ancestor_of(&later), "{opened}");
 }
