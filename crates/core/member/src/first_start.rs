@@ -56,10 +56,12 @@ pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<
 }
 
 /// Removes the marker durably. Call this after a read through a leader, and before peers can learn that this member
-/// has run.
+/// has run. `is_unconfirmed` is [`Check::is_unconfirmed`].
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn end<D: Disk>(disk: &D) -> Result<(), Fault> {
-    [FIRST_START, HAS_RUN].iter().try_for_each(|marker| files::remove(disk, marker))
+pub fn end<D: Disk>(disk: &D, is_unconfirmed: bool) -> Result<(), Fault> {
+    [FIRST_START, HAS_RUN].iter().try_for_each(|marker| files::remove(disk, marker))?;
+    // It comes last, because both markers together describe a founder.
+    if is_unconfirmed && unconfirmed::minutes(disk)?.is_none() { unconfirmed::record(disk, 0) } else { Ok(()) }
 }

@@ -146,6 +146,11 @@ impl Peers {
         self.transport.sender_filter.end();
     }
 
+    /// Whether the first-start check has found only peers whose history is unconfirmed.
+    pub fn are_unconfirmed(&self) -> bool {
+        self.transport.sender_filter.is_unconfirmed()
+    }
+
     /// Why the first-start check drops the messages of a peer, which may otherwise be reachable.
     pub fn first_start_error(&self, id: u64) -> Option<String> {
         self.transport.sender_filter.drop_reason(id)

@@ -39,6 +39,10 @@ impl SenderFilter {
         self.is_enabled.load(Ordering::Acquire)
     }
 
+    pub fn is_unconfirmed(&self) -> bool {
+        lock(&self.state).check.as_ref().is_some_and(Check::is_unconfirmed)
+    }
+
     pub fn set_peers(&self, peers: Vec<u64>) {
         lock(&self.state).peers = peers;
     }
@@ -75,7 +79,7 @@ impl SenderFilter {
         failures.remove(&id);
         if let Some(check) = check {
             check.record(id, Answer::of(me, listed, card));
-            check.note_list(me, listed);
+            check.note_list(me, listed, card);
         }
     }
 

@@ -40,12 +40,14 @@ pub struct Check {
     /// In a strict join, the other voters that the lists of the peers name.
     voters: Option<BTreeSet<MemberId>>,
     answers: BTreeMap<MemberId, Answer>,
+    /// Whether any of the peers that list this member has a confirmed history. `None` until one has answered.
+    is_confirmed: Option<bool>,
 }
 
 impl Check {
     /// With `needs_all`, a single peer that has data prevents a second bootstrap, even while it is down.
     pub fn new(needs_all: bool) -> Check {
-        Check { needs_all, voters: None, answers: BTreeMap::new() }
+        Check { needs_all, voters: None, answers: BTreeMap::new(), is_confirmed: None }
     }
 
     /// The strict check of a member that joins. The cluster may have no leader until this member starts, so it waits for
@@ -54,11 +56,20 @@ impl Check {
         Check { voters: Some(BTreeSet::new()), ..Check::new(true) }
     }
 
-    /// Notes the list of a peer. A joining member that has restarted knows the other members only from such lists.
-    pub fn note_list(&mut self, me: MemberId, listed: &[Member]) {
+    /// Notes the list and the card of a peer. A joining member that has restarted knows the other members only from
+    /// such lists.
+    pub fn note_list(&mut self, me: MemberId, listed: &[Member], card: Option<&Card>) {
+        if listed.iter().any(|member| member.id == me) {
+            *self.is_confirmed.get_or_insert(false) |= card.is_none_or(|card| card.is_confirmed);
+        }
         if let Some(voters) = &mut self.voters {
             voters.extend(listed.iter().filter(|member| member.id != me && !member.is_learner).map(|member| member.id));
         }
+    }
+
+    /// Whether this member enters an [unconfirmed](crate::history::unconfirmed) history, which its start must not confirm.
+    pub fn is_unconfirmed(&self) -> bool {
+        self.is_confirmed == Some(false)
     }
 
     /// Records the newest answer of a peer. [`Answer::HasRun`] is final.
@@ -113,7 +124,7 @@ mod tests {
         let member = |id| Member { id, is_learner: id == 4, ..Member::default() };
         let mut check = Check::of_strict_join();
         check.record(2, EMPTY);
-        check.note_list(1, &[1, 2, 3, 4].map(member));
+        check.note_list(1, &[1, 2, 3, 4].map(member), None);
         assert!(!check.accepts(2, [2, 3, 4]) && !check.accepts(2, [0]));
         assert_eq!(check.awaited([0]), [3]);
         let mut trusting = check.clone();
@@ -129,6 +140,22 @@ mod tests {
         assert_eq!(accepted(true, &[(2, EMPTY), (3, Answer::Unlisted)]), [0; 0]);
         assert_eq!(accepted(true, &[(2, EMPTY), (3, EMPTY)]), [2, 3]);
         assert_eq!(accepted(true, &[(2, EMPTY), (2, Answer::NeverRan { has_leader: true, is_isolated: false })]), [2]);
+    }
+
+    #[test]
+    fn a_history_is_unconfirmed_if_all_peers_that_list_the_member_say_so() {
+        let (listed, mut confirmed) = ([Member { id: 1, ..Member::default() }], Card::default());
+        confirmed.is_confirmed = true;
+        for card in [None, Some(&confirmed)] {
+            let mut check = Check::new(false);
+            check.note_list(1, &[], card);
+            assert!(!check.is_unconfirmed());
+            check.note_list(1, &listed, Some(&Card::default()));
+            assert!(check.is_unconfirmed());
+            check.note_list(1, &listed, card);
+            check.note_list(1, &listed, Some(&Card::default()));
+            assert!(!check.is_unconfirmed());
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! A history that this member has begun may have replaced an older one, whose members were unreachable.
 //!
 //! The marker `member/unconfirmed` exists until that doubt ends, and holds the minutes that the member has run. A
-//! member that has joined, was restored or imported, or was created by an older build never has it.
+//! member that joins gets it if its peers have it. One that was restored, imported or created by an older build never does.
 //!
 //! A history stops through the alarm CORRUPT for member 0. That is durable and reaches every member, also etcd's, and
 //! an operator who chooses this history disarms it.

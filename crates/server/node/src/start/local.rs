@@ -146,7 +146,7 @@ impl Local for LocalMember {
     fn card(&self) -> Card {
         let (view, status) = (self.view.load(), self.status.load());
         let mut card = self.history.card(&view, &status);
-        card.is_confirmed = self.handle.upgrade().is_ok_and(|handle| handle.is_confirmed());
+        card.is_confirmed |= self.handle.upgrade().is_ok_and(|handle| handle.is_confirmed());
         card
     }
 

@@ -34,8 +34,8 @@ pub async fn complete_first_start(handle: &Handle, disk: &OsDisk) -> Result<(), 
             // The leader has passed the first-start check. Its read index is an entry of its own term, which this
             // member has applied.
             Ok(_) => {
-                let disk = disk.clone();
-                let ended = tokio::task::spawn_blocking(move || first_start::end(&disk)).await;
+                let (disk, is_unconfirmed) = (disk.clone(), handle.peers().are_unconfirmed());
+                let ended = tokio::task::spawn_blocking(move || first_start::end(&disk, is_unconfirmed)).await;
                 let Ok(ended) = ended else { return std::future::pending().await };
                 ended?;
                 handle.peers().end_first_start_check();

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 /// How often the peers that may have an older history are asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How many of the URLs that a refused peer names are asked.
+const CALLER_URLS_MAX: usize = 4;
 /// How often the marker is updated.
 const RECORD_MINUTES: u64 = 10;
 
@@ -61,7 +63,8 @@ async fn until_settled(handle: &Handle, disk: &OsDisk, earlier: u64) {
 fn suspects(handle: &Handle) -> BTreeSet<String> {
     let (view, me) = (handle.view(), handle.settings().member_id);
     let awaited = view.roster().members().filter(|member| member.id != me && !member.has_run());
-    let refused = handle.other_histories().into_iter().flat_map(|other| other.peer_urls.into_iter().take(1));
+    let refused =
+        handle.other_histories().into_iter().flat_map(|other| other.peer_urls.into_iter().take(CALLER_URLS_MAX));
     awaited.flat_map(|member| member.peer_urls.clone()).chain(refused).collect()
 }
 

@@ -101,8 +101,8 @@ impl World {
             if asked.is_empty() || peer.identity.cluster_id != own.identity.cluster_id {
                 continue;
             }
-            let (me, listed) = (own.id(), peer.list());
-            let answer = Answer::of(me, &listed, Some(&peer.card()));
+            let (me, listed, card) = (own.id(), peer.list(), peer.card());
+            let answer = Answer::of(me, &listed, Some(&card));
             if answer == Answer::HasRun {
                 let (disk, id) = (own.disk.clone(), own.id());
                 self.remember_run(at, &disk, id);
@@ -113,7 +113,7 @@ impl World {
             }
             let check = self.running(at).first_start.as_mut().expect("the first start is in progress");
             asked.into_iter().for_each(|id| check.record(id, answer));
-            check.note_list(me, &listed);
+            check.note_list(me, &listed, Some(&card));
         }
     }
 
@@ -150,11 +150,15 @@ impl World {
 
     /// Returns false if the receiver refuses the message.
     fn deliver(&mut self, from: usize, to: usize, mut message: Message) -> bool {
+        let incarnation = self.running(from).incarnation;
+        if self.running(to).senders.insert(message.from, incarnation) != Some(incarnation) {
+            self.running(to).core.step(Input::Up(message.from, false));
+        }
         if message.kind == MessageKind::Snap {
             if !self.has_mutant(Mutant::IgnoresCardOfSnapshot) && self.finds_apart(to, from) {
                 return false;
             }
-            let ((meta, content), trail) = (self.running(from).snapshot(), self.directory(from).trail.clone());
+            let ((meta, content), trail) = (self.running(from).snapshot(), self.applied_trail(from));
             let receiver = self.running(to);
             content.store(&receiver.disk, meta.index).expect("the disk is healthy");
             receiver.incoming = Some(trail);

@@ -1,7 +1,7 @@
 //! Sets up a cluster, and carries out the events.
 
 use super::event::Event;
-use super::machine::{Directory, Flags, Machine, TOKEN, initial_cluster, is_at, url};
+use super::machine::{Directory, Flags, Machine, TOKEN, initial_cluster, is_at, key, url};
 use super::options::Options;
 use super::process::Process;
 use super::record::Record;
@@ -149,6 +149,8 @@ impl World {
                 self.check_kept();
                 true
             }
+            // That would confirm the history, which the trails of the other members cannot show.
+            Event::Import(at) if !machines[at].directory.trail.is_established => false,
             Event::Import(at) => self.process(at).is_some_and(Process::has_published) && self.import(at, true).is_ok(),
             Event::Backup(at) => self.back_up(at),
         };
@@ -184,7 +186,16 @@ impl World {
 
     fn back_up(&mut self, from: usize) -> bool {
         let Some(process) = self.process(from).filter(|process| process.has_published()) else { return false };
-        let (image, source) = (process.snapshot().1.bytes, self.directory(from).trail.at(process.view.applied()));
+        // Backups from different indexes are the same if they have the same data.
+        let is_served = |write: &&u16| process.view.created(key(**write).as_bytes()).is_some();
+        let writes: Vec<&u16> = self.directory(from).writes.iter().filter(is_served).collect();
+        let leases: Vec<_> = process.view.leases().map(|(id, _)| id).collect();
+        let is_stopped = process.view.alarms().any(store::AlarmKind::CORRUPT);
+        if writes.is_empty() && !is_stopped {
+            // The restore of an empty backup is a bootstrap.
+            return false;
+        }
+        let (image, source) = (process.snapshot().1.bytes, hash_of((writes, leases, is_stopped)));
         for at in self.machines() {
             let count = if at < self.state.founders { self.state.founders } else { self.processes.len() };
             let (identity, members) = initial_cluster(at, count);

@@ -1,7 +1,7 @@
 //! A running member. All its work is done at once, in the order of Core's outputs.
 
 use super::machine::is_at;
-use super::record::Record;
+use super::record::{Record, Rule, require};
 use super::trail::Trail;
 use crate::member::Content;
 use disk::{Disk as _, SimDisk};
@@ -12,7 +12,8 @@ use member::first_start::Check;
 use member::history::{AtStart, Card, Lineage, saved, unconfirmed};
 use member::ids::{IdGenerator, MemberId};
 use member::log::{Identity, Log};
-use raft::{Message, Role, SnapshotMeta};
+use raft::{Contradiction, Message, Refused, Role, SnapshotMeta};
+use std::collections::BTreeMap;
 use store::roster::Member;
 use store::{Roster, Store, View};
 
@@ -32,6 +33,11 @@ pub struct Process {
     /// The last card, and what its peers read from its text.
     card: Option<(Card, Card)>,
     pub ids: IdGenerator,
+    pub incarnation: u64,
+    /// The incarnation of each member when it sent its last message.
+    pub senders: BTreeMap<MemberId, u64>,
+    /// Whether it has reported that it lacks entries which it, or a copy of it, has acknowledged. It must not vote then.
+    pub lacks_entries: bool,
     /// The list that a joining member has fetched.
     pub join_members: Vec<Member>,
     pub first_start: Option<Check>,
@@ -60,6 +66,9 @@ impl Process {
             saved: None,
             card: None,
             ids: IdGenerator::new(identity.member_id, incarnation),
+            incarnation,
+            senders: BTreeMap::new(),
+            lacks_entries: false,
             join_members: Vec::new(),
             first_start: None,
             is_unconfirmed: false,
@@ -117,7 +126,9 @@ impl Process {
     }
 
     pub fn card(&self) -> Card {
-        self.history.card(&self.view, &self.core.status())
+        let mut card = self.history.card(&self.view, &self.core.status());
+        card.is_confirmed |= self.first_start.is_none() && !self.is_unconfirmed;
+        card
     }
 
     /// Its card, and the one that its peers receive.
@@ -163,6 +174,8 @@ impl Process {
             if outputs.is_empty() {
                 return Ok(());
             }
+            let is_loss = |why| matches!(why, Refused::Contradiction(Contradiction::CommitBeyondLog { .. }));
+            self.lacks_entries |= outputs.invalid_messages.iter().any(|invalid| is_loss(invalid.why));
             sent.append(&mut outputs.messages);
             if !outputs.appends.is_empty() {
                 self.appends +=
@@ -195,7 +208,7 @@ impl Process {
                     self.awaited.1 |= applied.outcomes.iter().any(|(id, outcome)| *id == awaited && outcome.is_ok());
                     changes.extend(applied.roster.iter().filter_map(boot::raft_change));
                     self.view = self.store.view();
-                    trail.push(entry.index, entry.term, &entry.data);
+                    trail.push(entry.index, entry.term, entry.kind == store::EntryKind::Normal, &entry.data);
                     record.check_result(trail, &self.view);
                     if !applied.roster.is_empty() {
                         trail.note_members(self.view.roster());
@@ -203,10 +216,13 @@ impl Process {
                 }
             }
             Apply::Restore(meta) => {
-                boot::keep_before_snapshot(&self.disk, &self.view, meta.index)?;
+                let incoming = self.incoming.take().expect("a snapshot is installed when it arrives");
+                if let Some(loss) = boot::keep_before_snapshot(&self.disk, &self.view, meta.index)?.loss() {
+                    require(Rule::NoOutage, trail.differs_from(&incoming), format_args!("within one history, {loss}"));
+                }
                 boot::install(&self.disk, &mut self.store, &meta)?;
                 self.view = self.store.view();
-                *trail = self.incoming.take().expect("a snapshot is installed when it arrives");
+                *trail = incoming;
                 record.counts.snapshots += 1;
                 record.check_result(trail, &self.view);
             }

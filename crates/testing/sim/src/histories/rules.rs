@@ -155,15 +155,18 @@ impl World {
         let same: Vec<usize> = self.machines().filter(|&other| !self.differ(at, other)).collect();
         let is_newest = same.iter().all(|&other| self.trail(other).end() <= self.trail(at).end());
         let runs = |id: u64| {
-            let is_member =
-                |process: &Process| process.identity.cluster_id == own.identity.cluster_id && process.id() == id;
+            let is_member = |process: &Process| {
+                process.identity.cluster_id == own.identity.cluster_id && process.id() == id && !process.lacks_entries
+            };
             let is_home = |other| own.roster().get(id).is_some_and(|member| is_at(member, other));
             let is_whole = |other| self.trail(other).has_data() && self.process(other).is_some_and(is_member);
             same.iter().any(|&other| is_home(other) && is_whole(other))
         };
         let voters = &own.core.conf_state().voters;
         let has_quorum = voters.iter().filter(|id| runs(**id)).count() > voters.len() / 2;
-        let is_due = is_newest && has_quorum && !own.view.alarms().any(AlarmKind::CORRUPT);
+        // Voters that are all behind a learner were rolled back, and may know other voters than it does.
+        let is_due =
+            is_newest && voters.contains(&own.id()) && has_quorum && !own.view.alarms().any(AlarmKind::CORRUPT);
         let serves = same.iter().any(|other| self.serving.contains(other));
         require(
             Rule::NoOutage,

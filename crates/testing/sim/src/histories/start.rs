@@ -287,8 +287,8 @@ impl World {
             content.store(disk, meta.index).expect("the disk is healthy");
             if repair::install_image(disk, options, meta.index, meta.term).is_ok() {
                 self.check_image(from, at);
-                if self.directory(from).trail.end() > self.directory(at).trail.end() {
-                    self.state.machines[at].directory.trail = self.directory(from).trail.clone();
+                if meta.index > self.directory(at).trail.end() {
+                    self.state.machines[at].directory.trail = self.applied_trail(from);
                 }
                 return true;
             }
@@ -329,7 +329,9 @@ impl World {
         if view.applied() > trail.end() {
             let (_, recovered) = Log::open(Overlay::new(disk.clone()), dirs::LOG, 0)?;
             let applied = recovered.entries.iter().filter(|entry| entry.index <= view.applied());
-            applied.for_each(|entry| trail.push(entry.index, entry.term, &entry.data));
+            applied.for_each(|entry| {
+                trail.push(entry.index, entry.term, entry.kind == raft::EntryKind::Normal, &entry.data)
+            });
             trail.note_members(view.roster());
         }
         self.state.record.check_result(trail, &view);

@@ -72,8 +72,9 @@ impl World {
                 return;
             }
             let own = self.running(at);
-            first_start::end(&own.disk).expect("the disk is healthy");
-            own.first_start = None;
+            let is_unconfirmed = own.first_start.take().is_some_and(|check| check.is_unconfirmed());
+            first_start::end(&own.disk, is_unconfirmed).expect("the disk is healthy");
+            own.is_unconfirmed = unconfirmed::minutes(&own.disk).expect("the disk is healthy").is_some();
             self.state.machines[at].directory.was_told = false;
         }
         if history::first_request(self.running(at).view.lineage()).is_some_and(|first| !self.propose(at, first)) {
@@ -123,7 +124,7 @@ impl World {
             self.is_open(at, other) && {
                 let peer = self.running(other);
                 let mut card = peer.cards().1.clone();
-                card.is_confirmed = peer.first_start.is_none() && !peer.is_unconfirmed;
+                card.is_confirmed = peer.card().is_confirmed;
                 card.confirms(&own)
             }
         })

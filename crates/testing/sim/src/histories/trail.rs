@@ -44,13 +44,18 @@ impl Trail {
         index.checked_sub(1).map_or(0, |offset| self.hashes[offset as usize])
     }
 
+    /// This trail without the entries after `index`.
+    pub fn until(&self, index: Index) -> Trail {
+        Trail { hashes: self.hashes[..index as usize].to_vec(), ..self.clone() }
+    }
+
     /// Adds an entry, unless it is only applied again.
-    pub fn push(&mut self, index: Index, term: Term, data: &[u8]) {
+    pub fn push(&mut self, index: Index, term: Term, is_normal: bool, data: &[u8]) {
         if index > self.end() {
             assert_eq!(index, self.end() + 1, "the trail has no gap");
             self.hashes.push(hash_of((self.at(index - 1), term, data)));
             self.has_elected |= term > 1;
-            self.has_request |= term > 1 && !data.is_empty();
+            self.has_request |= is_normal && !data.is_empty();
         }
     }
 

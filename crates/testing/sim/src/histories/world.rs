@@ -4,7 +4,7 @@ use super::machine::{Directory, Exit, Machine, key};
 use super::options::{Mutant, Options};
 use super::process::Process;
 use super::record::Record;
-use super::trail::hash_of;
+use super::trail::{Trail, hash_of};
 use fastrand::Rng;
 use member::core::{Input, Proposal};
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, PutRequest};
@@ -80,6 +80,12 @@ impl World {
 
     pub fn directory(&self, at: usize) -> &Directory {
         &self.state.machines[at].directory
+    }
+
+    /// The trail of a snapshot of the member at `at`. A restart may have put its store behind the trail of its directory.
+    pub fn applied_trail(&mut self, at: usize) -> Trail {
+        let applied = self.running(at).view.applied();
+        self.directory(at).trail.until(applied)
     }
 
     pub fn has_mutant(&self, mutant: Mutant) -> bool {

@@ -5,6 +5,9 @@ use sim::histories::explore::{Case, Setting, explore};
 use sim::histories::{Counts, Event, Mutant, Options, Rule, random};
 
 const SEEDS: u64 = 300;
+/// Seeds with rare cases: two backups with one revision, a backup with only an alarm, a leader that has not published, a
+/// second leader with the same id, a second forced start, and a member that joins an unconfirmed history.
+const RARE_SEEDS: [u64; 6] = [2379, 11429, 5869, 8892, 8405, 4528];
 
 /// Each mutant, the rule that it breaks, and a case that shows it.
 const MUTANTS: [(Mutant, Rule, &str); Mutant::ALL.len()] = [
@@ -51,7 +54,7 @@ fn every_order_of_two_mistakes_keeps_the_rules() {
 #[test]
 fn random_mistakes_under_partitions_keep_the_rules() {
     let mut counts = Counts::default();
-    for seed in 0..SEEDS {
+    for seed in (0..SEEDS).chain(RARE_SEEDS) {
         let result = catch(|| random::run(seed, Options::default()));
         counts.add(result.unwrap_or_else(|failure| panic!("`sim histories replay {seed}` fails: {failure}")));
     }

@@ -63,6 +63,27 @@ async fn a_longer_new_history_stops_until_an_operator_chooses_it() {
 }
 
 #[tokio::test]
+async fn a_member_that_joins_does_not_confirm_a_new_history() {
+    let mut cluster = start("histories-joined", 3, &[]).await;
+    write(&cluster.members[0], "old", 3).await;
+    stop_all(&mut cluster).await;
+    cluster.members[..2].iter_mut().for_each(wipe);
+    cluster.members[0].start();
+    let port = cluster.members[0].peer_port;
+    let lists_all =
+        async || http1::try_get(port, "/members").await.ok().filter(|it| it.text().matches("peerURLs").count() == 3);
+    until("the first member lists all", lists_all).await;
+    cluster.members[1].flags(&["--initial-cluster-state=existing"]);
+    cluster.members[1].start();
+    write(&cluster.members[1], "new", 1).await;
+    cluster.members[2].start();
+    for new in &cluster.members[..2] {
+        stops_serving(new).await;
+    }
+    assert_eq!(stored(&cluster.members[2], "old").await, 3);
+}
+
+#[tokio::test]
 async fn wiped_members_remember_that_they_have_run_until_all_are_wiped() {
     let mut cluster = start("histories-remember", 3, &[]).await;
     write(&cluster.members[0], "old", 3).await;
