@@ -31,7 +31,7 @@ pub use errors::{lost_data, unreadable};
 pub use hindsight::hindsight;
 pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
-pub use refusals::{check_directory, remember_run};
+pub use refusals::{check_directory, refuse_undone_restore, remember_run};
 pub use rejoin::check_replaced;
 pub use repair::repair;
 

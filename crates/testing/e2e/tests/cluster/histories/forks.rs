@@ -44,6 +44,12 @@ async fn the_last_copies_outlast_a_rollback_of_five() {
     a_rollback_forks("histories-fork-5", 5).await;
 }
 
+fn save(cluster: &Cluster) -> std::path::PathBuf {
+    let (backup, mut save) = (cluster.directory.join("backup.db"), command::new(ours("etcdctl")));
+    command::succeed(save.args(["--endpoints", &cluster.members[0].endpoint(), "snapshot", "save"]).arg(&backup), b"");
+    backup
+}
+
 fn restore(member: &Member, pairs: &str, token: &str, backup: &std::path::Path) {
     let mut restore = command::new(ours("etcdutl"));
     restore.args(["snapshot", "restore", "--initial-cluster", pairs, "--initial-cluster-token", token]);
@@ -73,9 +79,7 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
     const TITLE: &str = "histories-restore";
     let mut cluster = start(TITLE, 3, &crate::rejoin::REJOIN).await;
     write(&cluster.members[0], "saved", 5).await;
-    let backup = cluster.directory.join("backup.db");
-    let mut save = command::new(ours("etcdctl"));
-    command::succeed(save.args(["--endpoints", &cluster.members[0].endpoint(), "snapshot", "save"]).arg(&backup), b"");
+    let backup = save(&cluster);
     write(&cluster.members[0], "unsaved", 5).await;
     cluster.wait_until_consistent().await;
 
@@ -98,5 +102,60 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
             write(member, "unsaved", 1).await;
         }
         cluster.wait_until_consistent().await;
+    }
+}
+
+#[tokio::test]
+async fn backups_with_one_revision_and_different_keys_form_no_cluster() {
+    const TITLE: &str = "histories-backups";
+    let mut cluster = Cluster::plan(TITLE, 3, &ELECTIONS);
+    let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    for (prefix, members) in [("one", 0..2), ("two", 2..3)] {
+        let source = Cluster::start(&format!("{TITLE}-{prefix}"), 1, &[]).await;
+        write(&source.members[0], prefix, 3).await;
+        let backup = save(&source);
+        cluster.members[members].iter().for_each(|member| restore(member, &pairs, TITLE, &backup));
+    }
+    cluster.start_all();
+    let first = &cluster.members[0];
+    write(first, "new", 1).await;
+    logged(&cluster.members[2], APART).await;
+    logged(first, APART).await;
+    assert_eq!((stored(first, "one").await, stored(first, "two").await), (3, 0));
+
+    // Its stream is refused even if the request does not show why.
+    let list = first.client().member_list(Default::default()).await.unwrap();
+    let (header, apart) = (list.header.unwrap(), list.members.iter().find(|it| it.name == "m3").unwrap().id);
+    let (line, to) = (format!("GET /raft/stream/message/{apart:x}"), format!("{:x}", header.member_id));
+    let request = testkit::peer::request(&line, (header.cluster_id, apart), &[("x-raft-to", &to)], b"");
+    assert_eq!(http1::ask(first.peer_port, request).await.text().trim(), "history mismatch");
+}
+
+mod with_etcd {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_restore_is_refused_while_etcd_runs_the_old_cluster() {
+        const TITLE: &str = "histories-restore-etcd";
+        let programs = vec![testkit::our_program(), testkit::our_program(), testkit::etcd_3_5("etcd")];
+        let mut cluster = Cluster::plan_of(TITLE, programs, &ELECTIONS);
+        cluster.start_all();
+        cluster.wait_for_membership().await;
+        write(&cluster.members[0], "saved", 5).await;
+        let backup = save(&cluster);
+        write(&cluster.members[0], "unsaved", 5).await;
+
+        let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+        for member in &mut cluster.members[..2] {
+            wipe(member);
+            restore(member, &pairs, TITLE, &backup);
+            member.start();
+            member.ended().await;
+            assert!(member.output().contains("still runs the old cluster"));
+        }
+        cluster.members[2].kill();
+        cluster.members[..2].iter_mut().for_each(Member::start);
+        write(&cluster.members[0], "new", 1).await;
+        assert_eq!((stored(&cluster.members[0], "saved").await, stored(&cluster.members[0], "unsaved").await), (5, 0));
     }
 }
