@@ -234,7 +234,6 @@ pub fn install<D: Disk>(disk: &D, store: &mut Store<D>, meta: &SnapshotMeta) -> 
     let saved = if has_marks { history::saved::read(disk) } else { history::saved::keep_origin(disk)? };
     store.install_with(&image, meta.index, meta.term, store_conf_state(&meta.conf_state), &sidecar)?;
     store.continue_lineage(saved.as_ref());
-    record_differing_keys(disk, false)?;
     sweep_snapshots(disk, meta.index)
 }
 

@@ -2,7 +2,8 @@
 //!
 //! etcd and older builds send no lineage, so beside them every snapshot lacks that proof, and nearly all are harmless.
 //! Such copies therefore have two places, the first and the last, and never take scarce space. A copy whose keys
-//! contradict the snapshot is the one that matters. It gets a name of its own, and is never replaced or skipped.
+//! contradict the snapshot is the one that matters. It gets a name of its own, and is never replaced or skipped. Neither
+//! is the first copy of keys that differ from a peer's.
 
 use super::dirs::{BEFORE_SNAPSHOT, KEYS_DIFFER};
 use super::received::{open_snapshot, read_sidecar};
@@ -28,17 +29,17 @@ pub enum Kept {
     NotNeeded,
     /// That is unknown, and the store was copied to this path.
     InDoubt(String),
-    /// The keys of the store contradict the snapshot, or differ from a peer's. It was copied to this path.
+    /// The snapshot lacks writes of the store, which was copied to this path.
     Differs(String),
     /// That is unknown, and there is no copy, for this reason.
     Skipped(String),
 }
 
 impl Kept {
-    /// A description for the operator, if the snapshot may lack writes.
+    /// A description for the operator, if the snapshot is known to lack writes.
     pub fn loss(&self) -> Option<String> {
         let Kept::Differs(path) = self else { return None };
-        Some(format!("a leader's snapshot may lack writes of this member, which remain in {path}"))
+        Some(format!("a leader's snapshot lacked writes of this member, which remain in {path}"))
     }
 }
 
@@ -57,7 +58,7 @@ pub fn record_differing_keys<D: Disk>(disk: &D, differ: bool) -> Result<(), Faul
 /// Call this with the view of the store before the received snapshot at `index` is [installed](super::install).
 ///
 /// # Errors
-/// If the snapshot cannot be read, or a store that [differs](Kept::Differs) cannot be copied. The call can be repeated.
+/// If the snapshot cannot be read, or a copy that is never skipped fails. The call can be repeated.
 pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> Result<Kept, Fault> {
     let (own, sent) = (view.lineage(), snapshot::lineage(&read_sidecar(disk, index)?));
     let has_users = view.auth().users().next().is_some() || view.auth().roles().next().is_some();
@@ -67,16 +68,21 @@ pub fn keep_before_snapshot<D: Disk>(disk: &D, view: &View<D>, index: Index) -> 
     let image = Reader::open(open_snapshot(disk, index)?)?;
     let needed_bytes = 2 * image.size_bytes() + RESERVE_BYTES;
     // A lineage misses keys that differed under etcd, and a leader whose memory was rolled back within its term.
-    let is_foreign = sent.as_ref().is_some_and(|sent| own.is_apart_from(sent)) || contradicts(image, view)?;
-    if is_foreign {
-        // The snapshot must not inherit the origin of this store.
-        saved::forget(disk)?;
-    }
-    if is_foreign || files::exists(disk, KEYS_DIFFER)? {
+    if sent.as_ref().is_some_and(|sent| own.is_apart_from(sent)) || contradicts(image, view)? {
+        if own.has_origin() && !sent.is_some_and(|sent| sent.has_origin()) {
+            // The snapshot must not inherit the origin of this store.
+            saved::forget(disk)?;
+        }
         let path = format!("{BEFORE_SNAPSHOT}/differs-{}-{}.db", view.revision(), view.applied());
         return write(disk, &view.image()?, &path).map(|()| Kept::Differs(path));
     }
-    if sent.is_some_and(|sent| own.is_ancestor_of(&sent)) {
+    if files::exists(disk, KEYS_DIFFER)? {
+        // The peer that differs need not be the sender. After one snapshot, the store has the keys of a leader.
+        let path = format!("{BEFORE_SNAPSHOT}/inherited.db");
+        if !files::exists(disk, &path)? {
+            return write(disk, &view.image()?, &path).map(|()| Kept::InDoubt(path));
+        }
+    } else if sent.is_some_and(|sent| own.is_ancestor_of(&sent)) {
         return Ok(Kept::NotNeeded);
     }
     Ok(keep_in_doubt(disk, view, needed_bytes).unwrap_or_else(|fault| Kept::Skipped(fault.to_string())))

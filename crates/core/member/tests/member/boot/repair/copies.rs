@@ -249,9 +249,8 @@ fn a_snapshot_without_proof_leaves_a_bounded_number_of_copies() {
 #[test]
 fn an_ancestor_is_copied_while_its_keys_are_known_to_differ() {
     let disk = disk();
-    for (differ, kept) in
-        [(true, Kept::Differs(format!("{}/differs-18-20.db", dirs::BEFORE_SNAPSHOT))), (false, Kept::NotNeeded)]
-    {
+    let copies = ["inherited", "first", "last", "last"].map(|name| format!("{}/{name}.db", dirs::BEFORE_SNAPSHOT));
+    for (differ, kept) in copies.map(|path| (true, Kept::InDoubt(path))).into_iter().chain([(false, Kept::NotNeeded)]) {
         boot::record_differing_keys(&disk, differ).unwrap();
         assert_eq!(keep(&disk, &PLAIN.store(20), &PLAIN.store(LAST), true), kept);
     }
@@ -310,12 +309,14 @@ fn continued(index: u64, data: Bytes) -> Store<SimDisk> {
 }
 
 #[test]
-fn a_fork_within_a_term_leaves_a_copy_and_no_saved_lineage() {
+fn a_fork_within_a_term_leaves_a_copy() {
     let (disk, own, leader) = (disk(), continued(40, put(1, "lost")), PLAIN.store(50));
     assert!(own.view().lineage().is_ancestor_of(leader.view().lineage()));
     saved::update(&disk, &mut None, own.view().lineage()).unwrap();
-    assert!(matches!(keep(&disk, &own, &leader, true), Kept::Differs(_)));
-    assert_eq!(saved::read(&disk), None);
+    for has_lineage in [true, false] {
+        assert!(matches!(keep(&disk, &own, &leader, has_lineage), Kept::Differs(_)));
+        assert_eq!(saved::read(&disk).is_some(), has_lineage, "other keys must not inherit the origin");
+    }
 }
 
 #[test]
