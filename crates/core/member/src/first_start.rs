@@ -6,7 +6,7 @@
 
 mod check;
 
-use crate::dirs::{FIRST_START, HAS_RUN};
+use crate::dirs::{FIRST_START, HAS_RUN, UNCONFIRMED};
 use crate::history::unconfirmed;
 use crate::ids::MemberId;
 use crate::{Fault, files};
@@ -61,7 +61,10 @@ pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<
 /// # Errors
 /// If a disk operation fails.
 pub fn end<D: Disk>(disk: &D, is_unconfirmed: bool) -> Result<(), Fault> {
-    [FIRST_START, HAS_RUN].iter().try_for_each(|marker| files::remove(disk, marker))?;
-    // It comes last, because both markers together describe a founder.
-    if is_unconfirmed && unconfirmed::minutes(disk)?.is_none() { unconfirmed::record(disk, 0) } else { Ok(()) }
+    if is_unconfirmed && unconfirmed::minutes(disk)?.is_none() {
+        // This must be one step: both markers describe a founder, and neither a confirmed history.
+        files::rename(disk, FIRST_START, UNCONFIRMED)?;
+        unconfirmed::record(disk, 0)?;
+    }
+    [FIRST_START, HAS_RUN].iter().try_for_each(|marker| files::remove(disk, marker))
 }

@@ -18,6 +18,7 @@ use crate::Fault;
 use crate::boot::archive::Archive;
 use crate::boot::{dirs, raft_conf_state, restore};
 use crate::files::{self, at, exists};
+use crate::history::{saved, unconfirmed};
 use crate::log::{Identity, Log};
 use bolt::ReadAt;
 use disk::{Disk, Overlay};
@@ -70,8 +71,10 @@ pub fn convert<D: Disk>(
     }
     clear_all()?;
     crate::boot::tail::forget(disk)?;
-    // The marker may date from before an export, however long etcd has served since.
-    crate::history::unconfirmed::confirm(disk)?;
+    // The marker dates from before an export. If etcd has run since, it may have served for any time.
+    if saved::read(disk).is_none_or(|exported| exported.applied < source.applied) {
+        unconfirmed::confirm(disk)?;
+    }
     let written = write_logs(disk, source, settings, report).and_then(|()| Archive::begin(disk, ARCHIVE));
     if written.is_err() && clear_all().is_ok() && !exists(disk, MOVED_DATABASE)? {
         // If the marker remains, the next start cleans up again.

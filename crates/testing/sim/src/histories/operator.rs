@@ -118,6 +118,8 @@ impl World {
     /// Carries out an event. Returns false if it has no effect. The files must have been saved.
     pub fn apply(&mut self, event: Event) -> bool {
         self.note(format_args!("{event}"));
+        self.state.record.has_replaced_files |=
+            matches!(event, Event::Wipe(_) | Event::Restore(_) | Event::Rollback(_) | Event::Twin(_) | Event::Copy(..));
         let machines = &self.state.machines;
         let has_effect = match event {
             Event::Wipe(at) => self.replace(at, Directory::default()),
@@ -149,8 +151,6 @@ impl World {
                 self.check_kept();
                 true
             }
-            // That would confirm the history, which the trails of the other members cannot show.
-            Event::Import(at) if !machines[at].directory.trail.is_established => false,
             Event::Import(at) => self.process(at).is_some_and(Process::has_published) && self.import(at, true).is_ok(),
             Event::Backup(at) => self.back_up(at),
         };
@@ -191,7 +191,7 @@ impl World {
         let writes: Vec<&u16> = self.directory(from).writes.iter().filter(is_served).collect();
         let leases: Vec<_> = process.view.leases().map(|(id, _)| id).collect();
         let is_stopped = process.view.alarms().any(store::AlarmKind::CORRUPT);
-        if writes.is_empty() && !is_stopped {
+        if writes.is_empty() && leases.is_empty() && !is_stopped {
             // The restore of an empty backup is a bootstrap.
             return false;
         }

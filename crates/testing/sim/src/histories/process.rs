@@ -175,7 +175,8 @@ impl Process {
                 return Ok(());
             }
             let is_loss = |why| matches!(why, Refused::Contradiction(Contradiction::CommitBeyondLog { .. }));
-            self.lacks_entries |= outputs.invalid_messages.iter().any(|invalid| is_loss(invalid.why));
+            self.lacks_entries |=
+                record.has_replaced_files && outputs.invalid_messages.iter().any(|invalid| is_loss(invalid.why));
             sent.append(&mut outputs.messages);
             if !outputs.appends.is_empty() {
                 self.appends +=

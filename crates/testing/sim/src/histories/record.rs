@@ -36,6 +36,8 @@ pub struct Record {
     pub counts: Counts,
     pub last_write: u16,
     pub acknowledged: Writes,
+    /// Whether an event has replaced a directory. Nothing else makes a member lack what it has acknowledged.
+    pub has_replaced_files: bool,
     /// The acknowledged writes that were on a disk after the last event, and all later ones.
     pub owed: Writes,
     /// A hash of the state after the entries that a trail identifies.

@@ -21,11 +21,15 @@ fn a_member_keeps_its_vote_and_its_entries() {
 }
 
 #[test]
-fn an_imported_history_is_confirmed() {
-    let disk = etcd();
-    crate::history::unconfirmed::record(&disk, 10).unwrap();
-    run_import(&disk).unwrap();
-    assert_eq!(crate::history::unconfirmed::minutes(&disk).unwrap(), None);
+fn a_history_is_confirmed_if_etcd_has_run_since_its_export() {
+    use crate::history::{Lineage, saved, unconfirmed};
+    for (exported, minutes) in [(APPLIED - 1, None), (APPLIED, Some(10))] {
+        let disk = etcd();
+        saved::update(&disk, &mut None, &Lineage::unmarked(exported, 2, 1)).unwrap();
+        unconfirmed::record(&disk, 10).unwrap();
+        run_import(&disk).unwrap();
+        assert_eq!(unconfirmed::minutes(&disk).unwrap(), minutes);
+    }
 }
 
 #[test]
