@@ -57,7 +57,8 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     match stored_identity(config)? {
         Some(identity) if config.force_new_cluster => {
             tracing::warn!(
-                "removing all other members from the cluster (--force-new-cluster); start without this flag the next time"
+                "removing all other members from the cluster (--force-new-cluster); start without this flag the next time, \
+                 unless this start ends before the member serves clients"
             );
             Ok(Plan { identity, start: Start::ForceNewCluster, is_initialized: true, join_members: Vec::new() })
         }

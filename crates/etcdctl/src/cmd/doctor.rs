@@ -102,7 +102,10 @@ pub async fn begin(session: &Session) -> Result<Surveyor> {
         }
     })?;
     for (endpoint, _) in surveyor.endpoints.iter().filter(|(_, id)| surveyor.members.iter().all(|it| it.id != *id)) {
-        out::warning(&format!("{endpoint} is not examined, because it is no member of the first endpoint's cluster"));
+        out::warning(&format!(
+            "{endpoint} is not examined, because it is no member of the first endpoint's cluster. If only some \
+             members were restored, replace none of them and keep all data: each side may have writes that the other lacks"
+        ));
     }
     Ok(surveyor)
 }

@@ -141,8 +141,8 @@ pub(super) fn unidentified(cluster: &Cluster<'_>) -> Vec<Finding> {
     }
     let summary = "a peer has another history, and the choices are unknown".to_owned();
     let evidence = format!("the metrics of {} report it, but not which peer or revision it is", list(reporters));
-    let advice = "Delete no data, and replace no member. Repeat this check at the client URLs, with a user if \
-                  authentication is on";
+    let advice = "Delete no data, and replace no member. If no client URL answers, stop the members and give their data \
+                  directories to `etcdutl compare`. Repeat this check at the client URLs, with a user if authentication is on";
     vec![finding("other-history", Critical, summary, evidence, (advice, "ETCDCTL_USER=NAME etcdctl doctor"))]
 }
 

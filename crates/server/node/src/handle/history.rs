@@ -11,7 +11,10 @@ impl Handle {
         let view = self.view();
         let is_known = |id| view.roster().is_removed(id) || view.roster().get(id).is_some_and(Member::has_run);
         let others = self.0.peers.other_histories().into_iter();
-        others.map(|other| OtherHistory { is_older: !is_known(other.id), ..other }).collect()
+        // A member that has never run in a restored history may have a later backup.
+        others
+            .map(|other| OtherHistory { is_older: !view.lineage().is_restored() && !is_known(other.id), ..other })
+            .collect()
     }
 
     /// Whether this member's history is known to be confirmed. That is read after its first start.
