@@ -27,11 +27,11 @@ mod wal_path;
 mod writable;
 
 pub use discovery::{Discovered, discover};
-pub use errors::{lost_data, unreadable};
+pub use errors::{lost_data, undone_restore, unreadable};
 pub use hindsight::hindsight;
 pub use identity::{pending_discovery, plan};
 pub use plan::Plan;
-pub use refusals::{check_directory, refuse_undone_restore, remember_run};
+pub use refusals::{check_directory, remember_run};
 pub use rejoin::check_replaced;
 pub use repair::repair;
 

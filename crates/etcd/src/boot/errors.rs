@@ -212,6 +212,16 @@ pub fn lost_data(config: &Config, me: &Member, url: &str) -> StartError {
     StartError::DataLost { member_id: me.id, message }
 }
 
+/// The error for a member that was just restored, if the peer at `url` shows no history and has seen it run.
+pub fn undone_restore(config: &Config, url: &str) -> StartError {
+    let message = format!(
+        "--data-dir {} holds a backup that was just restored, but {url} still runs the old cluster, which would undo \
+         that: stop all members and restore each of them, or replace this one (docs/guides/repair.md)",
+        config.data_dir.display()
+    );
+    refused(config, message)
+}
+
 /// How to add this member to a running cluster.
 pub fn advice_to_add(config: &Config, peer_urls: &[String]) -> String {
     format!(

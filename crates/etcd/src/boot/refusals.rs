@@ -7,9 +7,8 @@ use super::tuning::store_settings;
 use super::{data_dir, import, v2_keys, wal_dir};
 use crate::StartError;
 use config::Config;
-use disk::{OsDisk, Overlay};
-use futures_util::future::{join_all, select_ok};
-use member::boot::Opened;
+use disk::Overlay;
+use futures_util::future::select_ok;
 use member::log::Identity;
 use net::Dialer;
 use std::net::SocketAddr;
@@ -116,32 +115,6 @@ pub async fn refuse_exchanged(config: &Config, dialer: &Dialer, identity: Identi
         advertised.join(","),
         owner.id,
         owner.name
-    );
-    Err(refused(config, message))
-}
-
-/// Refuses a backup that was just restored, if etcd or an older build still runs the cluster in which this member has
-/// served. Such a peer shows no history. It would undo the restore, or append its own entries to the backup.
-pub async fn refuse_undone_restore(
-    config: &Config,
-    dialer: &Dialer,
-    opened: &Opened<OsDisk>,
-) -> Result<(), StartError> {
-    let (Identity { member_id, cluster_id }, view) = (opened.identity, opened.store.view());
-    if !opened.history.card(&view, &opened.core.status()).is_unused_restore {
-        return Ok(());
-    }
-    let others = view.roster().members().filter(|member| member.id != member_id);
-    let urls: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
-    let answers = join_all(urls.iter().map(|url| peer::fetch_cluster(dialer, url, PEER_TIMEOUT))).await;
-    let is_old =
-        |peer: &peer::Cluster| peer.id == cluster_id && peer.card.is_none() && peer.has_run(member_id).is_some();
-    let Some(old) = answers.iter().position(|answer| answer.as_ref().is_ok_and(is_old)) else { return Ok(()) };
-    let message = format!(
-        "--data-dir {} holds a backup that was just restored, but {} still runs the old cluster, which would undo \
-         that: stop all members and restore each of them, or replace this one (docs/guides/repair.md)",
-        config.data_dir.display(),
-        urls[old]
     );
     Err(refused(config, message))
 }

@@ -144,8 +144,9 @@ async fn run_member(
     let (stop, stopped) = watch::channel(false);
     let handle = running.handle.clone();
     let is_first_start = first_start.is_some();
-    if let Some(check) = first_start {
-        handle.peers().begin_first_start_check(check);
+    match first_start {
+        Some(check) => handle.peers().begin_first_start_check(check),
+        None => handle.peers().begin_restore_check(),
     }
     tasks::create_initial_links(&handle, running.roster_changes.clone(), running.committed_at_start, join_members)
         .await;
@@ -211,7 +212,7 @@ async fn run_member(
             let replaced = boot::check_replaced(config, &secure.dialer, &disk, &handle).await;
             fail(replaced.map_or_else(Failure::FirstStart, |()| Failure::Removed)).await
         }
-        error = data_loss_detected(config, &mut has_run) => fail(Failure::FirstStart(error)).await,
+        error = earlier_run_detected(config, &mut has_run, is_first_start) => fail(Failure::FirstStart(error)).await,
         () = failed(state) => Stop::Now,
         how = requested(request) => how,
     };
@@ -341,9 +342,14 @@ async fn discover(config: &Config) -> Result<(TlsContext, Option<InitialCluster>
     Ok((opened.map_or_else(|| TlsContext::open(config, server_name), Ok)?, Some(cluster)))
 }
 
-/// Resolves with an error if this member started without data and a peer reports that it has run before.
-async fn data_loss_detected(config: &Config, has_run: &mut watch::Receiver<Option<(String, Member)>>) -> StartError {
+/// Resolves with an error if this member started without data or from a backup, and a peer reports that it has run before.
+async fn earlier_run_detected(
+    config: &Config,
+    has_run: &mut watch::Receiver<Option<(String, Member)>>,
+    is_first_start: bool,
+) -> StartError {
     match has_run.wait_for(Option::is_some).await.as_deref() {
+        Ok(Some((url, _))) if !is_first_start => boot::undone_restore(config, url),
         Ok(Some((url, me))) => {
             boot::remember_run(config, me.id);
             boot::lost_data(config, me, url)

@@ -52,9 +52,7 @@ async fn attempt(
     let listeners = listen(config).await?;
     // A cancelled start ends here. Loading the data cannot be interrupted.
     tokio::task::yield_now().await;
-    let booted = boot::boot(config, plan, hindsight, seed())?;
-    boot::refuse_undone_restore(config, dialer, &booted.opened).await?;
-    Ok((listeners, booted))
+    Ok((listeners, boot::boot(config, plan, hindsight, seed())?))
 }
 
 async fn listen(config: &Config) -> Result<Listeners, StartError> {

@@ -9,6 +9,9 @@
 //! that this member has run, the member exits, and does so at every later start (`member/src/first_start.rs`). The check
 //! ends when there is a leader, because that leader has been checked. It must end before this member publishes its
 //! client URLs, since the lists then show that it has run.
+//!
+//! A member that was just restored makes the same check. etcd and older builds show no card, and those that still run the
+//! old cluster would undo the restore, or append their entries to the backup.
 
 use super::remote::Remote;
 use super::transport::Transport;
@@ -31,7 +34,11 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
             match crate::membership::fetch_cluster(&transport.dialer, &url, transport.timeouts.dial).await {
                 // The check has ended meanwhile, so the list may already reflect the current run.
                 _ if transport.sender_filter.accepts(remote.id) => return,
-                Ok(cluster) if cluster.id == transport.identity.cluster_id => {
+                Ok(mut cluster) if cluster.id == transport.identity.cluster_id => {
+                    if transport.sender_filter.is_restore() && cluster.card.is_some() {
+                        // The cards keep the two apart, so this member can wait until that peer is restored too.
+                        cluster.members.clear();
+                    }
                     let me = transport.identity.member_id;
                     transport.sender_filter.record(remote.id, me, &cluster.members, cluster.card.as_ref());
                     if let Some(me) = cluster.has_run(me) {

@@ -136,9 +136,16 @@ impl Peers {
         self.transport.sender_filter.begin(check);
     }
 
-    /// Whether the first-start check is in progress.
+    /// Begins that check for the peers without a card, if this member was just restored.
+    pub fn begin_restore_check(&self) {
+        if self.card().is_unused_restore {
+            self.transport.sender_filter.begin_after_restore();
+        }
+    }
+
+    /// Whether the check of a member without data is in progress.
     pub fn is_checking_first_start(&self) -> bool {
-        self.transport.sender_filter.is_enabled()
+        self.transport.sender_filter.is_enabled() && !self.transport.sender_filter.is_restore()
     }
 
     /// Accepts the messages of all peers from now on. Called once a checked member is the leader.

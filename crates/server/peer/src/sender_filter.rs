@@ -18,6 +18,8 @@ pub(super) struct SenderFilter {
 #[derive(Default)]
 struct State {
     check: Option<Check>,
+    /// Whether this member was just restored. Only the lists of peers without a card count then.
+    is_restore: bool,
     /// The other members. Until they are known, they count as one that has not answered. A joining member that has
     /// restarted before its first entries learns them only from the leader.
     peers: Vec<u64>,
@@ -29,6 +31,15 @@ impl SenderFilter {
     pub fn begin(&self, check: Check) {
         lock(&self.state).check = Some(check);
         self.is_enabled.store(true, Ordering::Release);
+    }
+
+    pub fn begin_after_restore(&self) {
+        lock(&self.state).is_restore = true;
+        self.begin(Check::new(false));
+    }
+
+    pub fn is_restore(&self) -> bool {
+        lock(&self.state).is_restore
     }
 
     pub fn end(&self) {

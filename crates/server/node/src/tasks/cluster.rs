@@ -68,6 +68,8 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
             if let Some(first) = first {
                 handle.propose(first).await?;
             }
+            // The check of a restored member lasts until here.
+            handle.peers().end_first_start_check();
             handle.propose(request.clone()).await
         };
         match attempt.await {

@@ -122,12 +122,15 @@ async fn backups_with_one_revision_and_different_keys_form_no_cluster() {
     logged(&cluster.members[2], APART).await;
     logged(first, APART).await;
     assert_eq!((stored(first, "one").await, stored(first, "two").await), (3, 0));
+    let doctor = command::run(command::new(ours("etcdctl")).args(["doctor", "--endpoints", &first.endpoint()]), b"");
+    let findings = String::from_utf8_lossy(&doctor.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(findings.contains("m3 has a history"), "neither backup is known to be older: {findings}");
 
     // Its stream is refused even if the request does not show why.
     let list = first.client().member_list(Default::default()).await.unwrap();
     let (header, apart) = (list.header.unwrap(), list.members.iter().find(|it| it.name == "m3").unwrap().id);
     let (line, to) = (format!("GET /raft/stream/message/{apart:x}"), format!("{:x}", header.member_id));
-    let request = testkit::peer::request(&line, (header.cluster_id, apart), &[("x-raft-to", &to)], b"");
+    let request = testkit::peer_port::request(&line, (header.cluster_id, apart), &[("x-raft-to", &to)], b"");
     assert_eq!(http1::ask(first.peer_port, request).await.text().trim(), "history mismatch");
 }
 
@@ -146,10 +149,15 @@ mod with_etcd {
         write(&cluster.members[0], "unsaved", 5).await;
 
         let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
-        for member in &mut cluster.members[..2] {
+        let (restored, etcd) = cluster.members.split_at_mut(2);
+        for member in restored {
             wipe(member);
             restore(member, &pairs, TITLE, &backup);
+            std::fs::write(&member.log, "").unwrap();
+            etcd[0].pause();
             member.start();
+            logged(member, "serving peer traffic").await;
+            etcd[0].signal(rustix::process::Signal::CONT);
             member.ended().await;
             assert!(member.output().contains("still runs the old cluster"));
         }
