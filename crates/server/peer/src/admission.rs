@@ -9,7 +9,7 @@ use super::outbox::StreamBody;
 use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
 use super::transport::Transport;
-use super::{links, other_histories, remote};
+use super::{first_start_check, links, other_histories, remote};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
@@ -150,6 +150,7 @@ pub(super) fn admit(transport: &Arc<Transport>, request: &Request<Incoming>) -> 
         && let Some(from) = sender(request.headers())
     {
         links::add_unlisted(transport, from, peer_urls(request.headers()));
+        first_start_check::note_request(transport, from, request.headers());
     }
     refusal
 }

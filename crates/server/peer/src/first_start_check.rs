@@ -13,13 +13,26 @@
 //! A member that was just restored makes the same check. etcd and older builds show no card, and those that still run the
 //! old cluster would undo the restore, or append their entries to the backup.
 
+use super::headers;
 use super::remote::Remote;
 use super::transport::Transport;
+use http::HeaderMap;
 use std::sync::{Arc, Weak};
 
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
     if !transport.sender_filter.accepts(remote.id) {
         transport.spawn(remote, run(Arc::downgrade(transport), remote.clone()));
+    }
+}
+
+/// Notes an admitted request. Its sender may have moved since the restore, which only its entries would tell.
+pub(super) fn note_request(transport: &Transport, from: u64, headers: &HeaderMap) {
+    let filter = &transport.sender_filter;
+    if !filter.accepts(from) && filter.is_restore() && transport.member(from).is_some() {
+        match headers::card(headers) {
+            Some(card) => filter.record(from, transport.identity.member_id, &[], Some(&card)),
+            None => filter.announce(from, headers::peer_urls(headers)),
+        }
     }
 }
 
@@ -30,16 +43,19 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
         if transport.sender_filter.accepts(remote.id) {
             return;
         }
-        if let Some(url) = remote.url() {
+        let announced = transport.sender_filter.next_announced(remote.id);
+        let (me, is_announced) = (transport.identity.member_id, announced.is_some());
+        if let Some(url) = announced.or_else(|| remote.url()) {
             match crate::membership::fetch_cluster(&transport.dialer, &url, transport.timeouts.dial).await {
                 // The check has ended meanwhile, so the list may already reflect the current run.
                 _ if transport.sender_filter.accepts(remote.id) => return,
+                // A peer without --initial-advertise-peer-urls announces localhost, which may be this member.
+                Ok(cluster) if is_announced && cluster.card.as_ref().is_some_and(|card| card.id == me) => {}
                 Ok(mut cluster) if cluster.id == transport.identity.cluster_id => {
                     if transport.sender_filter.is_restore() && cluster.card.is_some() {
                         // The cards keep the two apart, so this member can wait until that peer is restored too.
                         cluster.members.clear();
                     }
-                    let me = transport.identity.member_id;
                     transport.sender_filter.record(remote.id, me, &cluster.members, cluster.card.as_ref());
                     if let Some(me) = cluster.has_run(me) {
                         return transport.local.has_run(&url, me.clone());

@@ -20,6 +20,8 @@ struct State {
     check: Option<Check>,
     /// Whether this member was just restored. Only the lists of peers without a card count then.
     is_restore: bool,
+    /// After a restore, the URLs that the other members have named in their requests.
+    announced: BTreeMap<u64, Vec<String>>,
     /// The other members. Until they are known, they count as one that has not answered. A joining member that has
     /// restarted before its first entries learns them only from the leader.
     peers: Vec<u64>,
@@ -40,6 +42,20 @@ impl SenderFilter {
 
     pub fn is_restore(&self) -> bool {
         lock(&self.state).is_restore
+    }
+
+    pub fn announce(&self, id: u64, urls: Vec<String>) {
+        lock(&self.state).announced.entry(id).or_insert(urls);
+    }
+
+    /// Returns each announced URL once, and then `None`, so that the listed URL gets its turn.
+    pub fn next_announced(&self, id: u64) -> Option<String> {
+        let State { announced, .. } = &mut *lock(&self.state);
+        let url = announced.get_mut(&id)?.pop();
+        if url.is_none() {
+            announced.remove(&id);
+        }
+        url
     }
 
     pub fn end(&self) {

@@ -39,3 +39,16 @@ async fn a_member_that_has_run_is_notified_and_drops_messages() {
     }
     assert_eq!(lost.delivered().await.index, 6, "the earlier message was dropped");
 }
+
+#[tokio::test]
+async fn a_restored_member_hears_a_peer_that_has_moved() {
+    let (moved, card) = (node(1).await, member::history::Card::default().to_string());
+    for header in [("x-peerurls", moved.url.as_str()), ("x-quorate-history", &card)] {
+        let (restored, closed) = (node(ADDED).await, Ports::reserve());
+        restored.peers.transport.sender_filter.begin_after_restore();
+        restored.peers.set_remotes([(1, vec![format!("http://127.0.0.1:{}", closed.port(0))])].into());
+        let (headers, posted) = ([VALID_HEADERS, &[header]].concat(), message(MessageKind::Heartbeat, 1, ADDED, 4));
+        assert_eq!(send_request(&restored, "POST /raft", &headers, wire::encode(&posted)).await.0, 204);
+        until("the peer is checked", async || restored.peers.transport.sender_filter.accepts(1).then_some(())).await;
+    }
+}
