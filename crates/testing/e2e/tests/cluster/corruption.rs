@@ -29,8 +29,10 @@ fn forge(path: &Path, old: &[u8], new: &[u8]) {
             let size = (number(&body[at + 4..]) >> 4) as usize;
             let item = &mut body[at..at + size];
             if let Some(place) = item.windows(old.len()).position(|part| part == old) {
+                // The checksum of an item is XORed with the segment's salt and its offset, which stay.
+                let mask = number(item) ^ crc32c::crc32c(&item[4..]);
                 item[place..place + new.len()].copy_from_slice(new);
-                let check = crc32c::crc32c(&item[4..]).to_le_bytes();
+                let check = (crc32c::crc32c(&item[4..]) ^ mask).to_le_bytes();
                 item[..4].copy_from_slice(&check);
                 forged += 1;
             }
@@ -65,7 +67,7 @@ fn refused(what: &str, answer: Result<(), client::Error>) {
 }
 
 /// Returns a cluster that was restarted after one value was changed in the files of member 1.
-async fn forged(title: &str, members: u16) -> Cluster {
+pub async fn forged(title: &str, members: u16) -> Cluster {
     let mut cluster = Cluster::start(title, members, &ELECTIONS).await;
     let client = cluster.client();
     for count in 0..20 {

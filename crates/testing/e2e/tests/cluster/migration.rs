@@ -156,14 +156,9 @@ async fn member_lists_that_differ_are_reported() {
 
 #[tokio::test]
 async fn hashes_that_differ_are_reported() {
-    let mut cluster = Cluster::plan("hashes-differ", 2, &testkit::ELECTIONS);
-    for number in [0, 1] {
-        let (source, file) = (Cluster::start("hash-source", 1, &[]).await, cluster.directory.join("backup.db"));
-        etcdctl(&source.members[0], &format!("put a {number}"), 0, &[]).await;
-        etcdctl(&source.members[0], &format!("snapshot save {}", file.display()), 0, &[]).await;
-        restore(&cluster, number, &file);
-    }
-    cluster.start_all();
-    cluster.wait_for_membership().await;
-    etcdctl(&cluster.members[0], "migration status", 1, &["hash of m2 differs from that of m1 at revision 2"]).await;
+    let cluster = crate::corruption::forged("hashes-differ", 3).await;
+    let client = cluster.members[1].client();
+    until("the alarm is raised", async || client.alarm_list().await.ok()?.alarms.pop()).await;
+    let fragments = ["hash of m2 differs from that of m1 at revision 21", "the alarm CORRUPT is active"];
+    etcdctl(&cluster.members[0], "migration status", 1, &fragments).await;
 }
