@@ -50,11 +50,8 @@ pub fn run(program: &Program, path: &[&'static CommandSpec], matches: &ArgMatche
         };
         return Err(Failure::new(Exit::Error, text));
     }
-    if version <= CURRENT {
-        log::line("info", "storage version up-to-date", &[("storage-version", &target)]);
-    }
     match version.cmp(&CURRENT) {
-        Ordering::Equal => {}
+        Ordering::Equal => log::line("info", "storage version up-to-date", &[("storage-version", &target)]),
         Ordering::Less => out::warning(&format!(
             "nothing was changed: Quorate has one format for all versions, and etcd {target} cannot read it. To move \
              to etcd, run `{}`",

@@ -65,7 +65,9 @@ async fn moving_the_log_and_exporting() {
 
     let member = &mut cluster.members[0];
     member.terminate().await;
-    page.run(advised(&page.run("etcdutl migrate --data-dir m1 --target-version 3.6").await, "export")).await;
+    let migrated = page.run("etcdutl migrate --data-dir m1 --target-version 3.6").await;
+    assert!(migrated.contains("nothing was changed") && !migrated.contains("up-to-date"), "{migrated}");
+    page.run(advised(&migrated, "export")).await;
     // This is the state before the last step of an export.
     page.run("mv m1/member/snap/db m1/member/snap/db.exported").await;
     let export = advised(&refused(member).await, "export").to_owned();
