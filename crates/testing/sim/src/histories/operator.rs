@@ -118,8 +118,9 @@ impl World {
     /// Carries out an event. Returns false if it has no effect. The files must have been saved.
     pub fn apply(&mut self, event: Event) -> bool {
         self.note(format_args!("{event}"));
-        self.state.record.has_replaced_files |=
-            matches!(event, Event::Wipe(_) | Event::Restore(_) | Event::Rollback(_) | Event::Twin(_) | Event::Copy(..));
+        if matches!(event, Event::Wipe(_) | Event::Restore(_) | Event::Rollback(_) | Event::Twin(_) | Event::Copy(..)) {
+            self.state.record.replaced.extend(event.machines().into_iter().flatten());
+        }
         let machines = &self.state.machines;
         let has_effect = match event {
             Event::Wipe(at) => self.replace(at, Directory::default()),
@@ -192,7 +193,7 @@ impl World {
         let leases: Vec<_> = process.view.leases().map(|(id, _)| id).collect();
         let is_stopped = process.view.alarms().any(store::AlarmKind::CORRUPT);
         if writes.is_empty() && leases.is_empty() && !is_stopped {
-            // The restore of an empty backup is a bootstrap.
+            // A trail would tell this restore from a bootstrap, with which it may form a cluster.
             return false;
         }
         let (image, source) = (process.snapshot().1.bytes, hash_of((writes, leases, is_stopped)));

@@ -21,6 +21,7 @@ use store::{Roster, Store, View};
 const SYNC_ENTRIES: u64 = 3;
 
 pub struct Process {
+    machine: usize,
     pub identity: Identity,
     pub disk: SimDisk,
     pub core: Core,
@@ -53,9 +54,10 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn new(disk: SimDisk, opened: Opened<SimDisk>, incarnation: u64) -> Process {
+    pub fn new(machine: usize, disk: SimDisk, opened: Opened<SimDisk>, incarnation: u64) -> Process {
         let Opened { core, log, store, identity, history, .. } = opened;
         Process {
+            machine,
             identity,
             disk,
             core,
@@ -175,8 +177,8 @@ impl Process {
                 return Ok(());
             }
             let is_loss = |why| matches!(why, Refused::Contradiction(Contradiction::CommitBeyondLog { .. }));
-            self.lacks_entries |=
-                record.has_replaced_files && outputs.invalid_messages.iter().any(|invalid| is_loss(invalid.why));
+            self.lacks_entries |= record.replaced.contains(&self.machine)
+                && outputs.invalid_messages.iter().any(|invalid| is_loss(invalid.why));
             sent.append(&mut outputs.messages);
             if !outputs.appends.is_empty() {
                 self.appends +=

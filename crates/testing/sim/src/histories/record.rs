@@ -4,7 +4,7 @@ use super::machine::Writes;
 use super::trail::{Trail, hash_of};
 use crate::check::guarantee;
 use disk::SimDisk;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use store::{AlarmKind, View};
 
@@ -36,8 +36,9 @@ pub struct Record {
     pub counts: Counts,
     pub last_write: u16,
     pub acknowledged: Writes,
-    /// Whether an event has replaced a directory. Nothing else makes a member lack what it has acknowledged.
-    pub has_replaced_files: bool,
+    /// The machines whose directory an event has replaced or copied. Nothing else makes a member lack what it has
+    /// acknowledged.
+    pub replaced: BTreeSet<usize>,
     /// The acknowledged writes that were on a disk after the last event, and all later ones.
     pub owed: Writes,
     /// A hash of the state after the entries that a trail identifies.

@@ -311,7 +311,7 @@ impl World {
         let opened =
             boot::open_sized(disk.clone(), identity, start, config, flags.store_settings(identity), SEGMENT_BYTES)?;
         self.follow_start(at, disk, &opened)?;
-        let mut process = Process::new(disk.clone(), opened, incarnation);
+        let mut process = Process::new(at, disk.clone(), opened, incarnation);
         let is_strict = flags.is_strict && !self.has_mutant(Mutant::IgnoresStrictStart);
         process.first_start = first_start::check(disk, identity.member_id, is_strict)?;
         process.is_unconfirmed = unconfirmed::minutes(disk)?.is_some();
