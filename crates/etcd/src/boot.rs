@@ -6,6 +6,7 @@
 mod data_dir;
 mod discovery;
 mod errors;
+mod forced;
 mod hindsight;
 mod identity;
 mod ignored;
@@ -126,6 +127,7 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     let settings = Settings { repairs: node::repairs::read(&disk), ..settings };
     warn_of_many_learners(config, opened.store.view().roster().members());
     data_dir::claim(config, &disk)?;
+    forced::record(config, &disk)?;
     Ok(Booted {
         lock,
         disk,

@@ -1,4 +1,4 @@
-//! The findings of `etcdctl doctor`. `docs/guides/inspect.md` lists their thresholds.
+//! The findings of `etcdctl doctor`. `docs/reference/inspection.md` lists their thresholds.
 //!
 //! A command sets a global option as a variable, because `etcdctl` refuses a flag whose variable the user has set.
 

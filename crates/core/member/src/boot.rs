@@ -93,6 +93,14 @@ pub fn roster<D: Disk>(disk: D, settings: store::Settings) -> Result<store::rost
     Ok(force_new::store_roster_after(&store, &entries))
 }
 
+/// Records whether the last start had `--force-new-cluster`.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn record_forced<D: Disk>(disk: &D, is_forced: bool) -> Result<(), Fault> {
+    files::mark(disk, dirs::FORCED, is_forced)
+}
+
 /// Opens the data on `disk`, or creates it. Existing data overrides `identity` and `start`, except for
 /// [`Start::ForceNewCluster`].
 ///
@@ -190,6 +198,7 @@ pub fn open_sized<D: Disk>(
         core.doubt_tail(committed);
     }
     let has_request = history::has_request(&recovered.entries);
+    let is_restore = history::begins_with_restore(recovered.base.0, recovered.end().1);
     let is_confirmed = !files::exists(&disk, dirs::FIRST_START)? && !files::exists(&disk, dirs::UNCONFIRMED)?;
     let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
     let has_unconfirmed_restriction = entries.iter().any(|entry| {
@@ -203,7 +212,7 @@ pub fn open_sized<D: Disk>(
         log,
         store,
         identity,
-        history: history::AtStart { committed, has_request, is_confirmed },
+        history: history::AtStart { committed, has_request, is_restore, is_confirmed },
         torn_tail,
         possible_loss,
         lost_log_end,

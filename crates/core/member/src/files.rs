@@ -63,6 +63,15 @@ pub fn remove<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
     }
 }
 
+/// Creates or removes an empty marker.
+pub fn mark<D: Disk>(disk: &D, path: &str, is_set: bool) -> Result<(), Fault> {
+    match is_set {
+        true if exists(disk, path)? => Ok(()),
+        true => write(disk, path, b""),
+        false => remove(disk, path),
+    }
+}
+
 /// Whether file systems, file servers or file managers create an entry with this name by themselves. It is never data.
 pub fn is_stray(name: &str) -> bool {
     const OF_FILE_SYSTEMS: [&str; 5] = ["lost+found", ".zfs", ".snap", ".snapshot", ".snapshots"];

@@ -48,7 +48,7 @@ pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<
     }
     Ok(Some(match unconfirmed::minutes(disk)? {
         // The record of any member shows that a cluster has existed, also in a directory that was copied.
-        Some(_) => Check::new(is_strict || files::exists(disk, HAS_RUN)?),
+        Some(_) => Check::of_founder(is_strict || files::exists(disk, HAS_RUN)?),
         None if has_run(disk, id)? => Check::new(true),
         None if is_strict => Check::of_strict_join(),
         None => Check::new(false),

@@ -8,6 +8,7 @@ mod at_start;
 mod card;
 mod footprint;
 pub mod saved;
+mod testimony;
 pub mod unconfirmed;
 
 use crate::core::entry::store_entry;
@@ -19,6 +20,7 @@ pub use at_start::AtStart;
 pub use card::Card;
 pub use footprint::Footprint;
 pub use store::{Lineage, Relation};
+pub use testimony::Testimony;
 
 /// The lineage of a store once it has applied the `entries` of its write-ahead log up to `commit`. The revision does
 /// not advance, so it is a lower bound.
@@ -34,9 +36,15 @@ pub fn committed(store: &Lineage, entries: &[Entry], commit: Index) -> Lineage {
 ///
 /// Two restores of one backup differ only from their first request on. Until then, a restored member recognises the
 /// other by its claim that this member has run. That claim must therefore be false in its own history.
-pub fn first_request(lineage: &Lineage) -> Option<InternalRaftRequest> {
+pub fn first_request(own: &Card) -> Option<InternalRaftRequest> {
     let list = || InternalRaftRequest { alarm: Some(AlarmRequest::default()), ..InternalRaftRequest::default() };
-    lacks_first_request(lineage).then(list)
+    (own.is_unused_restore || lacks_first_request(&own.lineage)).then(list)
+}
+
+/// Whether a write-ahead log that begins after `base` is that of a restore without an election. This also recognises
+/// the restore of an empty backup, whose lineage is that of a bootstrap.
+pub(crate) fn begins_with_restore(base: Index, last_term: Term) -> bool {
+    base > 0 && last_term == store::lineage::FOUNDING_TERM
 }
 
 /// Whether one of these entries is a request, committed or not.

@@ -24,7 +24,7 @@
 //!                                      └────────┘
 //! ```
 //!
-//! Data flows in one direction. Only positions are reported back.
+//! Data flows in one direction. What returns is mostly positions, and the changes of the membership that Store has applied.
 
 pub mod boot;
 pub mod chain_driver;

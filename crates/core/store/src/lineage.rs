@@ -197,7 +197,7 @@ impl Lineage {
     }
 
     /// Records that a member has run that may not know the origin, such as one of etcd or an older build.
-    pub(crate) fn end_native(&mut self) {
+    pub fn end_native(&mut self) {
         self.origin.is_native = false;
     }
 

@@ -9,7 +9,7 @@ use super::plan::Plan;
 use super::refusals::{check_directory, refuse_exchanged, refuse_lost, remember_run, resolve};
 use super::rejoin::{self, Survey};
 use super::tuning::store_settings;
-use super::{data_dir, import, wal_path};
+use super::{data_dir, forced, import, wal_path};
 use crate::StartError;
 use config::{ClusterError, ClusterState, Config, Discovery, InitialCluster};
 use disk::Overlay;
@@ -56,6 +56,7 @@ pub async fn plan(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
     check_directory(config)?;
     match stored_identity(config)? {
         Some(identity) if config.force_new_cluster => {
+            forced::refuse_leftover(config, identity)?;
             tracing::warn!(
                 "removing all other members from the cluster (--force-new-cluster); start without this flag the next time, \
                  unless this start ends before the member serves clients"

@@ -9,7 +9,7 @@ use super::outbox::StreamBody;
 use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
 use super::transport::Transport;
-use super::{first_start_check, links, other_histories, remote};
+use super::{first_start_check, links, other_histories, overdue, remote};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
@@ -143,16 +143,17 @@ fn has_diverged(transport: &Transport, from: u64) -> bool {
     voters.eq([transport.identity.member_id]) && members.iter().all(|member| member.id != from)
 }
 
-/// Like [`check_cluster`], and also records the URLs of an unknown sender so that messages can be sent to it.
-pub(super) fn admit(transport: &Arc<Transport>, request: &Request<Incoming>) -> Option<Reply> {
-    let refusal = check_cluster(transport, request);
-    if refusal.is_none()
-        && let Some(from) = sender(request.headers())
-    {
-        links::add_unlisted(transport, from, peer_urls(request.headers()));
-        first_start_check::note_request(transport, from, request.headers());
+/// Like [`check_cluster`], for a request with a message. Also records the URLs of an unknown sender so that messages can be
+/// sent to it.
+pub(super) async fn admit(transport: &Arc<Transport>, request: &Request<Incoming>) -> Option<Reply> {
+    if let Some(refusal) = check_cluster(transport, request) {
+        return Some(refusal);
     }
-    refusal
+    let from = sender(request.headers())?;
+    links::add_unlisted(transport, from, peer_urls(request.headers()));
+    first_start_check::note_request(transport, from, request.headers());
+    let is_heard = headers::card(request.headers()).is_some() || overdue::hears(transport, from).await;
+    (!is_heard).then(|| text(StatusCode::SERVICE_UNAVAILABLE, "this member has not seen the first start of the sender"))
 }
 
 /// Like [`check_cluster`], and also refuses a removed member. After `--force-new-cluster`, removed members may still

@@ -18,7 +18,7 @@
 //! - state: `transport` (shared by all tasks), `remote` (one peer), `strangers`, `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
 //! - other requests: `snapshot`, `image`, `lease`, `promotion`, `rejoin`, `chain`, `hashes`, `membership`, `inspection`
-//! - the peer listener: `server`, `admission`, `other_histories`
+//! - the peer listener: `server`, `admission`, `other_histories`, `overdue`
 //! - explanations for the operator: `refusals`, `tls_errors`
 //! - who has sent a request: `proof`, `tokens`; the listener of a member that has not started: `callback`
 
@@ -42,6 +42,7 @@ mod membership;
 mod metrics;
 mod other_histories;
 mod outbox;
+mod overdue;
 mod pipeline;
 mod probe;
 mod promotion;
@@ -121,6 +122,7 @@ impl Peers {
             changing: std::sync::Mutex::default(),
             sender_filter: SenderFilter::default(),
             strangers: Default::default(),
+            testimony: std::sync::Mutex::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             rejections: net::Rejections::for_peers(),
             receiving: std::sync::Mutex::default(),
@@ -170,7 +172,7 @@ impl Peers {
 
     /// What this member tells its peers about its history.
     pub fn card(&self) -> member::history::Card {
-        self.transport.local.card()
+        self.transport.card()
     }
 
     /// The peers with this cluster's id and another history. `is_older` is not set.

@@ -37,7 +37,7 @@ pub(super) fn list(transport: &Transport) -> Vec<OtherHistory> {
 pub(super) fn of_sender(transport: &Transport, headers: &HeaderMap) -> Option<OtherHistory> {
     let card = headers::card(headers)?;
     let told = header(headers, SHARED_HEADER).and_then(|shared| shared.parse().ok());
-    let shared_revision = match transport.local.card().relation(&card) {
+    let shared_revision = match transport.card().relation(&card) {
         Relation::Apart { shared } => shared.or(told).unwrap_or(0),
         Relation::Same | Relation::Unknown => told?,
     };
@@ -57,21 +57,29 @@ pub(super) fn record_answer(transport: &Transport, remote: &Remote, url: &str, h
     if transport.is_same_cluster(headers) != Some(true) {
         return false;
     }
-    let Some(other) = of_sender(transport, headers) else {
-        transport.strangers.admit(remote.id);
-        return false;
-    };
+    let other = of_sender(transport, headers);
+    let is_apart = other.is_some();
+    match other {
+        Some(other) => exclude(transport, remote, url, other),
+        None if headers::card(headers).is_some() => transport.strangers.admit(remote.id),
+        // `overdue::check` decides.
+        None => {}
+    }
+    is_apart
+}
+
+/// Stops all messages to and from the member at `url`, and reports it.
+pub(super) fn exclude(transport: &Transport, remote: &Remote, url: &str, other: OtherHistory) {
     let other = OtherHistory { id: remote.id, peer_urls: vec![url.to_owned()], ..other };
     if transport.strangers.exclude(other.clone()) {
         tracing::error!(
             "remote-peer-id" = %hex(remote.id),
             "remote-peer-url" = url,
-            "remote-revision" = other.revision,
+            "remote-revision" = (other.revision > 0).then_some(other.revision),
             "local-revision" = transport.local.card().lineage.revision,
             "last-shared-revision" = (other.shared_revision > 0).then_some(other.shared_revision),
             reason = EXPLANATION,
             "a member has another history; no entries are exchanged with it"
         );
     }
-    true
 }

@@ -11,12 +11,14 @@ use std::sync::Arc;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use member::history::{Card, Relation};
 use tokio::time::Instant;
 
 use super::frame::{Decoder, FrameError, Received, StreamKind};
+use super::membership::FetchError;
 use super::remote::{Remote, count};
 use super::transport::Transport;
-use super::{headers, other_histories, refusals};
+use super::{headers, other_histories, overdue, refusals};
 use net::http_client::{self, Connection, RequestError};
 use syntax::hex;
 
@@ -41,6 +43,8 @@ enum StreamError {
     End,
     #[error("{}", other_histories::EXPLANATION)]
     OtherHistory,
+    #[error("cannot read its member list: {0}")]
+    Members(#[from] FetchError),
     #[error("no URL is known")]
     NoUrl,
 }
@@ -117,8 +121,19 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
         Err(_) => return Err(StreamError::Timeout(transport.timeouts.read)),
     };
     let is_apart = other_histories::record_answer(transport, remote, url, response.headers());
+    let card = headers::card(response.headers());
     match response.status() {
-        status if is_apart && status != StatusCode::GONE => Err(StreamError::OtherHistory),
+        status if is_apart && status != StatusCode::GONE => {
+            // A peer without an origin is apart only because this member has not seen it start.
+            let is_in_doubt = |card: &Card| {
+                !card.lineage.has_origin() && matches!(transport.card().relation(card), Relation::Apart { .. })
+            };
+            overdue::ask_witnesses(transport, || card.as_ref().is_some_and(is_in_doubt)).await;
+            Err(StreamError::OtherHistory)
+        }
+        StatusCode::OK if card.is_none() && !overdue::check(transport, remote, url).await? => {
+            Err(StreamError::OtherHistory)
+        }
         StatusCode::OK => {
             remote.set_reported_versions(headers::versions(response.headers()));
             let process = headers::header(response.headers(), headers::PROCESS_HEADER);

@@ -70,6 +70,8 @@ pub(super) struct Remote {
     refusals: Mutex<Throttle>,
     /// A snapshot is being sent to the peer.
     pub is_sending_snapshot: AtomicBool,
+    /// The peer has passed [`overdue::check`](super::overdue::check).
+    pub is_checked: AtomicBool,
     /// The peer's hash chain is not requested before this time.
     pub no_chain_until: Mutex<Option<Instant>>,
     /// Idle connections for requests.
@@ -127,6 +129,7 @@ impl Remote {
             active: Mutex::new(Active::default()),
             refusals: Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             is_sending_snapshot: AtomicBool::new(false),
+            is_checked: AtomicBool::new(false),
             no_chain_until: Mutex::new(None),
             idle_connections: Mutex::new(Vec::new()),
             counters: Counters::default(),

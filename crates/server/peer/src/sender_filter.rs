@@ -96,7 +96,13 @@ impl SenderFilter {
 
     /// Why a peer's messages are dropped, once a request has failed.
     pub fn drop_reason(&self, id: u64) -> Option<String> {
-        let failure = lock(&self.state).failures.get(&id).cloned();
+        let restored = lock(&self.state).check.as_ref().and_then(Check::restored_peer).map(|peer| {
+            format!(
+                "its messages are ignored, because member {peer:x} holds a restored backup and this member is empty: \
+                 restore that backup on every member, or move all data directories aside to begin anew"
+            )
+        });
+        let failure = restored.or_else(|| lock(&self.state).failures.get(&id).cloned());
         let others = || "its messages are ignored until all initial members have answered".to_owned();
         failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
     }

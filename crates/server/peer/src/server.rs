@@ -189,7 +189,7 @@ async fn handle(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply
     };
     set(response.headers_mut(), "x-etcd-cluster-id", &hex(transport.identity.cluster_id));
     if shows_card {
-        set_card(response.headers_mut(), &transport.local.card());
+        set_card(response.headers_mut(), &transport.card());
     }
     response
 }
@@ -218,7 +218,7 @@ enum Path {
 
 /// Handles a pipeline request, which carries one message.
 async fn pipeline_message(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply {
-    if let Some(refusal) = admission::admit(transport, &request) {
+    if let Some(refusal) = admission::admit(transport, &request).await {
         return refusal;
     }
     let body = match read_body(transport, request.into_body(), FRAME_BYTES_MAX as usize).await {
@@ -258,7 +258,7 @@ fn delivery_response(transport: &Transport, from: u64, outcome: Result<(), Rejec
 
 /// Receives a snapshot: a raft message followed by the database.
 async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Reply {
-    if let Some(refusal) = admission::admit(transport, &request) {
+    if let Some(refusal) = admission::admit(transport, &request).await {
         return refusal;
     }
     let mut body = request.into_body();

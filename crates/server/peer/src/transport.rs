@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use http::HeaderMap;
+use member::history::{Card, Testimony};
 use raft::{Message, MessageKind};
 
 use super::headers::{header, set, set_card, set_identity};
 use super::local::Local;
-use super::remote::Remote;
+use super::remote::{Remote, lock};
 use super::sender_filter::SenderFilter;
 use super::settings::{Identity, Runtimes, Timeouts};
 use super::strangers::Strangers;
@@ -33,6 +34,7 @@ pub(super) struct Transport {
     /// Drops the messages of unchecked peers during a first start.
     pub sender_filter: SenderFilter,
     pub strangers: Strangers,
+    pub testimony: Mutex<Testimony>,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
     /// The connections that the peer listeners have rejected.
@@ -80,6 +82,12 @@ impl Transport {
         self.remotes.load().members.get(&id).cloned()
     }
 
+    /// What this member tells its peers about its history.
+    pub fn card(&self) -> Card {
+        let card = self.local.card();
+        lock(&self.testimony).amend(card)
+    }
+
     /// Spawns a task that is aborted when `remote` is stopped.
     pub fn spawn(&self, remote: &Remote, task: impl Future<Output = ()> + Send + 'static) {
         remote.add_task(self.runtimes.links.spawn(os::threads::guarded(task)).abort_handle());
@@ -101,7 +109,7 @@ impl Transport {
     /// Like [`Transport::add_identity`], for a request that a member with another history must refuse.
     pub fn add_identity_and_card(&self, headers: &mut HeaderMap, to: Option<u64>) {
         self.add_identity(headers, to);
-        set_card(headers, &self.local.card());
+        set_card(headers, &self.card());
     }
 
     /// Whether the headers of a request or response carry the id of this cluster. `None` if they carry no id.

@@ -110,7 +110,8 @@ pub(super) fn choices(cluster: &Cluster<'_>) -> Vec<Finding> {
     };
     let silent = match other.observations().next() {
         None => {
-            " A member that was just restored answers no client; its data directory then takes the place of a snapshot."
+            " A member that was just restored answers no client; its data directory then takes the place of a snapshot. \
+             If you are restoring a backup, restore the remaining members from the same file."
         }
         Some(_) => "",
     };

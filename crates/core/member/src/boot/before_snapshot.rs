@@ -48,11 +48,7 @@ impl Kept {
 /// # Errors
 /// If a disk operation fails.
 pub fn record_differing_keys<D: Disk>(disk: &D, differ: bool) -> Result<(), Fault> {
-    match differ {
-        true if files::exists(disk, KEYS_DIFFER)? => Ok(()),
-        true => files::write(disk, KEYS_DIFFER, b""),
-        false => files::remove(disk, KEYS_DIFFER),
-    }
+    files::mark(disk, KEYS_DIFFER, differ)
 }
 
 /// Call this with the view of the store before the received snapshot at `index` is [installed](super::install).

@@ -12,10 +12,11 @@ pub enum Answer {
     HasRun,
     /// It has not, as far as the peer knows.
     NeverRan {
-        /// Whether the peer knows a leader. Its list is then that of a running quorum.
-        has_leader: bool,
-        /// Whether it has known none since its start. Its list may then be very old.
-        is_isolated: bool,
+        /// Whether the peer knows a leader. Its list is then that of a running quorum, and may otherwise be very old.
+        /// etcd and older builds do not tell.
+        has_leader: Option<bool>,
+        /// Whether its history has begun with a backup.
+        is_restored: bool,
     },
     /// It is not in the list. The peer lags, or has removed it.
     Unlisted,
@@ -24,10 +25,11 @@ pub enum Answer {
 impl Answer {
     /// The answer for the member `me` in a list of its cluster. etcd and older builds show no `card`.
     pub fn of(me: MemberId, listed: &[Member], card: Option<&Card>) -> Answer {
-        let (has_leader, is_isolated) = card.map_or((false, false), |card| (card.has_leader, card.is_isolated));
+        let has_leader = card.map(|card| card.has_leader);
+        let is_restored = card.is_some_and(|card| card.lineage.is_restored());
         match listed.iter().find(|member| member.id == me) {
             Some(me) if me.has_run() => Answer::HasRun,
-            Some(_) => Answer::NeverRan { has_leader, is_isolated },
+            Some(_) => Answer::NeverRan { has_leader, is_restored },
             None => Answer::Unlisted,
         }
     }
@@ -37,6 +39,8 @@ impl Answer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
     needs_all: bool,
+    /// Whether this member begins an empty cluster.
+    is_founder: bool,
     /// In a strict join, the other voters that the lists of the peers name.
     voters: Option<BTreeSet<MemberId>>,
     answers: BTreeMap<MemberId, Answer>,
@@ -47,11 +51,16 @@ pub struct Check {
 impl Check {
     /// With `needs_all`, a single peer that has data prevents a second bootstrap, even while it is down.
     pub fn new(needs_all: bool) -> Check {
-        Check { needs_all, voters: None, answers: BTreeMap::new(), is_confirmed: None }
+        Check { needs_all, is_founder: false, voters: None, answers: BTreeMap::new(), is_confirmed: None }
     }
 
-    /// The strict check of a member that joins. The cluster may have no leader until this member starts, so it waits for
-    /// all voters only if its peers may have been down since before its first run.
+    /// The check of a member that begins an empty cluster.
+    pub fn of_founder(needs_all: bool) -> Check {
+        Check { is_founder: true, ..Check::new(needs_all) }
+    }
+
+    /// The strict check of a member that joins. A peer without a leader may have been cut off since before this member's
+    /// first run, so all voters must answer then.
     pub fn of_strict_join() -> Check {
         Check { voters: Some(BTreeSet::new()), ..Check::new(true) }
     }
@@ -88,12 +97,23 @@ impl Check {
         needed.into_iter().filter(|peer| self.needs_all && !has_confirmed(peer)).collect()
     }
 
+    /// A peer that holds a restored backup, if this member would begin an empty cluster beside it. Nobody has run in a
+    /// restored cluster yet, so its list alone looks like that of an empty peer.
+    pub fn restored_peer(&self) -> Option<MemberId> {
+        let is_restored = |answer: &Answer| matches!(answer, Answer::NeverRan { is_restored: true, .. });
+        self.answers.iter().find(|(_, answer)| self.is_founder && is_restored(answer)).map(|(peer, _)| *peer)
+    }
+
     /// Whether the messages of `from` are accepted. Until then, it is asked again.
     pub fn accepts(&self, from: MemberId, peers: impl IntoIterator<Item = MemberId>) -> bool {
         match self.answers.get(&from) {
             _ if self.answers.values().any(|answer| *answer == Answer::HasRun) => false,
-            Some(Answer::NeverRan { has_leader: true, .. }) => true,
-            Some(Answer::NeverRan { is_isolated: false, .. }) if self.voters.is_some() => true,
+            Some(Answer::NeverRan { has_leader: Some(true), is_restored }) if !(self.is_founder && *is_restored) => {
+                true
+            }
+            _ if self.restored_peer().is_some() => false,
+            // Otherwise no member could join a cluster of etcd while one of its voters is down.
+            Some(Answer::NeverRan { has_leader: None, .. }) if self.voters.is_some() => true,
             Some(_) => self.awaited(peers).is_empty(),
             None => false,
         }
@@ -104,7 +124,8 @@ impl Check {
 mod tests {
     use super::*;
 
-    const EMPTY: Answer = Answer::NeverRan { has_leader: false, is_isolated: true };
+    const EMPTY: Answer = Answer::NeverRan { has_leader: Some(false), is_restored: false };
+    const RUNNING: Answer = Answer::NeverRan { has_leader: Some(true), is_restored: false };
 
     fn accepted(needs_all: bool, answers: &[(MemberId, Answer)]) -> Vec<MemberId> {
         let mut check = Check::new(needs_all);
@@ -120,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strict_join_needs_all_voters_if_its_peers_are_isolated() {
+    fn a_strict_join_needs_all_voters_if_its_peers_have_no_leader() {
         let member = |id| Member { id, is_learner: id == 4, ..Member::default() };
         let mut check = Check::of_strict_join();
         check.record(2, EMPTY);
@@ -139,7 +160,22 @@ mod tests {
         assert_eq!(accepted(true, &[(2, EMPTY)]), [0; 0]);
         assert_eq!(accepted(true, &[(2, EMPTY), (3, Answer::Unlisted)]), [0; 0]);
         assert_eq!(accepted(true, &[(2, EMPTY), (3, EMPTY)]), [2, 3]);
-        assert_eq!(accepted(true, &[(2, EMPTY), (2, Answer::NeverRan { has_leader: true, is_isolated: false })]), [2]);
+        assert_eq!(accepted(true, &[(2, EMPTY), (2, RUNNING)]), [2]);
+    }
+
+    #[test]
+    fn no_empty_cluster_begins_beside_a_restored_peer() {
+        for has_leader in [Some(false), Some(true)] {
+            let (mut founder, mut joining) = (Check::of_founder(false), Check::new(false));
+            for check in [&mut founder, &mut joining] {
+                check.record(2, EMPTY);
+                check.record(3, Answer::NeverRan { has_leader, is_restored: true });
+            }
+            assert!(!founder.accepts(2, [2, 3]) && !founder.accepts(3, [2, 3]));
+            assert!(joining.accepts(2, [2, 3]) && joining.accepts(3, [2, 3]));
+            founder.record(2, RUNNING);
+            assert!(founder.accepts(2, [2, 3]), "that cluster has begun already");
+        }
     }
 
     #[test]

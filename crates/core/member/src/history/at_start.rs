@@ -12,6 +12,8 @@ pub struct AtStart {
     pub(crate) committed: Lineage,
     /// Whether the write-ahead log had a request, committed or not.
     pub(crate) has_request: bool,
+    /// See [`super::begins_with_restore`].
+    pub(crate) is_restore: bool,
     /// Whether the history was [confirmed](super::unconfirmed) already.
     pub(crate) is_confirmed: bool,
 }
@@ -26,9 +28,9 @@ impl AtStart {
     pub fn card<D: Disk>(&self, view: &View<D>, status: &Status) -> Card {
         let (id, has_leader) = (status.id, status.leader != 0 && !status.leader_is_silent);
         let mut card = Card::new(id, self.lineage(view).clone(), view.roster(), has_leader);
-        card.is_unused_restore = !self.has_request && super::lacks_first_request(&card.lineage);
+        let is_restored = self.is_restore || card.lineage.is_restored();
+        card.is_unused_restore = is_restored && !self.has_request && card.lineage.id().is_none();
         card.is_confirmed = self.is_confirmed;
-        card.is_isolated = status.leader_changes == 0;
         card
     }
 }

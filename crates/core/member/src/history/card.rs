@@ -10,8 +10,8 @@ const SENT_MARKS: usize = 16;
 
 /// The history of one member.
 ///
-/// Its text has seven words: the id; `has_run`, `has_leader` and `is_confirmed` as 0 or 1; the awaited ids after a `-`
-/// each; the lineage; and `is_isolated`. Later versions may add words.
+/// Its text has six words: the id; `has_run`, `has_leader` and `is_confirmed` as 0 or 1; the awaited ids after a `-`
+/// each; and the lineage. Later versions may add words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Card {
     /// The member.
@@ -20,17 +20,15 @@ pub struct Card {
     pub lineage: Lineage,
     /// Whether it knows a leader.
     pub has_leader: bool,
-    /// Whether it has known no leader since its start. [`Card::new`] does not set it.
-    pub is_isolated: bool,
     /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`Card::new`] does not set it.
     pub is_confirmed: bool,
     /// Whether it was restored, and has no [first request](super::first_request) yet. [`Card::new`] does not set it, and
     /// the text omits it: by the time that a peer reads the text, this member may have run.
     pub is_unused_restore: bool,
     /// Whether it has served in this history.
-    has_run: bool,
+    pub(super) has_run: bool,
     /// The initial members that have not. Empty while this member itself catches up, unless the history is restored.
-    awaited: Vec<MemberId>,
+    pub(super) awaited: Vec<MemberId>,
 }
 
 impl Card {
@@ -77,6 +75,12 @@ impl Card {
         }
     }
 
+    /// Whether this history awaits the initial member `id`, and only a minority of its `members`. If that one says that
+    /// it has run, it has either done so in another history, or this member has missed it.
+    pub fn is_overdue(&self, id: MemberId, members: usize) -> bool {
+        self.has_run && self.lineage.has_origin() && self.awaited.contains(&id) && 2 * self.awaited.len() < members
+    }
+
     /// Whether this member confirms the history of `other`, which has begun late or has missed an operator's choice.
     pub fn confirms(&self, other: &Card) -> bool {
         self.is_confirmed && self.has_run && self.relation(other) == Relation::Same
@@ -94,7 +98,6 @@ impl Card {
             is_unused_restore: false,
             awaited: words.next()?.split('-').filter(|hex| !hex.is_empty()).map(id).collect::<Option<_>>()?,
             lineage: words.next()?.parse().ok()?,
-            is_isolated: words.next() == Some("1"),
         })
     }
 }
@@ -102,16 +105,16 @@ impl Card {
 impl fmt::Display for Card {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let awaited: Vec<String> = self.awaited.iter().map(|id| format!("{id:x}")).collect();
-        let [run, leader, confirmed, isolated] =
-            [self.has_run, self.has_leader, self.is_confirmed, self.is_isolated].map(u8::from);
+        let [run, leader, confirmed] = [self.has_run, self.has_leader, self.is_confirmed].map(u8::from);
         let lineage = self.lineage.shortened(SENT_MARKS);
-        write!(out, "{:x} {run} {leader} {confirmed} -{} {lineage} {isolated}", self.id, awaited.join("-"))
+        write!(out, "{:x} {run} {leader} {confirmed} -{} {lineage}", self.id, awaited.join("-"))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::Testimony;
     use store::{Entry, EntryKind};
 
     /// Three initial members, of which these have run, and member 4, which was added and has not.
@@ -193,8 +196,38 @@ mod tests {
     }
 
     #[test]
+    fn an_initial_member_is_overdue_once_a_majority_has_served() {
+        let overdue = |ran: &[MemberId], lineage: Lineage| {
+            let card = Card::new(1, lineage, &roster(ran), true);
+            (1..=4).filter(|&id| card.is_overdue(id, 3)).collect::<Vec<_>>()
+        };
+        assert_eq!(overdue(&[1, 2], new_history()), [3]);
+        assert_eq!(overdue(&[1], new_history()), [0; 0]);
+        assert_eq!(overdue(&[2, 3], new_history()), [0; 0]);
+        assert_eq!(overdue(&[1, 2], upgraded(1).lineage), [0; 0]);
+    }
+
+    #[test]
+    fn a_member_that_has_run_beside_a_witness_is_not_apart() {
+        let lagging = Card::new(1, new_history(), &roster(&[1, 2]), false);
+        let listed: Vec<Member> = roster(&[1, 2, 3]).members().cloned().collect();
+        let amended = |lineage: Lineage| {
+            let mut testimony = Testimony::default();
+            testimony.record(&lagging, &listed, Some(&Card::new(2, lineage, &roster(&[1, 2, 3]), true)));
+            testimony.amend(lagging.clone()).relation(&upgraded(3))
+        };
+        let (mut mixed, mut other) = (new_history(), Lineage::unmarked(3, 1, 1));
+        mixed.end_native();
+        other.push(&Entry { index: 4, term: 2, kind: EntryKind::Normal, data: "other".into() });
+        other.end_native();
+        assert_eq!(amended(mixed), Relation::Unknown);
+        assert_eq!(amended(other), Relation::Apart { shared: None }, "that witness has another history");
+        assert_eq!(amended(new_history()), Relation::Apart { shared: None }, "member 3 knew the origin when it ran");
+    }
+
+    #[test]
     fn the_text_is_parsed_again() {
-        for card in [Card::new(1, new_history(), &roster(&[1]), true), Card { is_isolated: true, ..upgraded(3) }] {
+        for card in [Card::new(1, new_history(), &roster(&[1]), true), upgraded(3)] {
             assert_eq!(Card::parse(&format!("{card} later")), Some(card));
         }
         assert_eq!(Card::parse("1 0 0 0 -x 0.0.1,1.0"), None);

@@ -77,7 +77,7 @@ impl World {
             own.is_unconfirmed = unconfirmed::minutes(&own.disk).expect("the disk is healthy").is_some();
             self.state.machines[at].directory.was_told = false;
         }
-        if history::first_request(self.running(at).view.lineage()).is_some_and(|first| !self.propose(at, first)) {
+        if history::first_request(&self.running(at).card()).is_some_and(|first| !self.propose(at, first)) {
             return;
         }
         let own = self.running(at);

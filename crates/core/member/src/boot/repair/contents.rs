@@ -55,7 +55,7 @@ impl Contents {
         let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(0, |saved| saved.term));
         let known = saved.iter().chain([&store.lineage]).max_by_key(|known| (known.applied, known.has_origin()));
         let lacks_request = known.is_some_and(history::lacks_first_request) && !history::has_request(&log.entries);
-        let is_unused_restore = lacks_request || (log.base > 0 && last_term == FOUNDING_TERM);
+        let is_unused_restore = lacks_request || history::begins_with_restore(log.base, last_term);
         let progress =
             Progress::read(disk).ok().flatten().filter(|it| log.identity.is_none_or(|own| own == it.identity));
         let reached = progress.map(|Progress { applied: (index, term), .. }| Lineage::unmarked(index, term, 0));

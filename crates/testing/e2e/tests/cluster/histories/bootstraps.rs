@@ -133,6 +133,25 @@ async fn a_strict_start_waits_for_a_paused_survivor() {
 }
 
 #[tokio::test]
+async fn a_strict_join_waits_for_all_voters_while_there_is_no_leader() {
+    let flags = [&ELECTIONS[..], &["--strict-first-start", "--strict-reconfig-check=false"]].concat();
+    let mut cluster = Cluster::plan("histories-strict-join", 3, &flags);
+    cluster.start_first(2).await;
+    cluster.make_leader(0).await;
+    cluster.members[0].client().member_add(vec![cluster.members[2].peer_url()]).await.expect("it is added");
+    write(&cluster.members[1], "added", 1).await;
+    let awaited = format!("\"awaited\":\"{:x}\"", cluster.id(1).await);
+    cluster.members[1].pause();
+    until("the leader steps down", async || cluster.members[0].status().await.filter(|it| it.leader == 0)).await;
+
+    // For all that it knows, it has served with m2 before it lost its data, while m1 was cut off.
+    cluster.members[2].start();
+    logged(&cluster.members[2], &awaited).await;
+    cluster.members[1].signal(rustix::process::Signal::CONT);
+    write(&cluster.members[2], "joined", 1).await;
+}
+
+#[tokio::test]
 async fn a_forgotten_machine_does_not_stop_a_cluster_that_began_anew() {
     let mut cluster = start("histories-forgotten", 3, &[]).await;
     write(&cluster.members[0], "old", 3).await;

@@ -50,6 +50,10 @@ fn save(cluster: &Cluster) -> std::path::PathBuf {
     backup
 }
 
+fn pairs(cluster: &Cluster) -> String {
+    cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",")
+}
+
 fn restore(member: &Member, pairs: &str, token: &str, backup: &std::path::Path) {
     let mut restore = command::new(ours("etcdutl"));
     restore.args(["snapshot", "restore", "--initial-cluster", pairs, "--initial-cluster-token", token]);
@@ -66,7 +70,7 @@ async fn an_empty_member_does_not_follow_a_backup_that_has_only_users() {
         command::succeed(command::new(ours("etcdctl")).args(["--endpoints", &endpoint]).args(words), b"");
     }
     cluster.members.iter_mut().for_each(wipe);
-    let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    let pairs = pairs(&cluster);
     cluster.members[..2].iter().for_each(|member| restore(member, &pairs, TITLE, &backup));
     cluster.start_all();
     write(&cluster.members[0], "new", 1).await;
@@ -83,7 +87,7 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
     write(&cluster.members[0], "unsaved", 5).await;
     cluster.wait_until_consistent().await;
 
-    let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    let pairs = pairs(&cluster);
     // In the second round, the running cluster has begun with the same backup.
     for _ in 0..2 {
         for (number, member) in cluster.members.iter_mut().enumerate() {
@@ -106,10 +110,80 @@ async fn a_restore_of_one_member_after_the_other_takes_effect() {
 }
 
 #[tokio::test]
+async fn a_restore_of_an_empty_backup_is_not_undone() {
+    const TITLE: &str = "histories-empty-backup";
+    let mut cluster = start(TITLE, 3, &crate::rejoin::REJOIN).await;
+    let (backup, pairs) = (save(&cluster), pairs(&cluster));
+    write(&cluster.members[0], "unsaved", 5).await;
+    cluster.wait_until_consistent().await;
+    for (number, member) in cluster.members.iter_mut().enumerate() {
+        wipe(member);
+        restore(member, &pairs, TITLE, &backup);
+        std::fs::write(&member.log, "").unwrap();
+        member.start();
+        logged(member, if number < 2 { APART } else { "serving peer traffic" }).await;
+    }
+    for member in &cluster.members {
+        write(member, "new", 1).await;
+        assert_eq!(stored(member, "unsaved").await, 0);
+    }
+}
+
+#[tokio::test]
+async fn no_empty_cluster_begins_beside_a_restored_member() {
+    const TITLE: &str = "histories-one-restored";
+    let mut cluster = start(TITLE, 3, &[]).await;
+    write(&cluster.members[0], "saved", 5).await;
+    let (backup, pairs) = (save(&cluster), pairs(&cluster));
+    cluster.members.iter_mut().for_each(wipe);
+    restore(&cluster.members[0], &pairs, TITLE, &backup);
+    std::fs::write(&cluster.members[0].log, "").unwrap();
+    cluster.members[0].start();
+    logged(&cluster.members[0], "serving peer traffic").await;
+    cluster.start_all();
+    for member in &cluster.members[1..] {
+        logged(member, "holds a restored backup and this member is empty").await;
+    }
+    for member in &mut cluster.members[1..] {
+        wipe(member);
+        restore(member, &pairs, TITLE, &backup);
+    }
+    cluster.start_all();
+    write(&cluster.members[2], "new", 1).await;
+    assert_eq!(stored(&cluster.members[2], "saved").await, 5);
+}
+
+#[tokio::test]
+async fn a_leftover_forced_start_is_refused() {
+    // The flag has no effect on a member without data.
+    let mut cluster = start("histories-leftover", 3, &["--force-new-cluster"]).await;
+    write(&cluster.members[0], "first", 1).await;
+    let member = &mut cluster.members[0];
+    member.terminate().await;
+    member.start();
+    member.ended().await;
+    assert!(member.output().contains("--force-new-cluster is still set from the last start"));
+    member.flags(&["--force-new-cluster=false"]);
+    member.start();
+    write(member, "together", 1).await;
+    assert_eq!(stored(member, "together").await, 1);
+
+    // A start without the flag allows the next one with it. The flag is then harmless while the member is alone.
+    cluster.kill_all();
+    let member = &mut cluster.members[0];
+    member.flags(&["--force-new-cluster"]);
+    for count in [1, 2] {
+        member.start();
+        write(member, "alone", count).await;
+        member.kill();
+    }
+}
+
+#[tokio::test]
 async fn backups_with_one_revision_and_different_keys_form_no_cluster() {
     const TITLE: &str = "histories-backups";
     let mut cluster = Cluster::plan(TITLE, 3, &ELECTIONS);
-    let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+    let pairs = pairs(&cluster);
     for (prefix, members) in [("one", 0..2), ("two", 2..3)] {
         let source = Cluster::start(&format!("{TITLE}-{prefix}"), 1, &[]).await;
         write(&source.members[0], prefix, 3).await;
@@ -137,6 +211,85 @@ async fn backups_with_one_revision_and_different_keys_form_no_cluster() {
 mod with_etcd {
     use super::*;
 
+    /// Two members continue as Quorate, from a backup or empty. The third returns as etcd, with more writes and terms.
+    async fn with_forgotten_etcd(title: &str, is_restored: bool) -> Cluster {
+        let mut cluster = Cluster::plan_of(title, vec![testkit::etcd_3_7("etcd"); 3], &ELECTIONS);
+        cluster.start_all();
+        cluster.wait_for_membership().await;
+        write(&cluster.members[0], "saved", 5).await;
+        let (backup, pairs) = (save(&cluster), pairs(&cluster));
+        for leader in [0, 1, 2] {
+            cluster.make_leader(leader).await;
+        }
+        write(&cluster.members[2], "unsaved", 30).await;
+        cluster.members[2].terminate().await;
+        for member in &mut cluster.members[..2] {
+            wipe(member);
+            if is_restored {
+                restore(member, &pairs, title, &backup);
+            }
+            member.program = testkit::our_program();
+        }
+        cluster.members[..2].iter_mut().for_each(Member::start);
+        for member in &cluster.members[..2] {
+            write(member, "new", 3).await;
+        }
+        cluster.members[2].start();
+        cluster
+    }
+
+    #[tokio::test]
+    async fn a_forgotten_member_of_etcd_stays_out_of_a_restored_cluster() {
+        let mut cluster = with_forgotten_etcd("histories-forgotten", true).await;
+        for member in &cluster.members[..2] {
+            reports(member, 1).await;
+        }
+        // Each of them in turn could form a quorum with it.
+        for [down, up] in [[0, 1], [1, 0]] {
+            cluster.members[down].kill();
+            cluster.members[up].terminate().await;
+            cluster.members[up].start();
+            reports(&cluster.members[up], 1).await;
+            cluster.members[down].start();
+            write(&cluster.members[up], "later", 1).await;
+            let member = &cluster.members[up];
+            assert_eq!((stored(member, "new").await, stored(member, "unsaved").await), (3, 0));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_forgotten_member_of_etcd_stops_a_cluster_that_began_empty() {
+        let cluster = with_forgotten_etcd("histories-forgotten-empty", false).await;
+        stops_serving(&cluster.members[0]).await;
+    }
+
+    /// The leader is the only source of the entry that shows its first start.
+    #[tokio::test]
+    async fn a_member_follows_a_leader_whose_first_start_on_etcd_it_has_missed() {
+        for is_upgraded in [false, true] {
+            let programs = vec![testkit::our_program(), testkit::our_program(), testkit::etcd_3_7("etcd")];
+            let mut cluster = Cluster::plan_of("histories-missed", programs, &[]);
+            cluster.members[..2].iter_mut().for_each(Member::start);
+            for member in [0, 1, 0] {
+                write(&cluster.members[member], "early", 1).await;
+            }
+            cluster.make_leader(1).await;
+            cluster.members[0].terminate().await;
+            cluster.members[2].start();
+            write(&cluster.members[2], "late", 1).await;
+            if is_upgraded {
+                cluster.members[2].terminate().await;
+                cluster.members[2].program = testkit::our_program();
+                cluster.members[2].start();
+            }
+            cluster.make_leader(2).await;
+            cluster.members[0].start();
+            write(&cluster.members[0], "last", 1).await;
+            reports(&cluster.members[0], 0).await;
+            assert_eq!(cluster.leader().await, 2);
+        }
+    }
+
     #[tokio::test]
     async fn a_restore_is_refused_while_etcd_runs_the_old_cluster() {
         const TITLE: &str = "histories-restore-etcd";
@@ -148,7 +301,7 @@ mod with_etcd {
         let backup = save(&cluster);
         write(&cluster.members[0], "unsaved", 5).await;
 
-        let pairs = cluster.members.iter().map(Member::pair).collect::<Vec<_>>().join(",");
+        let pairs = pairs(&cluster);
         let (restored, etcd) = cluster.members.split_at_mut(2);
         for member in restored {
             wipe(member);
