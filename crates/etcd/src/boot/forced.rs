@@ -30,8 +30,8 @@ pub fn refuse_leftover(config: &Config, identity: Identity) -> Result<(), StartE
         return Ok(());
     }
     let message = format!(
-        "--force-new-cluster is still set from the last start, and would separate this member from the other voters: \
-         remove the flag. If they are lost for good, delete {} and keep the flag",
+        "--force-new-cluster is still set from the last start, and would separate this member from any other voters: \
+         remove the flag. If there are none, or they are lost for good, delete {} and keep the flag",
         marker.display()
     );
     Err(refused(config, message))

@@ -9,7 +9,7 @@ use super::outbox::StreamBody;
 use super::refusals::{CLUSTER_MISMATCH, wrong_member};
 use super::reply::{Reply, text};
 use super::transport::Transport;
-use super::{first_start_check, links, other_histories, overdue, remote};
+use super::{first_start_check, links, other_histories, overdue, remote, witnesses};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
@@ -101,6 +101,13 @@ pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<I
             Err(refusal) => refused(transport, request, refusal),
         });
     set(response.headers_mut(), "x-server-version", version::SERVER);
+    // A peer without an origin may be apart only because this member has missed its first start.
+    let lacks_origin = |card: Card| !card.lineage.has_origin();
+    if response.status() == StatusCode::PRECONDITION_FAILED
+        && headers::card(request.headers()).is_some_and(lacks_origin)
+    {
+        witnesses::ask_soon(transport);
+    }
     response
 }
 
@@ -152,7 +159,8 @@ pub(super) async fn admit(transport: &Arc<Transport>, request: &Request<Incoming
     let from = sender(request.headers())?;
     links::add_unlisted(transport, from, peer_urls(request.headers()));
     first_start_check::note_request(transport, from, request.headers());
-    let is_heard = headers::card(request.headers()).is_some() || overdue::hears(transport, from).await;
+    let is_heard = headers::card(request.headers()).is_some()
+        || overdue::hears(transport, from, peer_urls(request.headers())).await;
     (!is_heard).then(|| text(StatusCode::SERVICE_UNAVAILABLE, "this member has not seen the first start of the sender"))
 }
 

@@ -13,9 +13,9 @@
 //! A member that was just restored makes the same check. etcd and older builds show no card, and those that still run the
 //! old cluster would undo the restore, or append their entries to the backup.
 
-use super::headers;
 use super::remote::Remote;
 use super::transport::Transport;
+use super::{hashes, headers};
 use http::HeaderMap;
 use std::sync::{Arc, Weak};
 
@@ -30,7 +30,7 @@ pub(super) fn note_request(transport: &Transport, from: u64, headers: &HeaderMap
     let filter = &transport.sender_filter;
     if !filter.accepts(from) && filter.is_restore() && transport.member(from).is_some() {
         match headers::card(headers) {
-            Some(card) => filter.record(from, transport.identity.member_id, &[], Some(&card)),
+            Some(card) => filter.record(from, transport.identity.member_id, &[], Some(&card), false),
             None => filter.announce(from, headers::peer_urls(headers)),
         }
     }
@@ -38,6 +38,8 @@ pub(super) fn note_request(transport: &Transport, from: u64, headers: &HeaderMap
 
 /// Retries until the peer is accepted or the check has ended.
 async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
+    // Whether the last answer has not sufficed, and one that a quorum stands behind would.
+    let mut may_have_quorum = false;
     loop {
         let Some(transport) = transport.upgrade() else { return };
         if transport.sender_filter.accepts(remote.id) {
@@ -46,6 +48,8 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
         let announced = transport.sender_filter.next_announced(remote.id);
         let (me, is_announced) = (transport.identity.member_id, announced.is_some());
         if let Some(url) = announced.or_else(|| remote.url()) {
+            let read = tokio::time::timeout(transport.timeouts.dial, hashes::read_linearizably(&transport, &remote));
+            let is_current = std::mem::take(&mut may_have_quorum) && !is_announced && read.await == Ok(true);
             match crate::membership::fetch_cluster(&transport.dialer, &url, transport.timeouts.dial).await {
                 // The check has ended meanwhile, so the list may already reflect the current run.
                 _ if transport.sender_filter.accepts(remote.id) => return,
@@ -56,7 +60,9 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>) {
                         // The cards keep the two apart, so this member can wait until that peer is restored too.
                         cluster.members.clear();
                     }
-                    transport.sender_filter.record(remote.id, me, &cluster.members, cluster.card.as_ref());
+                    transport.sender_filter.record(remote.id, me, &cluster.members, cluster.card.as_ref(), is_current);
+                    may_have_quorum = cluster.members.iter().any(|member| member.id == me)
+                        && cluster.card.as_ref().is_none_or(|card| card.has_leader);
                     if let Some(me) = cluster.has_run(me) {
                         return transport.local.has_run(&url, me.clone());
                     }

@@ -5,6 +5,7 @@ use net::http_client;
 
 use super::exchange::exchange;
 use super::local::HashKv;
+use super::remote::Remote;
 use super::transport::Transport;
 
 /// Request and response are those of the RPC, in JSON.
@@ -23,9 +24,19 @@ pub enum PeerHash {
 
 /// See [`Peers::hash_kv`](crate::Peers::hash_kv).
 pub(super) async fn fetch(transport: &Transport, id: u64, revision: i64) -> Option<PeerHash> {
-    // This path is answered after a linearizable read.
-    get(transport, id, "/downgrade/enabled", "").await.filter(|(status, _)| status.is_success())?;
-    let (status, body) = get(transport, id, PATH, &format!(r#"{{"revision":{revision}}}"#)).await?;
+    let remote = transport.member(id)?;
+    read_linearizably(transport, &remote).await.then_some(())?;
+    fetch_as_it_is(transport, &remote, revision).await
+}
+
+/// Lets a peer make a linearizable read. If that succeeds, it has applied all entries that were committed before.
+pub(super) async fn read_linearizably(transport: &Transport, remote: &Remote) -> bool {
+    get(transport, remote, "/downgrade/enabled", "").await.is_some_and(|(status, _)| status.is_success())
+}
+
+/// Like [`fetch`], but needs no quorum. The peer may lag.
+pub(super) async fn fetch_as_it_is(transport: &Transport, remote: &Remote, revision: i64) -> Option<PeerHash> {
+    let (status, body) = get(transport, remote, PATH, &format!(r#"{{"revision":{revision}}}"#)).await?;
     if status != StatusCode::OK {
         let refusals =
             [("is a future revision", PeerHash::FutureRevision), ("has been compacted", PeerHash::Compacted)];
@@ -43,13 +54,12 @@ pub(super) async fn fetch(transport: &Transport, id: u64, revision: i64) -> Opti
     }))
 }
 
-async fn get(transport: &Transport, id: u64, path: &str, body: &str) -> Option<(StatusCode, bytes::Bytes)> {
-    let remote = transport.member(id)?;
+async fn get(transport: &Transport, remote: &Remote, path: &str, body: &str) -> Option<(StatusCode, bytes::Bytes)> {
     let url = remote.url()?;
     let build = || {
         let mut request = http_client::request(Method::GET, &url, path, http_client::full_body(body.to_owned().into()));
-        transport.add_identity(request.headers_mut(), Some(id));
+        transport.add_identity(request.headers_mut(), Some(remote.id));
         request
     };
-    exchange(transport, &remote, &url, build).await.ok()?
+    exchange(transport, remote, &url, build).await.ok()?
 }

@@ -18,7 +18,7 @@
 //! - state: `transport` (shared by all tasks), `remote` (one peer), `strangers`, `outbox` (the queue of one stream)
 //! - tasks for each peer, started by `links`: `reader`, `pipeline`, `probe`, `first_start_check`
 //! - other requests: `snapshot`, `image`, `lease`, `promotion`, `rejoin`, `chain`, `hashes`, `membership`, `inspection`
-//! - the peer listener: `server`, `admission`, `other_histories`, `overdue`
+//! - the peer listener: `server`, `admission`, `other_histories`, `overdue`, `witnesses`
 //! - explanations for the operator: `refusals`, `tls_errors`
 //! - who has sent a request: `proof`, `tokens`; the listener of a member that has not started: `callback`
 
@@ -62,6 +62,7 @@ mod tls_errors;
 mod tokens;
 mod transport;
 mod wire;
+mod witnesses;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -122,6 +123,7 @@ impl Peers {
             changing: std::sync::Mutex::default(),
             sender_filter: SenderFilter::default(),
             strangers: Default::default(),
+            witnesses_asked: tokio::sync::Mutex::default(),
             testimony: std::sync::Mutex::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             rejections: net::Rejections::for_peers(),

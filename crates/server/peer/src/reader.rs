@@ -11,7 +11,6 @@ use std::sync::Arc;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use member::history::{Card, Relation};
 use tokio::time::Instant;
 
 use super::frame::{Decoder, FrameError, Received, StreamKind};
@@ -123,14 +122,7 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
     let is_apart = other_histories::record_answer(transport, remote, url, response.headers());
     let card = headers::card(response.headers());
     match response.status() {
-        status if is_apart && status != StatusCode::GONE => {
-            // A peer without an origin is apart only because this member has not seen it start.
-            let is_in_doubt = |card: &Card| {
-                !card.lineage.has_origin() && matches!(transport.card().relation(card), Relation::Apart { .. })
-            };
-            overdue::ask_witnesses(transport, || card.as_ref().is_some_and(is_in_doubt)).await;
-            Err(StreamError::OtherHistory)
-        }
+        status if is_apart && status != StatusCode::GONE => Err(StreamError::OtherHistory),
         StatusCode::OK if card.is_none() && !overdue::check(transport, remote, url).await? => {
             Err(StreamError::OtherHistory)
         }

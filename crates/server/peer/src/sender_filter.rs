@@ -99,7 +99,7 @@ impl SenderFilter {
         let restored = lock(&self.state).check.as_ref().and_then(Check::restored_peer).map(|peer| {
             format!(
                 "its messages are ignored, because member {peer:x} holds a restored backup and this member is empty: \
-                 restore that backup on every member, or move all data directories aside to begin anew"
+                 restore that backup on every member, or begin anew: stop all members and move their data directories aside"
             )
         });
         let failure = restored.or_else(|| lock(&self.state).failures.get(&id).cloned());
@@ -107,11 +107,11 @@ impl SenderFilter {
         failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
     }
 
-    pub fn record(&self, id: u64, me: u64, listed: &[Member], card: Option<&Card>) {
+    pub fn record(&self, id: u64, me: u64, listed: &[Member], card: Option<&Card>, is_current: bool) {
         let State { check, failures, .. } = &mut *lock(&self.state);
         failures.remove(&id);
         if let Some(check) = check {
-            check.record(id, Answer::of(me, listed, card));
+            check.record(id, Answer::of(me, listed, card, is_current));
             check.note_list(me, listed, card);
         }
     }

@@ -35,6 +35,8 @@ pub(super) struct Transport {
     pub sender_filter: SenderFilter,
     pub strangers: Strangers,
     pub testimony: Mutex<Testimony>,
+    /// When the last round of questions to the witnesses began. It is locked during a round.
+    pub witnesses_asked: tokio::sync::Mutex<Option<tokio::time::Instant>>,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
     /// The connections that the peer listeners have rejected.

@@ -12,9 +12,8 @@ pub enum Answer {
     HasRun,
     /// It has not, as far as the peer knows.
     NeverRan {
-        /// Whether the peer knows a leader. Its list is then that of a running quorum, and may otherwise be very old.
-        /// etcd and older builds do not tell.
-        has_leader: Option<bool>,
+        /// Whether the peer has made a linearizable read before it answered. Its list may otherwise be very old.
+        is_current: bool,
         /// Whether its history has begun with a backup.
         is_restored: bool,
     },
@@ -24,12 +23,11 @@ pub enum Answer {
 
 impl Answer {
     /// The answer for the member `me` in a list of its cluster. etcd and older builds show no `card`.
-    pub fn of(me: MemberId, listed: &[Member], card: Option<&Card>) -> Answer {
-        let has_leader = card.map(|card| card.has_leader);
+    pub fn of(me: MemberId, listed: &[Member], card: Option<&Card>, is_current: bool) -> Answer {
         let is_restored = card.is_some_and(|card| card.lineage.is_restored());
         match listed.iter().find(|member| member.id == me) {
             Some(me) if me.has_run() => Answer::HasRun,
-            Some(_) => Answer::NeverRan { has_leader, is_restored },
+            Some(_) => Answer::NeverRan { is_current, is_restored },
             None => Answer::Unlisted,
         }
     }
@@ -108,12 +106,8 @@ impl Check {
     pub fn accepts(&self, from: MemberId, peers: impl IntoIterator<Item = MemberId>) -> bool {
         match self.answers.get(&from) {
             _ if self.answers.values().any(|answer| *answer == Answer::HasRun) => false,
-            Some(Answer::NeverRan { has_leader: Some(true), is_restored }) if !(self.is_founder && *is_restored) => {
-                true
-            }
+            Some(Answer::NeverRan { is_current: true, is_restored }) if !(self.is_founder && *is_restored) => true,
             _ if self.restored_peer().is_some() => false,
-            // Otherwise no member could join a cluster of etcd while one of its voters is down.
-            Some(Answer::NeverRan { has_leader: None, .. }) if self.voters.is_some() => true,
             Some(_) => self.awaited(peers).is_empty(),
             None => false,
         }
@@ -124,8 +118,8 @@ impl Check {
 mod tests {
     use super::*;
 
-    const EMPTY: Answer = Answer::NeverRan { has_leader: Some(false), is_restored: false };
-    const RUNNING: Answer = Answer::NeverRan { has_leader: Some(true), is_restored: false };
+    const EMPTY: Answer = Answer::NeverRan { is_current: false, is_restored: false };
+    const RUNNING: Answer = Answer::NeverRan { is_current: true, is_restored: false };
 
     fn accepted(needs_all: bool, answers: &[(MemberId, Answer)]) -> Vec<MemberId> {
         let mut check = Check::new(needs_all);
@@ -149,10 +143,10 @@ mod tests {
         assert!(!check.accepts(2, [2, 3, 4]) && !check.accepts(2, [0]));
         assert_eq!(check.awaited([0]), [3]);
         let mut trusting = check.clone();
-        trusting.record(2, Answer::of(1, &[member(1)], None));
+        trusting.record(2, Answer::of(1, &[member(1)], None, true));
         check.record(3, EMPTY);
         assert!(check.accepts(2, [0]) && trusting.accepts(2, [0]));
-        assert_eq!(accepted(true, &[(2, Answer::of(1, &[member(1)], None))]), [0; 0]);
+        assert_eq!(accepted(true, &[(2, Answer::of(1, &[member(1)], None, false))]), [0; 0]);
     }
 
     #[test]
@@ -165,11 +159,11 @@ mod tests {
 
     #[test]
     fn no_empty_cluster_begins_beside_a_restored_peer() {
-        for has_leader in [Some(false), Some(true)] {
+        for is_current in [false, true] {
             let (mut founder, mut joining) = (Check::of_founder(false), Check::new(false));
             for check in [&mut founder, &mut joining] {
                 check.record(2, EMPTY);
-                check.record(3, Answer::NeverRan { has_leader, is_restored: true });
+                check.record(3, Answer::NeverRan { is_current, is_restored: true });
             }
             assert!(!founder.accepts(2, [2, 3]) && !founder.accepts(3, [2, 3]));
             assert!(joining.accepts(2, [2, 3]) && joining.accepts(3, [2, 3]));

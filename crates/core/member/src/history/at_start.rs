@@ -28,7 +28,8 @@ impl AtStart {
     pub fn card<D: Disk>(&self, view: &View<D>, status: &Status) -> Card {
         let (id, has_leader) = (status.id, status.leader != 0 && !status.leader_is_silent);
         let mut card = Card::new(id, self.lineage(view).clone(), view.roster(), has_leader);
-        let is_restored = self.is_restore || card.lineage.is_restored();
+        // After a snapshot from etcd, the lineage has no origin and never gets an id.
+        let is_restored = card.lineage.is_restored() || (self.is_restore && card.lineage.has_origin());
         card.is_unused_restore = is_restored && !self.has_request && card.lineage.id().is_none();
         card.is_confirmed = self.is_confirmed;
         card

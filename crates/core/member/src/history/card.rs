@@ -81,6 +81,12 @@ impl Card {
         self.has_run && self.lineage.has_origin() && self.awaited.contains(&id) && 2 * self.awaited.len() < members
     }
 
+    /// Whether a peer that runs etcd or an older build, and is not among the `members`, can be a forgotten machine. In other
+    /// histories such peers come and go, so this member has more likely missed an addition.
+    pub fn suspects_unlisted(&self, members: usize) -> bool {
+        (self.has_run && self.lineage.is_native()) || self.awaited.iter().any(|&id| self.is_overdue(id, members))
+    }
+
     /// Whether this member confirms the history of `other`, which has begun late or has missed an operator's choice.
     pub fn confirms(&self, other: &Card) -> bool {
         self.is_confirmed && self.has_run && self.relation(other) == Relation::Same

@@ -12,6 +12,7 @@ use store::roster::Member;
 /// What the member would know if it had caught up with its witnesses. It never becomes untrue.
 #[derive(Debug, Default)]
 pub struct Testimony {
+    listed: BTreeSet<MemberId>,
     ran: BTreeSet<MemberId>,
     /// Whether the history is no longer [native](store::Lineage::is_native).
     is_mixed: bool,
@@ -23,9 +24,15 @@ impl Testimony {
         if card.is_some_and(|card| matches!(own.relation(card), Relation::Apart { .. })) {
             return;
         }
+        self.listed.extend(listed.iter().map(|member| member.id));
         self.ran.extend(listed.iter().filter(|member| member.has_run()).map(|member| member.id));
         self.is_mixed |=
             card.is_some_and(|card| own.lineage.is_ancestor_of(&card.lineage) && !card.lineage.is_native());
+    }
+
+    /// Whether a witness has listed this member.
+    pub fn lists(&self, id: MemberId) -> bool {
+        self.listed.contains(&id)
     }
 
     /// Removes from the member's own card what the witnesses have refuted.

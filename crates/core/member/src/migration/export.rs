@@ -127,7 +127,9 @@ pub fn finish<D: Disk>(disk: &D) -> Result<String, Fault> {
     // A link to `--wal-dir` would make a later import look for the log there. This fails for a directory.
     let _ = files::remove(disk, dirs::LOG);
     boot::received::sweep_snapshots(disk, Index::MAX)?;
-    [dirs::STOPPED, dirs::REPAIRING, dirs::ROLLED_BACK].iter().try_for_each(|marker| files::remove(disk, marker))?;
+    [dirs::STOPPED, dirs::REPAIRING, dirs::ROLLED_BACK, dirs::FORCED]
+        .iter()
+        .try_for_each(|marker| files::remove(disk, marker))?;
     boot::tail::forget(disk)?;
     guard::remove(disk)?;
     // If etcd is started before this, it creates an empty database and exits. The rename replaces that.

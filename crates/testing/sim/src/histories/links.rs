@@ -102,7 +102,7 @@ impl World {
                 continue;
             }
             let (me, listed, card) = (own.id(), peer.list(), peer.card());
-            let answer = Answer::of(me, &listed, Some(&card));
+            let answer = Answer::of(me, &listed, Some(&card), card.has_leader);
             if answer == Answer::HasRun {
                 let (disk, id) = (own.disk.clone(), own.id());
                 self.remember_run(at, &disk, id);

@@ -263,6 +263,77 @@ mod with_etcd {
         stops_serving(&cluster.members[0]).await;
     }
 
+    #[tokio::test]
+    async fn a_forgotten_member_of_etcd_with_another_id_is_not_heard() {
+        const TITLE: &str = "histories-forgotten-added";
+        let mut programs = vec![testkit::etcd_3_7("etcd"); 2];
+        programs[0] = testkit::our_program();
+        let mut cluster = Cluster::plan_of(TITLE, programs, &ELECTIONS);
+        cluster.start_first(1).await;
+        cluster.members[0].client().member_add(vec![cluster.members[1].peer_url()]).await.expect("it is added");
+        cluster.members[1].start();
+        write(&cluster.members[1], "old", 3).await;
+        cluster.members[1].terminate().await;
+
+        // With two voters, the first member cannot know by itself that it has missed no addition.
+        let mut anew = Cluster::plan(TITLE, 1, &ELECTIONS);
+        wipe(&mut cluster.members[0]);
+        cluster.members[0].start();
+        write(&cluster.members[0], "new", 1).await;
+        let pairs = format!("{},m3={}", cluster.members[0].pair(), anew.members[0].peer_url());
+        cluster.members[0].client().member_add(vec![anew.members[0].peer_url()]).await.expect("it is added");
+        anew.members[0].flags(&["--name=m3", "--initial-cluster", &pairs, "--initial-cluster-state=existing"]);
+        anew.members[0].start();
+        write(&anew.members[0], "new", 2).await;
+
+        cluster.members[1].start();
+        reports(&cluster.members[0], 1).await;
+        write(&cluster.members[0], "later", 1).await;
+    }
+
+    #[tokio::test]
+    async fn a_restored_member_that_etcd_has_caught_up_is_not_apart() {
+        const TITLE: &str = "histories-caught-up";
+        let source = start(TITLE, 1, &[]).await;
+        write(&source.members[0], "saved", 3).await;
+        let flags = [&ELECTIONS[..], &["--snapshot-count=20", "--snapshot-catchup-entries=5"]].concat();
+        let mut cluster = Cluster::plan(TITLE, 3, &flags);
+        let (backup, pairs) = (save(&source), pairs(&cluster));
+        cluster.members.iter().for_each(|member| restore(member, &pairs, TITLE, &backup));
+        for member in &mut cluster.members[..2] {
+            export(member);
+            member.program = testkit::etcd_3_7("etcd");
+            member.start();
+        }
+        write(&cluster.members[0], "missed", SNAPSHOT_WRITES).await;
+        cluster.members[2].start();
+        write(&cluster.members[2], "joined", 1).await;
+
+        cluster.members[0].terminate().await;
+        cluster.members[0].program = testkit::our_program();
+        cluster.members[0].start();
+        cluster.members[1].kill();
+        write(&cluster.members[2], "upgraded", 1).await;
+        assert!(!cluster.members[2].output().contains(APART));
+    }
+
+    #[tokio::test]
+    async fn equal_keys_admit_a_member_of_etcd_if_no_witness_of_its_first_start_runs() {
+        let programs = vec![testkit::our_program(), testkit::our_program(), testkit::etcd_3_7("etcd")];
+        let mut cluster = Cluster::plan_of("histories-no-witness", programs, &ELECTIONS);
+        cluster.members[..2].iter_mut().for_each(Member::start);
+        for member in [1, 0] {
+            write(&cluster.members[member], "early", 1).await;
+        }
+        cluster.members[0].terminate().await;
+        cluster.members[2].start();
+        write(&cluster.members[2], "late", 1).await;
+        cluster.members[1].kill();
+        cluster.members[0].start();
+        write(&cluster.members[0], "last", 1).await;
+        assert_eq!(stored(&cluster.members[0], "late").await, 1);
+    }
+
     /// The leader is the only source of the entry that shows its first start.
     #[tokio::test]
     async fn a_member_follows_a_leader_whose_first_start_on_etcd_it_has_missed() {
