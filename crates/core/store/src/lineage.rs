@@ -191,11 +191,6 @@ impl Lineage {
         self.origin.revision != 0
     }
 
-    /// Whether keys are known to have changed since the bootstrap or restore that began this history.
-    pub fn has_changed_keys(&self) -> bool {
-        self.has_origin() && self.revision > self.origin.revision
-    }
-
     /// Whether every member that has run in this history has known its origin. A store without one is then a stranger.
     pub fn is_native(&self) -> bool {
         self.origin.is_native

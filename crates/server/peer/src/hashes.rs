@@ -26,17 +26,7 @@ pub enum PeerHash {
 pub(super) async fn fetch(transport: &Transport, id: u64, revision: i64) -> Option<PeerHash> {
     let remote = transport.member(id)?;
     read_linearizably(transport, &remote).await.then_some(())?;
-    fetch_as_it_is(transport, &remote, revision).await
-}
-
-/// Lets a peer make a linearizable read. If that succeeds, it has applied all entries that were committed before.
-pub(super) async fn read_linearizably(transport: &Transport, remote: &Remote) -> bool {
-    get(transport, remote, "/downgrade/enabled", "").await.is_some_and(|(status, _)| status.is_success())
-}
-
-/// Like [`fetch`], but needs no quorum. The peer may lag.
-pub(super) async fn fetch_as_it_is(transport: &Transport, remote: &Remote, revision: i64) -> Option<PeerHash> {
-    let (status, body) = get(transport, remote, PATH, &format!(r#"{{"revision":{revision}}}"#)).await?;
+    let (status, body) = get(transport, &remote, PATH, &format!(r#"{{"revision":{revision}}}"#)).await?;
     if status != StatusCode::OK {
         let refusals =
             [("is a future revision", PeerHash::FutureRevision), ("has been compacted", PeerHash::Compacted)];
@@ -52,6 +42,11 @@ pub(super) async fn fetch_as_it_is(transport: &Transport, remote: &Remote, revis
         hash_revision: if revision == 0 { current } else { revision },
         revision: current,
     }))
+}
+
+/// Lets a peer make a linearizable read. If that succeeds, it has applied all entries that were committed before.
+pub(super) async fn read_linearizably(transport: &Transport, remote: &Remote) -> bool {
+    get(transport, remote, "/downgrade/enabled", "").await.is_some_and(|(status, _)| status.is_success())
 }
 
 async fn get(transport: &Transport, remote: &Remote, path: &str, body: &str) -> Option<(StatusCode, bytes::Bytes)> {

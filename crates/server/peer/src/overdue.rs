@@ -3,14 +3,18 @@
 //! A forgotten host that starts etcd on the data of an earlier cluster has the right cluster id. It could be elected, and
 //! would stop this cluster or append its old entries to it. Two kinds of such peers can be recognised: an initial member
 //! whose first start is still awaited, and a sender that is not in the member list. But this member may only lag, so it
-//! looks for evidence before it refuses them.
+//! asks the other members before it refuses them.
+//!
+//! Equal keys are no evidence of one history. A restored cluster repeats the expiry of a lease at the same revision, and a
+//! new one the writes of a set-up script.
 
-use super::hashes::{self, PeerHash};
+use super::links::UNLISTED_MAX;
 use super::membership::FetchError;
 use super::remote::{Remote, lock};
 use super::transport::Transport;
 use super::{other_histories, witnesses};
 use proto::quoratepb::OtherHistory;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The witnesses may not have applied the peer's start when they are first asked.
@@ -18,7 +22,7 @@ const ROUNDS: usize = 2;
 
 /// Whether to read a request without a card. It waits for the check, because etcd repeats a dropped proposal only after
 /// seconds. `peer_urls` are those that the sender names.
-pub(super) async fn hears(transport: &Transport, id: u64, peer_urls: Vec<String>) -> bool {
+pub(super) async fn hears(transport: &Arc<Transport>, id: u64, peer_urls: Vec<String>) -> bool {
     let Some(remote) = transport.member(id) else { return hears_unlisted(transport, id, peer_urls).await };
     if !is_unchecked(transport, &remote) {
         return true;
@@ -27,18 +31,37 @@ pub(super) async fn hears(transport: &Transport, id: u64, peer_urls: Vec<String>
     check(transport, &remote, &url).await.unwrap_or(false)
 }
 
-async fn hears_unlisted(transport: &Transport, id: u64, peer_urls: Vec<String>) -> bool {
+/// The sender is refused only if a majority of the voters does not know it. Those can elect a leader without it, so the
+/// refusal costs no quorum. With fewer witnesses, the sender may have replaced them while this member was down.
+async fn hears_unlisted(transport: &Arc<Transport>, id: u64, peer_urls: Vec<String>) -> bool {
     let is_suspect = || {
         let members = transport.local.members();
         // A removed member must get to the refusal that makes it exit.
         let is_known = transport.local.is_removed(id) || members.iter().any(|member| member.id == id);
         !is_known && transport.card().suspects_unlisted(members.len()) && !lock(&transport.testimony).lists(id)
     };
-    let is_stranger = remains(transport, is_suspect).await;
-    if is_stranger {
-        transport.strangers.record_caller(OtherHistory { id, peer_urls, ..OtherHistory::default() });
+    // etcd always names its URLs. Without them a sender gets no response, so it cannot be elected.
+    if peer_urls.is_empty() || !is_suspect() {
+        return true;
     }
-    !is_stranger
+    // A verdict stays. A refusal must outlast the failure of a witness, and a leader's messages must not wait each time.
+    let known = lock(&transport.verdicts).get(&id).copied();
+    let is_heard = match known {
+        Some(is_heard) => is_heard,
+        None => {
+            let is_heard = !(remains(transport, is_suspect).await && witnesses::have_quorum(transport).await);
+            let mut verdicts = lock(&transport.verdicts);
+            if verdicts.len() >= UNLISTED_MAX {
+                verdicts.pop_last();
+            }
+            *verdicts.entry(id).or_insert(is_heard)
+        }
+    };
+    if !is_heard {
+        transport.strangers.record_caller(OtherHistory { id, peer_urls, ..OtherHistory::default() });
+        witnesses::ask_soon(transport);
+    }
+    is_heard
 }
 
 /// Checks a member that has answered at `url`. Returns false, and excludes it, if it has run in another history.
@@ -46,7 +69,6 @@ pub(super) async fn check(transport: &Transport, remote: &Remote, url: &str) -> 
     if is_unchecked(transport, remote)
         && witnesses::fetch_own_cluster(transport, url).await?.has_run(remote.id).is_some()
         && remains(transport, || is_unchecked(transport, remote)).await
-        && !has_own_keys(transport, remote).await
     {
         other_histories::exclude(transport, remote, url, OtherHistory::default());
         return Ok(false);
@@ -71,28 +93,4 @@ async fn remains(transport: &Transport, is_suspect: impl Fn() -> bool) -> bool {
         witnesses::ask(transport).await;
     }
     is_suspect()
-}
-
-/// Whether the peer has the keys of this member, among them a write of this history. That is the last evidence if the
-/// witnesses are down, and the peer is needed for a quorum. Hashing is slow, so each revision is compared once.
-async fn has_own_keys(transport: &Transport, remote: &Remote) -> bool {
-    let card = transport.card();
-    let revision = card.lineage.revision;
-    if card.has_leader || !card.lineage.has_changed_keys() || remote.compared.load(Ordering::Relaxed) == revision {
-        return false;
-    }
-    let fetch = hashes::fetch_as_it_is(transport, remote, revision);
-    let Ok(Some(answer)) = tokio::time::timeout(transport.timeouts.snapshot, fetch).await else { return false };
-    let is_equal = match answer {
-        PeerHash::Hash(peer) => {
-            let local = transport.local.clone();
-            let own = tokio::task::spawn_blocking(move || local.hash_kv(revision)).await;
-            own.is_ok_and(|own| own.is_ok_and(|own| own.hash == peer.hash))
-        }
-        PeerHash::FutureRevision | PeerHash::Compacted => false,
-    };
-    if !is_equal {
-        remote.compared.store(revision, Ordering::Relaxed);
-    }
-    is_equal
 }

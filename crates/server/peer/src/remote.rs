@@ -10,7 +10,7 @@
 //! Sending never blocks. Without a stream, a message uses the pipeline. If its queue is full, it is dropped and raft is
 //! notified.
 
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -72,8 +72,6 @@ pub(super) struct Remote {
     pub is_sending_snapshot: AtomicBool,
     /// The peer has passed [`overdue::check`](super::overdue::check).
     pub is_checked: AtomicBool,
-    /// The last revision at which that check has found other keys, or 0.
-    pub compared: AtomicI64,
     /// The peer's hash chain is not requested before this time.
     pub no_chain_until: Mutex<Option<Instant>>,
     /// Idle connections for requests.
@@ -132,7 +130,6 @@ impl Remote {
             refusals: Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             is_sending_snapshot: AtomicBool::new(false),
             is_checked: AtomicBool::new(false),
-            compared: AtomicI64::new(0),
             no_chain_until: Mutex::new(None),
             idle_connections: Mutex::new(Vec::new()),
             counters: Counters::default(),

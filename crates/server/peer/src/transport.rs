@@ -19,6 +19,14 @@ use net::Dialer;
 use syntax::hex;
 use telemetry::logging::throttle::Throttle;
 
+/// A round of questions to the witnesses.
+#[derive(Clone, Copy)]
+pub(super) struct Round {
+    pub began: tokio::time::Instant,
+    /// Whether a majority of the voters has answered, this member included.
+    pub has_quorum: bool,
+}
+
 /// The state behind `Peers`.
 pub(super) struct Transport {
     pub identity: Identity,
@@ -35,8 +43,10 @@ pub(super) struct Transport {
     pub sender_filter: SenderFilter,
     pub strangers: Strangers,
     pub testimony: Mutex<Testimony>,
-    /// When the last round of questions to the witnesses began. It is locked during a round.
-    pub witnesses_asked: tokio::sync::Mutex<Option<tokio::time::Instant>>,
+    /// It is locked during a round.
+    pub last_round: tokio::sync::Mutex<Option<Round>>,
+    /// Whether the unlisted senders without a card that were in doubt are heard.
+    pub verdicts: Mutex<BTreeMap<u64, bool>>,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
     /// The connections that the peer listeners have rejected.

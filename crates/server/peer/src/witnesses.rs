@@ -2,8 +2,9 @@
 
 use super::membership::{Cluster, FetchError, fetch_cluster};
 use super::remote::lock;
-use super::transport::Transport;
+use super::transport::{Round, Transport};
 use futures_util::future::join_all;
+use proto::etcdserverpb::Member;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,31 +12,44 @@ use tokio::time::Instant;
 /// The time between two rounds. A refused peer calls much more often, and anyone can call.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// Whether a majority of the voters has answered in the last round.
+pub(super) async fn have_quorum(transport: &Transport) -> bool {
+    transport.last_round.lock().await.is_some_and(|round| round.has_quorum)
+}
+
 /// Returns after a round that began after this call. Callers that wait at the same time share one.
 pub(super) async fn ask(transport: &Transport) {
     let called = Instant::now();
-    let mut last = transport.witnesses_asked.lock().await;
-    if let Some(last) = *last {
-        if last > called {
+    let mut last = transport.last_round.lock().await;
+    if let Some(Round { began, .. }) = *last {
+        if began > called {
             return;
         }
-        tokio::time::sleep_until(last + PAUSE).await;
+        tokio::time::sleep_until(began + PAUSE).await;
     }
-    *last = Some(Instant::now());
-    let members = transport.local.members();
-    let is_witness = |id| id != transport.identity.member_id && !transport.strangers.excludes(id);
-    let witnesses = members.iter().filter(|member| !member.client_urls.is_empty() && is_witness(member.id));
-    let urls = witnesses.flat_map(|member| &member.peer_urls);
-    let lists = join_all(urls.map(|url| fetch_own_cluster(transport, url))).await;
+    let (began, members) = (Instant::now(), transport.local.members());
+    let answered = join_all(members.iter().map(|member| hear(transport, member))).await;
+    let voters = || members.iter().zip(&answered).filter(|(member, _)| !member.is_learner);
+    let has_quorum = 2 * voters().filter(|(_, has_answered)| **has_answered).count() > voters().count();
+    *last = Some(Round { began, has_quorum });
+}
+
+/// Records what a member knows. Returns whether it is this one, or a witness that has answered.
+async fn hear(transport: &Transport, member: &Member) -> bool {
+    if member.id == transport.identity.member_id {
+        return true;
+    }
+    if member.client_urls.is_empty() || transport.strangers.excludes(member.id) {
+        return false;
+    }
+    let lists = join_all(member.peer_urls.iter().map(|url| fetch_own_cluster(transport, url))).await;
     let own = transport.local.card();
-    for list in lists.iter().flatten() {
-        lock(&transport.testimony).record(&own, &list.members, list.card.as_ref());
-    }
+    lists.iter().flatten().any(|list| lock(&transport.testimony).record(&own, &list.members, list.card.as_ref()))
 }
 
 /// Begins a round in the background, unless one is in progress.
 pub(super) fn ask_soon(transport: &Arc<Transport>) {
-    if transport.witnesses_asked.try_lock().is_ok() {
+    if transport.last_round.try_lock().is_ok() {
         let asking = transport.clone();
         transport.runtimes.links.spawn(os::threads::guarded(async move { ask(&asking).await }));
     }

@@ -20,14 +20,16 @@ pub struct Testimony {
 
 impl Testimony {
     /// Records the member list and the card of a witness: a member that has run according to this member's own roster.
-    pub fn record(&mut self, own: &Card, listed: &[Member], card: Option<&Card>) {
+    /// Returns false if it has another history.
+    pub fn record(&mut self, own: &Card, listed: &[Member], card: Option<&Card>) -> bool {
         if card.is_some_and(|card| matches!(own.relation(card), Relation::Apart { .. })) {
-            return;
+            return false;
         }
         self.listed.extend(listed.iter().map(|member| member.id));
         self.ran.extend(listed.iter().filter(|member| member.has_run()).map(|member| member.id));
         self.is_mixed |=
             card.is_some_and(|card| own.lineage.is_ancestor_of(&card.lineage) && !card.lineage.is_native());
+        true
     }
 
     /// Whether a witness has listed this member.

@@ -275,7 +275,7 @@ mod with_etcd {
         write(&cluster.members[1], "old", 3).await;
         cluster.members[1].terminate().await;
 
-        // With two voters, the first member cannot know by itself that it has missed no addition.
+        // It begins anew with another second member. A single voter would refuse every stranger anyway.
         let mut anew = Cluster::plan(TITLE, 1, &ELECTIONS);
         wipe(&mut cluster.members[0]);
         cluster.members[0].start();
@@ -318,20 +318,28 @@ mod with_etcd {
     }
 
     #[tokio::test]
-    async fn equal_keys_admit_a_member_of_etcd_if_no_witness_of_its_first_start_runs() {
-        let programs = vec![testkit::our_program(), testkit::our_program(), testkit::etcd_3_7("etcd")];
-        let mut cluster = Cluster::plan_of("histories-no-witness", programs, &ELECTIONS);
-        cluster.members[..2].iter_mut().for_each(Member::start);
-        for member in [1, 0] {
+    async fn a_member_follows_the_member_of_etcd_that_has_replaced_its_witness() {
+        let mut programs = vec![testkit::our_program(); 3];
+        programs.push(testkit::etcd_3_7("etcd"));
+        let flags = [&ELECTIONS[..], &["--strict-reconfig-check=false"]].concat();
+        let mut cluster = Cluster::plan_of("histories-no-witness", programs, &flags);
+        cluster.start_first(3).await;
+        for member in [0, 1, 2] {
             write(&cluster.members[member], "early", 1).await;
         }
-        cluster.members[0].terminate().await;
+        cluster.make_leader(0).await;
+        cluster.members[2].terminate().await;
+        let (client, replaced) = (cluster.members[0].client(), cluster.id(1).await);
+        client.member_add(vec![cluster.members[3].peer_url()]).await.expect("it is added");
+        cluster.members[3].start();
+        write(&cluster.members[3], "late", 1).await;
+        until("it is removed", async || client.member_remove(replaced).await.ok()).await;
+        write(&cluster.members[3], "late", 2).await;
+        cluster.members[..2].iter_mut().for_each(Member::kill);
+
         cluster.members[2].start();
-        write(&cluster.members[2], "late", 1).await;
-        cluster.members[1].kill();
-        cluster.members[0].start();
-        write(&cluster.members[0], "last", 1).await;
-        assert_eq!(stored(&cluster.members[0], "late").await, 1);
+        write(&cluster.members[2], "last", 1).await;
+        assert_eq!(stored(&cluster.members[2], "late").await, 2);
     }
 
     /// The leader is the only source of the entry that shows its first start.
