@@ -124,6 +124,7 @@ impl Peers {
             sender_filter: SenderFilter::default(),
             strangers: Default::default(),
             last_round: tokio::sync::Mutex::default(),
+            has_quorum_of_witnesses: Default::default(),
             verdicts: std::sync::Mutex::default(),
             testimony: std::sync::Mutex::default(),
             refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),

@@ -44,23 +44,22 @@ async fn hears_unlisted(transport: &Arc<Transport>, id: u64, peer_urls: Vec<Stri
     if peer_urls.is_empty() || !is_suspect() {
         return true;
     }
-    // A verdict stays. A refusal must outlast the failure of a witness, and a leader's messages must not wait each time.
-    let known = lock(&transport.verdicts).get(&id).copied();
-    let is_heard = match known {
-        Some(is_heard) => is_heard,
-        None => {
-            let is_heard = !(remains(transport, is_suspect).await && witnesses::have_quorum(transport).await);
-            let mut verdicts = lock(&transport.verdicts);
-            if verdicts.len() >= UNLISTED_MAX {
-                verdicts.pop_last();
-            }
-            *verdicts.entry(id).or_insert(is_heard)
-        }
-    };
+    // Only its first request waits for the witnesses, because it may be the leader.
+    let earlier = lock(&transport.verdicts).get(&id).copied();
+    if earlier.is_none() && !remains(transport, is_suspect).await {
+        return true;
+    }
+    // A refusal must outlast the failure of a witness. It ends when one of them lists the sender.
+    let is_heard = earlier != Some(false) && !witnesses::have_quorum(transport);
+    let mut verdicts = lock(&transport.verdicts);
+    verdicts.insert(id, is_heard);
+    if verdicts.len() > UNLISTED_MAX {
+        verdicts.pop_last();
+    }
     if !is_heard {
         transport.strangers.record_caller(OtherHistory { id, peer_urls, ..OtherHistory::default() });
-        witnesses::ask_soon(transport);
     }
+    witnesses::ask_soon(transport);
     is_heard
 }
 

@@ -1,6 +1,7 @@
 //! The state that all tasks of the peer transport share, and the delivery of received messages to raft.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
@@ -19,14 +20,6 @@ use net::Dialer;
 use syntax::hex;
 use telemetry::logging::throttle::Throttle;
 
-/// A round of questions to the witnesses.
-#[derive(Clone, Copy)]
-pub(super) struct Round {
-    pub began: tokio::time::Instant,
-    /// Whether a majority of the voters has answered, this member included.
-    pub has_quorum: bool,
-}
-
 /// The state behind `Peers`.
 pub(super) struct Transport {
     pub identity: Identity,
@@ -43,8 +36,9 @@ pub(super) struct Transport {
     pub sender_filter: SenderFilter,
     pub strangers: Strangers,
     pub testimony: Mutex<Testimony>,
-    /// It is locked during a round.
-    pub last_round: tokio::sync::Mutex<Option<Round>>,
+    /// When the last round of questions to the witnesses began. It is locked during a round.
+    pub last_round: tokio::sync::Mutex<Option<tokio::time::Instant>>,
+    pub has_quorum_of_witnesses: AtomicBool,
     /// Whether the unlisted senders without a card that were in doubt are heard.
     pub verdicts: Mutex<BTreeMap<u64, bool>>,
     /// Rate-limits the log lines about refused peers.

@@ -2,10 +2,11 @@
 
 use super::membership::{Cluster, FetchError, fetch_cluster};
 use super::remote::lock;
-use super::transport::{Round, Transport};
+use super::transport::Transport;
 use futures_util::future::join_all;
 use proto::etcdserverpb::Member;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -13,29 +14,31 @@ use tokio::time::Instant;
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Whether a majority of the voters has answered in the last round.
-pub(super) async fn have_quorum(transport: &Transport) -> bool {
-    transport.last_round.lock().await.is_some_and(|round| round.has_quorum)
+pub(super) fn have_quorum(transport: &Transport) -> bool {
+    transport.has_quorum_of_witnesses.load(Ordering::Relaxed)
 }
 
 /// Returns after a round that began after this call. Callers that wait at the same time share one.
 pub(super) async fn ask(transport: &Transport) {
     let called = Instant::now();
     let mut last = transport.last_round.lock().await;
-    if let Some(Round { began, .. }) = *last {
+    if let Some(began) = *last {
         if began > called {
             return;
         }
         tokio::time::sleep_until(began + PAUSE).await;
     }
     let (began, members) = (Instant::now(), transport.local.members());
-    let answered = join_all(members.iter().map(|member| hear(transport, member))).await;
+    let answered = join_all(members.iter().map(|member| hear(transport, member, &members))).await;
     let voters = || members.iter().zip(&answered).filter(|(member, _)| !member.is_learner);
     let has_quorum = 2 * voters().filter(|(_, has_answered)| **has_answered).count() > voters().count();
-    *last = Some(Round { began, has_quorum });
+    transport.has_quorum_of_witnesses.store(has_quorum, Ordering::Relaxed);
+    *last = Some(began);
 }
 
-/// Records what a member knows. Returns whether it is this one, or a witness that has answered.
-async fn hear(transport: &Transport, member: &Member) -> bool {
+/// Records what a member knows. Returns whether it is this one, or a witness that knows no other members than these.
+/// A majority of an outdated list may be no quorum.
+async fn hear(transport: &Transport, member: &Member, members: &[Member]) -> bool {
     if member.id == transport.identity.member_id {
         return true;
     }
@@ -44,7 +47,11 @@ async fn hear(transport: &Transport, member: &Member) -> bool {
     }
     let lists = join_all(member.peer_urls.iter().map(|url| fetch_own_cluster(transport, url))).await;
     let own = transport.local.card();
-    lists.iter().flatten().any(|list| lock(&transport.testimony).record(&own, &list.members, list.card.as_ref()))
+    let is_known = |id| transport.local.is_removed(id) || members.iter().any(|member| member.id == id);
+    lists.iter().flatten().any(|list| {
+        lock(&transport.testimony).record(&own, &list.members, list.card.as_ref())
+            && list.members.iter().all(|listed| is_known(listed.id))
+    })
 }
 
 /// Begins a round in the background, unless one is in progress.
