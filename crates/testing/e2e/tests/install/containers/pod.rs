@@ -23,6 +23,13 @@ impl<'a> Pod<'a> {
     ///
     /// `number` is the last byte of the address. The container has no /etc/hosts, so only DNS resolves names.
     pub fn start(image: &'a Image, definition: &'a Value, node: &Host, number: u8) -> Pod<'a> {
+        let pod = Pod::launch(image, definition, node, number);
+        pod.await_startup(node);
+        pod
+    }
+
+    /// Like [`Pod::start`], but does not wait.
+    pub fn launch(image: &'a Image, definition: &'a Value, node: &Host, number: u8) -> Pod<'a> {
         let host = node.attach(number);
         let resolver = image.path(&format!("resolv-{number}.conf"));
         fs::write(&resolver, resolv_conf(node, NAMESPACE)).unwrap();
@@ -32,10 +39,13 @@ impl<'a> Pod<'a> {
         let mut options = kubelet::options(definition, claim);
         options.mounts.push((resolver, "/etc/resolv.conf".to_owned()));
         let container = image.start(&options, &host);
-        if kubelet::container(definition)["startupProbe"].is_object() {
-            poll(|| kubelet::probe(definition, "startupProbe", node, &host), |status| *status == 200);
-        }
         Pod { definition, container, host }
+    }
+
+    pub fn await_startup(&self, node: &Host) {
+        if kubelet::container(self.definition)["startupProbe"].is_object() {
+            poll(|| kubelet::probe(self.definition, "startupProbe", node, &self.host), |status| *status == 200);
+        }
     }
 
     /// Kills the container, and deletes its volumes.

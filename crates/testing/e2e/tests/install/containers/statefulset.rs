@@ -67,8 +67,10 @@ fn a_pod_that_has_lost_its_volume_is_replaced() {
         kubelet::container(definition)["envFrom"],
         json!([{"configMapRef": {"name": "etcd", "optional": true}}])
     );
-    let new = Pod::start(&image, definition, &node, 20);
+    // A rejoin needs the pod to answer at its name. With `publishNotReadyAddresses`, the record waits for no probe.
+    let new = Pod::launch(&image, definition, &node, 20);
     dns.publish(&new.full_name(), new.host.address);
+    new.await_startup(&node);
     await_ready(definition, &node, &new.host);
     assert_eq!(get(&new.container, "before"), "1");
     let members = || survivor.retry(&["etcdctl", "member", "list"]);
