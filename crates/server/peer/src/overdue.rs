@@ -8,7 +8,6 @@
 //! Equal keys are no evidence of one history. A restored cluster repeats the expiry of a lease at the same revision, and a
 //! new one the writes of a set-up script.
 
-use super::links::UNLISTED_MAX;
 use super::membership::FetchError;
 use super::remote::{Remote, lock};
 use super::transport::Transport;
@@ -19,6 +18,8 @@ use std::sync::atomic::Ordering;
 
 /// The witnesses may not have applied the peer's start when they are first asked.
 const ROUNDS: usize = 2;
+/// Anyone can call under any id.
+const VERDICTS_MAX: usize = 64;
 
 /// Whether to read a request without a card. It waits for the check, because etcd repeats a dropped proposal only after
 /// seconds. `peer_urls` are those that the sender names.
@@ -53,7 +54,7 @@ async fn hears_unlisted(transport: &Arc<Transport>, id: u64, peer_urls: Vec<Stri
     let is_heard = earlier != Some(false) && !witnesses::have_quorum(transport);
     let mut verdicts = lock(&transport.verdicts);
     verdicts.insert(id, is_heard);
-    if verdicts.len() > UNLISTED_MAX {
+    if verdicts.len() > VERDICTS_MAX {
         verdicts.pop_last();
     }
     if !is_heard {
