@@ -95,7 +95,7 @@ impl Check {
         needed.into_iter().filter(|peer| self.needs_all && !has_confirmed(peer)).collect()
     }
 
-    /// A peer that holds a restored backup, if this member would begin an empty cluster beside it. Nobody has run in a
+    /// A peer that holds a restored backup, if this member would begin an empty cluster beside it. No member has run in a
     /// restored cluster yet, so its list alone looks like that of an empty peer.
     pub fn restored_peer(&self) -> Option<MemberId> {
         let is_restored = |answer: &Answer| matches!(answer, Answer::NeverRan { is_restored: true, .. });
