@@ -55,6 +55,7 @@ pub struct Client {
     timeout: Option<Duration>,
     require_leader: bool,
     allows_batches: bool,
+    resumes_watches: bool,
 }
 
 #[derive(Debug)]
@@ -88,6 +89,7 @@ impl Client {
             timeout: config.timeout,
             require_leader: config.require_leader,
             allows_batches: false,
+            resumes_watches: false,
             shared: Arc::new(Shared { config, endpoints, login }),
         })
     }
@@ -154,6 +156,13 @@ impl Client {
     /// less for a busy watch. etcd ignores it.
     pub fn with_watch_batches(mut self) -> Self {
         self.allows_batches = true;
+        self
+    }
+
+    /// Tells members of Quorate that the program reopens a [`WatchStream`](crate::WatchStream) that fails. A member that
+    /// falls behind then ends it, so that it can continue at another one. [`Client::watch`] always does this.
+    pub fn with_resumed_watches(mut self) -> Self {
+        self.resumes_watches = true;
         self
     }
 
@@ -304,6 +313,9 @@ impl Client {
         }
         if self.allows_batches {
             metadata.insert("quorate-watch-batches", MetadataValue::from_static("true"));
+        }
+        if self.resumes_watches {
+            metadata.insert("quorate-watch-resumes", MetadataValue::from_static("true"));
         }
         if let Some(token) = token {
             metadata.insert("token", token.clone());

@@ -36,7 +36,7 @@ impl Connector {
     pub fn new(endpoint: &str, tls: Option<&Tls>, timeout: Duration) -> Result<Connector> {
         let address = Address::of(endpoint)?;
         let is_tls = address.is_tls.unwrap_or(tls.is_some());
-        let tls = is_tls.then(|| dial::tls(tls.unwrap_or(&Tls::default()), "http/1.1")).transpose()?;
+        let tls = is_tls.then(|| dial::tls(tls.unwrap_or(&Tls::default()), &["http/1.1"])).transpose()?;
         let config = Config { connect_timeout: timeout, ..Config::to([endpoint]) };
         Ok(Connector { dialer: Dialer::new(&config, endpoint, address, tls)?, timeout })
     }

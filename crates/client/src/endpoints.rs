@@ -30,8 +30,8 @@ use crate::dial::{self, Dialer};
 use crate::error::{Error, Result, Status, Trouble, connection_error, is_stream_refused, not_ready};
 use crate::pool::Pool;
 
-/// The ALPN name of HTTP/2.
-const HTTP_2: &str = "h2";
+/// The ALPN names of HTTP/2, and of a client that a member without a quorum answers.
+const HTTP_2: &[&str] = &["h2", tls::DIAGNOSIS];
 
 /// The reason reported for an endpoint that did not respond before the deadline.
 const NO_ANSWER: &str = "no answer in time";

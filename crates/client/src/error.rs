@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use proto::status::{CODE_NAMES, NO_CONNECTION, STALLED, STARTING};
+use proto::status::{CODE_NAMES, LEADERLESS, NO_CONNECTION, STALLED, STARTING};
 use tokio::time::Instant;
 pub use tonic::Code;
 
@@ -156,7 +156,7 @@ pub(crate) fn reported_unprocessed(status: &tonic::Status) -> Option<bool> {
 /// The reason, if a member that is not ready has refused the call without processing it.
 pub(crate) fn not_ready(status: &tonic::Status) -> Option<&str> {
     match (status.code(), status.message()) {
-        (Code::Unavailable, reason @ (STARTING | STALLED)) => Some(reason),
+        (Code::Unavailable, reason @ (STARTING | STALLED | LEADERLESS)) => Some(reason),
         (Code::Unavailable, NO_CONNECTION) => Some("etcdserver: member is not ready"),
         _ => None,
     }

@@ -1,6 +1,6 @@
 //! The kinds of errors. etcd's gRPC codes are ambiguous, so most kinds are derived from the message.
 
-use proto::status::{MEMORY_EXHAUSTED, NO_CONNECTION, STALLED, STARTING};
+use proto::status::{LEADERLESS, MEMORY_EXHAUSTED, NO_CONNECTION, STALLED, STARTING};
 use tonic::Code;
 
 use crate::transport::HTTP_ERROR;
@@ -108,7 +108,7 @@ impl ErrorKind {
         known(message).unwrap_or(match (code, message) {
             (_, SESSION_LOST) => Self::SessionLost,
             (_, LEADERSHIP_LOST) => Self::LeadershipLost,
-            (Code::Unavailable, STARTING | STALLED | NO_CONNECTION) => Self::NotReady,
+            (Code::Unavailable, STARTING | STALLED | LEADERLESS | NO_CONNECTION) => Self::NotReady,
             _ if message.strip_prefix(HTTP_ERROR).is_some_and(|status| status.starts_with(": 5")) => Self::Unavailable,
             (Code::DeadlineExceeded, _) | (_, "context deadline exceeded") => Self::Timeout,
             _ if message.starts_with("etcdserver: request timed out") => Self::Timeout,

@@ -55,7 +55,7 @@ impl Client {
         let host = address.authority();
         let tls = match (&config.tls, address.is_tls) {
             (_, Some(false)) | (None, None) => None,
-            (settings, _) => Some(dial::tls(&settings.clone().unwrap_or_default(), "http/1.1")?),
+            (settings, _) => Some(dial::tls(&settings.clone().unwrap_or_default(), &["http/1.1"])?),
         };
         let dialer = Dialer::new(config, endpoint, address, tls)?;
         let connect_deadline = Instant::now() + config.connect_timeout;

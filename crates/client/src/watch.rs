@@ -64,7 +64,7 @@ impl Client {
     /// Creates a watch that reconnects. Nothing is sent before [`Watcher::next`] is called.
     pub fn watch(&self, create: WatchCreateRequest) -> Watcher {
         Watcher {
-            client: self.clone(),
+            client: self.clone().with_resumed_watches(),
             create,
             overlap_from: None,
             stream: None,

@@ -34,7 +34,7 @@ impl Bound {
             Some(secured) if self.is_plain => TlsMode::Both(secured),
             Some(secured) => TlsMode::Tls(secured),
         };
-        Endpoint { listener: self.listener, tls_mode: transport, audit: audit.cloned() }
+        Endpoint { listener: self.listener, tls_mode: transport, audit: audit.cloned(), is_hidden: None }
     }
 }
 

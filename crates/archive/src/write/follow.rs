@@ -149,7 +149,8 @@ pub async fn follow(
         recording.is_etcd = !client.is_quorate().await.unwrap_or(false);
         let fragment = recording.needs_fragments || !recording.is_etcd;
         let create = WatchCreateRequest { key, range_end, start_revision, fragment, ..Default::default() };
-        let stream = timeout(context.settings.request_timeout, client.watch_stream(create)).await;
+        let resuming = client.clone().with_resumed_watches();
+        let stream = timeout(context.settings.request_timeout, resuming.watch_stream(create)).await;
         Ok((stream.map_err(|_| client::Error::Deadline { troubles: client.troubles() })??, recording))
     });
     let (mut stream, recording) = match opened.await.unwrap_or(Err(End::Stopped(behind_at))) {

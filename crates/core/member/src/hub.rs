@@ -32,6 +32,7 @@ mod long;
 mod matching;
 mod permission;
 mod response;
+mod resume;
 mod select;
 #[cfg(test)]
 mod tests;
@@ -135,6 +136,8 @@ pub struct Hub<D: Disk> {
     ahead: BTreeSet<WatcherId>,
     /// Watchers by the time of their next progress notification.
     progress_timers: BTreeSet<(Millis, WatcherId)>,
+    /// All of them can resume after a compaction of this revision.
+    announced_compaction: i64,
     out: Vec<(StreamId, Response)>,
     /// The position and the size of a batched stream's last response in `out`, if more events may be added to it.
     open_batches: BTreeMap<StreamId, (usize, usize)>,
@@ -172,6 +175,8 @@ struct Stream {
     until_last_long: usize,
     watchers: usize,
     watcher_bytes: usize,
+    /// The revision of the last answer to a progress request, which applies to all its watchers.
+    progress: i64,
     turn: Turn,
     /// See [`Hub::batch`].
     is_batched: bool,
@@ -215,6 +220,7 @@ impl<D: Disk> Hub<D> {
             ready: VecDeque::new(),
             ahead: BTreeSet::new(),
             progress_timers: BTreeSet::new(),
+            announced_compaction: 0,
             out: Vec::new(),
             open_batches: BTreeMap::new(),
             sources: Vec::new(),
@@ -305,6 +311,7 @@ impl<D: Disk> Hub<D> {
             key,
             end,
             cursor,
+            resumes_at: if request.start_revision == 0 { current } else { cursor },
             scans_until: 0,
             previous: request.prev_kv,
             fragment: request.fragment,
@@ -367,6 +374,7 @@ impl<D: Disk> Hub<D> {
             }
             self.ahead.remove(&id);
         }
+        self.streams.get_mut(&stream).expect("it was found above").progress = self.sent_revision;
         self.send(stream, Response { watch_id: -1, revision: self.sent_revision, ..Response::default() });
     }
 
@@ -379,13 +387,16 @@ impl<D: Disk> Hub<D> {
             // Hub's View already contains these changes. Watchers read them from its history.
             return Ok(());
         }
-        let follows = !self.lags();
+        let (follows, has_compacted) = (!self.lags(), view.compacted() > self.view.compacted());
         self.set_view(view);
         if follows {
             for change in changes {
                 self.notify_synced(change)?;
             }
             self.sent_revision = self.view.revision();
+            if has_compacted {
+                self.announce_compaction();
+            }
         }
         Ok(())
     }
@@ -452,7 +463,7 @@ impl<D: Disk> Hub<D> {
     /// Advances the time and sends the progress notifications that are due.
     pub fn tick(&mut self, now: Millis) {
         self.now = now;
-        let sent_revision = self.sent_revision;
+        self.announce_compaction();
         while let Some(&(due, id)) = self.progress_timers.first() {
             if due > now {
                 break;
@@ -460,16 +471,10 @@ impl<D: Disk> Hub<D> {
             self.progress_timers.remove(&(due, id));
             let next = self.next_progress_time(id);
             self.progress_timers.insert((next, id));
-            let behind = self.behind.contains(&id);
             let watcher = self.watchers.get_mut(&id).expect("a scheduled notification has a watcher");
             watcher.progress_due = Some(next);
-            let quiet = !std::mem::take(&mut watcher.sent_since_progress);
-            // Notifications do not accumulate for a stream that is not read.
-            let state = &self.streams[&id.0];
-            let is_read = state.in_flight < limits::WATCH_RESPONSES_MAX + state.watchers;
-            if quiet && is_read && !behind && watcher.cursor <= sent_revision + 1 {
-                let (stream, watch_id) = id;
-                self.send(stream, Response { watch_id, revision: sent_revision, ..Response::default() });
+            if !std::mem::take(&mut watcher.sent_since_progress) {
+                self.notify_progress(id);
             }
         }
     }

@@ -121,7 +121,8 @@ pub async fn run(matches: &ArgMatches, mut signals: Signals) -> Result<SignalKin
     let listener = Listener::Tcp(common::listen(matches, &endpoints).await?);
     let (acceptor, for_metrics) = security::acceptors(matches, protocol)?.unzip();
     let metrics = metrics_endpoint(matches, for_metrics).await?;
-    let clients = Endpoint { listener, tls_mode: acceptor.map_or(TlsMode::Plain, TlsMode::Tls), audit: None };
+    let clients =
+        Endpoint { listener, tls_mode: acceptor.map_or(TlsMode::Plain, TlsMode::Tls), audit: None, is_hidden: None };
     let address = LISTEN_ADDR.value(matches);
     tracing::info!(address, endpoints = ?client.endpoints(), "listening for gRPC proxy client requests");
     if !ADVERTISE_CLIENT_URL.is_given(matches) && settings.registration.address != address {
@@ -237,5 +238,5 @@ async fn metrics_endpoint(matches: &ArgMatches, acceptor: Option<TlsAcceptor>) -
     let listener =
         Listener::Tcp(bind::port(&url, bind::Options::default()).await.map_err(|error| failed(&error.to_string()))?);
     tracing::info!(address, "gRPC proxy listening for metrics");
-    Ok(Some(Endpoint { listener, tls_mode, audit: None }))
+    Ok(Some(Endpoint { listener, tls_mode, audit: None, is_hidden: None }))
 }

@@ -359,7 +359,8 @@ async fn earlier_run_detected(
 }
 
 /// Publishes this member, then serves clients. Returns only on failure, with the reason. Earlier connections wait in
-/// the accept queue, so clients use their other endpoints. A restarted member that finds no quorum accepts them.
+/// the accept queue, so clients use their other endpoints. A restarted member that finds no quorum accepts them for
+/// diagnosis, as does the successor of a lost member until it votes.
 async fn serve_clients(
     config: &Config,
     disk: &OsDisk,
@@ -390,22 +391,35 @@ async fn serve_clients(
         () = tasks::await_missing_quorum(handle, running.committed_at_start),
             if !running.has_unconfirmed_restriction => true,
     };
-    handle.set_starting(lacks_quorum);
+    let is_starting = lacks_quorum || tasks::awaits_promotion(handle);
+    handle.set_starting(is_starting);
+    let is_hidden = watch::Sender::new(is_starting && !config.serve_grpc_without_quorum);
     let (mut serving, mut announcements) = (tokio::task::JoinSet::new(), Vec::new());
     for (bound, protocols) in listeners {
         announcements.push(lifecycle_log::serving_clients(&bound, protocols));
-        let endpoint = bound.endpoint(secured, handle.settings().audit.as_ref());
+        let mut endpoint = bound.endpoint(secured, handle.settings().audit.as_ref());
+        endpoint.is_hidden = (protocols == Protocols::All).then(|| is_hidden.subscribe());
         let serve = api::serve(endpoint, protocols, edge.clone(), handle.clone(), stopped.clone());
         serving.spawn(guarded(serve));
     }
     if lacks_quorum {
         tracing::warn!("no quorum since the restart; answering only status, serializable reads and snapshots");
         published.await;
+    }
+    let show = || {
         handle.set_starting(false);
+        is_hidden.send_replace(false);
+    };
+    // The process is ready without the promotion, which depends on the leader.
+    if !tasks::awaits_promotion(handle) {
+        tasks::await_promotion(handle).await;
+        show();
     }
     announcements.into_iter().for_each(|announce| announce());
     ready();
-    handle.interrupt_while_stalled().await;
+    tasks::await_promotion(handle).await;
+    show();
+    handle.track_diversions().await;
     std::future::pending().await
 }
 

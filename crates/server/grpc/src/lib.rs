@@ -39,7 +39,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 pub use answer::{Answer, LongMessage, Piece};
 pub use connection::serve_connection;
 pub use limits::Limits;
-pub use metadata::{Metadata, TraceContext, token};
+pub use metadata::{Agent, Metadata, TraceContext, token};
 pub use shared::total_unsent_bytes;
 pub use status::{Code, Status};
 pub use stream::{Inbound, Outbound};

@@ -25,6 +25,8 @@ pub(super) struct Headers<'a> {
     has_leader: Option<&'a [u8]>,
     watch_batches: Option<&'a [u8]>,
     client_api_version: Option<&'a [u8]>,
+    watch_resumes: Option<&'a [u8]>,
+    user_agent: Option<&'a [u8]>,
     traceparent: Option<&'a [u8]>,
     tracestate: Option<&'a [u8]>,
 }
@@ -46,6 +48,8 @@ impl<'a> Headers<'a> {
                 b"hasleader" => &mut headers.has_leader,
                 b"quorate-watch-batches" => &mut headers.watch_batches,
                 b"client-api-version" => &mut headers.client_api_version,
+                b"quorate-watch-resumes" => &mut headers.watch_resumes,
+                b"user-agent" => &mut headers.user_agent,
                 b"traceparent" => &mut headers.traceparent,
                 b"tracestate" => &mut headers.tracestate,
                 _ => continue,
@@ -104,12 +108,39 @@ pub struct Metadata {
     pub require_leader: bool,
     /// `quorate-watch-batches: true`: events may wait a few milliseconds, and revisions may share a response.
     pub allows_batches: bool,
+    /// `quorate-watch-resumes: true`: the client reopens a watch that fails.
+    pub resumes_watches: bool,
     /// `client-api-version`, not yet known to be UTF-8.
     pub client_api_version: Option<Bytes>,
+    /// The library that `user-agent` names.
+    pub agent: Agent,
     /// When the client stops waiting, on this machine's clock.
     pub deadline: Option<Instant>,
     /// The caller's trace, if the service [reads it](crate::Service::reads_trace_context).
     pub trace_context: Option<Box<TraceContext>>,
+}
+
+/// The library of a caller.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Agent {
+    /// The crate `client`.
+    Quorate,
+    /// One of the gRPC project, such as `grpc-java-netty/1.70.0`.
+    Grpc,
+    /// Any other, or none.
+    #[default]
+    Other,
+}
+
+impl Agent {
+    /// An application may put its own name first.
+    fn of(user_agent: &[u8]) -> Agent {
+        if user_agent.starts_with(b"quorate-client/") {
+            return Agent::Quorate;
+        }
+        let is_grpc = user_agent.split(|byte| *byte == b' ').any(|product| product.starts_with(b"grpc-"));
+        if is_grpc { Agent::Grpc } else { Agent::Other }
+    }
 }
 
 /// The headers of W3C Trace Context, not yet validated.
@@ -153,6 +184,8 @@ impl Metadata {
             require_leader: headers.has_leader == Some(b"true"),
             allows_batches: headers.watch_batches == Some(b"true"),
             client_api_version: headers.client_api_version.map(Bytes::copy_from_slice),
+            resumes_watches: headers.watch_resumes == Some(b"true"),
+            agent: headers.user_agent.map_or(Agent::Other, Agent::of),
             deadline,
             trace_context: None,
         })

@@ -8,6 +8,7 @@ use super::rejected::Rejections;
 use super::shutdown::shutdown_signal;
 use crate::connections::{Pool, Slot};
 use crate::edge::Edge;
+use crate::hidden;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,6 +33,8 @@ pub struct Endpoint {
     pub tls_mode: TlsMode,
     /// Records the connections that are refused because of TLS.
     pub audit: Option<telemetry::audit::Log>,
+    /// While this is true, gRPC libraries get no answer. Clients of HTTP/1 and Quorate's own are served.
+    pub is_hidden: Option<watch::Receiver<bool>>,
 }
 
 /// Accepts until `stopped` is true or its sender is dropped. `handshake_timeout` bounds protocol detection.
@@ -47,7 +50,7 @@ pub async fn accept<F, S>(
     F: Future<Output = S> + Send,
     S: Send,
 {
-    let Endpoint { listener, tls_mode, audit } = endpoint;
+    let Endpoint { listener, tls_mode, audit, is_hidden } = endpoint;
     let limit = if matches!(tls_mode, TlsMode::Plain) { UNDECIDED_MAX } else { UNDECIDED_TLS_MAX };
     let shared = Arc::new((tls_mode, Rejections::for_clients(audit)));
     let mut throttle = Throttle::new(WARNING_INTERVAL);
@@ -77,7 +80,13 @@ pub async fn accept<F, S>(
             () = &mut end => return,
         };
         let (serve, stopped, shared) = (serve.clone(), stopped.clone(), shared.clone());
-        let dispatched = edge.serve(socket, move |socket| async move {
+        let is_hidden = is_hidden.as_ref().filter(|is_hidden| *is_hidden.borrow()).cloned();
+        let dispatched = edge.serve(socket, move |mut socket| async move {
+            if let Some(is_hidden) = is_hidden {
+                let admitted = slot.unless_evicted(Box::pin(hidden::admit(socket, is_hidden)).as_mut()).await;
+                let Some(Some(admitted)) = admitted else { return };
+                socket = admitted;
+            }
             let (tls_mode, rejections): &(TlsMode, Rejections) = &shared;
             let detected = {
                 let detecting = pin!(tokio::time::timeout(handshake_timeout, detect(tls_mode, socket, rejections)));

@@ -15,6 +15,7 @@ pub mod connections;
 pub mod descriptors;
 mod dial;
 mod edge;
+mod hidden;
 pub mod http1;
 pub mod http_client;
 pub mod inline_poll;

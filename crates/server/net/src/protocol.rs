@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt, Interest};
 /// The part of the HTTP/2 preface that is compared.
 const HTTP2: &[u8] = b"PRI * HTTP/2.0";
 /// The first byte of a TLS handshake: the record type.
-const TLS: u8 = 0x16;
+pub(crate) const TLS: u8 = 0x16;
 
 /// Whether an endpoint accepts plain text, TLS or both.
 #[derive(Clone, Debug)]

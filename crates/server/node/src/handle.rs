@@ -81,7 +81,9 @@ pub struct Parts {
     pub stopping: Arc<AtomicBool>,
     /// See [`Handle::set_starting`].
     pub is_starting: AtomicBool,
-    pub starting_changed: tokio::sync::Notify,
+    /// When the leader was lost, once that has outlasted an election.
+    pub leaderless_since: Mutex<Option<tokio::time::Instant>>,
+    pub diversion_changed: tokio::sync::Notify,
     /// When this member last observed the election of a leader.
     pub leader_elected: Arc<Mutex<Option<Instant>>>,
     /// Held by the request that raises the NOSPACE alarm.
@@ -273,7 +275,22 @@ impl Handle {
     /// # Errors
     /// If no quorum confirms the leader in time.
     pub async fn linearizable(&self) -> Result<(), Error> {
-        self.read_round(false).await
+        self.linearizable_unless_diverted(false).await
+    }
+
+    /// Like [`Handle::linearizable`]. If `gives_up`, because the client tries another member then, the start of a
+    /// [diversion](Handle::diversion) ends the wait.
+    ///
+    /// # Errors
+    /// As [`Handle::linearizable`], and with the diversion.
+    pub async fn linearizable_unless_diverted(&self, gives_up: bool) -> Result<(), Error> {
+        let started = Instant::now();
+        while !self.read_round(false, started).await? {
+            if let Some(diversion) = self.diversion().filter(|_| gives_up) {
+                return Err(diversion.into());
+            }
+        }
+        Ok(())
     }
 
     /// Confirms with a quorum that this member is the leader. Does not wait for entries to be applied.
@@ -281,14 +298,15 @@ impl Handle {
     /// # Errors
     /// As [`Handle::linearizable`], and as soon as this member is not the leader.
     pub(crate) async fn confirm_leader(&self) -> Result<(), Error> {
-        self.read_round(true).await
+        // A stalled leader is about to be replaced. The caller retries.
+        if self.read_round(true, Instant::now()).await? { Ok(()) } else { Err(Unavailable::NotLeader.into()) }
     }
 
-    async fn read_round(&self, as_leader: bool) -> Result<(), Error> {
+    /// Returns false if the start of a diversion has interrupted the round.
+    async fn read_round(&self, as_leader: bool, started: Instant) -> Result<bool, Error> {
         if self.0.fatal.is_halted() {
             return Err(Unavailable::Stopped.into());
         }
-        let started = Instant::now();
         let _span = traces::Span::in_scope("read_index");
         let reads = &self.0.waiters.reads;
         let (group, new_id) = reads.join(as_leader, || self.next_id());
@@ -306,7 +324,7 @@ impl Handle {
             result = tokio::time::timeout_at((started + request_timeout).into(), group.wait()).await;
         }
         match result {
-            Ok(Some(Ok(()))) => Ok(()),
+            Ok(Some(Ok(()))) => Ok(true),
             Ok(Some(Err(Rejection::TooMany))) => Err(Unavailable::TooManyRequests.into()),
             Ok(Some(Err(Rejection::NotLeader))) => Err(Unavailable::NotLeader.into()),
             Ok(Some(Err(Rejection::NotApplied))) | Err(_) if self.is_blocked_by_disk() => {
@@ -314,9 +332,8 @@ impl Handle {
             }
             Ok(Some(Err(Rejection::NotApplied))) => Err(Unavailable::TimeoutWaitApplied.into()),
             Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
-            // A stalled leader is about to be replaced. The caller retries.
-            Ok(None) if as_leader && !self.is_stopping() => Err(Unavailable::NotLeader.into()),
-            Ok(None) => Err(self.interruption().into()),
+            Ok(None) if self.is_stopping() || self.0.fatal.is_halted() => Err(Unavailable::Stopped.into()),
+            Ok(None) => Ok(false),
         }
     }
 
@@ -382,6 +399,9 @@ impl Handle {
     }
 
     fn timed_out(&self, started: Instant) -> Unavailable {
+        if self.outage() == Some(Unavailable::Stalled) {
+            return Unavailable::TimeoutStalled;
+        }
         let window = 2 * self.0.settings.election_timeout;
         timeout_reason(started, self.leader_elected(), window, self.was_connected(started))
     }

@@ -117,6 +117,7 @@ pub(crate) fn call(path: &'static str, metadata: &Metadata) -> Call {
         ("token", metadata.token.clone()),
         ("hasleader", metadata.require_leader.then(|| Bytes::from_static(b"true"))),
         ("client-api-version", metadata.client_api_version.clone()),
+        ("quorate-watch-resumes", metadata.resumes_watches.then(|| Bytes::from_static(b"true"))),
         ("traceparent", trace.map(|trace| trace.traceparent.clone().into())),
         ("tracestate", trace.filter(|trace| !trace.tracestate.is_empty()).map(|trace| trace.tracestate.clone().into())),
     ];

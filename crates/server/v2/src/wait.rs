@@ -271,7 +271,9 @@ impl Waiter {
         loop {
             let response = tokio::select! {
                 response = watch.next() => response,
-                _ = self.handle.stream_ends(false, true) => None,
+                _ = self.handle.stream_ends(false) => None,
+                // Clients of version 2 resume a wait at their next endpoint.
+                () = self.handle.until_outage(true) => None,
             };
             let response = response.ok_or(io::ErrorKind::ConnectionAborted)?;
             if response.canceled {

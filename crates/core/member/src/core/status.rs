@@ -49,6 +49,11 @@ pub struct Status {
 }
 
 impl Status {
+    /// Whether a leader is known and not silent.
+    pub fn has_live_leader(&self) -> bool {
+        self.leader != 0 && !self.leader_is_silent
+    }
+
     /// The current term, if this member is the leader. The lease driver must be notified when this changes.
     pub fn leader_term(&self) -> Option<Term> {
         (self.role == Role::Leader).then_some(self.term)

@@ -1,7 +1,7 @@
 //! Sends a revision to the synced watchers, and turns a watcher's events into responses.
 
 use super::select::{Selected, Selector};
-use super::{Hub, LongEvents, Response, StreamId, WatcherId};
+use super::{Delivered, Hub, LongEvents, Response, StreamId, WatcherId};
 use crate::{Fault, limits};
 use disk::Disk;
 use store::Events;
@@ -101,6 +101,11 @@ impl<D: Disk> Hub<D> {
         );
         watcher.cursor = last + 1;
         watcher.sent_since_progress = true;
+        watcher.resumes_at = match &selected {
+            Selected::Inline(events) if first < last => events.last().and_then(Delivered::revision).unwrap_or(first),
+            Selected::Inline(_) => first,
+            Selected::Long(span) => span.first.main,
+        } + 1;
         let (stream, watch_id) = id;
         let limit = if watcher.fragment { self.settings.fragment_bytes } else { usize::MAX };
         let base = Response { watch_id, revision: header_revision, ..Response::default() };

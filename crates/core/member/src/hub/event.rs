@@ -1,6 +1,7 @@
 //! An event as a watcher receives it.
 
 use bytes::Bytes;
+use store::reply::key_value::KeyValueRef;
 
 /// One event, with its key-values as encoded `mvccpb.KeyValue`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +33,10 @@ impl Delivered {
             store::EventKind::Delete => EventKind::Delete,
         };
         Delivered { kind, kv: event.kv.clone(), previous }
+    }
+
+    pub(super) fn revision(&self) -> Option<i64> {
+        KeyValueRef::decode(&self.kv).ok().map(|kv| kv.mod_revision)
     }
 
     pub(super) fn size_bytes(&self) -> usize {

@@ -3,7 +3,6 @@
 use super::event::{Delivered, begins_fragment};
 use super::long::LongEvents;
 use std::ops::RangeInclusive;
-use store::reply::key_value::KeyValueRef;
 
 /// One message to a watch stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,10 +35,9 @@ impl Response {
 
     /// The main revisions from the first event to the last, if there are events.
     pub fn revisions(&self) -> Option<RangeInclusive<i64>> {
-        let revision = |event: &Delivered| KeyValueRef::decode(&event.kv).ok().map(|kv| kv.mod_revision);
         match &self.long {
             Some(long) => Some(long.revision()..=long.last_revision()),
-            None => Some(revision(self.events.first()?)?..=revision(self.events.last()?)?),
+            None => Some(self.events.first()?.revision()?..=self.events.last()?.revision()?),
         }
     }
 

@@ -23,6 +23,9 @@ pub(super) struct Watcher {
     pub end: End,
     /// The next revision that this watcher must receive.
     pub cursor: i64,
+    /// Its client would open it again at this revision or a later one. The cursor also passes revisions without events,
+    /// of which the client knows nothing.
+    pub resumes_at: i64,
     /// Until its cursor reaches this revision, it reads all of history, because its keys change too often to skip much.
     pub scans_until: i64,
     pub previous: bool,

@@ -1,84 +1,83 @@
-//! Sends the calls of one connection to other members during an [outage](Handle::outage).
+//! Sends the calls of one connection to other members while this one [cannot serve](Handle::diversion).
 //!
-//! A call is refused here before it has any effect, in the form after which its client repeats it at the next endpoint
-//! (`docs/decisions/020-members-that-cannot-serve.md`). No other code may use these forms.
+//! A refusal helps only a client that tries again. For any other, it turns a wait into a failure. So there is one rule:
+//! an attempt is refused if its client will repeat it, and the last attempt waits as it would with etcd
+//! (`docs/decisions/020-members-that-cannot-serve.md`).
+//!
+//! A call is refused here before it has any effect. No other code may use these forms of refusal.
 
 use super::answer::{decode, decode_txn, status_of};
+use super::attempts::{Attempts, GAP_MAX, GAP_MIN, Refusals};
 use super::gate::Pending;
 use crate::client::Client;
 use bytes::Bytes;
-use grpc::{Code, Metadata, Status};
+use grpc::{Agent, Code, Metadata, Status};
 use node::access::{Access, Freshness};
 use node::{Handle, Unavailable};
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::methods::path;
 use proto::quoratepb::{SurveyRequest, UsageRequest};
 use proto::status::NO_CONNECTION;
-use std::collections::VecDeque;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 use store::check;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-/// How long a repeated call waits for the end of the outage. The pause grows, so that the 100 attempts of etcd's client
-/// last a minute.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// etcd's client waits 25 ms ± 10% between two attempts at its only endpoint.
-const GAP_MIN: Duration = Duration::from_millis(20);
-const GAP_MAX: Duration = Duration::from_millis(100);
-/// A deadline also identifies a call, so its attempts may be further apart, as on a slow network.
-const GAP_WITH_DEADLINE_MAX: Duration = Duration::from_millis(500);
 /// A client that repeats one call for this long has no other endpoint that serves it.
 const REPEATED_AFTER: Duration = Duration::from_millis(200);
-/// The deadlines of the attempts of one call differ by the jitter of the network.
-const DEADLINE_JITTER: Duration = Duration::from_millis(15);
-/// The calls of a connection whose attempts are tracked.
-const CALLS_MAX: usize = 32;
+/// How long its further attempts wait for the end of the outage. The pause grows, so that the 100 attempts of etcd's
+/// client last a minute.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// After refusals for this long, a client is told to reconnect, so that a load balancer can choose another member. A
 /// starting member does not know whether another one serves. It waits as long as gRPC does for a silent port.
 const STALLED_RECONNECT: Duration = Duration::from_secs(2);
 const STARTING_RECONNECT: Duration = Duration::from_secs(20);
+/// A stream that had no other endpoint looks for one again after this many election timeouts.
+const LAST_RESORT_TIMEOUTS: u32 = 5;
 
-/// The latest refusals of a connection.
-#[derive(Default)]
-pub(super) struct Failover {
-    unary: Mutex<VecDeque<Attempts>>,
-    stream: Mutex<Option<Instant>>,
-    first: OnceLock<Instant>,
+/// How often a client repeats a refused call, each time at its next endpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Retries {
+    /// etcd's Go client and the crate `client`. They also resume watches and renewals.
+    Often,
+    /// gRPC's own libraries, after REFUSED_STREAM.
+    Once,
+    Never,
 }
 
-/// What a member does with a call during an outage.
+impl Retries {
+    pub(super) fn of(metadata: &Metadata, client: &Client) -> Retries {
+        match metadata.agent {
+            _ if client.uses_gateway => Retries::Never,
+            _ if metadata.client_api_version.is_some() => Retries::Often,
+            // The gRPC proxy passes on the version of its caller, which may have none.
+            Agent::Quorate => Retries::Often,
+            Agent::Grpc => Retries::Once,
+            Agent::Other => Retries::Never,
+        }
+    }
+}
+
+/// What a member does with a call that no other member takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Treatment {
     Serve,
     /// Another member would give a better answer. The call is served once it has been repeated for this long.
     AsLastResort(Duration),
-    Refuse,
+    /// It cannot succeed before the outage ends.
+    Hold,
 }
 
-/// Consecutive attempts with the same request and deadline.
-#[derive(Clone, Copy)]
-struct Attempts {
-    hash: u64,
-    deadline: Option<Instant>,
-    first: Instant,
-    last: Instant,
-}
-
-impl Attempts {
-    fn continues_with(&self, next: &Attempts) -> bool {
-        let (has_same_deadline, gap_max) = match (self.deadline, next.deadline) {
-            (Some(one), Some(other)) => (one.max(other) - one.min(other) < DEADLINE_JITTER, GAP_WITH_DEADLINE_MAX),
-            (one, other) => (one == other, GAP_MAX),
-        };
-        self.hash == next.hash && has_same_deadline && next.first - self.last < gap_max
-    }
+/// The refusals of one connection.
+#[derive(Default)]
+pub(super) struct Failover {
+    refusals: Refusals,
+    first: OnceLock<Instant>,
 }
 
 impl Failover {
-    /// Refuses a call unless this member can serve it. `message` is `None` for a stream.
+    /// Refuses a call, or delays it, unless this member can serve it. `message` is `None` for a stream.
     pub(super) async fn check(
         &self,
         access: Access<'_>,
@@ -88,67 +87,133 @@ impl Failover {
         message: Option<&Bytes>,
     ) -> Result<(), Status> {
         let handle = access.handle;
-        let Some(outage) = handle.outage() else { return Ok(()) };
-        // Only etcd's Go client and the crate `client` send their version. Others repeat a call at most once.
-        let repeats = metadata.client_api_version.is_some() && message.is_some() && !client.uses_gateway;
-        let treatment = match is_served(access, outage, path, message) {
-            // The token will be valid only here.
-            false if path == path::AUTHENTICATE => Treatment::AsLastResort(REPEATED_AFTER),
-            false => Treatment::Refuse,
-            true if !repeats || outage == Unavailable::DiskFull => Treatment::Serve,
-            true if access.has_unknown_local_token().await => Treatment::AsLastResort(REPEATED_AFTER),
-            // Keys and permissions may be very old.
-            true if matches!(path, path::RANGE | path::TXN) => Treatment::AsLastResort(GAP_MIN),
-            true => Treatment::Serve,
-        };
+        let Some(outage) = handle.diversion() else { return Ok(()) };
+        let retries = Retries::of(metadata, client);
+        let treatment = treatment(access, outage, retries, path, metadata, message).await;
+        let status = status_of(&outage.into());
         if treatment == Treatment::Serve {
             return Ok(());
-        }
-        let status = status_of(&outage.into());
-        if client.is_console {
+        } else if client.is_console {
             // It reads the history of a key with a watch.
             return if matches!(path, path::AUTHENTICATE | path::WATCH) { Ok(()) } else { Err(status) };
         }
-        if client.uses_gateway {
-            return handle.outage_after_start().await.map_or(Ok(()), |_| Err(status));
-        }
-        let patience = if outage == Unavailable::Starting { STARTING_RECONNECT } else { STALLED_RECONNECT };
-        let reconnects = treatment == Treatment::Refuse && self.first.get_or_init(Instant::now).elapsed() >= patience;
-        let Some(message) = message else {
-            // The client of etcd 3.5 reopens a watch without a pause.
-            if lock(&self.stream).is_some_and(|last| last.elapsed() < GAP_MAX) && recovers(handle, PAUSE_MIN).await {
-                return Ok(());
+        let now = Instant::now();
+        let new = Attempts::new((path, message), metadata.deadline, now);
+        let is_tracked = !self.refusals.is_full();
+        match retries {
+            Retries::Often if is_tracked => {
+                let attempts = self.refusals.take(new);
+                let (age, gap) = (now - attempts.first, now - attempts.last);
+                if matches!(treatment, Treatment::AsLastResort(after) if age >= after) {
+                    return last_resort(handle, path, metadata).await;
+                }
+                if recovers(handle, pause(age, gap, message)).await {
+                    return Ok(());
+                }
+                self.refusals.record(attempts);
             }
-            *lock(&self.stream) = Some(Instant::now());
-            return Err(status.unprocessed().draining_if(reconnects));
-        };
-        let (now, hash) = (Instant::now(), BuildHasherDefault::<DefaultHasher>::new().hash_one((path, message)));
-        let attempts = self.take(Attempts { hash, deadline: metadata.deadline, first: now, last: now });
-        let (age, gap) = (now - attempts.first, now - attempts.last);
-        // A client with other endpoints may poll one range without a deadline. It must not be delayed.
-        let is_repeated = age >= REPEATED_AFTER
-            && (GAP_MIN..GAP_MAX).contains(&gap)
-            && (metadata.deadline.is_some() || path != path::RANGE);
-        if matches!(treatment, Treatment::AsLastResort(after) if age >= after)
-            || (is_repeated && recovers(handle, (age / 4).clamp(PAUSE_MIN, PAUSE_MAX)).await)
-        {
-            return Ok(());
+            Retries::Once if is_tracked && !self.refusals.contains(new) => {
+                self.refusals.record(new);
+                // After GOAWAY, the repetition would arrive on a new connection, and look like a first attempt.
+                return Err(status.unprocessed());
+            }
+            _ if treatment != Treatment::Hold => return last_resort(handle, path, metadata).await,
+            _ => {
+                self.first.get_or_init(|| now);
+                if recovers(handle, handle.settings().request_timeout).await {
+                    return Ok(());
+                }
+            }
         }
-        let mut calls = lock(&self.unary);
-        calls.push_front(Attempts { last: Instant::now(), ..attempts });
-        calls.truncate(CALLS_MAX);
-        let status = match repeats {
-            false => status.unprocessed(),
-            true if path == path::RANGE => status,
-            true => Status::new(Code::Unavailable, NO_CONNECTION),
+        let status = match retries {
+            _ if client.uses_gateway => return Err(status),
+            Retries::Often if path == path::RANGE => status,
+            // etcd's client repeats a write only after this message.
+            Retries::Often if message.is_some() => Status::new(Code::Unavailable, NO_CONNECTION),
+            _ => status.unprocessed(),
         };
-        Err(status.draining_if(reconnects))
+        let patience = if outage == Unavailable::Stalled { STALLED_RECONNECT } else { STARTING_RECONNECT };
+        Err(status.draining_if(treatment == Treatment::Hold && self.first.get_or_init(|| now).elapsed() >= patience))
     }
+}
 
-    /// Removes and returns the earlier attempts of a call, or returns `new` if there are none.
-    fn take(&self, new: Attempts) -> Attempts {
-        let mut calls = lock(&self.unary);
-        calls.iter().position(|earlier| earlier.continues_with(&new)).and_then(|at| calls.remove(at)).unwrap_or(new)
+async fn treatment(
+    access: Access<'_>,
+    outage: Unavailable,
+    retries: Retries,
+    path: &str,
+    metadata: &Metadata,
+    message: Option<&Bytes>,
+) -> Treatment {
+    let last_resort = Treatment::AsLastResort(REPEATED_AFTER);
+    let is_served = is_served(access, outage, path, message);
+    match outage {
+        // The majority may be lost. The second attempt of a library would then fail at the next member.
+        Unavailable::Leaderless if is_served || retries != Retries::Often => Treatment::Serve,
+        // etcd's client logs in before it resumes a watch, and gives the watch up if that fails. One that requires a
+        // leader expects just that.
+        Unavailable::Leaderless if path == path::AUTHENTICATE && !metadata.require_leader => Treatment::Hold,
+        Unavailable::Leaderless if message.is_some() || matches!(path, path::WATCH | path::LEASE_KEEP_ALIVE) => {
+            last_resort
+        }
+        Unavailable::Leaderless => Treatment::Serve,
+        // The token will be valid only here. A client of the gateway would take it to other members.
+        _ if !is_served && path == path::AUTHENTICATE && retries == Retries::Often => last_resort,
+        Unavailable::Stalled | Unavailable::DiskFull if awaits_events(path) && !access.is_login_unapplied() => {
+            last_resort
+        }
+        _ if !is_served => Treatment::Hold,
+        _ if retries != Retries::Often || message.is_none() || outage == Unavailable::DiskFull => Treatment::Serve,
+        _ if access.has_unknown_local_token().await => last_resort,
+        // Keys and permissions may be very old.
+        _ if matches!(path, path::RANGE | path::TXN) => Treatment::AsLastResort(GAP_MIN),
+        _ => Treatment::Serve,
+    }
+}
+
+/// Admits a call that has no other endpoint. If it requires a leader, it may be the return of a stream that was sent
+/// away, or the login for that. It then gets the time that the stream would have had here.
+async fn last_resort(handle: &Handle, path: &str, metadata: &Metadata) -> Result<(), Status> {
+    if metadata.require_leader && matches!(path, path::WATCH | path::LEASE_KEEP_ALIVE | path::AUTHENTICATE) {
+        handle.await_election().await;
+    }
+    Ok(())
+}
+
+/// The delay of a refusal, for a call of this `age` whose last attempt was `gap` ago. A first attempt has none, because
+/// its client may have another endpoint.
+fn pause(age: Duration, gap: Duration, message: Option<&Bytes>) -> Duration {
+    // The client of etcd 3.5 reopens a watch at once.
+    let is_fast = gap < GAP_MAX && (gap >= GAP_MIN || message.is_none());
+    match age {
+        _ if is_fast && age >= REPEATED_AFTER => (age / 4).clamp(PAUSE_MIN, PAUSE_MAX),
+        _ if is_fast && message.is_none() && !age.is_zero() => GAP_MIN,
+        _ => Duration::ZERO,
+    }
+}
+
+/// Whether the client reopens the stream at `path` by itself. The crate `client` also has raw watch streams.
+pub(super) fn is_resumed(path: &str, metadata: &Metadata, client: &Client) -> bool {
+    let resumes_watch = path == path::WATCH && (metadata.agent != Agent::Quorate || metadata.resumes_watches);
+    Retries::of(metadata, client) == Retries::Often && (resumes_watch || path == path::LEASE_KEEP_ALIVE)
+}
+
+/// Resolves with the status that sends the stream at `path` to another member, when it gains from that.
+pub(super) async fn until_sent_away(handle: &Handle, path: &str) -> Status {
+    // A stalled member still forwards renewals.
+    let applies =
+        |outage: Option<_>| outage == Some(Unavailable::Leaderless) || (outage.is_some() && awaits_events(path));
+    loop {
+        if applies(handle.diversion()) {
+            sleep(LAST_RESORT_TIMEOUTS * handle.settings().election_timeout).await;
+        }
+        match handle.until_diversion(applies).await {
+            // Only the console and local tokens get this far.
+            Some(Unavailable::Starting) | None => {}
+            Some(Unavailable::Leaderless) => return status_of(&Unavailable::Leaderless.into()),
+            // A load balancer may choose another member for a new connection.
+            Some(_) => return status_of(&Unavailable::TimeoutStalled.into()).draining_if(true),
+        }
     }
 }
 
@@ -197,26 +262,5 @@ fn is_served(access: Access<'_>, outage: Unavailable, path: &str, message: Optio
 
 /// Whether the outage ends within `time`.
 async fn recovers(handle: &Handle, time: Duration) -> bool {
-    timeout(time, handle.until_outage(false)).await.is_ok()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_same_request_with_the_same_deadline_is_a_repetition() {
-        let start = Instant::now();
-        let at = |ms| start + Duration::from_millis(ms);
-        let call = |hash, ms, deadline| Attempts { hash, deadline: Some(at(deadline)), first: at(ms), last: at(ms) };
-        let first = call(1, 0, 5000);
-        assert!(first.continues_with(&call(1, 25, 4999)));
-        assert!(!first.continues_with(&call(2, 25, 5000)));
-        assert!(!first.continues_with(&call(1, 25, 5025)));
-        assert!(!first.continues_with(&call(1, 500, 5000)));
-    }
+    !time.is_zero() && timeout(time, handle.until_diversion(|outage| outage.is_none())).await.is_ok()
 }

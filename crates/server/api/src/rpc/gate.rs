@@ -29,11 +29,17 @@ pub(super) struct Gate<'a> {
     access: Access<'a>,
     client: &'a Client,
     allows_batches: bool,
+    retries: bool,
 }
 
 impl<'a> Gate<'a> {
     pub(super) fn new(access: Access<'a>, client: &'a Client) -> Gate<'a> {
-        Gate { access, client, allows_batches: false }
+        Gate { access, client, allows_batches: false, retries: false }
+    }
+
+    /// Records whether the caller repeats a failed range and resumes a watch, at its next endpoint.
+    pub(super) fn with_retries(self, retries: bool) -> Gate<'a> {
+        Gate { retries, ..self }
     }
 
     /// Records whether the caller accepts a batched watch stream.
@@ -176,6 +182,11 @@ impl<'a> Permit<'a> {
         self.gate.access.handle
     }
 
+    /// See [`Gate::with_retries`].
+    pub(super) fn retries(&self) -> bool {
+        self.gate.retries
+    }
+
     /// The flow that the request counts against.
     pub(super) fn flow(&self) -> &Flow {
         self.user_flow.as_ref().unwrap_or(self.gate.access.flow)
@@ -293,6 +304,11 @@ pub(super) struct Guarded<'a, M> {
 impl<'a, M: Message + Default> Guarded<'a, M> {
     pub(super) fn allows_batches(&self) -> bool {
         self.gate.allows_batches
+    }
+
+    /// See [`Gate::with_retries`].
+    pub(super) fn retries(&self) -> bool {
+        self.gate.retries
     }
 
     /// The member and the credentials of the stream.

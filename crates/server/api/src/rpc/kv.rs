@@ -52,7 +52,7 @@ pub(super) async fn range(mut permit: Permit<'_>, request: RangeRequest) -> Resu
 async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<Option<Bytes>, Status> {
     let handle = permit.handle();
     if !request.serializable {
-        linearizable(handle).await?;
+        Box::pin(handle.linearizable_unless_diverted(permit.retries())).await.map_err(|error| status_of(&error))?;
     }
     let view = permit
         .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })

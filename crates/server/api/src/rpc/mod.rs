@@ -10,6 +10,7 @@
 mod actor;
 mod admission;
 mod answer;
+mod attempts;
 mod audited;
 mod auth;
 mod budget;
@@ -45,7 +46,7 @@ use crate::client::Client;
 use admission::Admission;
 use answer::{decode, status_of};
 use bytes::Bytes;
-use failover::Failover;
+use failover::{Failover, Retries};
 use gate::{Gate, Pending};
 use grpc::{Answer, Code, HttpBody, Inbound, Metadata, Method, Outbound, Service, Status};
 use node::Handle;
@@ -93,6 +94,7 @@ impl Router {
 
     fn gate<'a>(&'a self, metadata: &'a Metadata) -> Gate<'a> {
         Gate::new(self.access(metadata), &self.client)
+            .with_retries(Retries::of(metadata, &self.client) == Retries::Often)
     }
 
     /// The check of a call during an outage. It is boxed, to keep it out of the future of every call.
@@ -196,14 +198,15 @@ impl Router {
         traced: Option<&TracedCall>,
     ) -> Result<(), Status> {
         let (handle, path) = (&self.handle, method.path);
-        if handle.outage().is_some() {
+        if handle.diversion().is_some() {
             self.check_outage(path, metadata, None).await?;
         }
         self.admission.check_api_version(metadata, true)?;
         self.admission.check(metadata, path == path::SNAPSHOT)?;
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
-        let mut served = start(self.gate(metadata).with_batches(metadata.allows_batches), messages);
+        let moves = failover::is_resumed(path, metadata, &self.client);
+        let mut served = start(self.gate(metadata).with_batches(metadata.allows_batches).with_retries(moves), messages);
         if let Some(log) = &handle.settings().audit {
             served = audited::call(log, self.access(metadata), &self.client, method, Bytes::new(), served);
         }
@@ -215,10 +218,10 @@ impl Router {
         }
         tokio::select! {
             ended = served => ended,
+            // The handler of a watch decides this itself.
+            status = failover::until_sent_away(handle, path), if moves && path != path::WATCH => Err(status),
             status = self.admission.until_corrupt(path) => Err(status),
-            reason = handle.stream_ends(metadata.require_leader, failover::awaits_events(path)) => {
-                Err(status_of(&reason.into()))
-            }
+            reason = handle.stream_ends(metadata.require_leader) => Err(status_of(&reason.into())),
         }
     }
 }
@@ -259,7 +262,7 @@ impl Service for Router {
     async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         counted.received(message.len());
-        if self.handle.outage().is_some()
+        if self.handle.diversion().is_some()
             && let Err(status) = self.check_outage(METHODS[method.index].path, metadata, Some(&message)).await
         {
             counted.end(status.code() as u8);

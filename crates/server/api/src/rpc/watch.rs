@@ -6,6 +6,7 @@
 
 use super::answer::status_of;
 use super::audited;
+use super::failover::until_sent_away;
 use super::gate::{Guarded, Unchecked};
 use super::streams::Responses;
 use super::traced;
@@ -18,9 +19,12 @@ use node::access::{Access, Credentials};
 use node::{Error, Handle, Unavailable, WatchStream, metrics};
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::methods::path;
+use std::pin::pin;
 use std::time::Instant;
 use store::auth::Operation;
 use store::{Header, Refusal};
+use tokio::time::timeout;
 
 /// Reading requests pauses while this many responses are queued.
 const QUEUED_RESPONSES_MAX: usize = 64;
@@ -30,6 +34,7 @@ const QUEUED_REQUESTS_MAX: usize = 64;
 enum Step<'a> {
     Request(Option<Unchecked<'a, WatchRequest>>),
     Writable,
+    SentAway(Status),
     Response(Option<Response>),
 }
 
@@ -45,12 +50,14 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     let mut is_inbound_open = true;
     let mut is_writable = false;
     let mut requests = 0;
+    let (may_move, mut sent_away) = (inbound.retries(), pin!(until_sent_away(handle, path::WATCH)));
     loop {
         let step = tokio::select! {
             // Backpressure for a client that does not read its responses.
             request = inbound.next(), if is_inbound_open && watching.waiting() < QUEUED_RESPONSES_MAX => Step::Request(request?),
             ready = outbound.ready(), if !is_writable => { ready?; Step::Writable }
             response = watching.next(), if is_writable => Step::Response(response),
+            status = &mut sent_away, if may_move => Step::SentAway(status),
         };
         match step {
             Step::Request(None) => is_inbound_open = false,
@@ -60,6 +67,13 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
                 if requests == 0 {
                     watching.flush().await;
                 }
+            }
+            Step::SentAway(status) => {
+                // Without an answer, Hub waits for the disk, and the stream gets nothing more here.
+                if timeout(handle.settings().election_timeout, watching.is_resumable()).await != Ok(false) {
+                    return Err(status);
+                }
+                sent_away.set(until_sent_away(handle, path::WATCH));
             }
             Step::Writable => is_writable = true,
             Step::Response(Some(first)) => {

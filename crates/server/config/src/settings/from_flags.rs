@@ -80,6 +80,7 @@ impl Config {
             auto_promote_learners: values.boolean("auto-promote-learners"),
             auto_rejoin: values.boolean("auto-rejoin"),
             auto_rejoin_interval: non_negative(values, "auto-rejoin-interval")?,
+            serve_grpc_without_quorum: values.boolean("serve-grpc-without-quorum"),
             strict_first_start: values.boolean("strict-first-start"),
             torn_tail_timeout: non_negative(values, "torn-tail-timeout")?,
             archive_location: Some(values.text("archive-location")).filter(|location| !location.is_empty()),

@@ -37,12 +37,14 @@ pub enum Unavailable {
     TimeoutConnectionLost,
     /// This member did not apply the required entries in time.
     TimeoutWaitApplied,
-    /// This member stalled while the request was waiting.
+    /// The request timed out, or the stream was ended, while this member was stalled.
     TimeoutStalled,
     /// This member is stalled. The request has had no effect.
     Stalled,
     /// This member has not caught up with a leader since its start. The request has had no effect.
     Starting,
+    /// This member has had no leader for longer than an election takes. The request has had no effect.
+    Leaderless,
     /// The request needs a write, and the disk is full.
     DiskFull,
     /// The learner is too far behind to be promoted.
@@ -79,6 +81,7 @@ impl Unavailable {
             U::TimeoutStalled => (UNAVAILABLE, "etcdserver: request timed out, this member makes no progress"),
             U::Stalled => (UNAVAILABLE, proto::status::STALLED),
             U::Starting => (UNAVAILABLE, proto::status::STARTING),
+            U::Leaderless => (UNAVAILABLE, proto::status::LEADERLESS),
             U::DiskFull => (UNAVAILABLE, fail::FULL),
             U::LearnerNotReady => {
                 (FAILED_PRECONDITION, "etcdserver: can only promote a learner member which is in sync with leader")

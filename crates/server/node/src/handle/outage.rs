@@ -3,14 +3,17 @@
 
 use super::{Handle, Unavailable};
 use member::core::Status;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
-/// How often a stalled member fails the requests that wait.
-const INTERRUPT_INTERVAL: Duration = Duration::from_millis(100);
+/// The election timeouts without a leader that end a stream which requires one, as in etcd.
+const NO_LEADER_TIMEOUTS: u32 = 3;
+/// A follower gives its leader up after one to two election timeouts of silence. An election then takes milliseconds, so
+/// clients are sent elsewhere after this further part of a timeout.
+const ELECTION_DIVISOR: u32 = 4;
 
 impl Handle {
     /// Why clients should use another member: `Starting`, `Stalled`, or `DiskFull` for a stall with a full disk.
@@ -25,21 +28,45 @@ impl Handle {
     /// Sets whether the client port is open although this member has not caught up with a leader since its start.
     pub fn set_starting(&self, is_starting: bool) {
         self.0.is_starting.store(is_starting, Ordering::Release);
-        self.0.starting_changed.notify_waiters();
+        self.0.diversion_changed.notify_waiters();
     }
 
-    /// Waits until there is an [outage](Handle::outage), or until there is none. Shutdown does not end the wait.
-    pub async fn until_outage(&self, is_present: bool) {
+    /// The [outage](Handle::outage), or else `Leaderless`. That is no outage for probes, because the member cannot tell
+    /// its own isolation from the loss of the majority.
+    pub fn diversion(&self) -> Option<Unavailable> {
+        let is_leaderless = || !self.0.latest_status.load().has_live_leader() && self.leaderless_since().is_some();
+        self.outage().or_else(|| is_leaderless().then_some(Unavailable::Leaderless))
+    }
+
+    fn leaderless_since(&self) -> Option<Instant> {
+        *self.0.leaderless_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until the [diversion](Handle::diversion) is as `wanted`, and returns it. Shutdown does not end the wait.
+    pub async fn until_diversion(&self, wanted: impl Fn(Option<Unavailable>) -> bool) -> Option<Unavailable> {
         let mut changes = self.status_changes();
         loop {
-            let starting_changed = self.0.starting_changed.notified();
-            if self.outage().is_some() == is_present {
-                return;
+            let (changed, diversion) = (self.0.diversion_changed.notified(), self.diversion());
+            if wanted(diversion) {
+                return diversion;
             }
             tokio::select! {
-                () = starting_changed => {}
+                () = changed => {}
                 Ok(()) = changes.changed() => {}
             }
+        }
+    }
+
+    /// Waits until there is an [outage](Handle::outage), or until there is none.
+    pub async fn until_outage(&self, is_present: bool) {
+        self.until_diversion(|_| self.outage().is_some() == is_present).await;
+    }
+
+    /// Waits for a leader, for as long as a stream that requires one would have lasted.
+    pub async fn await_election(&self) {
+        if let Some(since) = self.leaderless_since() {
+            let end = since + NO_LEADER_TIMEOUTS * self.0.settings.election_timeout;
+            let _elapsed = timeout_at(end, self.until_leader()).await;
         }
     }
 
@@ -48,10 +75,10 @@ impl Handle {
         drop(self.status_changes().wait_for(|status| status.leader != 0).await);
     }
 
-    /// Waits until an outage has lasted for three election timeouts.
+    /// Waits until an outage has lasted for the request timeout.
     pub async fn until_long_outage(&self) {
         self.until_outage(true).await;
-        while timeout(3 * self.0.settings.election_timeout, self.until_outage(false)).await.is_ok() {
+        while timeout(self.0.settings.request_timeout, self.until_outage(false)).await.is_ok() {
             self.until_outage(true).await;
         }
     }
@@ -65,46 +92,47 @@ impl Handle {
         self.outage()
     }
 
-    /// Fails all waiting proposals and reads while this member is stalled, so that no request has to watch the status.
-    /// Never returns.
-    pub async fn interrupt_while_stalled(&self) {
-        loop {
-            self.until_outage(true).await;
-            if self.outage() == Some(Unavailable::Stalled) {
-                self.0.waiters.proposals.clear();
-                self.0.waiters.reads.clear();
+    /// Notices the loss of the leader, and interrupts the waiting reads when a diversion begins. That spares each read
+    /// from watching the status. Never returns.
+    pub async fn track_diversions(&self) {
+        let mut changes = self.status_changes();
+        let set = |since| {
+            *self.0.leaderless_since.lock().unwrap_or_else(PoisonError::into_inner) = since;
+            self.0.diversion_changed.notify_waiters();
+        };
+        let leaders = async {
+            while changes.wait_for(|status| !status.has_live_leader()).await.is_ok() {
+                let (since, election) = (Instant::now(), self.0.settings.election_timeout / ELECTION_DIVISOR);
+                if timeout(election, changes.wait_for(|status| status.has_live_leader())).await.is_err() {
+                    set(Some(since));
+                    drop(changes.wait_for(|status| status.has_live_leader()).await);
+                    set(None);
+                }
             }
-            sleep(INTERRUPT_INTERVAL).await;
-        }
+        };
+        let reads = async {
+            let interrupts = |diversion| matches!(diversion, Some(Unavailable::Stalled | Unavailable::Leaderless));
+            loop {
+                self.until_diversion(interrupts).await;
+                self.0.waiters.reads.clear();
+                self.until_diversion(|diversion| !interrupts(diversion)).await;
+            }
+        };
+        tokio::join!(leaders, reads);
     }
 
-    /// Why a waiter was dropped without a result.
-    pub(super) fn interruption(&self) -> Unavailable {
-        if self.is_stopping() { Unavailable::Stopped } else { Unavailable::TimeoutStalled }
-    }
-
-    /// Resolves with the reason when a stream must end: the member stops, it stalls and the stream `awaits_events`, or
-    /// `require_leader` is set and there has been no leader for three election timeouts.
-    pub async fn stream_ends(&self, require_leader: bool, awaits_events: bool) -> Unavailable {
-        let leader_timeout = require_leader.then(|| 3 * self.0.settings.election_timeout);
-        stream_end_reason(self.status_changes(), leader_timeout, awaits_events).await
+    /// Resolves with the reason when a stream must end: the member stops, or `require_leader` is set and there has been
+    /// no leader for three election timeouts.
+    pub async fn stream_ends(&self, require_leader: bool) -> Unavailable {
+        let leader_timeout = require_leader.then(|| NO_LEADER_TIMEOUTS * self.0.settings.election_timeout);
+        stream_end_reason(self.status_changes(), leader_timeout).await
     }
 }
 
-async fn stream_end_reason(
-    mut changes: watch::Receiver<Arc<Status>>,
-    leader_timeout: Option<Duration>,
-    awaits_events: bool,
-) -> Unavailable {
-    let is_stalled = |status: &Status| awaits_events && status.stall.is_some();
-    let lacks_leader = |status: &Status| leader_timeout.is_some() && status.leader == 0;
+async fn stream_end_reason(mut changes: watch::Receiver<Arc<Status>>, leader_timeout: Option<Duration>) -> Unavailable {
     // Core drops the sender at shutdown. The last value remains readable after that.
-    while changes.wait_for(|status| is_stalled(status) || lacks_leader(status)).await.is_ok() {
-        if is_stalled(&changes.borrow()) {
-            return Unavailable::TimeoutStalled;
-        }
-        let Some(leader_timeout) = leader_timeout else { continue };
-        match timeout(leader_timeout, changes.wait_for(|status| status.leader != 0)).await {
+    while changes.wait_for(|status| leader_timeout.is_some() && status.leader == 0).await.is_ok() {
+        match timeout(leader_timeout.unwrap_or_default(), changes.wait_for(|status| status.leader != 0)).await {
             Ok(Ok(_)) => {}
             Ok(Err(_)) => return Unavailable::Stopped,
             Err(_) => return Unavailable::NoLeader,
@@ -122,7 +150,7 @@ mod tests {
         for leader in [0, 1] {
             for leader_timeout in [None, Some(Duration::from_secs(60))] {
                 let (sender, changes) = watch::channel(Arc::new(Status { leader, ..Status::default() }));
-                let mut end = std::pin::pin!(stream_end_reason(changes, leader_timeout, true));
+                let mut end = std::pin::pin!(stream_end_reason(changes, leader_timeout));
                 tokio::select! {
                     biased;
                     early = &mut end => panic!("{early:?}"),
@@ -132,6 +160,6 @@ mod tests {
             }
         }
         let (_sender, changes) = watch::channel(Arc::new(Status::default()));
-        assert_eq!(stream_end_reason(changes, Some(Duration::ZERO), true).await, Unavailable::NoLeader);
+        assert_eq!(stream_end_reason(changes, Some(Duration::ZERO)).await, Unavailable::NoLeader);
     }
 }

@@ -244,8 +244,8 @@ impl Handle {
             if seen < applied() {
                 (started, seen) = (Instant::now(), applied());
             }
-            if self.is_stopping() || self.outage() == Some(Unavailable::Stalled) {
-                return Err(self.interruption().into());
+            if self.is_stopping() {
+                return Err(Unavailable::Stopped.into());
             } else if started.elapsed() >= timeout {
                 return Err(self.timed_out(started).into());
             } else if grant.is_some() {
@@ -317,7 +317,7 @@ impl Handle {
             Ok(Some(Err(Rejection::LearnerNotReady))) => Err(Unavailable::LearnerNotReady.into()),
             Ok(Some(Err(Rejection::TooFewStarted))) => Err(Refusal::MemberNotEnoughStarted.into()),
             Ok(Some(Err(_))) | Err(_) => Err(self.timed_out(started).into()),
-            Ok(None) => Err(self.interruption().into()),
+            Ok(None) => Err(Unavailable::Stopped.into()),
         }
     }
 

@@ -98,8 +98,9 @@ impl Driver {
             // Keeper expires leases only while this member is the leader.
             let _ = self.downstream.keeper.send(KeeperInput::Leads(status.leader_term(), status.lease_extension));
         }
-        let leadership =
-            |status: &Status| (status.leader, status.leader_is_silent, status.term, status.role, status.stall);
+        let leadership = |status: &Status| {
+            (status.leader, status.leader_is_silent, status.term, status.role, status.is_learner, status.stall)
+        };
         let leadership_changed = leadership(&status) != leadership(&self.published);
         let before = std::mem::replace(&mut self.published, Arc::new(status));
         self.downstream.latest_status.store(self.published.clone());

@@ -78,6 +78,7 @@ impl HubWorker {
                 hub.credit(stream, responses, bytes);
             }
             HubInput::Barrier(reached) => drop(reached),
+            HubInput::IsResumable(stream, answer) => _ = answer.send(hub.is_resumable(stream)),
             HubInput::Close(stream) => {
                 self.streams.remove(&stream);
                 self.holding.remove(&stream);
@@ -237,6 +238,14 @@ impl WatchStream {
         let (barrier, reached) = oneshot::channel();
         self.hub.send(HubInput::Barrier(barrier));
         let _dropped = reached.await;
+    }
+
+    /// See [`Hub::is_resumable`].
+    pub async fn is_resumable(&mut self) -> bool {
+        self.return_credit();
+        let (answer, answered) = oneshot::channel();
+        self.hub.send(HubInput::IsResumable(self.id, answer));
+        answered.await.unwrap_or(true)
     }
 
     /// The next response, in order; `None` when the member stops.

@@ -55,6 +55,7 @@ pub enum HubInput {
     Close(StreamId),
     /// Dropped when Hub has processed all earlier inputs.
     Barrier(oneshot::Sender<()>),
+    IsResumable(StreamId, oneshot::Sender<bool>),
     Publish(View, Vec<Events>),
     /// The queue has overflowed. [`HubReceiver::take_overflow`] returns the latest View.
     Overflow,

@@ -53,7 +53,7 @@ impl ReadGroups {
         }
     }
 
-    /// Completes all groups at shutdown or in a stall.
+    /// Completes all groups at shutdown, or when a diversion begins.
     pub fn clear(&self) {
         let state = std::mem::take(&mut *self.lock());
         for group in state.waiting.into_values() {

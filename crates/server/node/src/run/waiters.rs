@@ -84,7 +84,7 @@ impl Waiters {
         }
     }
 
-    /// Drops all waiters at shutdown or in a stall. Their tickets resolve to `None`.
+    /// Drops all waiters at shutdown. Their tickets resolve to `None`.
     pub fn clear(&self) {
         for number in 0..SHARDS as u64 {
             let _waiters = std::mem::take(&mut *self.shard(number));

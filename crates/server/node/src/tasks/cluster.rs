@@ -1,6 +1,5 @@
 //! This member's place in the cluster: publishing it, keeping its links in sync with the roster, and its removal.
 
-use super::leaderless::has_live_leader;
 use crate::handle::Handle;
 use disk::OsDisk;
 use member::{Fault, first_start};
@@ -98,8 +97,8 @@ pub async fn await_missing_quorum(handle: &Handle, committed: u64) {
     let settings = handle.settings();
     let has_served = handle.view().roster().get(settings.member_id).is_some_and(|me| !me.client_urls.is_empty());
     let mut changes = handle.status_changes();
-    while is_replayed && has_served && changes.wait_for(|status| !has_live_leader(status)).await.is_ok() {
-        let found = changes.wait_for(|status| has_live_leader(status));
+    while is_replayed && has_served && changes.wait_for(|status| !status.has_live_leader()).await.is_ok() {
+        let found = changes.wait_for(|status| status.has_live_leader());
         match tokio::time::timeout(MISSING_QUORUM_TIMEOUTS * settings.election_timeout, found).await {
             Ok(Ok(_)) => {}
             Ok(Err(_)) => break,
@@ -107,6 +106,19 @@ pub async fn await_missing_quorum(handle: &Handle, committed: u64) {
         }
     }
     std::future::pending().await
+}
+
+/// Whether this member replaces a lost one, and the leader has yet to promote it.
+pub fn awaits_promotion(handle: &Handle) -> bool {
+    let id = handle.settings().member_id;
+    member::rejoin::promotions(handle.view().roster()).any(|learner| learner == id)
+}
+
+/// Resolves when [`awaits_promotion`] is false, and Core knows that too.
+pub async fn await_promotion(handle: &Handle) {
+    drop(handle.roster_changes().wait_for(|_| !awaits_promotion(handle)).await);
+    let is_voter = handle.view().conf_state().voters.contains(&handle.settings().member_id);
+    drop(handle.status_changes().wait_for(|status| !is_voter || !status.is_learner).await);
 }
 
 /// Waits briefly for the cluster version. No call needs it, but some clients cannot parse `not_decided` in `/version`.

@@ -4,7 +4,6 @@
 //! module changes no state.
 
 use crate::handle::Handle;
-use member::core::Status;
 use std::time::{Duration, Instant};
 use syntax::hex;
 
@@ -39,22 +38,18 @@ pub async fn report_awaited(handle: Handle) {
 pub async fn report_missing_leader(handle: Handle, peer_urls: Vec<String>) {
     let mut changes = handle.status_changes();
     loop {
-        if changes.wait_for(|status| !has_live_leader(status)).await.is_err() {
+        if changes.wait_for(|status| !status.has_live_leader()).await.is_err() {
             return;
         }
         let started = Instant::now();
         for pause in pauses(handle.settings().election_timeout) {
-            match tokio::time::timeout(pause, changes.wait_for(|status| has_live_leader(status))).await {
+            match tokio::time::timeout(pause, changes.wait_for(|status| status.has_live_leader())).await {
                 Ok(Ok(_)) => break,
                 Ok(Err(_)) => return,
                 Err(_) => log_unreachable(&handle, &peer_urls, started.elapsed()),
             }
         }
     }
-}
-
-pub(super) fn has_live_leader(status: &Status) -> bool {
-    status.leader != 0 && !status.leader_is_silent
 }
 
 /// The pause before each log line.

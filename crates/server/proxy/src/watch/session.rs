@@ -91,7 +91,8 @@ impl Session {
         // The first client must not make the stream of all others invalid.
         let is_valid = |version: &Bytes| version.len() <= VERSION_BYTES_MAX && version.iter().all(u8::is_ascii_graphic);
         let client_api_version = first.client_api_version.clone().filter(is_valid);
-        let metadata = Metadata { require_leader: first.require_leader, client_api_version, ..Metadata::default() };
+        let (require_leader, resumes_watches) = (first.require_leader, true);
+        let metadata = Metadata { require_leader, resumes_watches, client_api_version, ..Metadata::default() };
         Session {
             upstream,
             route,

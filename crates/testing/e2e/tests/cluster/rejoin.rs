@@ -1,11 +1,12 @@
 //! A member that has lost its data returns under a new id, with its old flags.
 
 use crate::SHORT;
-use proto::etcdserverpb::{AlarmRequest, MemberListRequest, PutRequest, WatchCreateRequest};
+use proto::etcdserverpb::{AlarmRequest, MemberListRequest, PutRequest, PutResponse, WatchCreateRequest};
+use proto::methods::path;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use testkit::load::{self, Load};
-use testkit::{Cluster, ELECTIONS, Member, damage, http1, until};
+use testkit::{Cluster, ELECTIONS, Member, damage, grpc, http1, until};
 
 pub const REJOIN: [&str; 2] = ["--auto-rejoin", "--auto-rejoin-interval=0s"];
 const EXISTING: &str = "--initial-cluster-state=existing";
@@ -53,6 +54,26 @@ async fn expect_exit(member: &mut Member, code: i32, text: &str) {
 
 fn put() -> PutRequest {
     PutRequest { key: "key".into(), ..PutRequest::default() }
+}
+
+#[tokio::test]
+async fn its_own_clients_meet_it_only_as_a_voter() {
+    let mut cluster = Cluster::start("rejoin-clients", 3, &REJOIN).await;
+    cluster.make_leader(0).await;
+    wipe(&mut cluster, 2).await;
+    cluster.start_all();
+    let member = &cluster.members[2];
+    let json = until("a write over HTTP", async || {
+        let connection = http1::connect(member.client_port).await.ok()?;
+        let request = http1::request("POST", "/v3/kv/put", &[], r#"{"key":"YQ=="}"#);
+        Some(http1::begin(connection, request.map(http_body_util::Full::new)).await.ok()?.status())
+    });
+    let raw = until("a write over gRPC", async || {
+        let written = grpc::unary::<_, PutResponse>(&grpc::channel(member), path::PUT, put()).await;
+        // The port is closed at first.
+        written.map_err(|status| assert!(!status.message().contains("learner"), "{status}")).ok()
+    });
+    assert_eq!(tokio::join!(json, raw).0, 200);
 }
 
 #[tokio::test]

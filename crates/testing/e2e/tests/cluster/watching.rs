@@ -155,6 +155,26 @@ async fn a_watch_from_compacted_history_is_cancelled() {
 }
 
 #[tokio::test]
+async fn an_idle_watch_with_progress_notifications_survives_a_compaction_and_a_restart() {
+    let mut cluster = Cluster::start("watch-idle", 1, &[]).await;
+    let client = cluster.client();
+    let mut watch = client.watch(WatchCreateRequest { progress_notify: true, start_revision: 1, ..prefix("w/") });
+    put(&client, "w/key", "").await;
+    assert_eq!(watch.next().await.expect("a response").expect("an event").events.len(), 1);
+    put(&client, "elsewhere", "").await;
+    let revision = put(&client, "elsewhere", "").await;
+    client.compact(CompactionRequest { revision, physical: true }).await.expect("a compaction");
+    let notice = testkit::in_time("a notification", watch.next()).await.expect("a response").expect("progress");
+    assert_eq!((notice.events.len(), notice.header.expect("a header").revision), (0, revision));
+    cluster.members[0].terminate().await;
+    cluster.start_all();
+    cluster.leader().await;
+    put(&cluster.client(), "w/key", "").await;
+    let resumed = testkit::in_time("the event", watch.next()).await.expect("a response").expect("an event");
+    assert_eq!((resumed.canceled, resumed.events.len()), (false, 1));
+}
+
+#[tokio::test]
 async fn progress_is_sent_on_request_and_periodically() {
     let cluster = Cluster::start("watch-progress", 3, &["--watch-progress-notify-interval", "100ms"]).await;
     let [one, other] = [0, 1].map(|number| cluster.members[number].client());

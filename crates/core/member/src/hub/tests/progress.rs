@@ -125,3 +125,32 @@ fn progress_reports_the_sent_revision_when_the_view_is_ahead() {
         ["1: watch 0 at 3: PUT a=three@3", "1: watch 0 at 4: PUT a=four@4", "1: watch -1 at 4"]
     );
 }
+
+#[test]
+fn a_compaction_that_passes_an_idle_watch_is_followed_by_one_notification() {
+    let mut fixture = Fixture::new();
+    for key in ["idle", "busy"] {
+        fixture.watch(pb::WatchCreateRequest { progress_notify: true, ..watch(key, "", 0) });
+    }
+    fixture.put("busy", "x");
+    fixture.put("busy", "y");
+    fixture.received();
+    fixture.compact(3);
+    assert_eq!(fixture.received(), ["1: watch 0 at 3"]);
+    fixture.time(1);
+    assert_eq!(fixture.received(), [""; 0]);
+    assert!(fixture.hub.is_resumable(STREAM));
+}
+
+#[test]
+fn without_notifications_such_a_watch_cannot_resume_until_it_learns_a_newer_revision() {
+    let mut fixture = Fixture::after_puts(&["idle", "other", "other"]);
+    fixture.watch(watch("idle", "", 1));
+    fixture.catch_up();
+    fixture.compact(3);
+    assert!(fixture.hub.is_resumable(STREAM), "its last event has revision 2");
+    fixture.compact(4);
+    assert!(!fixture.hub.is_resumable(STREAM));
+    fixture.request_progress();
+    assert!(fixture.hub.is_resumable(STREAM));
+}

@@ -1,7 +1,9 @@
 //! The disk of a follower hangs.
 
-use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, put, refusals};
-use proto::etcdserverpb::{LeaseGrantRequest, PutResponse, WatchCreateRequest};
+use super::{Etcdctl, Health, ROOT, create, enable_auth, expect_failover, expect_not_ready, has_watcher, library};
+use super::{put, refusals, until_started};
+use http_body_util::{BodyExt, Full};
+use proto::etcdserverpb::{LeaseGrantRequest, PutResponse, WatchCreateRequest, WatchResponse};
 use proto::health::health_check_response::ServingStatus;
 use proto::methods::path;
 use proto::status::STALLED;
@@ -21,10 +23,6 @@ async fn start() -> (Cluster, SlowDisk) {
     cluster.start_all();
     cluster.make_leader(1).await;
     (cluster, disk)
-}
-
-async fn has_watcher(member: &Member) -> bool {
-    !http1::get(member.client_port, "/metrics").await.text().contains("etcd_debugging_mvcc_watcher_total 0\n")
 }
 
 #[tokio::test]
@@ -47,21 +45,21 @@ async fn waiting_calls_end_and_no_lease_or_lock_is_lost() {
     let mut wait = v2::wait(member.client_port, "/v2/keys/a?wait=true").await;
 
     disk.hang(&member.data);
-    let json_watch = http1::post(member.client_port, "/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#);
-    let (write, json_watch) = tokio::join!(client.put(put("waiting")), json_watch);
+    let write = client.put(put("waiting")).await;
     assert!(write.unwrap_err().has_message(INTERRUPTED), "it takes effect, so it must not be repeated");
-    assert!(json_watch.text().contains("makes no progress"), "{json_watch:?}");
-    for status in [waiter.await.unwrap().unwrap_err(), in_time("the end", observer.message()).await.unwrap_err()] {
-        assert_eq!((status.code(), status.message()), (Code::Unavailable, INTERRUPTED));
-    }
+    let status = waiter.await.unwrap().unwrap_err();
+    assert_eq!((status.code(), status.message()), (Code::Unavailable, INTERRUPTED));
     assert_eq!(wait.next().await, None);
 
     expect_not_ready(member, STALLED).await;
     assert_eq!(client.lease_keep_alive_once(1).await.unwrap().id, 1);
-    let refused = grpc::unary::<_, PutResponse>(&channel, path::PUT, put("refused")).await.unwrap_err();
+    let (refused, json, v2) = tokio::join!(
+        grpc::unary::<_, PutResponse>(&channel, path::PUT, put("refused")),
+        http1::post(member.client_port, "/v3/kv/put", r#"{"key":"YQ=="}"#),
+        v2::ask(member.client_port, "GET /v2/keys/"),
+    );
     assert!(format!("{refused:?}").contains("REFUSED_STREAM"), "{refused:?}");
-    assert_eq!(http1::post(member.client_port, "/v3/kv/put", r#"{"key":"YQ=="}"#).await.status, 503);
-    assert_eq!(v2::ask(member.client_port, "GET /v2/keys/").await.status, 500);
+    assert_eq!((json.status.as_u16(), v2.status.as_u16()), (503, 500));
 
     disk.release();
     client.put(put("refused")).await.unwrap();
@@ -71,6 +69,40 @@ async fn waiting_calls_end_and_no_lease_or_lock_is_lost() {
     assert_eq!(testkit::keys_below(&client, "lock/", 2).await, queue);
     healthy.lease_revoke(1).await.unwrap();
     assert_eq!(lock(grpc::channel(&cluster.members[1]), 2).await.unwrap().key, queue[1].key);
+    assert_eq!(in_time("the leader", observer.message()).await.unwrap().unwrap().kv.unwrap().key, queue[1].key);
+}
+
+#[tokio::test]
+async fn a_short_stall_fails_no_call_and_ends_no_watch_of_other_clients() {
+    let (cluster, disk) = start().await;
+    let member = &cluster.members[0];
+    let (plain, library) = (grpc::channel(member), library(member));
+    let write = |channel: &tonic::transport::Channel| {
+        let channel = channel.clone();
+        tokio::spawn(async move { grpc::unary::<_, PutResponse>(&channel, path::PUT, put("k")).await })
+    };
+    let mut watch = grpc::stream::<_, WatchResponse>(&library, path::WATCH, create("k")).await.unwrap();
+    assert!(watch.message().await.unwrap().unwrap().created);
+    let request = http1::request("POST", "/v3/watch", &[], r#"{"create_request":{"key":"aw=="}}"#);
+    let connection = http1::connect(member.client_port).await.unwrap();
+    let mut json = http1::begin(connection, request.map(Full::new)).await.unwrap().into_body();
+    json.frame().await.unwrap().unwrap();
+    let mut health = Health::watch(member).await;
+
+    disk.hang(&member.data);
+    let before = write(&plain);
+    health.until(ServingStatus::NotServing).await;
+    let first = write(&library).await.unwrap().unwrap_err();
+    assert!(format!("{first:?}").contains("REFUSED_STREAM"), "a library repeats it: {first:?}");
+    let (repeated, during) = (write(&library), write(&plain));
+    until_started(member, "Put", 4).await;
+    disk.release();
+    for write in [before, repeated, during] {
+        write.await.unwrap().unwrap();
+    }
+    assert!(!in_time("the event", watch.message()).await.unwrap().unwrap().events.is_empty());
+    let event = in_time("the event", json.frame()).await.unwrap().unwrap().into_data().unwrap();
+    assert!(String::from_utf8_lossy(&event).contains("events"), "{event:?}");
 }
 
 #[tokio::test]
@@ -161,7 +193,7 @@ async fn clients_move_on(program: &Path, user: &str) {
     disk.hang(&member.data);
     healthy.succeed(&format!("{user} put k third"));
     health.until(ServingStatus::NotServing).await;
-    expect_failover(program, &cluster.members, user).await;
+    expect_failover(&Etcdctl::new(program, &cluster.members), member, user).await;
 }
 
 #[tokio::test]

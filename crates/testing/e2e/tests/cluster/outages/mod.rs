@@ -1,22 +1,49 @@
 //! A member that cannot serve says so, still answers diagnostics, and sends its clients to other endpoints.
 
 mod hung_disk;
+mod leaderless;
 mod restarted;
 
-use proto::etcdserverpb::PutRequest;
+use proto::etcdserverpb::watch_request::RequestUnion;
+use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest};
 use proto::health::health_check_response::ServingStatus;
 use proto::health::{HealthCheckRequest, HealthCheckResponse};
 use proto::methods::path;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::mpsc::Receiver;
-use testkit::{Member, Process, TIMEOUT, command, grpc, http1, in_time, ours, until};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use testkit::{Cluster, Member, Process, TIMEOUT, command, grpc, http1, in_time, ours, until};
 use tonic::Streaming;
+use tonic::transport::{Channel, Endpoint};
 
 const ROOT: &str = "--user=root:r";
 
 fn put(key: &'static str) -> PutRequest {
     PutRequest { key: key.into(), value: "value".into(), ..PutRequest::default() }
+}
+
+fn watch(key: &'static str) -> WatchCreateRequest {
+    WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() }
+}
+
+fn create(key: &'static str) -> WatchRequest {
+    WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch(key))) }
+}
+
+/// A connection that names one of gRPC's own libraries. Unlike them, it repeats nothing.
+fn library(member: &Member) -> Channel {
+    Endpoint::from_shared(member.client_url()).unwrap().user_agent("grpc-test/1").unwrap().connect_lazy()
+}
+
+async fn has_watcher(member: &Member) -> bool {
+    !http1::get(member.client_port, "/metrics").await.text().contains("etcd_debugging_mvcc_watcher_total 0\n")
+}
+
+fn use_jwt(cluster: &mut Cluster) {
+    let key = cluster.directory.join("key");
+    std::fs::write(&key, [b'k'; 32]).unwrap();
+    let flag = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.display());
+    cluster.members.iter_mut().for_each(|member| member.flags(&[&flag]));
 }
 
 /// An `etcdctl` with its endpoints.
@@ -67,6 +94,11 @@ impl Running {
     fn await_line(&self, text: &str) {
         while !self.lines.recv_timeout(TIMEOUT).expect("another line").contains(text) {}
     }
+
+    #[track_caller]
+    fn await_end(&self) {
+        assert_eq!(self.lines.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected));
+    }
 }
 
 /// The users are [`ROOT`], and `guest:g` without permissions.
@@ -78,24 +110,32 @@ fn enable_auth(members: &[Member]) {
 
 /// The number of calls that have ended with Unavailable, of the methods whose names begin like this.
 async fn refusals(member: &Member, method: &str) -> u64 {
-    let page = http1::get(member.client_port, "/metrics").await.text();
-    let name = format!("grpc_server_handled_total{{grpc_code=\"Unavailable\",grpc_method=\"{method}");
-    page.lines().filter_map(|line| line.strip_prefix(&name)?.rsplit(' ').next()?.parse::<u64>().ok()).sum()
+    sum(member, &format!("grpc_server_handled_total{{grpc_code=\"Unavailable\",grpc_method=\"{method}")).await
 }
 
-/// Repeats each command until the first member has refused one of its calls. Every run must succeed.
-async fn expect_failover(program: &Path, members: &[Member], user: &str) {
-    let etcdctl = Etcdctl::new(program, members);
+/// Waits until this many calls of the method have begun.
+async fn until_started(member: &Member, method: &str, count: u64) {
+    let name = format!("grpc_server_started_total{{grpc_method=\"{method}\"");
+    until(method, async || (sum(member, &name).await >= count).then_some(())).await;
+}
+
+async fn sum(member: &Member, name: &str) -> u64 {
+    let page = http1::get(member.client_port, "/metrics").await.text();
+    page.lines().filter_map(|line| line.strip_prefix(name)?.rsplit(' ').next()?.parse::<u64>().ok()).sum()
+}
+
+/// Repeats each command until the member has refused one of its calls. Every run must succeed.
+async fn expect_failover(etcdctl: &Etcdctl, member: &Member, user: &str) {
     for (line, output) in
         [("put moved on", "OK"), ("get moved", "on"), ("watch moved --rev=1", "on"), ("lock mutex echo held", "held")]
     {
-        let before = refusals(&members[0], "").await;
+        let before = refusals(member, "").await;
         until(line, async || {
             match line.starts_with("watch") {
                 true => etcdctl.spawn(&format!("{user} {line}")).await_line(output),
                 false => assert!(etcdctl.succeed(&format!("{user} {line}")).contains(output)),
             }
-            (refusals(&members[0], "").await > before).then_some(())
+            (refusals(member, "").await > before).then_some(())
         })
         .await;
     }
@@ -107,9 +147,6 @@ async fn expect_not_ready(member: &Member, reason: &str) {
     for (page, status) in [("/health", 503), ("/livez", 200), ("/health?serializable=true", 200)] {
         assert_eq!(http1::get(member.client_port, page).await.status, status, "{page}");
     }
-    let health: HealthCheckResponse =
-        grpc::unary(&grpc::channel(member), path::HEALTH_CHECK, HealthCheckRequest::default()).await.unwrap();
-    assert_eq!(health.status(), ServingStatus::NotServing);
 }
 
 /// A stream of gRPC's health service.

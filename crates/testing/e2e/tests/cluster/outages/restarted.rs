@@ -1,23 +1,23 @@
 //! A member restarts and finds no quorum.
 
-use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, put, refusals};
+use super::{Etcdctl, Health, ROOT, enable_auth, expect_failover, expect_not_ready, put, refusals, use_jwt};
 use crate::{SHORT, SHORT_ELECTION};
 use http_body_util::{BodyExt, Full};
-use proto::etcdserverpb::RangeRequest;
+use proto::etcdserverpb::{PutResponse, RangeRequest, RangeResponse};
 use proto::health::health_check_response::ServingStatus;
+use proto::methods::path;
 use proto::status::STARTING;
 use std::path::Path;
-use testkit::{Cluster, http1, ours, until};
-use tokio::net::UnixDatagram;
+use testkit::{Cluster, TIMEOUT, grpc, http1, in_time, ours, until};
+use tokio::net::{TcpStream, UnixDatagram};
+
+const SERVE_ALL: &str = "--serve-grpc-without-quorum";
 
 /// Two stopped members with the key `k`. Unless `tokens` is empty, authentication is enabled.
 async fn stopped_cluster(tokens: &str) -> Cluster {
     let mut cluster = Cluster::plan("restarted", 2, &["--bcrypt-cost=4", "--enable-console"]);
     if tokens == "jwt" {
-        let key = cluster.directory.join("key");
-        std::fs::write(&key, [b'k'; 32]).unwrap();
-        let flag = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.display());
-        cluster.members.iter_mut().for_each(|member| member.flags(&[&flag]));
+        use_jwt(&mut cluster);
     }
     cluster.start_all();
     cluster.leader().await;
@@ -39,6 +39,7 @@ async fn restart_first(cluster: &mut Cluster) {
 
 async fn without_a_quorum(program: &Path, tokens: &str) {
     let mut cluster = stopped_cluster(tokens).await;
+    cluster.members[0].flags(&[SERVE_ALL]);
     let directory = tempfile::tempdir().unwrap();
     let socket = directory.path().join("socket");
     let systemd = UnixDatagram::bind(&socket).unwrap();
@@ -89,15 +90,16 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
 }
 
 /// The second member stands for the majority: it continues alone, at another peer port.
-async fn cut_off(program: &Path, tokens: &str) {
+async fn cut_off(program: &Path, tokens: &str, flags: &[&str]) {
     let mut cluster = stopped_cluster(tokens).await;
     let elsewhere = format!("http://127.0.0.1:{}", cluster.ports.port(6));
     cluster.members[1].flags(&["--force-new-cluster", "--listen-peer-urls", &elsewhere]);
     cluster.members[1].start();
     until("it serves", async || http1::try_get(cluster.members[1].client_port, "/livez").await.ok()).await;
+    cluster.members[0].flags(flags);
     restart_first(&mut cluster).await;
     let user = if tokens.is_empty() { "" } else { ROOT };
-    expect_failover(program, &cluster.members, user).await;
+    expect_failover(&Etcdctl::new(program, &cluster.members), &cluster.members[0], user).await;
 
     // A client that is connected to both gets no old data.
     if tokens.is_empty() {
@@ -120,8 +122,43 @@ async fn it_serves_its_own_data_to_permitted_users_and_is_not_ready() {
 
 #[tokio::test]
 async fn clients_use_their_other_endpoints_if_it_is_cut_off() {
-    cut_off(&ours("etcdctl"), "jwt").await;
-    cut_off(&ours("etcdctl"), "").await;
+    cut_off(&ours("etcdctl"), "jwt", &[]).await;
+    cut_off(&ours("etcdctl"), "", &[]).await;
+}
+
+#[tokio::test]
+async fn grpc_libraries_wait_for_the_quorum_while_our_tools_get_answers() {
+    let mut cluster = stopped_cluster("").await;
+    let (port, old) = (cluster.ports.port(6), cluster.members[0].client_url());
+    let urls = format!("--listen-client-urls={old},https://127.0.0.1:{port}");
+    cluster.members[0].flags(&["--auto-tls", &urls]);
+    restart_first(&mut cluster).await;
+    let member = &cluster.members[0];
+
+    let (channel, other) = (grpc::channel(member), grpc::channel(member));
+    let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
+    let read = tokio::spawn(async move { grpc::unary::<_, RangeResponse>(&channel, path::RANGE, read).await });
+    let write = tokio::spawn(async move { grpc::unary::<_, PutResponse>(&other, path::PUT, put("early")).await });
+    let shake_hands = |alpn_protocols| async move {
+        let client = tls::Client::new(tls::ClientSettings { alpn_protocols, ..Default::default() }).unwrap();
+        let socket = socket::Socket::Tcp(TcpStream::connect(("127.0.0.1", port)).await.unwrap());
+        client.connect(socket, "127.0.0.1", TIMEOUT).await.unwrap();
+    };
+    let handshake = tokio::spawn(shake_hands(vec!["h2"]));
+
+    shake_hands(vec!["h2", "http/1.1"]).await;
+    let secure = Etcdctl { program: ours("etcdctl"), endpoints: format!("https://127.0.0.1:{port}") };
+    secure.expect("--insecure-skip-tls-verify endpoint status", STARTING);
+    let etcdctl = Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]);
+    assert_eq!(etcdctl.succeed("get k --consistency=s"), "k\nvalue\n");
+    let json = http1::post(member.client_port, "/v3/kv/range", r#"{"key":"aw==","serializable":true}"#).await;
+    assert_eq!(json.json()["count"], "1");
+    assert!(!read.is_finished() && !write.is_finished() && !handshake.is_finished());
+
+    cluster.members[1].start();
+    assert_eq!(read.await.unwrap().unwrap().count, 1);
+    write.await.unwrap().unwrap();
+    in_time("the handshake", handshake).await.unwrap();
 }
 
 #[tokio::test]
@@ -161,8 +198,8 @@ mod with_etcd {
     #[tokio::test]
     async fn etcdctl_uses_its_other_endpoints() {
         for tokens in ["", "simple"] {
-            cut_off(&etcd_3_5("etcdctl"), tokens).await;
-            cut_off(&etcd_3_7("etcdctl"), tokens).await;
+            cut_off(&etcd_3_5("etcdctl"), tokens, &[SERVE_ALL]).await;
+            cut_off(&etcd_3_7("etcdctl"), tokens, &[SERVE_ALL]).await;
         }
     }
 }

@@ -1,0 +1,47 @@
+//! Keeps watches resumable.
+//!
+//! A client reopens a broken watch after the last revision of which it has heard. For an idle key, that revision becomes
+//! old. If it is compacted, the watch is cancelled although it has missed nothing. A watcher that accepts progress
+//! notifications therefore gets one when a compaction passes it. Others must stay at this member for as long as they can.
+
+use super::{Hub, Response, StreamId, WatcherId, watchers_of};
+use crate::limits;
+use disk::Disk;
+
+impl<D: Disk> Hub<D> {
+    /// Whether the client has taken all responses of the stream, and could reopen each of its watches at a member with
+    /// this history.
+    pub fn is_resumable(&self, stream: StreamId) -> bool {
+        let Some(state) = self.streams.get(&stream) else { return true };
+        let is_recent = |resumes_at: i64| resumes_at.max(state.progress) >= self.view.compacted();
+        state.in_flight == 0 && self.watchers.range(watchers_of(stream)).all(|(_, it)| is_recent(it.resumes_at))
+    }
+
+    /// Notifies the watchers that the compaction has passed. Those that cannot take it now are tried at the next tick.
+    pub(super) fn announce_compaction(&mut self) {
+        let compacted = self.view.compacted();
+        if compacted <= self.announced_compaction {
+            return;
+        }
+        let notified = self.progress_timers.iter().map(|(_, id)| *id);
+        let passed: Vec<WatcherId> = notified.filter(|id| self.watchers[id].resumes_at < compacted).collect();
+        if passed.is_empty() {
+            self.announced_compaction = compacted;
+        } else if self.sent_revision >= compacted {
+            passed.into_iter().for_each(|id| self.notify_progress(id));
+        }
+    }
+
+    /// Tells a watcher that it has all its events up to the sent revision, if that is so.
+    pub(super) fn notify_progress(&mut self, id: WatcherId) {
+        let ((stream, watch_id), revision) = (id, self.sent_revision);
+        let watcher = self.watchers.get_mut(&id).expect("the watcher exists");
+        // Notifications do not accumulate for a stream that is not read.
+        let state = &self.streams[&stream];
+        let is_read = state.in_flight < limits::WATCH_RESPONSES_MAX + state.watchers;
+        if is_read && !self.behind.contains(&id) && watcher.cursor <= revision + 1 {
+            watcher.resumes_at = revision;
+            self.send(stream, Response { watch_id, revision, ..Response::default() });
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Recognises a refused call when its client repeats it on the same connection. Attempts carry no number, so this is a
+//! guess from the request, its deadline and the time. A wrong guess makes a call wait here, as it would with etcd.
+
+use std::collections::VecDeque;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// etcd's client waits 25 ms ± 10% between two attempts at its only endpoint.
+pub(super) const GAP_MIN: Duration = Duration::from_millis(20);
+pub(super) const GAP_MAX: Duration = Duration::from_millis(100);
+/// Attempts may be this far apart if a deadline identifies their call, or if their client backs off.
+const LONG_GAP_MAX: Duration = Duration::from_millis(750);
+/// The deadlines of the attempts of one call differ by the jitter of the network.
+const DEADLINE_JITTER: Duration = Duration::from_millis(15);
+/// The calls of a connection whose attempts are tracked.
+const CALLS_MAX: usize = 1024;
+
+/// Consecutive attempts with the same request and deadline.
+#[derive(Clone, Copy)]
+pub(super) struct Attempts {
+    hash: u64,
+    deadline: Option<Instant>,
+    pub first: Instant,
+    pub last: Instant,
+}
+
+impl Attempts {
+    pub fn new(request: impl Hash, deadline: Option<Instant>, now: Instant) -> Attempts {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(request);
+        Attempts { hash, deadline, first: now, last: now }
+    }
+
+    fn continues_with(&self, next: &Attempts) -> bool {
+        let (has_same_deadline, gap_max) = match (self.deadline, next.deadline) {
+            (Some(one), Some(other)) => (one.max(other) - one.min(other) < DEADLINE_JITTER, LONG_GAP_MAX),
+            // A backoff begins with short pauses. A client that polls has long ones from the start.
+            (one, other) => (one == other, (3 * (self.last - self.first)).clamp(GAP_MAX, LONG_GAP_MAX)),
+        };
+        self.hash == next.hash && has_same_deadline && next.first - self.last < gap_max
+    }
+}
+
+/// The latest refusals of a connection, newest first.
+#[derive(Default)]
+pub(super) struct Refusals(Mutex<VecDeque<Attempts>>);
+
+impl Refusals {
+    /// Removes and returns the earlier attempts of a call, or returns `new` if there are none.
+    pub fn take(&self, new: Attempts) -> Attempts {
+        let mut calls = self.lock();
+        calls.iter().position(|earlier| earlier.continues_with(&new)).and_then(|at| calls.remove(at)).unwrap_or(new)
+    }
+
+    /// Whether the same request was just refused. The record stays, because concurrent calls may have equal requests.
+    pub fn contains(&self, new: Attempts) -> bool {
+        self.lock().iter().any(|earlier| earlier.hash == new.hash && new.first - earlier.last < LONG_GAP_MAX)
+    }
+
+    /// Whether another record would replace one whose call may still return.
+    pub fn is_full(&self) -> bool {
+        self.lock().get(CALLS_MAX - 1).is_some_and(|oldest| oldest.last.elapsed() < GAP_MAX)
+    }
+
+    pub fn record(&self, attempts: Attempts) {
+        let mut calls = self.lock();
+        calls.truncate(CALLS_MAX - 1);
+        calls.push_front(Attempts { last: Instant::now(), ..attempts });
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Attempts>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_request_with_the_same_deadline_is_a_repetition() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let call = |request: u8, ms, deadline| Attempts::new(request, Some(at(deadline)), at(ms));
+        let first = call(1, 0, 5000);
+        assert!(first.continues_with(&call(1, 25, 4999)));
+        assert!(!first.continues_with(&call(2, 25, 5000)));
+        assert!(!first.continues_with(&call(1, 25, 5025)));
+        assert!(!first.continues_with(&call(1, 750, 5000)));
+    }
+
+    #[test]
+    fn without_a_deadline_a_backoff_is_a_repetition_and_polling_is_not() {
+        let start = Instant::now();
+        let call = |ms| Attempts::new((), None, start + Duration::from_millis(ms));
+        assert!(!call(0).continues_with(&call(200)));
+        assert!(Attempts { last: call(175).last, ..call(0) }.continues_with(&call(375)));
+    }
+}

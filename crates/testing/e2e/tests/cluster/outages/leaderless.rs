@@ -1,0 +1,120 @@
+//! A running member loses its leader. It cannot tell whether a majority continues elsewhere.
+
+use super::{Etcdctl, ROOT, create, enable_auth, expect_failover, has_watcher, library};
+use super::{put, refusals, until_started, use_jwt, watch};
+use crate::SHORT;
+use proto::etcdserverpb::{CompactionRequest, PutResponse, RangeRequest, WatchCreateRequest, WatchResponse};
+use proto::methods::path;
+use std::path::Path;
+use testkit::{Cluster, Member, grpc, in_time, ours, until};
+
+/// Members with the key `k`. The tokens of one such cluster are valid in another.
+async fn start(count: u16, user: &str) -> Cluster {
+    let mut cluster = Cluster::plan("leaderless", count, &[&SHORT[..], &["--bcrypt-cost=4"]].concat());
+    use_jwt(&mut cluster);
+    cluster.start_all();
+    cluster.leader().await;
+    cluster.members[0].client().put(put("k")).await.unwrap();
+    if !user.is_empty() {
+        enable_auth(&cluster.members);
+    }
+    cluster
+}
+
+async fn until_refusal(member: &Member, method: &str) {
+    until(method, async || (refusals(member, method).await > 0).then_some(())).await;
+}
+
+/// A second cluster with the same keys stands for the majority.
+async fn cut_off(program: &Path, user: &str) {
+    let (mut cluster, majority) = (start(2, user).await, start(1, user).await);
+    let mut endpoints = [&cluster, &majority].map(|cluster| cluster.members[0].endpoint());
+    let (both, moving) = until("a watch is at the first member", async || {
+        endpoints.reverse();
+        let etcdctl = Etcdctl { program: program.to_owned(), endpoints: endpoints.join(",") };
+        let watch = etcdctl.spawn(&format!("{user} watch k --rev=1"));
+        watch.await_line("value");
+        has_watcher(&cluster.members[0]).await.then_some((etcdctl, watch))
+    })
+    .await;
+    cluster.members[1].kill();
+    Etcdctl::new(program, &majority.members).succeed(&format!("{user} put k second"));
+    moving.await_line("second");
+    drop(moving);
+    expect_failover(&both, &cluster.members[0], user).await;
+}
+
+/// With one endpoint, a write outlasts the loss of the majority, and a watch that requires a leader is told of it.
+async fn majority_returns(program: &Path, user: &str) {
+    let mut cluster = start(2, user).await;
+    let etcdctl = Etcdctl::new(program, &cluster.members[..1]);
+    let watch = etcdctl.spawn(&format!("{user} watch k --rev=1"));
+    watch.await_line("value");
+    cluster.members[1].kill();
+    watch.await_end();
+    let write = etcdctl.spawn(&format!("{user} put k second"));
+    until_refusal(&cluster.members[0], if user.is_empty() { "Put" } else { "Authenticate" }).await;
+    cluster.members[1].start();
+    write.await_line("OK");
+}
+
+#[tokio::test]
+async fn clients_that_repeat_calls_move_to_the_majority() {
+    cut_off(&ours("etcdctl"), ROOT).await;
+}
+
+#[tokio::test]
+async fn they_are_served_here_if_they_have_no_other_endpoint() {
+    majority_returns(&ours("etcdctl"), "").await;
+}
+
+#[tokio::test]
+async fn clients_that_would_not_recover_are_not_sent_away() {
+    let mut cluster = start(2, "").await;
+    let (member, client) = (&cluster.members[0], cluster.members[0].client().with_resumed_watches());
+    let channel = library(member);
+    let mut foreign = grpc::stream::<_, WatchResponse>(&channel, path::WATCH, create("k")).await.unwrap();
+    assert!(foreign.message().await.unwrap().unwrap().created);
+    let mut compacted = client.watch_stream(watch("k")).await.unwrap();
+    assert!(compacted.next().await.unwrap().unwrap().created);
+    for _ in 0..2 {
+        client.put(put("other")).await.unwrap();
+    }
+    client.compact(CompactionRequest { revision: 4, physical: true }).await.unwrap();
+    let mut resumable = client.watch_stream(watch("k")).await.unwrap();
+    assert!(resumable.next().await.unwrap().unwrap().created);
+
+    cluster.members[1].kill();
+    assert!(in_time("the end", resumable.next()).await.unwrap_err().has_message(proto::status::LEADERLESS));
+    let mut history = client.watch(WatchCreateRequest { start_revision: 4, ..watch("other") });
+    assert_eq!(in_time("a past event", history.next()).await.unwrap().unwrap().events.len(), 1);
+    let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
+    assert_eq!(client.range(read).await.unwrap().count, 1);
+    let write = tokio::spawn(async move { grpc::unary::<_, PutResponse>(&channel, path::PUT, put("k")).await });
+    until_started(&cluster.members[0], "Put", 4).await;
+    cluster.members[1].start();
+    write.await.unwrap().unwrap();
+    assert_eq!(in_time("the event", foreign.message()).await.unwrap().unwrap().events.len(), 1);
+    assert_eq!(in_time("the event", compacted.next()).await.unwrap().unwrap().events.len(), 1);
+}
+
+mod with_etcd {
+    use super::*;
+    use testkit::{etcd_3_5, etcd_3_7};
+
+    #[tokio::test]
+    async fn etcdctl_moves_to_the_majority() {
+        for user in ["", ROOT] {
+            cut_off(&etcd_3_5("etcdctl"), user).await;
+            cut_off(&etcd_3_7("etcdctl"), user).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn etcdctl_waits_if_it_has_no_other_endpoint() {
+        for user in ["", ROOT] {
+            majority_returns(&etcd_3_5("etcdctl"), user).await;
+            majority_returns(&etcd_3_7("etcdctl"), user).await;
+        }
+    }
+}
