@@ -66,7 +66,7 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 18] = [
+const FURTHER: [Step; 19] = [
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
     ("console-lints", console::lint),
@@ -83,6 +83,7 @@ const FURTHER: [Step; 18] = [
             .and_then(|()| compat::proxies(compat::Options::default()))
     }),
     ("clients", || clients::run(None)),
+    ("patroni", clients::patroni),
     ("console", console::test),
     ("migrate", migrate::check),
     ("install", e2e::install),

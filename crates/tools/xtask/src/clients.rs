@@ -5,9 +5,11 @@
 //! program's. This module fetches and builds them. `compat-cluster`, of crate `compat`, starts the members.
 
 mod lint;
+mod patroni;
 mod prepare;
 
 pub use lint::lint;
+pub use patroni::patroni;
 
 use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, go, real_etcd, shell};

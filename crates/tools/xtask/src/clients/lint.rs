@@ -1,4 +1,4 @@
-//! Checks the format, lints and types of the programs for API version 2. It changes no file.
+//! Checks the format, lints and types of the programs for API version 2 and Patroni. It changes no file.
 
 use super::{prepare, require_python};
 use crate::{go, shell};
@@ -6,12 +6,12 @@ use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::Command;
 
-/// Runs gofmt and `go vet` on `go-v2`, and ruff and mypy on `python-v2`.
+/// Runs gofmt and `go vet` on `go-v2`, and ruff and mypy on `python-v2` and `patroni`.
 pub fn lint() -> Result<()> {
     go::require()?;
     require_python()?;
     lint_go(&prepare::source("go-v2"))?;
-    lint_python(&prepare::source("python-v2"))
+    ["python-v2", "patroni"].iter().try_for_each(|name| lint_python(&prepare::source(name)))
 }
 
 fn lint_go(folder: &Path) -> Result<()> {
