@@ -60,7 +60,7 @@ struct Origin {
 struct Mark {
     index: Index,
     term: Term,
-    /// The revision before the entry. It is only reported.
+    /// The revision before the entry. It is not compared.
     revision: i64,
     /// The hash of a request, or 0 for any other entry.
     tag: u64,
@@ -168,6 +168,16 @@ impl Lineage {
             self.marks = newest(&self.marks, MARKS_MAX - 1).iter().copied().chain([mark]).collect();
         }
         is_marked
+    }
+
+    /// The last term in which the store was at `revision`, as far as the marks reach. A revision that is not positive
+    /// stands for the present.
+    pub fn term_at(&self, revision: i64) -> Term {
+        if revision <= 0 || revision >= self.revision {
+            return self.term;
+        }
+        let begun = self.marks.iter().rfind(|mark| mark.revision <= revision);
+        begun.or(self.marks.first()).map_or(self.term, |mark| mark.term)
     }
 
     /// The same lineage with only its newest `count` marks.

@@ -5,7 +5,14 @@ use proto::etcdserverpb::{DowngradeInfo, ResponseHeader, StatusResponse};
 use store::{Alarm, Header};
 use syntax::version;
 
+/// As in etcd, `raftTerm` is the term of the header.
 pub(crate) fn status(handle: &Handle) -> StatusResponse {
+    let status = with_current_term(handle);
+    StatusResponse { raft_term: status.header.unwrap_or_default().raft_term, ..status }
+}
+
+/// The status with the term to which its `leader` belongs.
+pub(crate) fn with_current_term(handle: &Handle) -> StatusResponse {
     let view = handle.view();
     let core_status = handle.status();
     let roster = view.roster();

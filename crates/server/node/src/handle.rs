@@ -164,14 +164,16 @@ impl Handle {
         self.view()
     }
 
-    /// A response header at `revision`.
+    /// A response header at `revision`. Its term is that of the applied entries, because clients detect a stale member
+    /// by it. Raft may already be in a later one.
     pub fn header(&self, revision: i64) -> Header {
-        Header {
-            cluster_id: self.0.settings.cluster_id,
-            member_id: self.0.settings.member_id,
-            revision,
-            raft_term: self.0.latest_status.load().term,
-        }
+        let view = self.0.view.load();
+        // The View of a watch event may not be published yet. That matters only while the term changes.
+        let raft_term = match view.revision() < revision && view.term() < self.0.latest_status.load().term {
+            true => self.view_of_event(revision).lineage().term_at(revision),
+            false => view.lineage().term_at(revision),
+        };
+        Header { cluster_id: self.0.settings.cluster_id, member_id: self.0.settings.member_id, revision, raft_term }
     }
 
     /// Whether a CORRUPT alarm is active that names this member or no specific member.

@@ -44,8 +44,8 @@ pub(crate) fn streamed(pieces: impl Stream<Item = io::Result<String>> + Send + '
 
 /// Adds the headers of a successful request for keys.
 pub(crate) fn with_indexes(mut response: Response<Body>, handle: &Handle, index: i64) -> Response<Body> {
-    let status = handle.status();
-    let headers = [(INDEX, index.into()), (RAFT_INDEX, status.commit.into()), (RAFT_TERM, status.term.into())];
+    let (commit, term) = (handle.status().commit, handle.view().term());
+    let headers = [(INDEX, index.into()), (RAFT_INDEX, commit.into()), (RAFT_TERM, term.into())];
     response.headers_mut().extend::<[(HeaderName, HeaderValue); 3]>(headers);
     response
 }

@@ -32,6 +32,13 @@ fn relation(one: &Lineage, other: &Lineage) -> Relation {
 }
 
 #[test]
+fn a_revision_has_the_last_term_in_which_it_was_current() {
+    let lineage = term(&term(&term(&founded(), 2, 1..=3), 3, []), 5, 4..=5);
+    assert_eq!([0, 1, 2, 3, 4, 5, 6, 7].map(|revision| lineage.term_at(revision)), [5, 2, 2, 2, 5, 5, 5, 5]);
+    assert_eq!(lineage.shortened(0).term_at(2), 5);
+}
+
+#[test]
 fn a_member_that_lags_is_an_ancestor() {
     let early = term(&founded(), 2, 0..5);
     let late = term(&puts(&early, 5..9), 4, 9..20);

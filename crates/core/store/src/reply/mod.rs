@@ -36,7 +36,7 @@ pub struct Header {
     pub member_id: MemberId,
     /// The main revision of the store at the time of the response.
     pub revision: i64,
-    /// The member's current term.
+    /// The term of the last applied entry that the response reflects.
     pub raft_term: u64,
 }
 

@@ -30,7 +30,7 @@ pub(super) async fn observe(handle: Handle) -> Observation {
 fn read(handle: &Handle) -> Observation {
     // Observations take turns, so that an edge thread waits for at most one when it serves `/metrics`.
     let readings = handle.extension::<Readings>().0.lock().unwrap_or_else(PoisonError::into_inner);
-    let (metrics, status) = (metrics::render(handle), status::status(handle));
+    let (metrics, status) = (metrics::render(handle), status::with_current_term(handle));
     let now = inspect::observe(&String::from_utf8_lossy(&metrics), Some(&status), inspect::seconds(SystemTime::now()));
     let earlier = readings.front().filter(|_| readings.len() == READINGS_MAX).cloned();
     let setup = Some(Setup { is_auth_enabled: handle.is_auth_enabled(), ..handle.settings().setup.clone() });

@@ -22,8 +22,8 @@ use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::methods::path;
 use std::pin::pin;
 use std::time::Instant;
+use store::Refusal;
 use store::auth::Operation;
-use store::{Header, Refusal};
 use tokio::time::timeout;
 
 /// Reading requests pauses while this many responses are queued.
@@ -92,7 +92,7 @@ async fn send_batch(
     outbound: &Responses<'_>,
     first: Response,
 ) -> Result<(), Status> {
-    let (header, mut started, mut next) = (handle.header(0), Instant::now(), Some(first));
+    let (mut started, mut next) = (Instant::now(), Some(first));
     while let Some(mut response) = next {
         if let Some(events) = response.long.take() {
             return Box::pin(watch_long::send(handle, flow, &watching.views, outbound, response, *events)).await;
@@ -100,7 +100,7 @@ async fn send_batch(
         if response.canceled && !response.created {
             audit_revocation(handle, &response);
         }
-        outbound.send(encode(&Header { revision: response.revision, ..header }, &response))?;
+        outbound.send(encode(&handle.header(response.revision), &response))?;
         let ended = Instant::now();
         metrics::watch_response_sent(ended - started, &response);
         started = ended;

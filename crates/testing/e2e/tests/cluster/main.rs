@@ -45,6 +45,7 @@ mod stdout;
 mod stopped;
 mod stopping;
 mod syncs;
+mod terms;
 mod timeouts;
 mod unread_log;
 mod v2;

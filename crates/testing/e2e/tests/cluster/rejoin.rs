@@ -82,7 +82,8 @@ async fn a_client_of_another_member_notices_nothing() {
     cluster.make_leader(0).await;
     let client = cluster.members[1].client();
     let mut watch = client.watch(WatchCreateRequest { key: put().key, start_revision: 1, ..Default::default() });
-    let term = client.status().await.expect("a status").raft_term;
+    let listed = client.member_list(proto::etcdserverpb::MemberListRequest { linearizable: true }).await;
+    let term = listed.expect("a list").header.expect("a header").raft_term;
     let old = wipe(&mut cluster, 2).await;
     cluster.start_all();
     let mut revision = 1;

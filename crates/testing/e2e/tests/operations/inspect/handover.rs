@@ -141,7 +141,11 @@ mod timed {
     #[tokio::test]
     async fn restarts_of_sidecars_cause_at_most_one_election() {
         let (cluster, rule) = behind_relays(Cluster::plan("sidecars", 3, &ELECTIONS)).await;
-        let term = async || cluster.members[0].status().await.expect("a status").raft_term;
+        let term = async || {
+            let read =
+                cluster.members[0].client().range(RangeRequest { key: "key".into(), ..Default::default() }).await;
+            read.expect("a read").header.expect("a header").raft_term
+        };
         for (are_all, elections_max) in [(true, 0), (false, 1)] {
             let before = term().await;
             for _ in 0..4 {
