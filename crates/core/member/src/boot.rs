@@ -9,6 +9,7 @@ mod before_snapshot;
 pub(crate) mod force_new;
 pub mod progress;
 pub(crate) mod received;
+pub mod removal;
 pub mod repair;
 mod repaired_copy;
 pub(crate) mod restore;
@@ -69,6 +70,7 @@ pub struct Opened<D: Disk> {
     /// those entries, and they are applied again.
     pub lost_store_end: Option<String>,
     /// Whether an entry after the recovered commit index restricts access. It may have been applied before a crash.
+    /// A possible [removal] of this member counts too.
     pub has_unconfirmed_restriction: bool,
 }
 
@@ -201,9 +203,9 @@ pub fn open_sized<D: Disk>(
     let is_restore = history::begins_with_restore(recovered.base.0, recovered.end().1);
     let is_confirmed = !files::exists(&disk, dirs::FIRST_START)? && !files::exists(&disk, dirs::UNCONFIRMED)?;
     let (Recovered { identity, torn_tail, entries, .. }, commit) = (recovered, core.status().commit);
-    let has_unconfirmed_restriction = entries.iter().any(|entry| {
-        entry.index > commit && entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data)
-    });
+    let unconfirmed = &entries[entries.partition_point(|entry| entry.index <= commit)..];
+    let has_unconfirmed_restriction = removal::is_possible(&disk, identity.member_id, unconfirmed)?
+        || unconfirmed.iter().any(|entry| entry.kind == EntryKind::Normal && store::may_restrict_access(&entry.data));
     let committed = history::committed(store.view().lineage(), &entries, commit);
     repair::aside::prune(&disk, &committed);
     let lost_log_end = lost_logs.or(tail.loss);

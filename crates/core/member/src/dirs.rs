@@ -24,6 +24,8 @@ pub const UNCONFIRMED: &str = "member/unconfirmed";
 pub const LINEAGE: &str = "member/lineage";
 /// The marker of a member that lacks entries which it has acknowledged.
 pub const ROLLED_BACK: &str = "member/rolled-back";
+/// The marker of a member that has exited because of its removal, until a quorum accepts it again.
+pub const REMOVED: &str = "member/removed";
 /// The marker of a member whose last start had `--force-new-cluster`.
 pub const FORCED: &str = "member/forced";
 /// The marker of an incomplete repair.

@@ -190,6 +190,7 @@ async fn run_member(
     // A halt ends the waits of other tasks before it is reported. Their results must not hide it.
     let ready = || {
         if !handle.is_stopping() {
+            spawn(tasks::forget_removal(disk.clone()));
             (host.on_event)(Event::Ready);
             state.send_modify(|state| state.is_ready = true);
         }
@@ -203,7 +204,7 @@ async fn run_member(
         state.send_modify(|state| state.fail(failure));
         Stop::Gracefully
     };
-    let removed = tasks::removed(handle.clone(), running.roster_changes.clone(), running.removed.clone());
+    let removed = tasks::removed(handle.clone(), disk.clone(), running.roster_changes.clone(), running.removed.clone());
     let how = tokio::select! {
         error = serve_clients(config, &disk, &edge, &running, clients, &stopped, ready) => {
             fail(Failure::FirstStart(error)).await
@@ -384,7 +385,9 @@ async fn serve_clients(
         }
     });
     if running.has_unconfirmed_restriction {
-        tracing::info!("the log ends with an unconfirmed change of permissions; clients must wait for a quorum");
+        tracing::info!(
+            "permissions may have changed, or this member may have been removed; clients must wait for a quorum"
+        );
     }
     let lacks_quorum = tokio::select! {
         () = &mut published => false,

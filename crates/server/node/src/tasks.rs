@@ -16,7 +16,7 @@ pub(crate) mod write_window;
 
 pub use cluster::{
     await_missing_quorum, await_promotion, await_version, awaits_promotion, complete_first_start, create_initial_links,
-    follow_roster, publish, removed,
+    follow_roster, forget_removal, publish, removed,
 };
 pub use cluster_version::maintain_version;
 pub use compactor::{Retention, auto_compact};

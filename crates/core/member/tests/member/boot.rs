@@ -502,3 +502,23 @@ fn a_restriction_beyond_the_commit_index_is_reported() {
         assert_eq!(open(&disk.restart_process()).has_unconfirmed_restriction, restricts);
     }
 }
+
+#[test]
+fn the_own_removal_beyond_the_commit_index_is_a_restriction() {
+    for node_id in [IDENTITY.member_id, 8] {
+        let disk = disk();
+        let mut opened = open(&disk);
+        lead(&mut opened).unwrap();
+        opened.core.step(Input::Propose(member::core::Proposal { id: 1, data: put(1, "k"), only_in: None }));
+        let mut outputs = Outputs::default();
+        opened.core.take(&mut outputs);
+        // Core would refuse to remove the only member.
+        let entry = outputs.appends.iter_mut().find_map(|append| append.entries.last_mut()).unwrap();
+        let r#type = proto::raftpb::ConfChangeType::ConfChangeRemoveNode.into();
+        let removal = proto::raftpb::ConfChange { node_id, r#type, ..Default::default() };
+        (entry.kind, entry.data) = (EntryKind::ConfChange, removal.encode_to_vec().into());
+        opened.log.append(&outputs.appends).unwrap();
+        drop(opened);
+        assert_eq!(open(&disk.restart_process()).has_unconfirmed_restriction, node_id == IDENTITY.member_id);
+    }
+}

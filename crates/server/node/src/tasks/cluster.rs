@@ -1,7 +1,9 @@
 //! This member's place in the cluster: publishing it, keeping its links in sync with the roster, and its removal.
 
+use super::markers::with_marker;
 use crate::handle::Handle;
 use disk::OsDisk;
+use member::boot::removal;
 use member::{Fault, first_start};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -18,6 +20,8 @@ const REPLAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of election timeouts without a leader after which a restarted member opens its client port. An election
 /// takes up to two.
 const MISSING_QUORUM_TIMEOUTS: u32 = 3;
+/// How long a removed member waits for its disk before it stops serving.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between attempts to publish.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -184,8 +188,18 @@ fn link<'a>(handle: &Handle, members: impl Iterator<Item = &'a Member>) {
     handle.peers().set_remotes(remotes.collect());
 }
 
-/// Resolves when this member has been removed from its cluster, and logs that.
-pub async fn removed(handle: Handle, mut changes: watch::Receiver<u64>, reports: watch::Receiver<BTreeSet<u64>>) {
+/// Deletes the record of a removal. Call this when a quorum has accepted this member.
+pub async fn forget_removal(disk: OsDisk) {
+    with_marker(&disk, |disk| removal::record(disk, false)).await;
+}
+
+/// Resolves when this member has been removed from its cluster, and records and logs that.
+pub async fn removed(
+    handle: Handle,
+    disk: OsDisk,
+    mut changes: watch::Receiver<u64>,
+    reports: watch::Receiver<BTreeSet<u64>>,
+) {
     let me = handle.settings().member_id;
     let applied = async { changes.wait_for(|_| handle.view().roster().is_removed(me)).await.is_ok() };
     let reporters = tokio::select! {
@@ -193,6 +207,7 @@ pub async fn removed(handle: Handle, mut changes: watch::Receiver<u64>, reports:
         Some(reporters) = removal_reported(&handle, reports) => Some(hex_list(&reporters)),
         else => std::future::pending().await,
     };
+    let _ = tokio::time::timeout(RECORD_TIMEOUT, with_marker(&disk, |disk| removal::record(disk, true))).await;
     let mistake = reporters
         .as_ref()
         .map(|_| "if that peer was started with --force-new-cluster by mistake, stop it and start this member again");

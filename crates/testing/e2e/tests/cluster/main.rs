@@ -31,6 +31,7 @@ mod proxies;
 mod reclaim;
 mod refusals;
 mod rejoin;
+mod removed;
 mod repair;
 mod replaced_files;
 mod replay;
