@@ -319,17 +319,19 @@ impl ConnectionRef<'_> {
             }
             return error;
         };
-        let Some(reason) = broken else {
+        let Some(mut reason) = broken else {
             match not_ready(status) {
                 Some(reason) => self.refused(reason),
                 None => self.answered(),
             }
             return error;
         };
-        if !is_stream_refused(status) {
+        let message = format!("connection error: {}: {reason}", self.target.endpoint);
+        if is_stream_refused(status) {
+            reason.push_str("; the member may be stalled, or have no leader");
+        } else {
             self.target.disconnect(self.generation);
         }
-        let message = format!("connection error: {}: {reason}", self.target.endpoint);
         *self.target.trouble() = Some(self.target.new_trouble(false, reason));
         Error::Status(Status { code, message })
     }

@@ -269,15 +269,16 @@ pub fn is_tls_url(url: &str) -> bool {
 }
 
 /// Periodically logs failing endpoints, so that a command without a timeout does not hang silently. Unreachable
-/// endpoints are logged only while none is connected. An endpoint is logged once until it recovers.
+/// endpoints are logged only while none is connected, or all fail: a member that refuses streams stays connected. An
+/// endpoint is logged once until it recovers.
 async fn log_failing_endpoints(client: Client, command_timeout: Duration) {
     let pause = command_timeout.max(REPORT_INTERVAL_MIN) + REPORT_GRACE;
     let mut logged: Vec<String> = Vec::new();
     loop {
         tokio::time::sleep(pause).await;
         let mut failing = client.troubles();
-        let is_connected = client.is_connected();
-        failing.retain(|trouble| trouble.answered || !is_connected);
+        let is_served = client.is_connected() && failing.len() < client.endpoints().len();
+        failing.retain(|trouble| trouble.answered || !is_served);
         let present: Vec<String> = failing.iter().map(|trouble| trouble.endpoint.clone()).collect();
         failing.retain(|trouble| !logged.contains(&trouble.endpoint));
         log::troubles(&failing);

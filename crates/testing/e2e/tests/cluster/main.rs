@@ -53,6 +53,7 @@ mod v2;
 mod wal_dir;
 mod warnings;
 mod watching;
+mod watching_stalled;
 mod with_etcd;
 
 use std::time::Duration;
