@@ -188,10 +188,10 @@ impl Waiter {
     pub async fn turn(&self) -> Result<Turn> {
         let turn = async {
             let mut waited = false;
-            while self.wait_for_deletion(self.predecessor().await?).await? {
+            while self.wait_for_deletion(self.predecessor().await?, self.retries).await? {
                 waited = true;
             }
-            Ok(Turn { waited, own: self.own().await? })
+            Ok(Turn { waited, own: self.own(self.retries).await? })
         };
         self.session.expiry().before(turn).await
     }
@@ -210,13 +210,14 @@ impl Waiter {
         if !self.predecessor().await?.kvs.is_empty() {
             return Ok(false);
         }
-        self.own().await.map(|_| true)
+        self.own(self.retries).await.map(|_| true)
     }
 
-    /// Waits until the session is lost, or the key is deleted or cannot be read.
-    pub(crate) async fn lost(&self) {
+    /// Waits until the session is lost, or the key is deleted or cannot be read. Temporary errors never end this wait.
+    /// Cancel safe. Each call opens a watch.
+    pub async fn lost(&self) {
         let deleted = async {
-            while self.wait_for_deletion(self.own().await?).await? {}
+            while self.wait_for_deletion(self.own(true).await?, true).await? {}
             Ok(())
         };
         drop(self.session.expiry().before(deleted).await);
@@ -224,22 +225,22 @@ impl Waiter {
 
     async fn predecessor(&self) -> Result<RangeResponse> {
         let newest = by_age(&self.prefix, SortOrder::Descend);
-        self.read(RangeRequest { max_create_revision: self.created - 1, ..newest }).await
+        self.read(RangeRequest { max_create_revision: self.created - 1, ..newest }, self.retries).await
     }
 
-    async fn own(&self) -> Result<RangeResponse> {
-        let own = self.read(range_request(&self.key, false)).await?;
+    async fn own(&self, retries: bool) -> Result<RangeResponse> {
+        let own = self.read(range_request(&self.key, false), retries).await?;
         let exists = own.kvs.first().is_some_and(|kv| kv.create_revision == self.created);
         if exists { Ok(own) } else { Err(Error::session_lost()) }
     }
 
-    async fn read(&self, request: RangeRequest) -> Result<RangeResponse> {
+    async fn read(&self, request: RangeRequest, retries: bool) -> Result<RangeResponse> {
         let read = || self.session.client().range(request.clone());
-        if self.retries { repeat(self.session.expiry(), read).await } else { Box::pin(read()).await }
+        if retries { repeat(self.session.expiry(), read).await } else { Box::pin(read()).await }
     }
 
     /// Waits until the key that was found may have been deleted. Returns whether there was one.
-    async fn wait_for_deletion(&self, found: RangeResponse) -> Result<bool> {
+    async fn wait_for_deletion(&self, found: RangeResponse, retries: bool) -> Result<bool> {
         let Some(kv) = found.kvs.first() else { return Ok(false) };
         // Not the next revision: a compaction at the start revision can hide a delete in older versions of etcd.
         let mut events = self.session.client().kv().watch(&kv.key, found.header.unwrap_or_default().revision);
@@ -248,7 +249,7 @@ impl Waiter {
                 Ok(events) if events.iter().all(|event| event.r#type() == EventType::Put) => continue,
                 Ok(_) => {}
                 // The next read reports a lasting refusal.
-                Err(error) if self.retries || events.is_cancelled() => pause_after(&error).await,
+                Err(error) if retries || events.is_cancelled() => pause_after(&error).await,
                 Err(error) => return Err(error),
             }
             return Ok(true);

@@ -4,7 +4,7 @@ use clap::ArgMatches;
 use client::{ErrorKind, Waiter};
 use proto::etcdserverpb::RangeResponse;
 
-use super::waiter::{Signals, enqueue, leave, or_expired};
+use super::waiter::{Signals, enqueue, leave, lost, or_expired};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::Flag;
 use crate::global::Session;
@@ -48,7 +48,7 @@ async fn lead(session: &Session, signals: &mut Signals, waiter: &Waiter) -> Resu
     session.style.show(&Answer::Get(turn.own))?;
     tokio::select! {
         () = signals.next() => Ok(()),
-        () = waiter.session().lost() => Err(Failure::new(Exit::Error, EXPIRED)),
+        () = lost(waiter) => Err(Failure::new(Exit::Error, EXPIRED)),
     }
 }
 

@@ -2,17 +2,17 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
+use std::pin::pin;
 use std::process::Stdio;
 
 use clap::ArgMatches;
 use client::Waiter;
 use tokio::process::Command;
 
-use super::waiter::{Signals, enqueue, leave, or_expired};
+use super::waiter::{Signals, enqueue, leave, lost, or_expired};
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind};
 use crate::global::Session;
-use crate::log;
 use crate::print::Answer;
 use crate::process::{ended, not_started};
 use crate::spec::{CommandSpec, arguments};
@@ -53,13 +53,13 @@ async fn hold(session: &Session, signals: &mut Signals, waiter: &Waiter, program
     session.style.show(&Answer::Get(turn.own))?;
     tokio::select! {
         () = signals.next() => Ok(()),
-        () = waiter.session().lost() => Err(Failure::new(Exit::Error, "session expired")),
+        () = lost(waiter) => Err(Failure::new(Exit::Error, "session expired")),
     }
 }
 
 /// Runs the program with the key and revision in its environment, and passes on its exit code.
 ///
-/// As in etcdctl, neither a signal to this process nor the expiry of the lease stops the program.
+/// As in etcdctl, neither a signal to this process nor the loss of the lock stops the program.
 async fn execute(signals: &mut Signals, waiter: &Waiter, revision: i64, program: &[Vec<u8>]) -> Result<()> {
     let word = |word: &Vec<u8>| OsStr::from_bytes(word).to_owned();
     let started = Command::new(word(&program[0]))
@@ -69,15 +69,12 @@ async fn execute(signals: &mut Signals, waiter: &Waiter, revision: i64, program:
         .env("ETCD_LOCK_REV", revision.to_string())
         .spawn();
     let mut child = started.map_err(|error| Failure::new(Exit::Error, not_started(&program[0], &error)))?;
-    let mut is_lost = false;
+    let (mut loss, mut is_lost) = (pin!(lost(waiter)), false);
     let status = loop {
         tokio::select! {
             status = child.wait() => break status?,
             () = signals.next() => {}
-            () = waiter.session().lost(), if !is_lost => {
-                is_lost = true;
-                log::line("warn", "the session has expired: the lock is lost while its program runs", &[]);
-            }
+            () = &mut loss, if !is_lost => is_lost = true,
         }
     };
     if status.success() {

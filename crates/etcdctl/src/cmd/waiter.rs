@@ -2,12 +2,14 @@
 //!
 //! No wait for an unresponsive cluster is longer than the lease, and a signal cancels every wait.
 
+use std::sync::Once;
 use std::time::Duration;
 
 use client::{Client, ErrorKind, Op, Waiter};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::fail::{Exit, Failure, Result};
+use crate::log;
 
 /// The timeout for leaving the queue after a signal, so that the user need not wait for the whole TTL.
 const LEAVE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
@@ -25,6 +27,23 @@ pub async fn or_expired<T>(expired: &str, work: impl Future<Output = client::Res
     })
 }
 
+/// Waits until the lock or the leadership is lost, and logs that. Any client can delete the key, and a call of the
+/// service `Lock` with the same lease shares it.
+pub async fn lost(waiter: &Waiter) {
+    waiter.lost().await;
+    log_loss(waiter, waiter.session().is_lost());
+}
+
+/// A process has one waiter, whose loss both its watch and its release can notice.
+fn log_loss(waiter: &Waiter, is_expired: bool) {
+    static LOGGED: Once = Once::new();
+    let message = match is_expired {
+        true => "the session has expired: the lock or leadership is lost",
+        false => "the key was deleted or cannot be read: the lock or leadership is lost",
+    };
+    LOGGED.call_once(|| log::line("warn", message, &[("key", &String::from_utf8_lossy(waiter.key()))]));
+}
+
 /// Leaves the queue, unless the lease is lost. The timeout is the TTL, after which the key expires anyway. A signal
 /// shortens the timeout, and a second signal cancels the attempt.
 pub async fn leave(waiter: Waiter, signals: &mut Signals) -> Result<()> {
@@ -37,20 +56,25 @@ pub async fn leave(waiter: Waiter, signals: &mut Signals) -> Result<()> {
     if !signals.received {
         tokio::select! {
             biased;
-            released = release(&waiter, ttl) => return released,
+            released = release(&waiter, ttl) => {
+                if !released? {
+                    log_loss(&waiter, false);
+                }
+                return Ok(());
+            }
             () = signals.next() => {}
         }
     }
-    signals.or(release(&waiter, ttl.min(LEAVE_AFTER_SIGNAL))).await
+    signals.or(release(&waiter, ttl.min(LEAVE_AFTER_SIGNAL))).await.map(drop)
 }
 
-/// Unlike [`Waiter::leave`], this reports the first error.
-async fn release(waiter: &Waiter, timeout: Duration) -> Result<()> {
+/// Unlike [`Waiter::leave`], this reports the first error. Returns whether the key still existed.
+async fn release(waiter: &Waiter, timeout: Duration) -> Result<bool> {
     let client = waiter.session().client().clone().with_timeout(Some(timeout));
-    client.kv().txn().when(waiter.is_queued()).then(Op::delete(waiter.key())).commit().await?;
+    let deleted = client.kv().txn().when(waiter.is_queued()).then(Op::delete(waiter.key())).commit().await?;
     // The lease may already have expired.
     drop(client.lease_revoke(waiter.session().lease()).await);
-    Ok(())
+    Ok(deleted.succeeded())
 }
 
 /// The signals that stop these commands gracefully.

@@ -26,6 +26,7 @@ macro_rules! tests {
             queues::a_lock_survives_the_loss_of_the_leader
             queues::an_election_is_observed
             queues::etcdctl_and_the_lock_service_share_the_queue
+            queues::holders_notice_an_unlock_through_the_service
         );
     };
     ($programs:path: $($module:ident::$name:ident)+) => {$(

@@ -4,7 +4,7 @@ use super::{Programs, compact, failure, session, start};
 use client::{Client, Compare, ErrorKind, MutexGuard, Result, Session};
 use futures_util::FutureExt;
 use proto::methods::path;
-use proto::v3lockpb::{LockRequest, LockResponse};
+use proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use rustix::process::Signal;
 use std::time::Duration;
 use testkit::{Process, command, disappears, grpc, keys_below, until};
@@ -201,5 +201,37 @@ pub async fn etcdctl_and_the_lock_service_share_the_queue(programs: Programs) ->
     assert_eq!(client.kv().get_prefix("m/").await?.len(), 1);
     theirs.close().await?;
     assert!(ours.try_lock("m").await?.is_some());
+    Ok(())
+}
+
+/// The service gives a caller with the same lease the holder's key, so its unlock releases the holder's lock.
+pub async fn holders_notice_an_unlock_through_the_service(programs: Programs) -> Result<()> {
+    let (cluster, client) = start(programs, 1).await;
+    let member = &cluster.members[0];
+    let lock_and_unlock = async || {
+        let (held, channel) = (keys_below(&client, "m/", 1).await.remove(0), grpc::channel(member));
+        let request = LockRequest { name: "m".into(), lease: held.lease };
+        let LockResponse { key, .. } = grpc::unary(&channel, path::LOCK, request).await.unwrap();
+        assert_eq!(key, held.key);
+        let _: UnlockResponse = grpc::unary(&channel, path::UNLOCK, UnlockRequest { key }).await.unwrap();
+    };
+    let guard = session(&client).await.lock("m").await?;
+    tokio::join!(guard.lost(), lock_and_unlock());
+    let leadership = session(&client).await.campaign("m", "value").await?;
+    tokio::join!(leadership.lost(), lock_and_unlock());
+
+    // The program ends when it finds the warning. It is not stopped, and its exit code stays.
+    let program = "echo $ETCD_LOCK_KEY; for _ in $(seq 600); do grep -q 'is lost' $0 && exit 7; sleep 0.1; done";
+    let log = cluster.directory.join("etcdctl");
+    let with_program = ["lock", "m", "--ttl=600", "--", "sh", "-c", program, log.to_str().unwrap()];
+    for (arguments, code) in [(&["lock", "m", "--ttl=600"][..], 1), (&["elect", "m", "value"], 1), (&with_program, 7)] {
+        std::fs::write(&log, "").unwrap();
+        let mut etcdctl = command::new(testkit::ours("etcdctl"));
+        let etcdctl = Process::spawn_logged(etcdctl.args(["--endpoints", &member.endpoint()]).args(arguments), &log);
+        until("etcdctl prints its key", async || testkit::log::read(&log).find("m/")).await;
+        lock_and_unlock().await;
+        assert_eq!(etcdctl.unwrap().wait().and_then(|status| status.code()), Some(code), "{arguments:?}");
+        assert_eq!(testkit::log::read(&log).matches("the key was deleted").count(), 1, "{arguments:?}");
+    }
     Ok(())
 }

@@ -64,10 +64,11 @@ fn locks_and_elections_until_interrupted() {
         let cancelled = start("lock s --ttl 600");
         keys("s/", 2);
         // A signal that arrives before the response to its write would leave its key until the lease expires.
-        member.wait_for_watcher();
+        // Only our holder watches its own key.
+        member.wait_for_watchers(1 + usize::from(binary == ours()));
         outcomes.push(cancelled.stop());
         keys("s/", 1);
-        // It notices the revocation at its next renewal, within a third of the TTL.
+        // etcd's notices the revocation at its next renewal, within a third of the TTL.
         let mut next = start("lock s --ttl 15");
         keys("s/", 2);
         outcomes.push(holder.stop());
@@ -114,8 +115,8 @@ fn locks_expire_when_the_member_is_down() {
     let mut leader = Running::start(&ours(), &member.endpoint, "elect e one");
     leader.line();
     let second = Running::start(&ours(), &member.endpoint, "lock s --ttl 10");
-    // Its key exists before it has the response to that write. Its watch starts afterwards.
-    member.wait_for_watcher();
+    // Its key exists before it has the response to that write. Its watch starts afterwards. Each holder has one too.
+    member.wait_for_watchers(3);
     drop(member);
     let outcome = second.end();
     assert_eq!((outcome.exit, outcome.stderr.as_str()), (Some(1), "Error: mutex: session is expired"));

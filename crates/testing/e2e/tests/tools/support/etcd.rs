@@ -86,7 +86,12 @@ impl Etcd {
 
     /// Waits until exactly one watch is established.
     pub fn wait_for_watcher(&mut self) {
-        self.wait_for_page("/metrics", "\netcd_debugging_mvcc_watcher_total 1\n");
+        self.wait_for_watchers(1);
+    }
+
+    /// Waits until exactly `count` watches are established.
+    pub fn wait_for_watchers(&mut self, count: usize) {
+        self.wait_for_page("/metrics", &format!("\netcd_debugging_mvcc_watcher_total {count}\n"));
     }
 
     /// Calls the JSON gateway, for requests that etcdctl cannot send. Returns the response or the error.
