@@ -5,9 +5,10 @@ use grpc::{Code, Status};
 use node::{Error, Handle, Origin, Response, Unavailable};
 use prost::{DecodeError, Message};
 use proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
+use proto::methods::path;
 use std::borrow::Cow;
 use std::future::Future;
-use store::{ReadError, Refusal, Reply, nested};
+use store::{ReadError, Refusal, Reply, check, nested};
 
 pub(super) use crate::status::wire_header;
 
@@ -45,6 +46,18 @@ pub(super) fn propose<'a>(
             _ => handle.revision(),
         });
         Ok(reply.encode(&header).into())
+    }
+}
+
+/// Counts a write that a stalled member refuses as a failed proposal. In etcd, it would be proposed and time out.
+pub(super) fn count_refusal(handle: &Handle, path: &str, message: Option<&Bytes>) {
+    let is_write = match (path, message) {
+        (path::PUT | path::DELETE_RANGE | path::COMPACT | path::LEASE_GRANT | path::LEASE_REVOKE, _) => true,
+        (path::TXN, Some(message)) => decode_txn(message.clone()).is_ok_and(|txn| !check::is_read_only(&txn)),
+        _ => false,
+    };
+    if is_write && handle.outage() == Some(Unavailable::Stalled) {
+        node::metrics::proposals_failed(1);
     }
 }
 

@@ -104,7 +104,8 @@ impl Router {
         metadata: &'a Metadata,
         message: Option<&'a Bytes>,
     ) -> Pending<'a, ()> {
-        Box::pin(self.failover.check(self.access(metadata), &self.client, path, metadata, message))
+        let checked = self.failover.check(self.access(metadata), &self.client, path, metadata, message);
+        Box::pin(async move { checked.await.inspect_err(|_| answer::count_refusal(&self.handle, path, message)) })
     }
 
     /// As [`Router::start_traced`], with an entry in the audit log if there is one.

@@ -139,10 +139,14 @@ impl WalWrite {
 /// Records a flush of the store's staged frames, unless there were none.
 pub fn flushed(since: Instant, stats: &store::Stats) {
     if DISK.frames.swap(stats.frames, Ordering::Relaxed) != stats.frames {
-        let took = since.elapsed();
-        DISK.commit_write.observe(took);
-        DISK.commit.observe(took);
+        DISK.commit_write.observe(since.elapsed());
     }
+}
+
+/// Records a synced write of `member/progress`. Like a commit in etcd, it follows writes in the background, on the disk
+/// of the data directory. Syncs of the revision log are too rare to reveal a slow disk.
+pub fn committed(since: Instant) {
+    DISK.commit.observe(since.elapsed());
 }
 
 /// Records a sync of the revision log. Like a snapshot in etcd, it allows the write-ahead log to be truncated.

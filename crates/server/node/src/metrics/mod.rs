@@ -72,8 +72,8 @@ pub(crate) fn keeper(stats: member::keeper::Stats, counted: &mut Counted) {
     add(counted, [(&TABLE.leases_expired, stats.expired), (&TABLE.leases_renewed, stats.renewed)]);
 }
 
-/// Records internal proposals that timed out.
-pub(crate) fn proposals_failed(count: usize) {
+/// Records internal proposals that timed out, and writes that a stalled member has refused.
+pub fn proposals_failed(count: usize) {
     REQUESTS.failed(count as u64);
 }
 

@@ -240,7 +240,7 @@ impl Requests {
         }
     }
 
-    /// Records internal proposals that timed out.
+    /// Records failures of proposals that have no [`Pending`].
     pub(super) fn failed(&self, proposals: u64) {
         self.failed.inc_by(proposals);
     }

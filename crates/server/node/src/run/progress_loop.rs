@@ -16,7 +16,7 @@ use member::log::Identity;
 use raft::Doubt;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use store::View;
 
 /// The interval between updates of the record.
@@ -80,7 +80,9 @@ impl Context {
         }
         let progress = Progress::of(&self.disk, self.identity, &self.view.load());
         if progress.applied.0 > 0 && *written != Some(progress) {
+            let started = Instant::now();
             progress.write(&self.disk)?;
+            crate::metrics::disk::committed(started);
             *written = Some(progress);
         }
         saved::update(&self.disk, &mut self.saved, self.view.load().lineage())

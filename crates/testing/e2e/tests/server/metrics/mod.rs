@@ -2,6 +2,7 @@
 
 mod page;
 
+mod alerts;
 mod counts;
 mod families;
 mod rules;
