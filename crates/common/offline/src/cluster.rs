@@ -65,19 +65,23 @@ fn sorted_urls<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<Url>, Str
     Ok(urls)
 }
 
-/// The URL with its host name resolved if possible, so that equivalent URLs compare equal. As in etcd, `localhost` is
-/// not resolved.
-fn resolved_url(url: &Url) -> String {
-    let address = match url.is_unix() || url.host() == "localhost" {
-        true => None,
-        false => os::resolve(url.authority()).ok().and_then(|all| all.first().copied()),
+/// The URL with each address of its host, and then as it is, so that equivalent URLs have one in common. As in etcd,
+/// `localhost` is not resolved.
+fn resolved_urls(url: &Url) -> Vec<String> {
+    let addresses = match url.is_unix() || url.host() == "localhost" {
+        true => Vec::new(),
+        false => os::resolve(url.authority()).unwrap_or_default(),
     };
-    address.map_or_else(|| url.to_string(), |address| format!("{}://{address}", url.scheme()))
+    addresses.iter().map(|address| format!("{}://{address}", url.scheme())).chain([url.to_string()]).collect()
 }
 
 fn check_advertised(name: &str, listed: &[Url], advertised: &[Url]) -> Result<(), String> {
-    let resolved = |urls: &[Url]| urls.iter().map(resolved_url).collect::<BTreeSet<String>>();
-    if listed == advertised || (listed.len() == advertised.len() && resolved(listed) == resolved(advertised)) {
+    let covers = |urls: &[Url], others: &[Url]| {
+        let known: BTreeSet<String> = urls.iter().flat_map(resolved_urls).collect();
+        others.iter().all(|url| resolved_urls(url).iter().any(|resolved| known.contains(resolved)))
+    };
+    let is_equivalent = || listed.len() == advertised.len() && covers(listed, advertised) && covers(advertised, listed);
+    if listed == advertised || is_equivalent() {
         return Ok(());
     }
     let texts = |urls: &[Url]| urls.iter().map(Url::to_string).collect::<Vec<_>>();
@@ -87,7 +91,8 @@ fn check_advertised(name: &str, listed: &[Url], advertised: &[Url]) -> Result<()
     };
     let difference = match listed.len() == advertised.len() {
         true => {
-            let mut places = advertised.iter().map(resolved_url).zip(listed.iter().map(resolved_url));
+            let first = |url| resolved_urls(url).swap_remove(0);
+            let mut places = advertised.iter().map(first).zip(listed.iter().map(first));
             let differ = places.find(|(one, other)| one != other);
             differ.map_or_else(String::new, |(one, other)| format!("resolved urls: {one:?} != {other:?}"))
         }

@@ -103,7 +103,7 @@ mod tests {
     fn ignored(line: &str, members: &[Member]) -> Vec<String> {
         let members: Vec<&Member> = members.iter().collect();
         let flag = |record: Record| record.fields[0].1.as_str().map(str::to_owned);
-        records(&config(line), members.first().map_or(0, |member| member.id), &members, &|_| None)
+        records(&config(line), members.first().map_or(0, |member| member.id), &members, &|_| Vec::new())
             .into_iter()
             .filter_map(flag)
             .collect()

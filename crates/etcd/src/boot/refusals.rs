@@ -133,7 +133,7 @@ async fn first_peer(config: &Config, dialer: &Dialer, identity: Identity) -> Opt
     select_ok(requests).await.ok().map(|(first, _)| first)
 }
 
-/// Resolves `host:port` to its first address.
-pub fn resolve(authority: &str) -> Option<SocketAddr> {
-    os::resolve(authority).ok()?.first().copied()
+/// Resolves `host:port` to its addresses, if it has any.
+pub fn resolve(authority: &str) -> Vec<SocketAddr> {
+    os::resolve(authority).unwrap_or_default()
 }

@@ -23,8 +23,8 @@ pub async fn cluster(config: &Config, domain: &str, name: &str) -> Result<Initia
     let mut records = Vec::new();
     for endpoint in endpoints {
         let url = Url::parse(&endpoint.url)?;
-        match address(&url, &absolute(&url)).await {
-            Ok(address) => records.push((url, address)),
+        match addresses(&url, &absolute(&url)).await {
+            Ok(addresses) => records.push((url, addresses)),
             Err(error) if NO_SUCH_HOST.iter().any(|text| error.contains(text)) => {
                 tracing::warn!(error, "failed to resolve during SRV discovery; the record is skipped");
             }
@@ -34,10 +34,10 @@ pub async fn cluster(config: &Config, domain: &str, name: &str) -> Result<Initia
     }
     let mut own = Vec::new();
     for advertised in &config.initial_advertise_peer_urls {
-        let address = address(advertised, advertised.authority())
+        let addresses = addresses(advertised, advertised.authority())
             .await
             .map_err(|reason| format!("{reason} (--initial-advertise-peer-urls)"))?;
-        own.push(own_record(&config.name, advertised, address, &records)?);
+        own.push(own_record(&config.name, advertised, &addresses, &records)?);
     }
     let cluster = group(&config.name, own, records.into_iter().map(|(url, _)| url));
     for (name, urls) in &cluster.members {
@@ -56,15 +56,22 @@ fn absolute(url: &Url) -> String {
     format!("{}{}:{}", url.host(), if is_local { "" } else { "." }, url.port())
 }
 
-/// The address of a URL's `authority`. IPv4 is preferred, as in Go.
-async fn address(url: &Url, authority: &str) -> Result<SocketAddr, String> {
-    let addresses = net::resolve(authority).await.map_err(|error| format!("cannot resolve {url}: {error}"))?;
-    addresses.into_iter().min_by_key(|address| (address.is_ipv6(), *address)).ok_or(format!("{url} has no address"))
+/// The addresses of a URL's `authority`.
+async fn addresses(url: &Url, authority: &str) -> Result<Vec<SocketAddr>, String> {
+    net::resolve(authority).await.map_err(|error| format!("cannot resolve {url}: {error}"))
 }
 
-/// The one record at the address of an advertised URL.
-fn own_record(name: &str, advertised: &Url, address: SocketAddr, records: &[(Url, SocketAddr)]) -> Result<Url, String> {
-    let matching: Vec<Url> = records.iter().filter(|(_, at)| *at == address).map(|(url, _)| url.clone()).collect();
+/// The one record that shares an address with an advertised URL.
+fn own_record(
+    name: &str,
+    advertised: &Url,
+    own: &[SocketAddr],
+    records: &[(Url, Vec<SocketAddr>)],
+) -> Result<Url, String> {
+    let matching = records.iter().filter(|(_, at)| at.iter().any(|address| own.contains(address)));
+    let matching: Vec<Url> = matching.map(|(url, _)| url.clone()).collect();
+    let show = |addresses: &[SocketAddr]| addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(" and ");
+    let address = show(own);
     match matching.as_slice() {
         [url] if url.scheme() == advertised.scheme() => Ok(url.clone()),
         [url] => Err(format!(
@@ -75,7 +82,7 @@ fn own_record(name: &str, advertised: &Url, address: SocketAddr, records: &[(Url
         [] => Err(format!(
             "cannot find local etcd member {name:?} in SRV records: --initial-advertise-peer-urls {advertised} is at \
              {address}, but the records with an address are [{}]; add a record, or correct the flag",
-            records.iter().map(|(url, at)| format!("{url} at {at}")).collect::<Vec<_>>().join(", ")
+            records.iter().map(|(url, at)| format!("{url} at {}", show(at))).collect::<Vec<_>>().join(", ")
         )),
         _ => Err(format!(
             "several SRV records point to {address} (--initial-advertise-peer-urls): {}; keep one of them",

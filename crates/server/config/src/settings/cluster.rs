@@ -4,6 +4,7 @@
 //! [`Config`] therefore keeps the raw text, and `boot` parses it on demand.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use super::Config;
 use syntax::Url;
@@ -81,8 +82,8 @@ impl std::fmt::Display for InitialCluster {
     }
 }
 
-/// Resolves `host:port`, so that a host name and its IP address compare equal. Returns `None` on failure.
-pub type Resolve<'a> = &'a dyn Fn(&str) -> Option<std::net::SocketAddr>;
+/// Resolves `host:port`, so that a host name and its IP address compare equal. Returns no address on failure.
+pub type Resolve<'a> = &'a dyn Fn(&str) -> Vec<SocketAddr>;
 
 impl Config {
     /// Returns the members of a new cluster. This member must be listed with the URLs it advertises.
@@ -157,7 +158,7 @@ impl Config {
     }
 }
 
-/// Checks that two sorted lists contain the same URLs after name resolution.
+/// Checks that two sorted lists contain the same URLs after name resolution. One shared address is enough.
 fn check_same_addresses(left: &[Url], right: &[Url], resolve: Resolve<'_>) -> Result<(), String> {
     // Two lookups of one name may differ, for example when the record of a new pod appears between them.
     if left == right {
@@ -167,16 +168,21 @@ fn check_same_addresses(left: &[Url], right: &[Url], resolve: Resolve<'_>) -> Re
         let show = |urls: &[Url]| urls.iter().map(|url| format!("\"{url}\"")).collect::<Vec<_>>().join(" ");
         return Err(format!("len([{}]) != len([{}])", show(left), show(right)));
     }
-    let resolved = |url: &Url| match resolve(url.authority()) {
-        Some(address) if !url.is_unix() => format!("{}://{address}", url.scheme()),
-        _ => url.to_string(),
+    let lookup = |url: &Url| if url.is_unix() { Vec::new() } else { resolve(url.authority()) };
+    let [at_left, at_right] = [left, right].map(|urls| urls.iter().map(lookup).collect::<Vec<_>>());
+    let is_shared = |address: &&SocketAddr| [&at_left, &at_right].iter().all(|side| side.concat().contains(address));
+    let resolved = |(url, all): (&Url, &Vec<SocketAddr>)| match all.iter().filter(is_shared).min().or(all.first()) {
+        Some(address) => (format!("{}://{address}", url.scheme()), url.to_string()),
+        None => (url.to_string(), url.to_string()),
     };
-    let sorted = |urls: &[Url]| {
-        let mut pairs: Vec<(String, String)> = urls.iter().map(|url| (resolved(url), url.to_string())).collect();
+    let sorted = |urls: &[Url], addresses: &[Vec<SocketAddr>]| {
+        let mut pairs: Vec<(String, String)> = urls.iter().zip(addresses).map(resolved).collect();
         pairs.sort();
         pairs
     };
-    for ((resolved, text), (other_resolved, other_text)) in sorted(left).into_iter().zip(sorted(right)) {
+    for ((resolved, text), (other_resolved, other_text)) in
+        sorted(left, &at_left).into_iter().zip(sorted(right, &at_right))
+    {
         if resolved != other_resolved {
             return Err(format!(
                 "\"{resolved}\"(resolved from \"{text}\") != \"{other_resolved}\"(resolved from \"{other_text}\")"

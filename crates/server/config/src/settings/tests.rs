@@ -16,8 +16,8 @@ fn config(line: &str) -> Config {
 }
 
 /// Resolves only IP addresses and localhost, so that tests need no network.
-fn resolve(address: &str) -> Option<SocketAddr> {
-    address.replace("localhost", "127.0.0.1").parse().ok()
+fn resolve(address: &str) -> Vec<SocketAddr> {
+    address.replace("localhost", "127.0.0.1").parse().into_iter().collect()
 }
 
 fn new_cluster(line: &str) -> Result<InitialCluster, String> {
@@ -151,9 +151,19 @@ fn initial_cluster_is_parsed_into_names_and_urls() {
 }
 
 #[test]
+fn a_name_matches_each_of_its_addresses() {
+    let both = |name: &str| ["10.0.0.1", "10.0.0.2"].iter().flat_map(|ip| resolve(&name.replace('a', ip))).collect();
+    for (number, matches) in [(1, true), (2, true), (3, false)] {
+        let line =
+            format!("--name a --initial-advertise-peer-urls http://10.0.0.{number}:1 --initial-cluster a=http://a:1");
+        assert_eq!(config(&line).new_cluster(&both).is_ok(), matches, "{line}");
+    }
+}
+
+#[test]
 fn identical_urls_are_equal_while_their_name_changes_its_address() {
     let lookups = std::cell::Cell::new(0);
-    let resolve = |_: &str| Some(SocketAddr::from(([10, 0, 0, lookups.replace(lookups.get() + 1)], 2380)));
+    let resolve = |_: &str| vec![SocketAddr::from(([10, 0, 0, lookups.replace(lookups.get() + 1)], 2380))];
     let config = config("--name a --initial-advertise-peer-urls http://a:2380 --initial-cluster a=http://a:2380");
     assert_eq!(config.new_cluster(&resolve).unwrap().members.len(), 1);
 }

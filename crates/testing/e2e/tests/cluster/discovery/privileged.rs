@@ -98,6 +98,27 @@ async fn a_member_joins_by_its_record() {
 }
 
 #[tokio::test]
+async fn members_start_and_join_at_the_second_address_of_their_targets() {
+    let (mut cluster, mut dns) = members(vec![our_program(); 3]);
+    for member in &mut cluster.members {
+        let url = format!("http://127.0.0.2:{}", member.peer_port);
+        member.flags(&["--listen-peer-urls", &url, "--initial-advertise-peer-urls", &url]);
+    }
+    let second = ["m1", "m2", "m3"].map(|name| host(name).replace("127.0.0.1", "127.0.0.2"));
+    dns.serve(&[&records("etcd-server", &cluster.members[..2])[..], &second].concat());
+    cluster.members[..2].iter_mut().for_each(Member::start);
+    cluster.leader().await;
+
+    dns.serve(&[&records("etcd-server", &cluster.members)[..], &second].concat());
+    let urls = vec![format!("http://127.0.0.2:{}", cluster.members[2].peer_port)];
+    until("the member is added", async || cluster.members[0].client().member_add(urls.clone()).await.ok()).await;
+    cluster.wait_for_membership().await;
+    cluster.members[2].flags(&["--initial-cluster-state=existing"]);
+    cluster.start_all();
+    assert_formed(&cluster).await;
+}
+
+#[tokio::test]
 async fn errors_name_their_cause() {
     let (mut cluster, mut dns) = members(vec![our_program(); 2]);
     let (all, secure) = (records("etcd-server", &cluster.members), records("etcd-server-ssl", &cluster.members));
