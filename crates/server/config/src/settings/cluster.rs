@@ -83,11 +83,15 @@ impl std::fmt::Display for InitialCluster {
 }
 
 /// Resolves `host:port`, so that a host name and its IP address compare equal. Returns no address on failure.
-pub type Resolve<'a> = &'a dyn Fn(&str) -> Vec<SocketAddr>;
+pub type Resolve<'a, Addresses = Vec<SocketAddr>> = &'a dyn Fn(&str) -> Addresses;
 
 impl Config {
     /// Returns the members of a new cluster. This member must be listed with the URLs it advertises.
-    pub fn new_cluster(&self, resolve: Resolve<'_>) -> Result<InitialCluster, ClusterError> {
+    pub fn new_cluster(
+        &self,
+        resolve: Resolve<'_, impl IntoIterator<Item = SocketAddr>>,
+    ) -> Result<InitialCluster, ClusterError> {
+        let resolve = &|authority: &str| Vec::from_iter(resolve(authority));
         let cluster = self.join_cluster()?;
         self.check_advertised(&cluster, resolve)?;
         Ok(cluster)
@@ -106,7 +110,12 @@ impl Config {
     }
 
     /// Whether these peer URLs equal the advertised ones, or resolve to the same addresses.
-    pub fn is_advertised(&self, peer_urls: &[String], resolve: Resolve<'_>) -> bool {
+    pub fn is_advertised(
+        &self,
+        peer_urls: &[String],
+        resolve: Resolve<'_, impl IntoIterator<Item = SocketAddr>>,
+    ) -> bool {
+        let resolve = &|authority: &str| Vec::from_iter(resolve(authority));
         let Ok(mut urls) = peer_urls.iter().map(|url| Url::parse(url)).collect::<Result<Vec<Url>, _>>() else {
             return false;
         };
