@@ -1,8 +1,10 @@
 //! The command line.
 
+use crate::columns::Column;
 use crate::faults;
 use crate::rows::{self, Row};
 use clap::Parser;
+use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 /// The options of a run.
@@ -51,12 +53,39 @@ pub struct Arguments {
     /// Only this row of the table; may be repeated
     #[arg(long = "row", value_name = "NAME", requires = "table", value_parser = rows::parse)]
     pub rows: Vec<Row>,
+    /// Only print the table of clients, beside this program of the real etcd
+    #[arg(long, value_name = "PROGRAM", requires = "drivers")]
+    #[arg(conflicts_with_all = ["self_test", "leaders", "required_faults", "table"])]
+    pub clients: Option<PathBuf>,
+    /// A row of the table of clients, as JSON with `name`, `puts` and `words`; may be repeated
+    #[arg(long = "driver", value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<DriverCommand>(text))]
+    pub drivers: Vec<DriverCommand>,
+    /// Only this column of the table of clients; may be repeated
+    #[arg(long = "column", value_name = "NAME", requires = "clients")]
+    pub columns: Vec<Column>,
+    /// The drivers connect with TLS
+    #[arg(long, requires = "drivers")]
+    pub tls: bool,
+    /// Measures one column in the current namespaces
+    #[arg(long, hide = true)]
+    pub measure_column: Option<Column>,
     /// Measures one row in the current namespaces
     #[arg(long, hide = true, value_parser = rows::parse)]
     pub measure: Option<Row>,
     /// Runs one round of this many seconds in the current namespaces
     #[arg(long, hide = true)]
     pub round_seconds: Option<u64>,
+}
+
+/// How to run the driver of a client library.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct DriverCommand {
+    /// The name of its row.
+    pub name: String,
+    /// The number of puts that it starts at a time.
+    pub puts: usize,
+    /// The arguments of `env`: variables, the program and its arguments.
+    pub words: Vec<String>,
 }
 
 /// Parses the cluster size.

@@ -40,15 +40,7 @@ pub fn compare(arguments: &Arguments, real_etcd: &Path) -> Result<ExitCode> {
         }
     }
     println!();
-    findings.all().for_each(|message| println!("• {message}"));
-    if arguments.keep || findings.all().next().is_some() {
-        let kept = arguments.directory.join(format!("table-{}", std::process::id()));
-        fs::rename(&own, &kept)?;
-        println!("logs: {}", kept.display());
-    } else {
-        fs::remove_dir_all(&own)?;
-    }
-    Ok(findings.code())
+    runner::report(arguments, &own, &findings)
 }
 
 /// Runs [`measure()`] in new namespaces.

@@ -11,6 +11,7 @@
 //!   quiesce, check                    the checks after the faults
 //!   backup                            snapshots taken meanwhile, restored and compared
 //!   availability                      the table of waits during single faults, beside etcd
+//!   clients                           the table of what a sick member costs each client library, beside etcd
 //! ```
 //!
 //! A seed always gives the same schedule. The timing of real processes varies, so a failure may not reproduce.
@@ -19,7 +20,9 @@ mod arguments;
 mod availability;
 mod backup;
 mod check;
+mod clients;
 mod clock;
+mod columns;
 mod disk;
 mod effect;
 mod endpoints;
@@ -54,6 +57,12 @@ fn main() -> Result<ExitCode> {
     }
     if let Some(real_etcd) = &arguments.table {
         return availability::compare(&arguments, real_etcd);
+    }
+    if let Some(column) = arguments.measure_column {
+        return clients::measure(&arguments, column);
+    }
+    if let Some(real_etcd) = &arguments.clients {
+        return clients::compare(&arguments, real_etcd);
     }
     match arguments.round_seconds {
         Some(seconds) => run::one_round(&arguments, seconds),

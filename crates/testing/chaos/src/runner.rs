@@ -6,7 +6,7 @@
 //! that process is gone.
 
 use crate::arguments::Arguments;
-use crate::findings::INCONCLUSIVE;
+use crate::findings::{Findings, INCONCLUSIVE};
 use crate::{netns, prerequisites};
 use anyhow::{Context, Result};
 use std::fs;
@@ -31,6 +31,19 @@ pub fn prepare(arguments: &Arguments) -> Result<PathBuf> {
     let own = arguments.directory.join(std::process::id().to_string());
     fs::create_dir_all(&own).with_context(|| format!("cannot create {}", own.display()))?;
     Ok(own)
+}
+
+/// Prints the findings of a table and returns their exit code. The directory `own` is kept if there are any.
+pub fn report(arguments: &Arguments, own: &Path, findings: &Findings) -> Result<ExitCode> {
+    findings.all().for_each(|message| println!("• {message}"));
+    if arguments.keep || findings.all().next().is_some() {
+        let kept = arguments.directory.join(format!("table-{}", std::process::id()));
+        fs::rename(own, &kept)?;
+        println!("logs: {}", kept.display());
+    } else {
+        fs::remove_dir_all(own)?;
+    }
+    Ok(findings.code())
 }
 
 /// Runs rounds until one fails, and returns its exit code.

@@ -1,6 +1,6 @@
 //! The command line of `cargo x`.
 
-use crate::{dist, migrate};
+use crate::{chaos, dist, migrate};
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
@@ -102,6 +102,11 @@ pub enum Task {
         /// Only this row of the table; may be repeated
         #[arg(long = "row", value_name = "NAME", conflicts_with_all = ["minutes", "seed", "members", "leaders"])]
         rows: Vec<String>,
+        /// Only the table of what a sick member costs each client library, beside etcd
+        #[arg(long, conflicts_with_all = ["minutes", "seed", "members", "leaders", "table", "rows"])]
+        clients: bool,
+        #[command(flatten)]
+        client_options: chaos::ClientOptions,
     },
     /// Runs three members under a steady load with restarts, and checks that their use of resources stays flat
     Soak {

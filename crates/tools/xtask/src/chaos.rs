@@ -1,9 +1,11 @@
 //! `cargo x chaos`: real processes under real faults.
 
+use crate::clients::Driver;
 use crate::outcome::{Outcome, rerun_if_inconclusive};
 use crate::{build, real_etcd, shell};
-use anyhow::Result;
-use std::path::Path;
+use anyhow::{Context, Result};
+use clap::ValueEnum;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The options of a run.
@@ -19,6 +21,26 @@ pub struct Options {
     pub leaders: Option<u64>,
     /// Kinds of faults that must have an effect in each round.
     pub required_faults: &'static [&'static str],
+}
+
+/// The options of the table of clients.
+#[derive(Debug, Default, clap::Args)]
+pub struct ClientOptions {
+    /// Only this client; may be repeated
+    #[arg(long = "client", value_name = "NAME", requires = "clients")]
+    pub drivers: Vec<Driver>,
+    /// Only this column; may be repeated. An unknown name lists all
+    #[arg(long = "column", value_name = "NAME", requires = "clients")]
+    pub columns: Vec<String>,
+    /// The clients connect with TLS
+    #[arg(long, requires = "clients")]
+    pub tls: bool,
+    /// The server program to compare with etcd; by default Quorate is built
+    #[arg(long, value_name = "PROGRAM", requires = "clients")]
+    pub etcd: Option<PathBuf>,
+    /// Keep the logs even if the table passes
+    #[arg(long, requires = "clients")]
+    pub keep: bool,
 }
 
 /// Verifies that the checks detect lost writes (`--self-test`), then runs faults and load once for each of `runs`. The
@@ -53,9 +75,32 @@ pub fn table(rows: &[String]) -> Result<()> {
     rerun_if_inconclusive("chaos --table", table()?, table)
 }
 
+/// Prints the table of clients. Fails if a client is worse off than with etcd 3.7.4.
+pub fn clients(options: &ClientOptions) -> Result<()> {
+    let programs = ["chaos", "chaos-driver"].into_iter().chain(options.etcd.is_none().then_some("etcd"));
+    let (bin, real) = (build::programs(&programs.collect::<Vec<_>>())?, real_etcd::build_3_7()?.join("etcd"));
+    let ours = options.etcd.clone().unwrap_or_else(|| bin.join("etcd"));
+    let drivers = if options.drivers.is_empty() { Driver::value_variants() } else { &options.drivers };
+    let drivers = drivers.iter().map(|driver| driver.prepare(&bin)).collect::<Result<Vec<_>>>()?;
+    let table = || {
+        let mut table = command_for(&bin, &ours);
+        table.arg("--clients").arg(&real).args(drivers.iter().flat_map(|driver| ["--driver", driver]));
+        table.args(options.columns.iter().flat_map(|column| ["--column", column]));
+        table.args(options.tls.then_some("--tls")).args(options.keep.then_some("--keep"));
+        // The command line is too long for a message.
+        let status = table.status().context("cannot start chaos")?;
+        Ok(Outcome::of_code(status.code(), status.to_string()))
+    };
+    rerun_if_inconclusive("chaos --clients", table()?, table)
+}
+
 fn command(bin: &Path) -> Command {
+    command_for(bin, &bin.join("etcd"))
+}
+
+fn command_for(bin: &Path, server: &Path) -> Command {
     let mut command = Command::new(bin.join("chaos"));
-    command.arg("--etcd").arg(bin.join("etcd")).arg("--directory").arg(shell::target().join("chaos"));
+    command.arg("--etcd").arg(server).arg("--directory").arg(shell::target().join("chaos"));
     command
 }
 

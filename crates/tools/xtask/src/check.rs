@@ -89,6 +89,7 @@ const FURTHER: [Step; 19] = [
     ("install", e2e::install),
     ("histories", explore_histories),
     ("chaos", inject_faults),
+    ("sick-member", compare_clients),
 ];
 
 /// The step named `only`, or else those whose name contains it. Without `only`, the basic steps or all.
@@ -190,6 +191,13 @@ fn inject_faults() -> Result<()> {
     chaos::run(&CHAOS)?;
     chaos::table(&[])?;
     shell::run(shell::cargo(&["test", "-q", "--workspace", "--test", "cleanup"]))
+}
+
+/// A member without a quorum treats TLS differently, so the columns with such a restart run in both ways.
+fn compare_clients() -> Result<()> {
+    chaos::clients(&chaos::ClientOptions::default())?;
+    let columns = ["restarted", "majority-lost"].map(str::to_owned).to_vec();
+    chaos::clients(&chaos::ClientOptions { columns, tls: true, ..Default::default() })
 }
 
 fn clippy(arguments: &[&str]) -> Result<()> {

@@ -4,10 +4,12 @@
 //! The programs do not depend on the server. A failure only with Quorate is our bug; a failure with etcd too is the
 //! program's. This module fetches and builds them. `compat-cluster`, of crate `compat`, starts the members.
 
+mod drivers;
 mod lint;
 mod patroni;
 mod prepare;
 
+pub use drivers::Driver;
 pub use lint::lint;
 pub use patroni::patroni;
 

@@ -19,7 +19,8 @@ pub fn test() -> Result<()> {
     shell::run(test)
 }
 
-fn install() -> Result<()> {
+/// Installs the tools into `console/node_modules`.
+pub fn install() -> Result<()> {
     shell::require("node", "nodejs")?;
     shell::require("npm", "npm")?;
     // No package in the lock file needs its install script.

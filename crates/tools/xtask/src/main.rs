@@ -49,6 +49,7 @@ fn main() -> Result<()> {
             compat::compat(compat::Options { seed, minutes }, release.as_deref())
         }
         Task::Fuzz { minutes, only } => fuzz::run(minutes, only.as_deref()),
+        Task::Chaos { clients: true, client_options, .. } => chaos::clients(&client_options),
         Task::Chaos { table, rows, .. } if table || !rows.is_empty() => chaos::table(&rows),
         Task::Chaos { minutes: None, seed: None, members: None, leaders: None, .. } => {
             chaos::run(&[chaos::Options::default()]).and_then(|()| chaos::table(&[]))

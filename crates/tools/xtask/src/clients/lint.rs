@@ -1,17 +1,35 @@
-//! Checks the format, lints and types of the programs for API version 2 and Patroni. It changes no file.
+//! Checks the format, lints and types of the programs for API version 2 and Patroni, and of the drivers. It changes no file.
 
 use super::{prepare, require_python};
-use crate::{go, shell};
+use crate::{console, go, shell};
 use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::Command;
 
-/// Runs gofmt and `go vet` on `go-v2`, and ruff and mypy on `python-v2` and `patroni`.
+/// Runs gofmt and `go vet`, ruff and mypy, TypeScript and Biome, and rustfmt. javac lints its driver when it builds it.
 pub fn lint() -> Result<()> {
     go::require()?;
     require_python()?;
     lint_go(&prepare::source("go-v2"))?;
-    ["python-v2", "patroni"].iter().try_for_each(|name| lint_python(&prepare::source(name)))
+    lint_go(&prepare::source("go").join("driver"))?;
+    ["python-v2", "patroni", "drivers"].iter().try_for_each(|name| lint_python(&prepare::source(name)))?;
+    lint_node(&prepare::source("drivers"))?;
+    let mut format = Command::new("rustfmt");
+    format.args(["--check", "--edition", "2024"]).arg(prepare::source("rust").join("src/bin/driver.rs"));
+    shell::run(format)
+}
+
+/// Uses the tools and settings of the console, and the types of the installed client.
+fn lint_node(folder: &Path) -> Result<()> {
+    console::install()?;
+    let script = folder.join("driver.js");
+    prepare::node_script(&prepare::cache(), &script)?;
+    let console = shell::root().join("console");
+    let tool = |name: &str| Command::new(console.join("node_modules").join(".bin").join(name));
+    let (mut types, mut biome) = (tool("tsc"), tool("biome"));
+    types.arg("--project").arg(folder);
+    biome.arg("ci").arg(script).current_dir(&console);
+    shell::run(types).and_then(|()| shell::run(biome))
 }
 
 fn lint_go(folder: &Path) -> Result<()> {

@@ -27,9 +27,14 @@ pub fn go(cache: &Path, folder: &str, module: &str) -> Result<Command> {
     Ok(Command::new(program))
 }
 
-/// Builds the Rust program. It has its own workspace, to keep its dependencies out of the server's lock file. The
-/// client library needs `protoc`, which a small wrapper around `protox` provides.
+/// Builds the Rust test program.
 pub fn rust(cache: &Path) -> Result<Command> {
+    rust_program(cache, "compat-rust")
+}
+
+/// Builds a program of the folder `rust`. It has its own workspace, to keep its dependencies out of the server's lock file. The
+/// client library needs `protoc`, which a small wrapper around `protox` provides.
+pub fn rust_program(cache: &Path, name: &str) -> Result<Command> {
     let manifest = source("rust").join("Cargo.toml");
     let target = cache.join("rust");
     let build = |package: &str| {
@@ -41,7 +46,7 @@ pub fn rust(cache: &Path) -> Result<Command> {
     let mut program = build("compat-rust");
     program.env("PROTOC", target.join("debug").join("compat-protoc"));
     shell::run(program)?;
-    Ok(Command::new(target.join("debug").join("compat-rust")))
+    Ok(Command::new(target.join("debug").join(name)))
 }
 
 /// Prepares a Python program in its own virtual environment.
@@ -88,8 +93,13 @@ pub fn interpreter(cache: &Path, name: &str) -> Result<Command> {
     Ok(interpreter)
 }
 
-/// Installs the client next to a copy of the lock file. The program finds it through `NODE_PATH`.
+/// Prepares the test program for Node.
 pub fn node(cache: &Path) -> Result<Command> {
+    node_script(cache, &source("node").join("main.js"))
+}
+
+/// Installs the client next to a copy of the lock file. The script finds it through `NODE_PATH`.
+pub fn node_script(cache: &Path, script: &Path) -> Result<Command> {
     let folder = cache.join("node");
     let files = ["package.json", "package-lock.json"].map(|name| (name, source("node").join(name)));
     once(&folder, &[read(&files[0].1)?, read(&files[1].1)?], || {
@@ -103,15 +113,25 @@ pub fn node(cache: &Path) -> Result<Command> {
         shell::run(install)
     })?;
     let mut program = Command::new("node");
-    program.arg(source("node").join("main.js")).env("NODE_PATH", folder.join("node_modules"));
+    program.arg(script).env("NODE_PATH", folder.join("node_modules"));
     Ok(program)
 }
 
-/// Maven fetches the libraries and writes the classpath, and javac compiles.
+/// Builds the Java test program.
 pub fn java(cache: &Path) -> Result<Command> {
+    let mut sources = Vec::new();
+    for entry in fs::read_dir(source("java").join("src"))? {
+        sources.push(entry?.path());
+    }
+    sources.sort();
+    java_class(cache, &sources, "Main", &[])
+}
+
+/// Maven fetches the libraries and writes the classpath, and javac compiles with these flags.
+pub fn java_class(cache: &Path, sources: &[PathBuf], main: &str, flags: &[&str]) -> Result<Command> {
     let folder = cache.join("java");
     let model = source("java").join("pom.xml");
-    let (libraries, classes) = (folder.join("classpath"), folder.join("classes"));
+    let (libraries, classes) = (folder.join("classpath"), folder.join("classes").join(main));
     let wanted = read(&model)?;
     once(&folder, std::slice::from_ref(&wanted), || {
         let mut fetch = Command::new("mvn");
@@ -121,23 +141,18 @@ pub fn java(cache: &Path) -> Result<Command> {
         stdout_of(fetch).map(drop)
     })?;
     let libraries = read(&libraries)?;
-    let mut sources = Vec::new();
-    for entry in fs::read_dir(source("java").join("src"))? {
-        sources.push(entry?.path());
-    }
-    sources.sort();
     let mut from = vec![wanted];
-    for path in &sources {
+    for path in sources {
         from.push(read(path)?);
     }
     once(&classes, &from, || {
         let mut compile = Command::new("javac");
-        compile.arg("-d").arg(&classes).args(["-cp", &libraries]).args(&sources);
+        compile.arg("-d").arg(&classes).args(["-cp", &libraries]).args(flags).args(sources);
         shell::run(compile)
     })?;
     let mut program = Command::new("java");
     program.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp"]);
-    program.arg(format!("{}:{libraries}", classes.display())).arg("Main");
+    program.arg(format!("{}:{libraries}", classes.display())).arg(main);
     Ok(program)
 }
 

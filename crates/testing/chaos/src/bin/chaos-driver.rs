@@ -1,0 +1,75 @@
+//! The driver of the crate `client` for `cargo x chaos --clients`. compat/clients/README.md describes the protocol.
+
+use anyhow::{Context, Result, bail};
+use client::{Client, Config, Credentials, Tls};
+use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest};
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+const TTL_SECONDS: i64 = 10;
+
+fn main() -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let _inside = runtime.enter();
+    let shared = connect()?;
+    for line in std::io::stdin().lines() {
+        let (line, shared) = (line?, shared.clone());
+        runtime.spawn(async move {
+            let [call, command, key] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("bad command: {line}") };
+            if let Err(error) = run(shared, call, command, key).await {
+                println!("{call} error {:?}", error.to_string());
+            }
+        });
+    }
+    Ok(())
+}
+
+fn connect() -> Result<Client> {
+    let mut config = Config::to(std::env::var("COMPAT_ENDPOINTS")?.split(','));
+    config.tls = std::env::var_os("COMPAT_CACERT").map(|file| Tls { authorities: Some(file.into()), ..Tls::default() });
+    config.credentials = Some(Credentials::User { name: "root".to_owned(), password: "secret".to_owned() });
+    config.timeout = Some(TIMEOUT);
+    Ok(Client::new(config)?)
+}
+
+async fn run(shared: Client, call: &str, command: &str, key: &str) -> Result<()> {
+    let ok = |number: i64, header: Option<ResponseHeader>| {
+        println!("{call} ok {number} {}", header.unwrap_or_default().member_id);
+    };
+    let client = if matches!(command, "new" | "lease" | "watch") { connect()? } else { shared };
+    let key = key.to_owned().into();
+    match command {
+        "open" => ok(0, None),
+        "put" | "new" => {
+            let header = client.put(PutRequest { key, ..Default::default() }).await?.header;
+            ok(header.context("the response has no header")?.revision, header);
+        }
+        "get" | "serializable" => {
+            let serializable = command == "serializable";
+            let response = client.range(RangeRequest { key, serializable, ..Default::default() }).await?;
+            ok(response.kvs.first().map_or(0, |kv| kv.mod_revision), response.header);
+        }
+        "lease" => {
+            let lease = client.lease_grant(LeaseGrantRequest { ttl: TTL_SECONDS, id: 0 }).await?.id;
+            let mut renewals = client.lease_keep_alive(lease);
+            while let Some(renewal) = renewals.next().await? {
+                ok(lease, renewal.header);
+            }
+            bail!("the renewals have ended");
+        }
+        "watch" => {
+            let mut watcher = client.watch(WatchCreateRequest { key, ..Default::default() });
+            while let Some(response) = watcher.next().await?.filter(|response| !response.canceled) {
+                if response.created {
+                    ok(0, response.header);
+                }
+                for kv in response.events.iter().filter_map(|event| event.kv.as_ref()) {
+                    ok(kv.mod_revision, response.header);
+                }
+            }
+            bail!("the watch has ended");
+        }
+        _ => bail!("unknown command {command}"),
+    }
+    Ok(())
+}

@@ -1,0 +1,224 @@
+//! Three members that require a password, and the means of each column's fault.
+
+use crate::arguments::Arguments;
+use crate::columns::Column;
+use crate::effect::EffectCounter;
+use crate::member::Member;
+use crate::network::{self, Action, Rule};
+use crate::rows::MEMBERS;
+use crate::setup::Setup;
+use crate::{endpoints, run};
+use anyhow::{Context, Result, ensure};
+use client::{Client, Config, Credentials};
+use proto::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest};
+use std::net::TcpStream;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use testkit::{SlowDisk, certificates};
+
+/// With TLS the drivers use this port. The harness always uses the port in plain text.
+const TLS_PORT: u16 = 2378;
+const USER: &str = "root";
+const PASSWORD: &str = "secret";
+/// The limit for each step of the operator.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The cluster of one column.
+pub struct Cluster {
+    /// The variables that tell a driver how to connect.
+    pub variables: Vec<(&'static str, String)>,
+    /// The id of the victim before the fault.
+    pub victim_id: u64,
+    setup: Setup,
+    column: Column,
+    victim: usize,
+    leader: usize,
+    /// A client of the leader.
+    operator: Client,
+    has_auto_rejoin: bool,
+    disks: [SlowDisk; MEMBERS],
+    effects: EffectCounter,
+}
+
+impl Cluster {
+    /// Starts the members, enables authentication, and chooses a follower as the victim.
+    pub fn start(arguments: &Arguments, column: Column) -> Result<Cluster> {
+        let mut setup = Setup::new(MEMBERS, 0, &arguments.etcd, &arguments.directory)?;
+        let has_auto_rejoin = column == Column::Rejoining && has_flag(&arguments.etcd, "--auto-rejoin")?;
+        let mut flags = password_flags(&arguments.directory)?;
+        flags.extend(has_auto_rejoin.then(|| "--auto-rejoin".to_owned()));
+        let mut variables = Vec::new();
+        if arguments.tls {
+            let authority = certificates::authority(&arguments.directory);
+            let addresses = [0, 1, 2].map(|number| network::address(number, MEMBERS).to_string());
+            let hosts: Vec<&str> = addresses.iter().map(String::as_str).chain(["etcd"]).collect();
+            flags.extend(certificates::flags("", &certificates::sign(&authority, "member", &hosts)));
+            variables.push(("COMPAT_CACERT", authority.certificate().display().to_string()));
+        }
+        let disks = <[SlowDisk; MEMBERS]>::default();
+        for (member, disk) in setup.members.iter_mut().zip(&disks) {
+            // libfaketime would slow down only Quorate.
+            member.clock = None;
+            member.command.extend(flags.clone());
+            if arguments.tls {
+                let urls = [true, false].map(|has_tls| url(member.number, has_tls));
+                member.set("--listen-client-urls", &urls.join(","));
+                member.set("--advertise-client-urls", &urls[0]);
+            }
+            if column == Column::HungDisk { disk.attach(|| member.start())?? } else { member.start()? }
+        }
+        let runtime = setup.runtime.clone();
+        runtime.block_on(run::wait_until_serving(&mut setup))?;
+        let leader = setup.query_leader().context("the cluster has no leader")?;
+        let victim = (leader + 1) % MEMBERS;
+        let status = runtime.block_on(endpoints::client(&[victim], MEMBERS, TIMEOUT)?.status())?;
+        let victim_id = status.header.context("the status has no header")?.member_id;
+        let operator = runtime.block_on(enable_authentication(leader))?;
+        let urls = [0, 1, 2].map(|offset| url((victim + offset) % MEMBERS, arguments.tls));
+        variables.push(("COMPAT_ENDPOINTS", urls.join(",")));
+        let effects = EffectCounter::default();
+        Ok(Cluster { variables, victim_id, setup, column, victim, leader, operator, has_auto_rejoin, disks, effects })
+    }
+
+    /// Begins the fault.
+    pub fn inject(&mut self) -> Result<()> {
+        let status = self.setup.runtime.block_on(self.operator.status())?;
+        ensure!(status.header.is_some_and(|header| header.member_id == status.leader), "the leader has changed");
+        match self.column {
+            Column::Killed => self.kill(&[self.victim])?,
+            Column::Paused => drop(self.victim().freeze().context("the victim is not running")?),
+            Column::CutOff => self.cut_off(),
+            Column::Restarted => {
+                self.kill(&[self.victim])?;
+                self.cut_off();
+                self.start_victim()?;
+                let endpoint = endpoints::endpoint(self.victim, MEMBERS);
+                retry(|| Ok(TcpStream::connect(&endpoint)?)).context("the victim does not open its client port")?;
+            }
+            Column::HungDisk => self.disks[self.victim].hang(self.setup.members[self.victim].disk.mount_point()),
+            Column::Rejoining => self.wipe_and_rejoin()?,
+            Column::MajorityLost => self.kill(&[0, 1, 2])?,
+            Column::ShortLoss => self.kill(&[self.leader, (self.victim + 1) % MEMBERS])?,
+        }
+        Ok(())
+    }
+
+    /// Starts the victim after it was killed.
+    pub fn start_victim(&mut self) -> Result<()> {
+        self.victim().start()
+    }
+
+    /// Ends the fault. Fails if it has had no effect.
+    pub fn heal(&mut self) -> Result<()> {
+        let had_effect = match self.column {
+            // `kill` has checked that the processes were running.
+            Column::Killed | Column::MajorityLost | Column::ShortLoss => true,
+            Column::Paused => is_stopped(self.victim())?,
+            Column::CutOff | Column::Restarted => self.effects.count() > 0,
+            Column::HungDisk => self.disks[self.victim].affected_calls() > 0,
+            Column::Rejoining => self.has_rejoined()?,
+        };
+        ensure!(had_effect, "the fault had no effect");
+        self.setup.network.clear_rules();
+        self.disks.iter().for_each(SlowDisk::release);
+        for member in &mut self.setup.members {
+            member.thaw(member.starts.len());
+            member.restart()?;
+        }
+        Ok(())
+    }
+
+    /// Whether a lease has expired.
+    pub fn has_expired(&self, id: i64) -> Result<bool> {
+        let request = LeaseTimeToLiveRequest { id, keys: false };
+        Ok(self.setup.runtime.block_on(self.operator.lease_time_to_live(request))?.ttl < 0)
+    }
+
+    /// Describes the members that have exited by themselves.
+    pub fn exits(&mut self) -> Vec<String> {
+        self.setup.members.iter_mut().filter_map(|member| member.exited()?.err()).collect()
+    }
+
+    fn victim(&mut self) -> &mut Member {
+        &mut self.setup.members[self.victim]
+    }
+
+    fn kill(&mut self, numbers: &[usize]) -> Result<()> {
+        for &number in numbers {
+            let member = &mut self.setup.members[number];
+            ensure!(member.exited().is_none() && member.kill(), "m{} was not running", number + 1);
+        }
+        Ok(())
+    }
+
+    fn cut_off(&self) {
+        let links = (0..MEMBERS).flat_map(|peer| [(self.victim, peer), (peer, self.victim)]).collect();
+        self.setup.network.add_rule(Rule { links, action: Action::Cut, effects: self.effects.clone() });
+    }
+
+    fn wipe_and_rejoin(&mut self) -> Result<()> {
+        self.kill(&[self.victim])?;
+        self.victim().disk.clear()?;
+        self.victim().set("--initial-cluster-state", "existing");
+        if !self.has_auto_rejoin {
+            let urls = vec![self.victim().value("--initial-advertise-peer-urls").to_owned()];
+            // etcd refuses both until its peers have been connected for five seconds.
+            retry(|| Ok(self.setup.runtime.block_on(self.operator.member_remove(self.victim_id))?))?;
+            retry(|| Ok(self.setup.runtime.block_on(self.operator.member_add(urls.clone()))?))?;
+        }
+        self.start_victim()
+    }
+
+    /// Whether a new voter has taken the place of the victim, and has started.
+    fn has_rejoined(&self) -> Result<bool> {
+        let list = self.setup.runtime.block_on(self.operator.member_list(MemberListRequest::default()))?;
+        let voters = list.members.iter().filter(|member| !member.is_learner && !member.client_urls.is_empty());
+        Ok(voters.filter(|member| member.id != self.victim_id).count() == MEMBERS)
+    }
+}
+
+fn url(number: usize, has_tls: bool) -> String {
+    if has_tls {
+        format!("https://{}:{TLS_PORT}", network::address(number, MEMBERS))
+    } else {
+        format!("http://{}", endpoints::endpoint(number, MEMBERS))
+    }
+}
+
+fn has_flag(program: &Path, flag: &str) -> Result<bool> {
+    let help = testkit::command::new(program).arg("--help").output()?;
+    Ok(String::from_utf8_lossy(&help.stdout).contains(flag))
+}
+
+/// Tokens are signed, because etcd forgets its default tokens in a restart. Those failures would hide the others.
+fn password_flags(directory: &Path) -> Result<Vec<String>> {
+    let key = directory.join("token.key");
+    std::fs::write(&key, "the key that signs the tokens of one test cluster")?;
+    let token = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.display());
+    Ok(vec![token, "--bcrypt-cost=4".to_owned()])
+}
+
+/// Returns a client of the leader that has the password.
+async fn enable_authentication(leader: usize) -> Result<Client> {
+    let anonymous = endpoints::client(&[leader], MEMBERS, TIMEOUT)?;
+    anonymous.user_add(USER, PASSWORD).await?;
+    anonymous.user_grant_role(USER, "root").await?;
+    anonymous.auth_enable().await?;
+    let credentials = Some(Credentials::User { name: USER.to_owned(), password: PASSWORD.to_owned() });
+    Ok(Client::new(Config { credentials, timeout: Some(TIMEOUT), ..Config::to([url(leader, false)]) })?)
+}
+
+fn is_stopped(member: &Member) -> Result<bool> {
+    let pid = member.pid().context("the victim is not running")?;
+    Ok(std::fs::read_to_string(format!("/proc/{pid}/status"))?.contains("State:\tT"))
+}
+
+fn retry<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < deadline => std::thread::sleep(testkit::POLL),
+            result => return result,
+        }
+    }
+}
