@@ -1,7 +1,7 @@
 //! The driver of the crate `client` for `cargo x chaos --clients`. compat/clients/README.md describes the protocol.
 
 use anyhow::{Context, Result, bail};
-use client::{Client, Config, Credentials, Tls};
+use client::{Bytes, Client, Config, Credentials, Tls};
 use proto::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest};
 use std::time::Duration;
 
@@ -36,8 +36,9 @@ async fn run(shared: Client, call: &str, command: &str, key: &str) -> Result<()>
     let ok = |number: i64, header: Option<ResponseHeader>| {
         println!("{call} ok {number} {}", header.unwrap_or_default().member_id);
     };
-    let client = if matches!(command, "new" | "lease" | "watch") { connect()? } else { shared };
-    let key = key.to_owned().into();
+    // Calls take the members in turn, so the first stream of a new client would never begin at the first endpoint.
+    let client = if command == "new" { connect()? } else { shared };
+    let key = Bytes::from(key.to_owned());
     match command {
         "open" => ok(0, None),
         "put" | "new" => {
@@ -58,11 +59,10 @@ async fn run(shared: Client, call: &str, command: &str, key: &str) -> Result<()>
             bail!("the renewals have ended");
         }
         "watch" => {
-            let mut watcher = client.watch(WatchCreateRequest { key, ..Default::default() });
+            // The library skips the response `created`, so the event of a put confirms the creation.
+            let start_revision = client.kv().put(&key, "").await?;
+            let mut watcher = client.watch(WatchCreateRequest { key, start_revision, ..Default::default() });
             while let Some(response) = watcher.next().await?.filter(|response| !response.canceled) {
-                if response.created {
-                    ok(0, response.header);
-                }
                 for kv in response.events.iter().filter_map(|event| event.kv.as_ref()) {
                     ok(kv.mod_revision, response.header);
                 }

@@ -21,9 +21,9 @@ pub enum Kind {
     Serializable,
     /// Creates a client, logs in, puts and closes the client.
     New,
-    /// Keeps a lease alive with a client of its own. Each renewal is an answer.
+    /// Keeps a lease alive. Each renewal is an answer.
     Lease,
-    /// Watches with a client of its own. The creation and each event are answers.
+    /// Watches the key. The creation and each event are answers.
     Watch,
 }
 

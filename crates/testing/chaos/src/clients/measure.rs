@@ -58,9 +58,12 @@ pub fn measure(arguments: &Arguments, column: Column) -> Result<ExitCode> {
 }
 
 fn run(arguments: &Arguments, column: Column, cluster: &mut Cluster) -> Result<Vec<Counts>> {
-    let start =
-        |command| Load::start(Driver::start(command, &cluster.variables, &arguments.directory)?, cluster.victim_id);
-    let mut loads = arguments.drivers.iter().map(start).collect::<Result<Vec<_>>>()?;
+    let (variables, victim) = (&cluster.variables, cluster.victim_id);
+    let start = |command| Load::start(Driver::start(command, variables, &arguments.directory)?, victim);
+    let mut loads = std::thread::scope(|scope| {
+        let threads: Vec<_> = arguments.drivers.iter().map(|command| scope.spawn(move || start(command))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("the thread does not panic")).collect::<Result<Vec<_>>>()
+    })?;
     call_for(&mut loads, WARM_UP_SECONDS)?;
     // No call is in progress when the fault begins. Whether it would fail is a matter of chance.
     loads.iter_mut().try_for_each(Load::end_warm_up)?;
