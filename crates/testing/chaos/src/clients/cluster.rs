@@ -22,6 +22,9 @@ const USER: &str = "root";
 const PASSWORD: &str = "secret";
 /// The limit for each step of the operator.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// The time from an open client port until a member without a quorum would answer. etcd never does, so no event marks
+/// it. A client that connects earlier moves on to the next member, and never meets the victim.
+const START_DURATION: Duration = Duration::from_secs(2);
 
 /// The cluster of one column.
 pub struct Cluster {
@@ -94,6 +97,7 @@ impl Cluster {
                 self.start_victim()?;
                 let endpoint = endpoints::endpoint(self.victim, MEMBERS);
                 retry(|| Ok(TcpStream::connect(&endpoint)?)).context("the victim does not open its client port")?;
+                std::thread::sleep(START_DURATION);
             }
             Column::HungDisk => self.disks[self.victim].hang(self.setup.members[self.victim].disk.mount_point()),
             Column::Rejoining => self.wipe_and_rejoin()?,

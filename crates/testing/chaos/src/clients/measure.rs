@@ -17,6 +17,8 @@ pub const RESULT_FILE: &str = "counts.json";
 /// Each tick starts the puts and both reads. Each second also starts a new client.
 const TICKS_PER_SECOND: u32 = 4;
 const WARM_UP_SECONDS: u32 = 2;
+/// The first calls of a JVM can time out on a busy machine.
+const WARM_UPS_MAX: usize = 3;
 /// Longer than the TTL of the leases.
 const FAULT_SECONDS: u32 = 15;
 const RECOVERY_SECONDS: u32 = 5;
@@ -29,6 +31,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The leases of a driver that count. It has one watch that counts.
 const LEASES: usize = 3;
+/// A third of the TTL. The leases are spread over it, because the age of the last renewal decides whether one survives.
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(3333);
 /// The limit on attempts to begin a lease or a watch at the victim. One in three succeeds.
 const ATTEMPTS_MAX: usize = 60;
 
@@ -64,9 +68,7 @@ fn run(arguments: &Arguments, column: Column, cluster: &mut Cluster) -> Result<V
         let threads: Vec<_> = arguments.drivers.iter().map(|command| scope.spawn(move || start(command))).collect();
         threads.into_iter().map(|thread| thread.join().expect("the thread does not panic")).collect::<Result<Vec<_>>>()
     })?;
-    call_for(&mut loads, WARM_UP_SECONDS)?;
-    // No call is in progress when the fault begins. Whether it would fail is a matter of chance.
-    loads.iter_mut().try_for_each(Load::end_warm_up)?;
+    warm_up(&mut loads)?;
 
     cluster.inject()?;
     match column {
@@ -85,14 +87,39 @@ fn run(arguments: &Arguments, column: Column, cluster: &mut Cluster) -> Result<V
     loads.iter_mut().map(|load| load.finish(ended, cluster)).collect()
 }
 
+/// Runs the load until a whole round succeeds. It leaves no call in progress, because chance would decide whether the
+/// fault hits it.
+fn warm_up(loads: &mut [Load]) -> Result<()> {
+    let mut failed = Vec::new();
+    for _ in 0..WARM_UPS_MAX {
+        call_for(loads, WARM_UP_SECONDS)?;
+        let deadline = Instant::now() + TIMEOUT;
+        failed.clear();
+        for load in &mut *loads {
+            if !load.is_warm(deadline)? {
+                failed.push(load.driver.name.clone());
+            }
+        }
+        if failed.is_empty() {
+            return Ok(());
+        }
+    }
+    bail!("these clients fail before the fault: {}", failed.join(", "))
+}
+
 /// Starts calls at a fixed rate, without waiting for earlier ones.
 fn call_for(loads: &mut [Load], seconds: u32) -> Result<()> {
+    let mut rng = fastrand::Rng::with_seed(seconds.into());
     for tick in 0..seconds * TICKS_PER_SECOND {
         // The pause comes first, so that a library has noticed a closed connection before its next call.
         std::thread::sleep(Duration::from_secs(1) / TICKS_PER_SECOND);
         for Load { driver, .. } in &mut *loads {
             let new = (tick % TICKS_PER_SECOND == 0).then_some(Kind::New);
-            for kind in std::iter::repeat_n(Kind::Put, driver.puts).chain([Kind::Get, Kind::Serializable]).chain(new) {
+            let mut kinds = vec![Kind::Put; driver.puts];
+            kinds.extend([Kind::Get, Kind::Serializable].into_iter().chain(new));
+            // In a fixed order, a library that takes three members in turn would send one kind to the victim.
+            rng.shuffle(&mut kinds);
+            for kind in kinds {
                 driver.send(kind)?;
             }
         }
@@ -112,28 +139,34 @@ struct Load {
 impl Load {
     fn start(mut driver: Driver, victim: u64) -> Result<Load> {
         call(&mut driver, Kind::Open)?;
-        let leases = (0..LEASES).map(|_| begin_at(&mut driver, Kind::Lease, victim)).collect::<Result<_>>()?;
+        let mut leases = Vec::new();
+        for _ in 0..LEASES {
+            leases.push(begin_at(&mut driver, Kind::Lease, victim)?);
+            std::thread::sleep(RENEWAL_INTERVAL.div_f64(LEASES as f64));
+        }
         let watch = begin_at(&mut driver, Kind::Watch, victim)?;
-        Ok(Load { driver, leases, watch, first: 0 })
+        Ok(Load { driver, leases, watch, first: watch + 1 })
     }
 
-    /// Waits for all calls. Fails unless everything has worked so far.
-    fn end_warm_up(&mut self) -> Result<()> {
-        let is_done = |calls: &[Call]| !calls.iter().any(Call::is_pending) && !count::misses_events(calls, self.watch);
-        self.driver.receive(Instant::now() + TIMEOUT, is_done)?;
-        let Driver { name, calls, .. } = &self.driver;
-        if let Some(Call { kind, error: Some(error), .. }) = calls.iter().find(|call| call.error.is_some()) {
-            bail!("{name}: {kind:?} failed before the fault: {error}");
-        }
-        ensure!(is_done(calls), "{name}: a call or an event timed out before the fault");
-        self.first = calls.len();
-        Ok(())
+    /// Waits for the calls in progress.
+    fn drain(&mut self, deadline: Instant) -> Result<()> {
+        let is_settled = |call: &Call| !call.is_pending() || call.started.elapsed() > TIMEOUT;
+        self.driver.receive(deadline, |calls| calls.iter().all(is_settled))
+    }
+
+    /// Whether all calls of this round of the warm-up have succeeded, and the leases and the watch are intact.
+    fn is_warm(&mut self, deadline: Instant) -> Result<bool> {
+        self.drain(deadline)?;
+        self.driver.receive(deadline, |calls| !count::misses_events(calls, self.watch))?;
+        let calls = &self.driver.calls;
+        let round = &calls[std::mem::replace(&mut self.first, calls.len())..];
+        let has_ended = self.leases.iter().chain([&self.watch]).any(|&index| calls[index].error.is_some());
+        Ok(!has_ended && !round.iter().any(count::has_failed) && !count::misses_events(calls, self.watch))
     }
 
     /// Waits for the last calls and events, and counts.
     fn finish(&mut self, ended: Instant, cluster: &Cluster) -> Result<Counts> {
-        let is_settled = |call: &Call| !call.is_pending() || call.started.elapsed() > TIMEOUT;
-        self.driver.receive(ended + TIMEOUT, |calls| calls.iter().all(is_settled))?;
+        self.drain(ended + TIMEOUT)?;
         let has_ended = |calls: &[Call]| calls[self.watch].error.is_some();
         let is_behind = |calls: &[Call]| count::misses_events(calls, self.watch);
         self.driver.receive(ended + CATCH_UP_TIMEOUT, |calls| has_ended(calls) || !is_behind(calls))?;
