@@ -8,6 +8,7 @@ import io.etcd.jetcd.options.GetOption;
 import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.watch.WatchResponse;
 import io.grpc.stub.StreamObserver;
+import io.netty.handler.ssl.SslContext;
 import java.io.BufferedReader;
 import java.io.File;
 import java.io.InputStreamReader;
@@ -20,9 +21,15 @@ record Driver(String call, String command, ByteSequence key) implements Runnable
     private static final int TIMEOUT_SECONDS = 5;
     private static final int TTL_SECONDS = 10;
 
+    /** Null without TLS. Shared, because one context for each client takes too much processor time. */
+    private static SslContext tls;
     private static volatile Client shared;
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws Exception {
+        String authority = System.getenv("COMPAT_CACERT");
+        if (authority != null) {
+            tls = Client.builder().sslContext(context -> context.trustManager(new File(authority))).sslContext();
+        }
         var threads = Executors.newCachedThreadPool();
         new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines()
             .map(line -> line.split(" "))
@@ -54,13 +61,9 @@ record Driver(String call, String command, ByteSequence key) implements Runnable
         }
     }
 
-    private static Client connect() throws Exception {
+    private static Client connect() {
         ClientBuilder builder = Client.builder().endpoints(System.getenv("COMPAT_ENDPOINTS").split(","));
-        String authority = System.getenv("COMPAT_CACERT");
-        if (authority != null) {
-            builder.sslContext(tls -> tls.trustManager(new File(authority)));
-        }
-        return builder.user(bytes("root")).password(bytes("secret")).build();
+        return builder.sslContext(tls).user(bytes("root")).password(bytes("secret")).build();
     }
 
     private void put(Client client) throws Exception {

@@ -36,6 +36,7 @@ pub struct Cluster {
     column: Column,
     victim: usize,
     leader: usize,
+    term: u64,
     /// A client of the leader.
     operator: Client,
     has_auto_rejoin: bool,
@@ -80,13 +81,24 @@ impl Cluster {
         let urls = [0, 1, 2].map(|offset| url((victim + offset) % MEMBERS, arguments.tls));
         variables.push(("COMPAT_ENDPOINTS", urls.join(",")));
         let effects = EffectCounter::default();
-        Ok(Cluster { variables, victim_id, setup, column, victim, leader, operator, has_auto_rejoin, disks, effects })
+        Ok(Cluster {
+            variables,
+            victim_id,
+            setup,
+            column,
+            victim,
+            leader,
+            term: status.raft_term,
+            operator,
+            has_auto_rejoin,
+            disks,
+            effects,
+        })
     }
 
     /// Begins the fault.
     pub fn inject(&mut self) -> Result<()> {
-        let status = self.setup.runtime.block_on(self.operator.status())?;
-        ensure!(status.header.is_some_and(|header| header.member_id == status.leader), "the leader has changed");
+        self.check_term()?;
         match self.column {
             Column::Killed => self.kill(&[self.victim])?,
             Column::Paused => drop(self.victim().freeze().context("the victim is not running")?),
@@ -123,6 +135,9 @@ impl Cluster {
             Column::Rejoining => self.has_rejoined()?,
         };
         ensure!(had_effect, "the fault had no effect");
+        if self.column.has_healthy_majority() {
+            self.check_term()?;
+        }
         self.setup.network.clear_rules();
         self.disks.iter().for_each(SlowDisk::release);
         for member in &mut self.setup.members {
@@ -141,6 +156,13 @@ impl Cluster {
     /// Describes the members that have exited by themselves.
     pub fn exits(&mut self) -> Vec<String> {
         self.setup.members.iter_mut().filter_map(|member| member.exited()?.err()).collect()
+    }
+
+    /// No fault of a follower needs an election. One shows that the machine is too busy, or that the victim may lead.
+    fn check_term(&self) -> Result<()> {
+        let term = self.setup.runtime.block_on(self.operator.status())?.raft_term;
+        ensure!(term == self.term, "there was an election");
+        Ok(())
     }
 
     fn victim(&mut self) -> &mut Member {
