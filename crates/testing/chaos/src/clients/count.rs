@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn a_watch_needs_every_later_put() {
         let misses = |events| {
-            let put = |answers| (Kind::Put, 0.0, answers);
+            let put = |answers| -> Step { (Kind::Put, 0.0, answers) };
             let steps: [Step; 4] = [put(&[(0.0, 2)]), (Kind::Watch, 0.0, events), put(&[(1.0, 3)]), put(&[(1.0, 4)])];
             misses_events(&record(&steps), 1)
         };
