@@ -77,7 +77,11 @@ fn run(arguments: &Arguments, column: Column, cluster: &mut Cluster) -> Result<V
             cluster.start_victim()?;
             call_for(&mut loads, 16)?;
         }
-        Column::ShortLoss => call_for(&mut loads, 4)?,
+        Column::ShortLoss => {
+            // Earlier calls would wait for about their timeout, so the duration of the election would decide.
+            std::thread::sleep(Duration::from_secs(2));
+            call_for(&mut loads, 2)?;
+        }
         _ => call_for(&mut loads, FAULT_SECONDS)?,
     }
     cluster.heal()?;
