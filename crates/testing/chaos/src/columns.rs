@@ -13,7 +13,7 @@ pub enum Column {
     CutOff,
     /// It restarts, and is cut off from its peers
     Restarted,
-    /// Its syncs and writes block
+    /// The disk of its write-ahead log hangs
     HungDisk,
     /// It loses its data and rejoins under a new id
     Rejoining,
@@ -27,6 +27,11 @@ impl Column {
     /// The value of `--column`, and the title in the table.
     pub fn name(self) -> String {
         self.to_possible_value().expect("no column is hidden").get_name().to_owned()
+    }
+
+    /// Whether both programs answer serializable reads from old data, because the victim has been serving all along.
+    pub fn serves_old_data(self) -> bool {
+        matches!(self, Column::Paused | Column::CutOff | Column::HungDisk)
     }
 
     /// Whether the fault spares a majority.

@@ -66,7 +66,7 @@ const BASIC: [Step; 8] = [
 ];
 
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 19] = [
+const FURTHER: [Step; 20] = [
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
     ("console-lints", console::lint),

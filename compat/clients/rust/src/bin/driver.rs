@@ -7,7 +7,9 @@ use tokio::time::{sleep, timeout};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const TTL: Duration = Duration::from_secs(10);
-const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The library picks a member at random for each stream. With few attempts, chance would decide whether a lease survives.
+const RENEWAL_TIMEOUT: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 static SHARED: OnceLock<Client> = OnceLock::new();
 
@@ -80,10 +82,10 @@ async fn lease(call: &str) -> Result {
 
 /// Renews the lease on one stream, until it has expired or the stream fails.
 async fn renew(call: &str, client: &mut Client, lease: i64) -> Result {
-    let (mut keeper, mut renewals) = timeout(TIMEOUT, client.lease_keep_alive(lease)).await??;
+    let (mut keeper, mut renewals) = timeout(RENEWAL_TIMEOUT, client.lease_keep_alive(lease)).await??;
     loop {
         keeper.keep_alive().await?;
-        let renewal = timeout(TIMEOUT, renewals.message()).await??.ok_or("the stream has ended")?;
+        let renewal = timeout(RENEWAL_TIMEOUT, renewals.message()).await??.ok_or("the stream has ended")?;
         if renewal.ttl() <= 0 {
             return Ok(());
         }

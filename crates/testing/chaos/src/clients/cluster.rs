@@ -69,7 +69,14 @@ impl Cluster {
                 member.set("--listen-client-urls", &urls.join(","));
                 member.set("--advertise-client-urls", &urls[0]);
             }
-            if column == Column::HungDisk { disk.attach(|| member.start())?? } else { member.start()? }
+            if column == Column::HungDisk {
+                // If its data hung too, etcd would block all reads or none, depending on the phase of its commits.
+                let directory = member.disk.mount_point().join("wal");
+                member.command.extend(["--wal-dir".to_owned(), directory.display().to_string()]);
+                disk.attach(|| member.start())??;
+            } else {
+                member.start()?;
+            }
         }
         let runtime = setup.runtime.clone();
         runtime.block_on(run::wait_until_serving(&mut setup))?;
@@ -111,7 +118,9 @@ impl Cluster {
                 retry(|| Ok(TcpStream::connect(&endpoint)?)).context("the victim does not open its client port")?;
                 std::thread::sleep(START_DURATION);
             }
-            Column::HungDisk => self.disks[self.victim].hang(self.setup.members[self.victim].disk.mount_point()),
+            Column::HungDisk => {
+                self.disks[self.victim].hang(self.setup.members[self.victim].value("--wal-dir").as_ref())
+            }
             Column::Rejoining => self.wipe_and_rejoin()?,
             Column::MajorityLost => self.kill(&[0, 1, 2])?,
             Column::ShortLoss => self.kill(&[self.leader, (self.victim + 1) % MEMBERS])?,

@@ -1,6 +1,6 @@
 //! Formats the counts of all columns, and compares Quorate's with etcd's.
 
-use super::count::{Count, Counts, NAMES};
+use super::count::{Count, Counts, NAMES, STALE_READS};
 use crate::columns::Column;
 
 /// Libraries choose members at random, so two counts may differ by this many standard deviations.
@@ -22,7 +22,7 @@ impl Measured {
         let mut messages = Vec::new();
         for ((client, ours), etcd) in clients.iter().zip(&self.ours).zip(&self.etcd) {
             for ((name, &ours), &etcd) in NAMES.iter().zip(ours).zip(etcd) {
-                if is_worse(self.column, ours, etcd) {
+                if is_worse(self.column, name, ours, etcd) {
                     let (column, Count { bad, all }) = (self.column.name(), ours);
                     messages.push(format!("{column}, {client}: {bad} {name} of {all}, and {} with etcd", etcd.bad));
                 }
@@ -32,8 +32,8 @@ impl Measured {
     }
 
     fn cell(&self, row: usize) -> String {
-        let counts = self.ours[row].iter().zip(&self.etcd[row]).map(|(&ours, &etcd)| {
-            let mark = if is_worse(self.column, ours, etcd) { "**" } else { "" };
+        let counts = NAMES.iter().zip(self.ours[row]).zip(self.etcd[row]).map(|((name, ours), etcd)| {
+            let mark = if is_worse(self.column, name, ours, etcd) { "**" } else { "" };
             format!("{mark}{}/{}{mark}", ours.bad, etcd.bad)
         });
         counts.collect::<Vec<_>>().join(" ")
@@ -53,9 +53,10 @@ pub fn format(clients: &[&str], columns: &[Measured], has_tls: bool) -> String {
     text
 }
 
-/// Where etcd has zero, there is no tolerance. Otherwise this is the test for two binomial proportions.
-fn is_worse(column: Column, ours: Count, etcd: Count) -> bool {
-    if etcd.bad == 0 {
+/// Where etcd has zero, there is no tolerance, unless that zero is chance too. Otherwise this is the test for two binomial
+/// proportions.
+fn is_worse(column: Column, name: &str, ours: Count, etcd: Count) -> bool {
+    if etcd.bad == 0 && !(name == STALE_READS && column.serves_old_data()) {
         return ours.bad > 0;
     }
     let all = f64::from(ours.all + etcd.all);
@@ -81,7 +82,10 @@ mod tests {
             (Column::Paused, 15, 5, 20, true),
             (Column::Paused, 3, 3, 3, false),
         ] {
-            assert_eq!(is_worse(column, Count { bad: ours, all }, Count { bad: etcd, all }), expected, "{ours}/{etcd}");
+            let [ours, etcd] = [ours, etcd].map(|bad| Count { bad, all });
+            assert_eq!(is_worse(column, NAMES[0], ours, etcd), expected, "{ours:?}, {etcd:?}");
         }
+        let is_stale = |column| is_worse(column, STALE_READS, Count { bad: 1, all: 160 }, Count { bad: 0, all: 160 });
+        assert_eq!([Column::Restarted, Column::Paused].map(is_stale), [true, false]);
     }
 }
