@@ -4,9 +4,9 @@
 pub const STARTING: &str = "etcdserver: member is not ready: it waits for a quorum after a restart";
 /// The member makes no progress, but a majority does.
 pub const STALLED: &str = "etcdserver: member is not ready: it makes no progress";
-/// The same for a member that has lost its leader.
+/// The member has lost its leader, and does not know whether a majority continues.
 pub const LEADERLESS: &str = "etcdserver: member is not ready: it has no leader";
-/// Replaces the other two where etcd's Go client would not repeat the call after them.
+/// Replaces these three where etcd's Go client would not repeat the call after them.
 pub const NO_CONNECTION: &str = "there is no connection available";
 /// With ResourceExhausted: the member is at its limit of memory for requests.
 pub const MEMORY_EXHAUSTED: &str = "etcdserver: too much memory is held by open calls and unfinished requests";

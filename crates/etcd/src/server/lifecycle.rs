@@ -422,7 +422,7 @@ async fn serve_clients(
     ready();
     tasks::await_promotion(handle).await;
     show();
-    handle.track_diversions().await;
+    handle.track_diversions(!config.serve_grpc_without_quorum).await;
     std::future::pending().await
 }
 

@@ -121,7 +121,7 @@ pub struct Config {
     pub auto_rejoin_interval: Duration,
     /// Begin a new cluster only when all initial members have answered that they have never run.
     pub strict_first_start: bool,
-    /// After a restart without a quorum, answer all gRPC clients. Otherwise only the crate `client` gets an answer.
+    /// Without a quorum, answer all gRPC clients after a restart, and send none away when the leader is lost.
     pub serve_grpc_without_quorum: bool,
     /// How long a member with a torn write-ahead log waits for its peers to show that no acknowledged write is lost.
     pub torn_tail_timeout: Duration,

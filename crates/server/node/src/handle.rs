@@ -81,7 +81,7 @@ pub struct Parts {
     pub stopping: Arc<AtomicBool>,
     /// See [`Handle::set_starting`].
     pub is_starting: AtomicBool,
-    /// When the leader was lost, once that has outlasted an election.
+    /// When the leader was lost, unless there is one again.
     pub leaderless_since: Mutex<Option<tokio::time::Instant>>,
     pub diversion_changed: tokio::sync::Notify,
     /// When this member last observed the election of a leader.

@@ -4,17 +4,31 @@
 //! old. If it is compacted, the watch is cancelled although it has missed nothing. A watcher that accepts progress
 //! notifications therefore gets one when a compaction passes it. Others must stay at this member for as long as they can.
 
-use super::{Hub, Response, StreamId, WatcherId, watchers_of};
+use super::{Hub, Response, StreamId, Watcher, WatcherId, watchers_of};
 use crate::limits;
 use disk::Disk;
 
 impl<D: Disk> Hub<D> {
     /// Whether the client has taken all responses of the stream, and could reopen each of its watches at a member with
     /// this history.
-    pub fn is_resumable(&self, stream: StreamId) -> bool {
+    ///
+    /// etcd's Go client `overlaps`: after a response without events, it resumes at the revision of that response instead
+    /// of the next one. It would deliver an event of that revision twice, or although it preceded the watch.
+    pub fn is_resumable(&self, stream: StreamId, overlaps: bool) -> bool {
         let Some(state) = self.streams.get(&stream) else { return true };
-        let is_recent = |resumes_at: i64| resumes_at.max(state.progress) >= self.view.compacted();
-        state.in_flight == 0 && self.watchers.range(watchers_of(stream)).all(|(_, it)| is_recent(it.resumes_at))
+        state.in_flight == 0
+            && self.watchers.range(watchers_of(stream)).all(|(_, watcher)| {
+                let revision = watcher.resumes_at.max(state.progress);
+                revision >= self.view.compacted() && !(overlaps && self.may_have_event(watcher, revision))
+            })
+    }
+
+    fn may_have_event(&self, watcher: &Watcher, revision: i64) -> bool {
+        let covers = |key: &[u8]| watcher.end.covers(&watcher.key, key);
+        revision <= self.view.revision()
+            && self.view.history(revision, revision).next_of(covers).map_or(true, |change| {
+                change.is_some_and(|change| change.events.iter().any(|event| watcher.wants(event)))
+            })
     }
 
     /// Notifies the watchers that the compaction has passed. Those that cannot take it now are tried at the next tick.

@@ -38,7 +38,7 @@ impl Attempts {
             // A backoff begins with short pauses. A client that polls has long ones from the start.
             (one, other) => (one == other, (3 * (self.last - self.first)).clamp(GAP_MAX, LONG_GAP_MAX)),
         };
-        self.hash == next.hash && has_same_deadline && next.first - self.last < gap_max
+        self.hash == next.hash && has_same_deadline && next.first.saturating_duration_since(self.last) < gap_max
     }
 }
 
@@ -47,13 +47,23 @@ impl Attempts {
 pub(super) struct Refusals(Mutex<VecDeque<Attempts>>);
 
 impl Refusals {
-    /// Removes and returns the earlier attempts of a call, or returns `new` if there are none.
-    pub fn take(&self, new: Attempts) -> Attempts {
-        let mut calls = self.lock();
-        calls.iter().position(|earlier| earlier.continues_with(&new)).and_then(|at| calls.remove(at)).unwrap_or(new)
+    /// Records an attempt. Returns the earlier attempts of its call, or `new` if there are none. Concurrent calls with
+    /// equal requests share a record, so it stays even when one of them is admitted.
+    pub fn record(&self, new: Attempts) -> Attempts {
+        let earlier = self.lock().iter().copied().find(|earlier| earlier.continues_with(&new)).unwrap_or(new);
+        self.extend(earlier);
+        earlier
     }
 
-    /// Whether the same request was just refused. The record stays, because concurrent calls may have equal requests.
+    /// Notes that the latest of these attempts has lasted until now.
+    pub fn extend(&self, attempts: Attempts) {
+        let mut calls = self.lock();
+        calls.retain(|other| (other.hash, other.first) != (attempts.hash, attempts.first));
+        calls.truncate(CALLS_MAX - 1);
+        calls.push_front(Attempts { last: Instant::now(), ..attempts });
+    }
+
+    /// Whether the same request was just refused, whatever its deadline.
     pub fn contains(&self, new: Attempts) -> bool {
         self.lock().iter().any(|earlier| earlier.hash == new.hash && new.first - earlier.last < LONG_GAP_MAX)
     }
@@ -61,12 +71,6 @@ impl Refusals {
     /// Whether another record would replace one whose call may still return.
     pub fn is_full(&self) -> bool {
         self.lock().get(CALLS_MAX - 1).is_some_and(|oldest| oldest.last.elapsed() < GAP_MAX)
-    }
-
-    pub fn record(&self, attempts: Attempts) {
-        let mut calls = self.lock();
-        calls.truncate(CALLS_MAX - 1);
-        calls.push_front(Attempts { last: Instant::now(), ..attempts });
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Attempts>> {

@@ -4,7 +4,7 @@
 //! an attempt is refused if its client will repeat it, and the last attempt waits as it would with etcd
 //! (`docs/decisions/020-members-that-cannot-serve.md`).
 //!
-//! A call is refused here before it has any effect. No other code may use these forms of refusal.
+//! A call is refused here before it has any effect. Only a login, which is harmless to repeat, also uses these forms.
 
 use super::answer::{decode, decode_txn, status_of};
 use super::attempts::{Attempts, GAP_MAX, GAP_MIN, Refusals};
@@ -87,8 +87,11 @@ impl Failover {
         message: Option<&Bytes>,
     ) -> Result<(), Status> {
         let handle = access.handle;
-        let Some(outage) = handle.diversion() else { return Ok(()) };
         let retries = Retries::of(metadata, client);
+        let Some(outage) = handle.diversion() else {
+            // Another member may have lost the leader earlier, and sent this client here.
+            return if retries == Retries::Often { last_resort(handle, path, metadata).await } else { Ok(()) };
+        };
         let treatment = treatment(access, outage, retries, path, metadata, message).await;
         let status = status_of(&outage.into());
         if treatment == Treatment::Serve {
@@ -102,7 +105,7 @@ impl Failover {
         let is_tracked = !self.refusals.is_full();
         match retries {
             Retries::Often if is_tracked => {
-                let attempts = self.refusals.take(new);
+                let attempts = self.refusals.record(new);
                 let (age, gap) = (now - attempts.first, now - attempts.last);
                 if matches!(treatment, Treatment::AsLastResort(after) if age >= after) {
                     return last_resort(handle, path, metadata).await;
@@ -110,7 +113,7 @@ impl Failover {
                 if recovers(handle, pause(age, gap, message)).await {
                     return Ok(());
                 }
-                self.refusals.record(attempts);
+                self.refusals.extend(attempts);
             }
             Retries::Once if is_tracked && !self.refusals.contains(new) => {
                 self.refusals.record(new);
@@ -128,13 +131,22 @@ impl Failover {
         let status = match retries {
             _ if client.uses_gateway => return Err(status),
             Retries::Often if path == path::RANGE => status,
-            // etcd's client repeats a write only after this message.
-            Retries::Often if message.is_some() => Status::new(Code::Unavailable, NO_CONNECTION),
+            Retries::Often if message.is_some() => repeat_call(),
             _ => status.unprocessed(),
         };
         let patience = if outage == Unavailable::Stalled { STALLED_RECONNECT } else { STARTING_RECONNECT };
         Err(status.draining_if(treatment == Treatment::Hold && self.first.get_or_init(|| now).elapsed() >= patience))
     }
+}
+
+/// Whether a call must pass [`Failover::check`].
+pub(super) fn applies(handle: &Handle, metadata: &Metadata) -> bool {
+    handle.diversion().is_some() || (metadata.require_leader && !handle.has_leader())
+}
+
+/// The only status after which etcd's client repeats a write or a login.
+pub(super) fn repeat_call() -> Status {
+    Status::new(Code::Unavailable, NO_CONNECTION)
 }
 
 async fn treatment(
@@ -163,7 +175,7 @@ async fn treatment(
             last_resort
         }
         _ if !is_served => Treatment::Hold,
-        _ if retries != Retries::Often || message.is_none() || outage == Unavailable::DiskFull => Treatment::Serve,
+        _ if retries == Retries::Never || message.is_none() || outage == Unavailable::DiskFull => Treatment::Serve,
         _ if access.has_unknown_local_token().await => last_resort,
         // Keys and permissions may be very old.
         _ if matches!(path, path::RANGE | path::TXN) => Treatment::AsLastResort(GAP_MIN),
@@ -183,11 +195,12 @@ async fn last_resort(handle: &Handle, path: &str, metadata: &Metadata) -> Result
 /// The delay of a refusal, for a call of this `age` whose last attempt was `gap` ago. A first attempt has none, because
 /// its client may have another endpoint.
 fn pause(age: Duration, gap: Duration, message: Option<&Bytes>) -> Duration {
-    // The client of etcd 3.5 reopens a watch at once.
-    let is_fast = gap < GAP_MAX && (gap >= GAP_MIN || message.is_none());
     match age {
-        _ if is_fast && age >= REPEATED_AFTER => (age / 4).clamp(PAUSE_MIN, PAUSE_MAX),
-        _ if is_fast && message.is_none() && !age.is_zero() => GAP_MIN,
+        // The client backs off by itself.
+        _ if gap >= GAP_MAX => Duration::ZERO,
+        _ if age >= REPEATED_AFTER => (age / 4).clamp(PAUSE_MIN, PAUSE_MAX),
+        // The client of etcd 3.5 reopens a watch at once.
+        _ if message.is_none() && !age.is_zero() => GAP_MIN,
         _ => Duration::ZERO,
     }
 }

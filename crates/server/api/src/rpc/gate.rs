@@ -10,7 +10,7 @@ use super::streams::{Messages, Requests, Responses};
 use crate::client::Client;
 use bytes::Bytes;
 use fair::{Flow, Grant};
-use grpc::{Answer, Code, Status};
+use grpc::{Agent, Answer, Code, Metadata, Status};
 use node::access::{Access, Credentials, Freshness, lasting};
 use node::{Error, Handle, Origin, View};
 use prost::Message;
@@ -30,11 +30,12 @@ pub(super) struct Gate<'a> {
     client: &'a Client,
     allows_batches: bool,
     retries: bool,
+    agent: Agent,
 }
 
 impl<'a> Gate<'a> {
     pub(super) fn new(access: Access<'a>, client: &'a Client) -> Gate<'a> {
-        Gate { access, client, allows_batches: false, retries: false }
+        Gate { access, client, allows_batches: false, retries: false, agent: Agent::Other }
     }
 
     /// Records whether the caller repeats a failed range and resumes a watch, at its next endpoint.
@@ -42,9 +43,9 @@ impl<'a> Gate<'a> {
         Gate { retries, ..self }
     }
 
-    /// Records whether the caller accepts a batched watch stream.
-    pub(super) fn with_batches(self, allows_batches: bool) -> Gate<'a> {
-        Gate { allows_batches, ..self }
+    /// Records what a watch stream must know of its caller.
+    pub(super) fn for_stream(self, metadata: &Metadata) -> Gate<'a> {
+        Gate { allows_batches: metadata.allows_batches, agent: metadata.agent, ..self }
     }
 
     /// Serves a call with one request and one response.
@@ -304,6 +305,11 @@ pub(super) struct Guarded<'a, M> {
 impl<'a, M: Message + Default> Guarded<'a, M> {
     pub(super) fn allows_batches(&self) -> bool {
         self.gate.allows_batches
+    }
+
+    /// The library of the caller.
+    pub(super) fn agent(&self) -> Agent {
+        self.gate.agent
     }
 
     /// See [`Gate::with_retries`].

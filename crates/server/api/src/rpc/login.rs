@@ -4,6 +4,7 @@
 //! A member that is starting or stalled proposes no entry, and issues a token that only it accepts.
 
 use super::answer::{encoded, refused, status_of, wire_header};
+use super::failover;
 use super::gate::Permit;
 use auth::PASSWORD_BYTES_MAX;
 use bytes::Bytes;
@@ -29,7 +30,11 @@ pub(super) async fn authenticate(permit: Permit<'_>, request: AuthenticateReques
     if let Err(error @ Error::Refused(Refusal::AuthFailed | Refusal::NoPasswordUser)) = &response {
         log_failed_login(permit.handle(), permit.flow().address(), &request.name, error);
     }
-    Ok(encoded(&response.map_err(|error| status_of(&error))?))
+    match response {
+        // The login may have arrived before this member knew that it cannot serve.
+        Err(Error::Unavailable(reason)) if permit.retries() && reason.is_timeout() => Err(failover::repeat_call()),
+        response => Ok(encoded(&response.map_err(|error| status_of(&error))?)),
+    }
 }
 
 async fn log_in_locally(permit: &Permit<'_>, request: AuthenticateRequest) -> Result<Bytes, Status> {

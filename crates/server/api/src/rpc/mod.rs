@@ -199,7 +199,7 @@ impl Router {
         traced: Option<&TracedCall>,
     ) -> Result<(), Status> {
         let (handle, path) = (&self.handle, method.path);
-        if handle.diversion().is_some() {
+        if failover::applies(handle, metadata) {
             self.check_outage(path, metadata, None).await?;
         }
         self.admission.check_api_version(metadata, true)?;
@@ -207,7 +207,7 @@ impl Router {
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
         let moves = failover::is_resumed(path, metadata, &self.client);
-        let mut served = start(self.gate(metadata).with_batches(metadata.allows_batches).with_retries(moves), messages);
+        let mut served = start(self.gate(metadata).for_stream(metadata).with_retries(moves), messages);
         if let Some(log) = &handle.settings().audit {
             served = audited::call(log, self.access(metadata), &self.client, method, Bytes::new(), served);
         }
@@ -263,7 +263,7 @@ impl Service for Router {
     async fn unary(&self, method: Method, metadata: &Metadata, message: Bytes) -> Result<Answer, Status> {
         let counted = CallMetrics::begin(method.index, metadata.deadline);
         counted.received(message.len());
-        if self.handle.diversion().is_some()
+        if failover::applies(&self.handle, metadata)
             && let Err(status) = self.check_outage(METHODS[method.index].path, metadata, Some(&message)).await
         {
             counted.end(status.code() as u8);

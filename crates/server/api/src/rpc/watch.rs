@@ -12,8 +12,9 @@ use super::streams::Responses;
 use super::traced;
 use super::watch_long;
 use super::watch_wire::encode;
+use bytes::Bytes;
 use futures_util::FutureExt;
-use grpc::Status;
+use grpc::{Agent, Status};
 use member::hub::Response;
 use node::access::{Access, Credentials};
 use node::{Error, Handle, Unavailable, WatchStream, metrics};
@@ -38,6 +39,19 @@ enum Step<'a> {
     Response(Option<Response>),
 }
 
+/// The user of a stream. A client logs in again to resume it, which fails if the password has changed.
+#[derive(PartialEq)]
+struct Login {
+    user: String,
+    password_hash: Option<Bytes>,
+}
+
+impl Login {
+    fn of(handle: &Handle, user: String) -> Login {
+        Login { password_hash: handle.with_auth(|auth| auth.password_hash(&user)).ok().flatten(), user }
+    }
+}
+
 pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Responses<'_>) -> Result<(), Status> {
     let access = inbound.access();
     let handle = access.handle;
@@ -50,6 +64,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     let mut is_inbound_open = true;
     let mut is_writable = false;
     let mut requests = 0;
+    let mut login = None;
     let (may_move, mut sent_away) = (inbound.retries(), pin!(until_sent_away(handle, path::WATCH)));
     loop {
         let step = tokio::select! {
@@ -62,15 +77,18 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
         match step {
             Step::Request(None) => is_inbound_open = false,
             Step::Request(Some(request)) => {
-                submit(&watching, request).await?;
+                submit(&watching, request, &mut login).await?;
                 requests = (requests + 1) % QUEUED_REQUESTS_MAX;
                 if requests == 0 {
                     watching.flush().await;
                 }
             }
             Step::SentAway(status) => {
+                let is_resumable = watching.is_resumable(inbound.agent() != Agent::Quorate);
                 // Without an answer, Hub waits for the disk, and the stream gets nothing more here.
-                if timeout(handle.settings().election_timeout, watching.is_resumable()).await != Ok(false) {
+                if login.as_ref().is_none_or(|login: &Login| *login == Login::of(handle, login.user.clone()))
+                    && timeout(handle.settings().election_timeout, is_resumable).await != Ok(false)
+                {
                     return Err(status);
                 }
                 sent_away.set(until_sent_away(handle, path::WATCH));
@@ -118,12 +136,18 @@ fn audit_revocation(handle: &Handle, cancellation: &Response) {
 }
 
 /// Passes a request to Hub. A refused watch does not end the stream.
-async fn submit(watching: &WatchStream, request: Unchecked<'_, WatchRequest>) -> Result<(), Status> {
+async fn submit(
+    watching: &WatchStream,
+    request: Unchecked<'_, WatchRequest>,
+    login: &mut Option<Login>,
+) -> Result<(), Status> {
     match request.check().await {
         Ok((permit, request)) => match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
                 traced::watch(permit.handle(), &create);
-                watching.create(permit.lasting_caller(), create);
+                let caller = permit.lasting_caller();
+                login.get_or_insert_with(|| Login::of(permit.handle(), caller.user.clone()));
+                watching.create(caller, create);
             }
             Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
             Some(RequestUnion::ProgressRequest(_)) => watching.progress(),

@@ -381,7 +381,7 @@ pub const FLAGS: &[Flag] = &[
     works(Features, "auto-rejoin", Bool, "false", "Replace a member that has lost its data, without 'etcdctl member replace'. That member and the leader both need this flag."),
     works(Features, "auto-rejoin-interval", Duration, "10s", "Minimum time between two replacements by --auto-rejoin."),
     works(Features, "strict-first-start", Bool, "false", "Begin a new cluster only when all initial members have answered that they have never run. Otherwise a majority is enough. A member that joins waits for all voters, unless one has known a leader since its start."),
-    works(Features, "serve-grpc-without-quorum", Bool, "false", "After a restart without a quorum, answer status requests and serializable reads of all gRPC clients, not only those of Quorate's tools. Clients that have other endpoints may then fail or read old data."),
+    works(Features, "serve-grpc-without-quorum", Bool, "false", "Keep gRPC clients while this member has no quorum: answer all of them after a restart, and send none away when the leader is lost. Clients that have other endpoints may then fail or read old data."),
     works(Features, "torn-tail-timeout", Duration, "30s", "How long a member whose last write was torn by a crash waits for its peers to show that no acknowledged write is lost."),
     works(Features, "archive-location", Text, "", "Back up continuously to this directory or s3://bucket/prefix. One member at a time runs 'etcdctl archive run'; give all the same value."),
     works(Features, "archive-args", List, "", "Comma-separated list of further arguments of 'etcdctl archive run', such as --retain=30d."),

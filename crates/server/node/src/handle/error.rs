@@ -62,6 +62,11 @@ const UNAVAILABLE: u8 = 14;
 const UNKNOWN: u8 = 2;
 
 impl Unavailable {
+    /// Whether the request has timed out. It may still take effect.
+    pub fn is_timeout(self) -> bool {
+        self.code_and_message().1.starts_with("etcdserver: request timed out")
+    }
+
     /// The gRPC code and message, as etcd sends them. "Too many requests" has the code Unknown.
     fn code_and_message(self) -> (u8, &'static str) {
         use Unavailable as U;

@@ -34,8 +34,15 @@ impl Handle {
     /// The [outage](Handle::outage), or else `Leaderless`. That is no outage for probes, because the member cannot tell
     /// its own isolation from the loss of the majority.
     pub fn diversion(&self) -> Option<Unavailable> {
-        let is_leaderless = || !self.0.latest_status.load().has_live_leader() && self.leaderless_since().is_some();
+        let is_leaderless = || {
+            !self.0.latest_status.load().has_live_leader()
+                && self.leaderless_since().is_some_and(|since| since.elapsed() >= self.election_time())
+        };
         self.outage().or_else(|| is_leaderless().then_some(Unavailable::Leaderless))
+    }
+
+    fn election_time(&self) -> Duration {
+        self.0.settings.election_timeout / ELECTION_DIVISOR
     }
 
     fn leaderless_since(&self) -> Option<Instant> {
@@ -92,22 +99,22 @@ impl Handle {
         self.outage()
     }
 
-    /// Notices the loss of the leader, and interrupts the waiting reads when a diversion begins. That spares each read
-    /// from watching the status. Never returns.
-    pub async fn track_diversions(&self) {
+    /// Notices the loss of the leader if `needs_leader`, and interrupts the waiting reads when a diversion begins. That
+    /// spares each read from watching the status. Never returns.
+    pub async fn track_diversions(&self, needs_leader: bool) {
         let mut changes = self.status_changes();
         let set = |since| {
             *self.0.leaderless_since.lock().unwrap_or_else(PoisonError::into_inner) = since;
             self.0.diversion_changed.notify_waiters();
         };
         let leaders = async {
-            while changes.wait_for(|status| !status.has_live_leader()).await.is_ok() {
-                let (since, election) = (Instant::now(), self.0.settings.election_timeout / ELECTION_DIVISOR);
-                if timeout(election, changes.wait_for(|status| status.has_live_leader())).await.is_err() {
-                    set(Some(since));
+            while needs_leader && changes.wait_for(|status| !status.has_live_leader()).await.is_ok() {
+                set(Some(Instant::now()));
+                if timeout(self.election_time(), changes.wait_for(|status| status.has_live_leader())).await.is_err() {
+                    self.0.diversion_changed.notify_waiters();
                     drop(changes.wait_for(|status| status.has_live_leader()).await);
-                    set(None);
                 }
+                set(None);
             }
         };
         let reads = async {

@@ -78,7 +78,7 @@ impl HubWorker {
                 hub.credit(stream, responses, bytes);
             }
             HubInput::Barrier(reached) => drop(reached),
-            HubInput::IsResumable(stream, answer) => _ = answer.send(hub.is_resumable(stream)),
+            HubInput::IsResumable { stream, overlaps, answer } => _ = answer.send(hub.is_resumable(stream, overlaps)),
             HubInput::Close(stream) => {
                 self.streams.remove(&stream);
                 self.holding.remove(&stream);
@@ -241,10 +241,10 @@ impl WatchStream {
     }
 
     /// See [`Hub::is_resumable`].
-    pub async fn is_resumable(&mut self) -> bool {
+    pub async fn is_resumable(&mut self, overlaps: bool) -> bool {
         self.return_credit();
         let (answer, answered) = oneshot::channel();
-        self.hub.send(HubInput::IsResumable(self.id, answer));
+        self.hub.send(HubInput::IsResumable { stream: self.id, overlaps, answer });
         answered.await.unwrap_or(true)
     }
 

@@ -55,7 +55,11 @@ pub enum HubInput {
     Close(StreamId),
     /// Dropped when Hub has processed all earlier inputs.
     Barrier(oneshot::Sender<()>),
-    IsResumable(StreamId, oneshot::Sender<bool>),
+    IsResumable {
+        stream: StreamId,
+        overlaps: bool,
+        answer: oneshot::Sender<bool>,
+    },
     Publish(View, Vec<Events>),
     /// The queue has overflowed. [`HubReceiver::take_overflow`] returns the latest View.
     Overflow,

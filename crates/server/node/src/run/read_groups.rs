@@ -12,7 +12,7 @@ use tokio::sync::SetOnce;
 /// The result of a read round. `Ok` means that the View is recent enough.
 pub type ReadAnswer = Result<(), Rejection>;
 
-/// The result for all reads of a group. It is `None` if the member stops or stalls.
+/// The result for all reads of a group. It is `None` if the member stops, or a diversion begins.
 pub type Group = Arc<SetOnce<Option<ReadAnswer>>>;
 
 #[derive(Debug, Default)]

@@ -139,7 +139,7 @@ fn a_compaction_that_passes_an_idle_watch_is_followed_by_one_notification() {
     assert_eq!(fixture.received(), ["1: watch 0 at 3"]);
     fixture.time(1);
     assert_eq!(fixture.received(), [""; 0]);
-    assert!(fixture.hub.is_resumable(STREAM));
+    assert!(fixture.hub.is_resumable(STREAM, true));
 }
 
 #[test]
@@ -148,9 +148,20 @@ fn without_notifications_such_a_watch_cannot_resume_until_it_learns_a_newer_revi
     fixture.watch(watch("idle", "", 1));
     fixture.catch_up();
     fixture.compact(3);
-    assert!(fixture.hub.is_resumable(STREAM), "its last event has revision 2");
+    assert!(fixture.hub.is_resumable(STREAM, true), "its last event has revision 2");
     fixture.compact(4);
-    assert!(!fixture.hub.is_resumable(STREAM));
+    assert!(!fixture.hub.is_resumable(STREAM, true));
     fixture.request_progress();
-    assert!(fixture.hub.is_resumable(STREAM));
+    assert!(fixture.hub.is_resumable(STREAM, true));
+}
+
+#[test]
+fn a_client_that_overlaps_cannot_resume_at_the_revision_of_an_earlier_event() {
+    let mut fixture = Fixture::after_puts(&["a"]);
+    fixture.watch(watch("b", "", 0));
+    assert!(fixture.hub.is_resumable(STREAM, true));
+    fixture.watch(watch("a", "", 0));
+    assert_eq!([true, false].map(|overlaps| fixture.hub.is_resumable(STREAM, overlaps)), [false, true]);
+    fixture.put("a", "x");
+    assert!(fixture.hub.is_resumable(STREAM, true));
 }

@@ -5,8 +5,11 @@ use super::{put, refusals, until_started, use_jwt, watch};
 use crate::SHORT;
 use proto::etcdserverpb::{CompactionRequest, PutResponse, RangeRequest, WatchCreateRequest, WatchResponse};
 use proto::methods::path;
+use proto::status::{LEADERLESS, NO_CONNECTION};
 use std::path::Path;
+use std::time::Duration;
 use testkit::{Cluster, Member, grpc, in_time, ours, until};
+use tokio::time::sleep;
 
 /// Members with the key `k`. The tokens of one such cluster are valid in another.
 async fn start(count: u16, user: &str) -> Cluster {
@@ -69,6 +72,55 @@ async fn they_are_served_here_if_they_have_no_other_endpoint() {
 }
 
 #[tokio::test]
+async fn concurrent_equal_calls_are_all_admitted() {
+    let mut cluster = start(2, "").await;
+    let client = cluster.members[0].client().with_resumed_watches();
+    let mut sent_away = client.watch_stream(watch("k")).await.unwrap();
+    assert!(sent_away.next().await.unwrap().unwrap().created);
+    cluster.members[1].kill();
+    in_time("the end", sent_away.next()).await.unwrap_err();
+
+    // Like etcd's client, each gives up after 100 attempts.
+    let (channel, mut calls) = (grpc::channel(&cluster.members[0]), tokio::task::JoinSet::new());
+    for channel in vec![channel; 30] {
+        calls.spawn(async move {
+            for _ in 0..100 {
+                let mut request = tonic::Request::new(put("k"));
+                request.metadata_mut().insert("client-api-version", "3.7".parse().unwrap());
+                match grpc::request::<_, PutResponse>(&channel, path::PUT, request).await {
+                    Err(status) if status.message() == NO_CONNECTION => sleep(Duration::from_millis(25)).await,
+                    _ => return true,
+                }
+            }
+            false
+        });
+    }
+    assert_eq!(calls.join_all().await, [true; 30]);
+}
+
+#[tokio::test]
+async fn a_watch_stays_if_its_password_has_changed() {
+    let mut cluster = start(2, ROOT).await;
+    let etcdctl = Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]);
+    let mut config = client::Config::to([cluster.members[0].endpoint()]);
+    let mut open = async |password: &str| {
+        config.credentials = Some(client::Credentials::User { name: "root".into(), password: password.into() });
+        let client = client::Client::new(config.clone()).unwrap().with_resumed_watches();
+        let mut stream = client.watch_stream(watch("k")).await.unwrap();
+        assert!(stream.next().await.unwrap().unwrap().created);
+        stream
+    };
+    let mut old = open("r").await;
+    testkit::command::succeed(&mut etcdctl.command(&format!("{ROOT} user passwd root --interactive=false")), b"new\n");
+    let mut new = open("new").await;
+    cluster.members[1].kill();
+    in_time("the end", new.next()).await.unwrap_err();
+    cluster.members[1].start();
+    etcdctl.succeed("--user=root:new put k second");
+    assert_eq!(in_time("the event", old.next()).await.unwrap().unwrap().events.len(), 1);
+}
+
+#[tokio::test]
 async fn clients_that_would_not_recover_are_not_sent_away() {
     let mut cluster = start(2, "").await;
     let (member, client) = (&cluster.members[0], cluster.members[0].client().with_resumed_watches());
@@ -85,7 +137,7 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     assert!(resumable.next().await.unwrap().unwrap().created);
 
     cluster.members[1].kill();
-    assert!(in_time("the end", resumable.next()).await.unwrap_err().has_message(proto::status::LEADERLESS));
+    assert!(in_time("the end", resumable.next()).await.unwrap_err().has_message(LEADERLESS));
     let mut history = client.watch(WatchCreateRequest { start_revision: 4, ..watch("other") });
     assert_eq!(in_time("a past event", history.next()).await.unwrap().unwrap().events.len(), 1);
     let read = RangeRequest { key: "k".into(), serializable: true, ..RangeRequest::default() };
