@@ -61,15 +61,21 @@ async fn addresses(url: &Url, authority: &str) -> Result<Vec<SocketAddr>, String
     net::resolve(authority).await.map_err(|error| format!("cannot resolve {url}: {error}"))
 }
 
-/// The one record that shares an address with an advertised URL.
+/// The one record of an advertised URL. Hosts may share an address, such as a virtual one, so an equal name counts
+/// first, then an equal first address, and only then any address in common.
 fn own_record(
     name: &str,
     advertised: &Url,
     own: &[SocketAddr],
     records: &[(Url, Vec<SocketAddr>)],
 ) -> Result<Url, String> {
-    let matching = records.iter().filter(|(_, at)| at.iter().any(|address| own.contains(address)));
-    let matching: Vec<Url> = matching.map(|(url, _)| url.clone()).collect();
+    // IPv4 is preferred, as in Go.
+    let first = |addresses: &[SocketAddr]| addresses.iter().copied().min_by_key(|at| (at.is_ipv6(), *at));
+    let rank = |url: &Url, at: &[SocketAddr]| (url.authority() == advertised.authority(), first(at) == first(own));
+    let sharing = || records.iter().filter(|(_, at)| at.iter().any(|address| own.contains(address)));
+    let best = sharing().map(|(url, at)| rank(url, at)).max();
+    let matching: Vec<Url> =
+        sharing().filter(|(url, at)| Some(rank(url, at)) == best).map(|(url, _)| url.clone()).collect();
     let show = |addresses: &[SocketAddr]| addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(" and ");
     let address = show(own);
     match matching.as_slice() {
@@ -116,6 +122,16 @@ fn group(name: &str, mut own: Vec<Url>, records: impl Iterator<Item = Url>) -> I
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn hosts_may_share_an_address() {
+        let at = |hosts: [u8; 2]| hosts.map(|host| SocketAddr::from(([10, 0, 0, host], 1))).to_vec();
+        let url = |host: &str| Url::parse(&format!("http://{host}:1")).unwrap();
+        for (shared, advertised) in [(1, "b"), (9, "b"), (9, "alias")] {
+            let records = [(url("a"), at([2, shared])), (url("b"), at([3, shared]))];
+            assert_eq!(own_record("b", &url(advertised), &at([3, shared]), &records), Ok(url("b")));
+        }
+    }
 
     fn grouped(name: &str, own: &str, records: &str) -> String {
         let urls = |list: &str| list.split(' ').map(|url| Url::parse(url).unwrap()).collect::<Vec<Url>>();

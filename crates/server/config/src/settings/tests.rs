@@ -152,7 +152,8 @@ fn initial_cluster_is_parsed_into_names_and_urls() {
 
 #[test]
 fn a_name_matches_each_of_its_addresses() {
-    let both = |name: &str| ["10.0.0.1", "10.0.0.2"].iter().flat_map(|ip| resolve(&name.replace('a', ip))).collect();
+    assert!(config("--name a").new_cluster(&|_| None).is_ok(), "a program may still resolve to an Option");
+    let both = |name: &str| ["10.0.0.1", "10.0.0.2"].map(|ip| resolve(&name.replace('a', ip))).concat();
     for (number, matches) in [(1, true), (2, true), (3, false)] {
         let line =
             format!("--name a --initial-advertise-peer-urls http://10.0.0.{number}:1 --initial-cluster a=http://a:1");
