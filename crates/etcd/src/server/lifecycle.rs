@@ -406,7 +406,10 @@ async fn serve_clients(
         serving.spawn(guarded(serve));
     }
     if lacks_quorum {
-        tracing::warn!("no quorum since the restart; answering only status, serializable reads and snapshots");
+        tracing::warn!(
+            advice = "use Quorate's etcdctl; other gRPC clients wait, unless --serve-grpc-without-quorum is set",
+            "no quorum since the restart; answering only status, serializable reads and snapshots"
+        );
         published.await;
     }
     let show = || {

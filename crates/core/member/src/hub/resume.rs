@@ -12,8 +12,8 @@ impl<D: Disk> Hub<D> {
     /// Whether the client has taken all responses of the stream, and could reopen each of its watches at a member with
     /// this history.
     ///
-    /// etcd's Go client `overlaps`: after a response without events, it resumes at the revision of that response instead
-    /// of the next one. It would deliver an event of that revision twice, or although it preceded the watch.
+    /// etcd's Go client `overlaps`: it resumes at the revision of a watch's creation instead of the next one, and in 3.5
+    /// also at that of a progress notification. It would deliver an event that preceded the watch, or one twice.
     pub fn is_resumable(&self, stream: StreamId, overlaps: bool) -> bool {
         let Some(state) = self.streams.get(&stream) else { return true };
         state.in_flight == 0

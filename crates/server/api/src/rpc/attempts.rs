@@ -24,12 +24,14 @@ pub(super) struct Attempts {
     deadline: Option<Instant>,
     pub first: Instant,
     pub last: Instant,
+    /// When one of them was first let in.
+    admitted: Option<Instant>,
 }
 
 impl Attempts {
     pub fn new(request: impl Hash, deadline: Option<Instant>, now: Instant) -> Attempts {
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(request);
-        Attempts { hash, deadline, first: now, last: now }
+        Attempts { hash, deadline, first: now, last: now, admitted: None }
     }
 
     fn continues_with(&self, next: &Attempts) -> bool {
@@ -38,7 +40,12 @@ impl Attempts {
             // A backoff begins with short pauses. A client that polls has long ones from the start.
             (one, other) => (one == other, (3 * (self.last - self.first)).clamp(GAP_MAX, LONG_GAP_MAX)),
         };
-        self.hash == next.hash && has_same_deadline && next.first.saturating_duration_since(self.last) < gap_max
+        // All calls that repeat have returned soon after that. Later ones are new, and may have another endpoint.
+        let is_open = self.admitted.is_none_or(|at| next.first.saturating_duration_since(at) < GAP_MAX);
+        self.hash == next.hash
+            && is_open
+            && has_same_deadline
+            && next.first.saturating_duration_since(self.last) < gap_max
     }
 }
 
@@ -48,11 +55,16 @@ pub(super) struct Refusals(Mutex<VecDeque<Attempts>>);
 
 impl Refusals {
     /// Records an attempt. Returns the earlier attempts of its call, or `new` if there are none. Concurrent calls with
-    /// equal requests share a record, so it stays even when one of them is admitted.
+    /// equal requests share a record, so it outlasts the admission of one.
     pub fn record(&self, new: Attempts) -> Attempts {
         let earlier = self.lock().iter().copied().find(|earlier| earlier.continues_with(&new)).unwrap_or(new);
         self.extend(earlier);
         earlier
+    }
+
+    /// Notes that the latest of these attempts was let in.
+    pub fn admit(&self, attempts: Attempts) {
+        self.extend(Attempts { admitted: attempts.admitted.or(Some(Instant::now())), ..attempts });
     }
 
     /// Notes that the latest of these attempts has lasted until now.
@@ -92,6 +104,14 @@ mod tests {
         assert!(!first.continues_with(&call(2, 25, 5000)));
         assert!(!first.continues_with(&call(1, 25, 5025)));
         assert!(!first.continues_with(&call(1, 750, 5000)));
+    }
+
+    #[test]
+    fn steady_equal_calls_begin_anew_after_an_admission() {
+        let start = Instant::now();
+        let call = |ms| Attempts::new((), None, start + Duration::from_millis(ms));
+        let admitted = Attempts { last: call(280).last, admitted: Some(call(200).last), ..call(0) };
+        assert_eq!([290, 300].map(|ms| admitted.continues_with(&call(ms))), [true, false]);
     }
 
     #[test]

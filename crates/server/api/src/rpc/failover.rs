@@ -108,6 +108,7 @@ impl Failover {
                 let attempts = self.refusals.record(new);
                 let (age, gap) = (now - attempts.first, now - attempts.last);
                 if matches!(treatment, Treatment::AsLastResort(after) if age >= after) {
+                    self.refusals.admit(attempts);
                     return last_resort(handle, path, metadata).await;
                 }
                 if recovers(handle, pause(age, gap, message)).await {
