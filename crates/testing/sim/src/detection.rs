@@ -24,7 +24,7 @@ pub const ALL: [(Mutant, Detector, u64); 96] = [
     (Mutant::AcknowledgesBeforeWriting, Detector::World, 12),
     (Mutant::SkipsSync, Detector::World, 8),
     (Mutant::OmitsVotes, Detector::Scenario(scenario::power_loss_after_vote::run), 12),
-    (Mutant::ReportsDurableEarly, Detector::World, 30),
+    (Mutant::ReportsDurableEarly, Detector::Scenario(scenario::power_loss_after_release::run), 8),
     (Mutant::PublishesLate, Detector::World, 8),
     (Mutant::ReadsWithoutRound, Detector::World, 8),
     (Mutant::DropsEvents, Detector::World, 8),

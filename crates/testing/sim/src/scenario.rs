@@ -38,6 +38,7 @@ pub mod member_replaced;
 pub mod negative_lease_ids;
 pub mod one_byte_differs;
 pub mod power_loss_after_alarm;
+pub mod power_loss_after_release;
 pub mod power_loss_after_vote;
 pub mod preferred_leader;
 pub mod progress_under_load;
@@ -96,7 +97,7 @@ macro_rules! named {
 }
 
 /// The scenarios that can run with a mutant, by name.
-pub const ALL: [(&str, Scenario); 71] = named! {
+pub const ALL: [(&str, Scenario); 72] = named! {
     alarm_for_member_zero, alarm_twice, all_damaged, all_killed, applied_index_mismatch, backlog_on_slow_link,
     behind_on_slow_link, broken_connections, checkpoints_across_leaders, concurrent_conf_changes, corrupt_disk,
     damaged_last_write, damaged_logs, degraded_minority, deletion_near_compaction,
@@ -104,7 +105,8 @@ pub const ALL: [(&str, Scenario); 71] = named! {
     expiry_after_fast_election, follower_lost_in_catch_up, forced_new_cluster, full_disk, healthy_under_load,
     interrupted_compaction, interrupted_rejoin, interrupted_snapshot, interrupted_sweep, late_heartbeat_responses,
     leader_lost_in_catch_up, learner_on_slow_link, lease_deadline_rounding, leases_across_leaders, majority_lost,
-    member_replaced, negative_lease_ids, power_loss_after_alarm, power_loss_after_vote, preferred_leader,
+    member_replaced, negative_lease_ids, power_loss_after_alarm, power_loss_after_release,
+    power_loss_after_vote, preferred_leader,
     progress_under_load, read_after_pause, read_at_first_commit, removed_members, renewal_after_pause,
     renewal_near_expiry, renewal_races_grant, renewals_at_deposed_etcd, renewals_on_a_hung_disk,
     renewals_on_a_slow_store, repeated_leader_failures, reports_of_exits, response_before_sync, responses_lost,

@@ -73,6 +73,7 @@ tests! {
     fn a_restored_cluster_has_the_data_of_the_backup() => restored_from_backup, 4;
     fn the_queue_of_a_slow_store_is_bounded_in_bytes() => store_behind, 2;
     fn no_member_votes_twice_in_a_term() => power_loss_after_vote, 2;
+    fn the_log_keeps_what_the_store_has_not_synced() => power_loss_after_release, 2;
     fn a_cluster_without_a_majority_halts_without_wrong_responses() => majority_lost, 4;
     fn an_alarm_for_member_zero_survives_power_loss_and_can_be_cleared() => alarm_for_member_zero, 2;
     fn a_checkpoint_never_shortens_a_renewed_lease() => checkpoints_across_leaders, 2;
