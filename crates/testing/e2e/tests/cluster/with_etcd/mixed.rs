@@ -161,12 +161,21 @@ async fn three(title: &str, ours: usize) {
             client.compact(CompactionRequest { revision, physical: number != leader }).await.expect("a compaction");
             agree_at(&clients, &[0, revision + 1, *checked.last().expect("three")]).await;
         }
-        // Killing the leader loses no write.
+        // The loss of the leader loses no write. etcd 3.5.1 can skip an entry of its own log after SIGKILL, so it is paused.
         let load = Load::start(&cluster, &format!("after {leader}"), 2, &[0, 1, 2]);
         load.wait_for_writes(20).await;
-        cluster.members[leader].kill();
+        let lost = &mut cluster.members[leader];
+        if leader < ours {
+            lost.kill()
+        } else {
+            lost.pause()
+        }
         load.wait_for_writes(50).await;
-        cluster.members[leader].start();
+        if leader >= ours {
+            lost.signal(rustix::process::Signal::CONT);
+            lost.terminate().await;
+        }
+        lost.start();
         cluster.leader().await;
         load.wait_for_writes(20).await;
         let acknowledged = load.stop().await;
