@@ -25,7 +25,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// A client that repeats one call for this long has no other endpoint that serves it.
 const REPEATED_AFTER: Duration = Duration::from_millis(200);
-/// How long its further attempts wait for the end of the outage. The pause grows, so that the 100 attempts of etcd's
+/// A new client may need this long to connect to its other endpoints.
+const DIAL_TIME: Duration = Duration::from_secs(1);
+/// How long further attempts wait for the end of the outage. The pause grows, so that the 100 attempts of etcd's
 /// client last a minute.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -70,13 +72,17 @@ enum Treatment {
 }
 
 /// The refusals of one connection.
-#[derive(Default)]
 pub(super) struct Failover {
+    opened: Instant,
     refusals: Refusals,
     first: OnceLock<Instant>,
 }
 
 impl Failover {
+    pub(super) fn new() -> Failover {
+        Failover { opened: Instant::now(), refusals: Refusals::default(), first: OnceLock::new() }
+    }
+
     /// Refuses a call, or delays it, unless this member can serve it. `message` is `None` for a stream.
     pub(super) async fn check(
         &self,
@@ -107,7 +113,10 @@ impl Failover {
             Retries::Often if is_tracked => {
                 let attempts = self.refusals.record(new);
                 let (age, gap) = (now - attempts.first, now - attempts.last);
-                if matches!(treatment, Treatment::AsLastResort(after) if age >= after) {
+                // A call that would only wait here loses nothing by a later admission.
+                let would_wait = outage == Unavailable::Leaderless && message.is_some() && !metadata.require_leader;
+                let may_be_dialling = would_wait && now - self.opened < DIAL_TIME;
+                if matches!(treatment, Treatment::AsLastResort(after) if age >= after) && !may_be_dialling {
                     self.refusals.admit(attempts);
                     return last_resort(handle, path, metadata).await;
                 }
@@ -172,8 +181,9 @@ async fn treatment(
         Unavailable::Leaderless => Treatment::Serve,
         // The token will be valid only here. A client of the gateway would take it to other members.
         _ if !is_served && path == path::AUTHENTICATE && retries == Retries::Often => last_resort,
-        Unavailable::Stalled | Unavailable::DiskFull if awaits_events(path) && !access.is_login_unapplied() => {
-            last_resort
+        Unavailable::Stalled | Unavailable::DiskFull if awaits_events(path) => {
+            // A stream with a local token would end at once, because there is a leader.
+            if access.is_login_unapplied() || access.has_local_token() { Treatment::Hold } else { last_resort }
         }
         _ if !is_served => Treatment::Hold,
         _ if retries == Retries::Never || message.is_none() || outage == Unavailable::DiskFull => Treatment::Serve,

@@ -85,7 +85,7 @@ enum Started<'a> {
 impl Router {
     /// The services of the member behind `handle`.
     pub fn new(handle: Handle, client: Client, http: HttpHandler) -> Router {
-        Router { admission: Admission::new(handle.clone()), failover: Failover::default(), handle, client, http }
+        Router { admission: Admission::new(handle.clone()), failover: Failover::new(), handle, client, http }
     }
 
     fn access<'a>(&'a self, metadata: &'a Metadata) -> Access<'a> {

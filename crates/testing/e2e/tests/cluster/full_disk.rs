@@ -210,7 +210,8 @@ mod privileged {
         cluster.make_leader(1).await;
         let load = Load::start(&cluster, "load", 4, &[1, 2]);
         load.wait_for_writes(50).await;
-        let mut watch = cluster.members[0].client().watch_stream(WatchCreateRequest::default()).await.expect("a watch");
+        let resuming = cluster.members[0].client().with_resumed_watches();
+        let mut watch = resuming.watch_stream(WatchCreateRequest::default()).await.expect("a watch");
         assert!(watch.next().await.expect("a response").is_some_and(|response| response.created));
         disk.fill();
         until_refused(&cluster.members[0].client()).await;

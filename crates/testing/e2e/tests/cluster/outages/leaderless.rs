@@ -33,6 +33,7 @@ async fn cut_off(program: &Path, user: &str) {
     let (mut cluster, majority) = (start(2, user).await, start(1, user).await);
     let mut endpoints = [&cluster, &majority].map(|cluster| cluster.members[0].endpoint());
     let (both, moving) = until("a watch is at the first member", async || {
+        until("the earlier watch has ended", async || (!has_watcher(&cluster.members[0]).await).then_some(())).await;
         endpoints.reverse();
         let etcdctl = Etcdctl { program: program.to_owned(), endpoints: endpoints.join(",") };
         let watch = etcdctl.spawn(&format!("{user} watch k --rev=1"));
