@@ -29,11 +29,6 @@ impl Column {
         self.to_possible_value().expect("no column is hidden").get_name().to_owned()
     }
 
-    /// Whether both programs answer serializable reads from old data, because the victim has been serving all along.
-    pub fn serves_old_data(self) -> bool {
-        matches!(self, Column::Paused | Column::CutOff | Column::HungDisk)
-    }
-
     /// Whether the fault spares a majority.
     pub fn has_healthy_majority(self) -> bool {
         !matches!(self, Column::MajorityLost | Column::ShortLoss)

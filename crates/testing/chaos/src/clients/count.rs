@@ -9,10 +9,12 @@ pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// A serializable read may miss the puts of this period, because a healthy follower also lags.
 const LAG_MAX: Duration = Duration::from_secs(1);
 
+/// The name of the second count.
+pub const NEW_CLIENTS: &str = "failed new clients";
 /// The name of the third count.
 pub const STALE_READS: &str = "stale reads";
 /// The names of the [`Counts`].
-pub const NAMES: [&str; 5] = ["failed calls", "failed new clients", STALE_READS, "lost leases", "broken watches"];
+pub const NAMES: [&str; 5] = ["failed calls", NEW_CLIENTS, STALE_READS, "lost leases", "broken watches"];
 
 /// One count for each of [`NAMES`].
 pub type Counts = [Count; 5];

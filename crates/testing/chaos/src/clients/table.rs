@@ -1,6 +1,6 @@
 //! Formats the counts of all columns, and compares Quorate's with etcd's.
 
-use super::count::{Count, Counts, NAMES, STALE_READS};
+use super::count::{Count, Counts, NAMES, NEW_CLIENTS, STALE_READS};
 use crate::columns::Column;
 
 /// Libraries choose members at random, so two counts may differ by this many standard deviations.
@@ -56,7 +56,12 @@ pub fn format(clients: &[&str], columns: &[Measured], has_tls: bool) -> String {
 /// Where etcd has zero, there is no tolerance, unless that zero is chance too. Otherwise this is the test for two binomial
 /// proportions.
 fn is_worse(column: Column, name: &str, ours: Count, etcd: Count) -> bool {
-    if etcd.bad == 0 && !(name == STALE_READS && column.serves_old_data()) {
+    // In both programs, such a victim accepts new clients and serves old data to those that happen to choose it.
+    let is_chance = matches!(
+        (column, name),
+        (Column::CutOff | Column::HungDisk, NEW_CLIENTS | STALE_READS) | (Column::Paused, STALE_READS)
+    );
+    if etcd.bad == 0 && !is_chance {
         return ours.bad > 0;
     }
     let all = f64::from(ours.all + etcd.all);
