@@ -125,8 +125,8 @@ pub struct Metadata {
 pub enum Agent {
     /// The crate `client`.
     Quorate,
-    /// One of the gRPC project, such as `grpc-java-netty/1.70.0`.
-    Grpc,
+    /// gRPC for Java, such as `grpc-java-netty/1.70.0`.
+    Java,
     /// Any other, or none.
     #[default]
     Other,
@@ -138,8 +138,8 @@ impl Agent {
         if user_agent.starts_with(b"quorate-client/") {
             return Agent::Quorate;
         }
-        let is_grpc = user_agent.split(|byte| *byte == b' ').any(|product| product.starts_with(b"grpc-"));
-        if is_grpc { Agent::Grpc } else { Agent::Other }
+        let is_java = user_agent.split(|byte| *byte == b' ').any(|product| product.starts_with(b"grpc-java"));
+        if is_java { Agent::Java } else { Agent::Other }
     }
 }
 

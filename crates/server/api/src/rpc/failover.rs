@@ -43,7 +43,7 @@ const LAST_RESORT_TIMEOUTS: u32 = 5;
 pub(super) enum Retries {
     /// etcd's Go client and the crate `client`. They also resume watches and renewals.
     Often,
-    /// gRPC's own libraries, after REFUSED_STREAM.
+    /// gRPC for Java, after REFUSED_STREAM. The library for C and Python reports that as an error.
     Once,
     Never,
 }
@@ -55,7 +55,7 @@ impl Retries {
             _ if metadata.client_api_version.is_some() => Retries::Often,
             // The gRPC proxy passes on the version of its caller, which may have none.
             Agent::Quorate => Retries::Often,
-            Agent::Grpc => Retries::Once,
+            Agent::Java => Retries::Once,
             Agent::Other => Retries::Never,
         }
     }
@@ -107,7 +107,7 @@ impl Failover {
             return if matches!(path, path::AUTHENTICATE | path::WATCH) { Ok(()) } else { Err(status) };
         }
         let now = Instant::now();
-        let new = Attempts::new((path, message), metadata.deadline, now);
+        let new = Attempts::new((path, message, metadata.require_leader), metadata.deadline, now);
         let is_tracked = !self.refusals.is_full();
         match retries {
             Retries::Often if is_tracked => {
@@ -278,8 +278,11 @@ fn is_served(access: Access<'_>, outage: Unavailable, path: &str, message: Optio
         path::USAGE => decode(message()).is_ok_and(|usage: UsageRequest| usage.serializable),
         path::MEMBER_LIST => decode(message()).is_ok_and(|list: MemberListRequest| !list.linearizable),
         // The gRPC proxy checks permissions with a txn that executes nothing.
-        path::TXN => decode_txn(message())
-            .is_ok_and(|txn| !txn.success.is_empty() && check::is_read_only(&txn) && check::is_serializable(&txn)),
+        path::TXN => decode_txn(message()).is_ok_and(|txn| {
+            (outage == Unavailable::Leaderless || !txn.success.is_empty())
+                && check::is_read_only(&txn)
+                && check::is_serializable(&txn)
+        }),
         _ => false,
     }
 }

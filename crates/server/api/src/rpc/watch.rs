@@ -86,7 +86,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
                 }
             }
             Step::SentAway(status) => {
-                // In a stall that lasts, the majority has events for this client. That outweighs a repeated one.
+                // In a stall that lasts, the majority continues without this member. That outweighs one old event.
                 let stalled_at = handle.outage().map(|_| handle.view().applied());
                 let is_lasting = stalled_at.is_some() && stalled_at == kept;
                 kept = stalled_at;

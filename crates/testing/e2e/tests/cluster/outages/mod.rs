@@ -30,9 +30,9 @@ fn create(key: &'static str) -> WatchRequest {
     WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch(key))) }
 }
 
-/// A connection that names one of gRPC's own libraries. Unlike them, it repeats nothing.
+/// A connection that names gRPC for Java. Unlike that library, it repeats nothing.
 fn library(member: &Member) -> Channel {
-    Endpoint::from_shared(member.client_url()).unwrap().user_agent("grpc-test/1").unwrap().connect_lazy()
+    Endpoint::from_shared(member.client_url()).unwrap().user_agent("grpc-java-netty/1").unwrap().connect_lazy()
 }
 
 async fn has_watcher(member: &Member) -> bool {
