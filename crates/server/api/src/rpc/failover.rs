@@ -27,6 +27,8 @@ use tokio::time::{Instant, sleep, timeout};
 const REPEATED_AFTER: Duration = Duration::from_millis(200);
 /// A new client may need this long to connect to its other endpoints.
 const DIAL_TIME: Duration = Duration::from_secs(1);
+/// With less time left, a client that backs off may not try again.
+const LAST_CHANCE: Duration = Duration::from_millis(300);
 /// How long further attempts wait for the end of the outage. The pause grows, so that the 100 attempts of etcd's
 /// client last a minute.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -113,10 +115,12 @@ impl Failover {
             Retries::Often if is_tracked => {
                 let attempts = self.refusals.record(new);
                 let (age, gap) = (now - attempts.first, now - attempts.last);
-                // A call that would only wait here loses nothing by a later admission.
+                // A call that would only wait here loses nothing by a later admission. It must be admitted before its
+                // deadline, though, so that the metrics count its failure.
                 let would_wait = outage == Unavailable::Leaderless && message.is_some() && !metadata.require_leader;
                 let may_be_dialling = would_wait && now - self.opened < DIAL_TIME;
-                if matches!(treatment, Treatment::AsLastResort(after) if age >= after) && !may_be_dialling {
+                let is_due = would_wait && age >= GAP_MIN && metadata.deadline.is_some_and(|at| at < now + LAST_CHANCE);
+                if matches!(treatment, Treatment::AsLastResort(after) if is_due || (age >= after && !may_be_dialling)) {
                     self.refusals.admit(attempts);
                     return last_resort(handle, path, metadata).await;
                 }
