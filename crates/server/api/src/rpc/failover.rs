@@ -137,7 +137,13 @@ impl Failover {
             _ if treatment != Treatment::Hold => return last_resort(handle, path, metadata).await,
             _ => {
                 self.first.get_or_init(|| now);
-                if recovers(handle, handle.settings().request_timeout).await {
+                // A client that still renews has already retried during the restart, and may have waited for the port.
+                // Another long wait would cost its lease.
+                let is_urgent =
+                    client.uses_gateway && path == path::LEASE_KEEP_ALIVE && outage == Unavailable::Starting;
+                let settings = handle.settings();
+                let patience = if is_urgent { settings.election_timeout / 2 } else { settings.request_timeout };
+                if recovers(handle, patience).await {
                     return Ok(());
                 }
             }
@@ -192,7 +198,8 @@ async fn treatment(
         _ if !is_served => Treatment::Hold,
         _ if retries == Retries::Never || message.is_none() || outage == Unavailable::DiskFull => Treatment::Serve,
         _ if access.has_unknown_local_token().await => last_resort,
-        // Keys and permissions may be very old.
+        // Keys and permissions may be very old. After a restart, etcd would not serve them at all.
+        _ if matches!(path, path::RANGE | path::TXN) && outage == Unavailable::Starting => last_resort,
         _ if matches!(path, path::RANGE | path::TXN) => Treatment::AsLastResort(GAP_MIN),
         _ => Treatment::Serve,
     }
