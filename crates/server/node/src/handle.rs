@@ -81,6 +81,7 @@ pub struct Parts {
     pub stopping: Arc<AtomicBool>,
     /// See [`Handle::set_starting`].
     pub is_starting: AtomicBool,
+    pub port_opened: std::sync::OnceLock<tokio::time::Instant>,
     /// When the leader was lost, unless there is one again.
     pub leaderless_since: Mutex<Option<tokio::time::Instant>>,
     pub diversion_changed: tokio::sync::Notify,

@@ -137,10 +137,9 @@ impl Failover {
             _ if treatment != Treatment::Hold => return last_resort(handle, path, metadata).await,
             _ => {
                 self.first.get_or_init(|| now);
-                // A client that still renews has already retried during the restart, and may have waited for the port.
-                // Another long wait would cost its lease.
-                let is_urgent =
-                    client.uses_gateway && path == path::LEASE_KEEP_ALIVE && outage == Unavailable::Starting;
+                // The timeout of an HTTP client often begins anew after the TLS handshake. If it has waited for the port,
+                // a second long wait would cost its lease.
+                let is_urgent = client.uses_gateway && path == path::LEASE_KEEP_ALIVE && handle.has_just_opened();
                 let settings = handle.settings();
                 let patience = if is_urgent { settings.election_timeout / 2 } else { settings.request_timeout };
                 if recovers(handle, patience).await {

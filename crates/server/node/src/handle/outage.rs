@@ -27,8 +27,14 @@ impl Handle {
 
     /// Sets whether the client port is open although this member has not caught up with a leader since its start.
     pub fn set_starting(&self, is_starting: bool) {
+        self.0.port_opened.get_or_init(Instant::now);
         self.0.is_starting.store(is_starting, Ordering::Release);
         self.0.diversion_changed.notify_waiters();
+    }
+
+    /// Whether a request that arrives now has probably waited for the client port to open.
+    pub fn has_just_opened(&self) -> bool {
+        self.0.port_opened.get().is_some_and(|at| at.elapsed() < self.0.settings.election_timeout / 2)
     }
 
     /// The [outage](Handle::outage), or else `Leaderless`. That is no outage for probes, because the member cannot tell

@@ -281,6 +281,7 @@ impl Wiring {
             store: queues.store.clone(),
             stopping: self.stopping.clone(),
             is_starting: AtomicBool::default(),
+            port_opened: Default::default(),
             leaderless_since: Default::default(),
             diversion_changed: tokio::sync::Notify::new(),
             leader_elected,
