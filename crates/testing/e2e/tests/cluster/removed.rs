@@ -2,6 +2,7 @@
 
 use crate::SHORT;
 use crate::records::{NO_QUORUM, records};
+use proto::etcdserverpb::PutRequest;
 use std::time::Duration;
 use testkit::{Cluster, Member, until};
 
@@ -55,6 +56,8 @@ async fn a_quorum_ends_the_effect_of_a_false_report() {
     cluster.members[..2].iter_mut().for_each(Member::start);
     cluster.leader().await;
     until("the marker is deleted", async || (!marker.exists()).then_some(())).await;
+    // Only a member that knows of its publication answers alone. The log records that commit with the next entry.
+    cluster.members[0].client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.unwrap();
     cluster.kill_all();
     cluster.members[0].start();
     until("it answers alone", async || cluster.members[0].status().await).await;
