@@ -65,8 +65,6 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     let mut is_writable = false;
     let mut requests = 0;
     let mut login = None;
-    // The applied index of a stalled member when it last kept this stream.
-    let mut kept = None;
     let (may_move, mut sent_away) = (inbound.retries(), pin!(until_sent_away(handle, path::WATCH)));
     loop {
         let step = tokio::select! {
@@ -86,11 +84,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
                 }
             }
             Step::SentAway(status) => {
-                // In a stall that lasts, the majority continues without this member. That outweighs one old event.
-                let stalled_at = handle.outage().map(|_| handle.view().applied());
-                let is_lasting = stalled_at.is_some() && stalled_at == kept;
-                kept = stalled_at;
-                let is_resumable = watching.is_resumable(inbound.agent() != Agent::Quorate && !is_lasting);
+                let is_resumable = watching.is_resumable(inbound.agent() != Agent::Quorate);
                 // Without an answer, Hub waits for the disk, and the stream gets nothing more here.
                 if login.as_ref().is_none_or(|login: &Login| *login == Login::of(handle, login.user.clone()))
                     && timeout(handle.settings().election_timeout, is_resumable).await != Ok(false)
