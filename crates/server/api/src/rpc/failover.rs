@@ -73,16 +73,37 @@ enum Treatment {
     Hold,
 }
 
+/// One attempt of a call, at a member that cannot serve because of `outage`.
+#[derive(Clone, Copy)]
+struct Attempt<'a> {
+    access: Access<'a>,
+    outage: Unavailable,
+    retries: Retries,
+    path: &'a str,
+    metadata: &'a Metadata,
+    /// `None` for a stream.
+    message: Option<&'a Bytes>,
+    arrived: Instant,
+}
+
+enum Verdict {
+    /// The outage has ended.
+    Recovered,
+    /// The client will try no other endpoint.
+    LastResort,
+    Refuse,
+}
+
 /// The refusals of one connection.
 pub(super) struct Failover {
     opened: Instant,
     refusals: Refusals,
-    first: OnceLock<Instant>,
+    first_held: OnceLock<Instant>,
 }
 
 impl Failover {
     pub(super) fn new() -> Failover {
-        Failover { opened: Instant::now(), refusals: Refusals::default(), first: OnceLock::new() }
+        Failover { opened: Instant::now(), refusals: Refusals::default(), first_held: OnceLock::new() }
     }
 
     /// Refuses a call, or delays it, unless this member can serve it. `message` is `None` for a stream.
@@ -94,67 +115,87 @@ impl Failover {
         metadata: &Metadata,
         message: Option<&Bytes>,
     ) -> Result<(), Status> {
-        let handle = access.handle;
-        let retries = Retries::of(metadata, client);
+        let (handle, retries) = (access.handle, Retries::of(metadata, client));
         let Some(outage) = handle.diversion() else {
             // Another member may have lost the leader earlier, and sent this client here.
             return if retries == Retries::Often { last_resort(handle, path, metadata).await } else { Ok(()) };
         };
-        let treatment = treatment(access, outage, retries, path, metadata, message).await;
-        let status = status_of(&outage.into());
+        let attempt = Attempt { access, outage, retries, path, metadata, message, arrived: Instant::now() };
+        let (treatment, status) = (treatment(attempt).await, status_of(&outage.into()));
         if treatment == Treatment::Serve {
             return Ok(());
         } else if client.is_console {
             // It reads the history of a key with a watch.
             return if matches!(path, path::AUTHENTICATE | path::WATCH) { Ok(()) } else { Err(status) };
         }
-        let now = Instant::now();
-        let new = Attempts::new((path, message, metadata.require_leader), metadata.deadline, now);
+        let new = Attempts::new((path, message, metadata.require_leader), metadata.deadline, attempt.arrived);
         let is_tracked = !self.refusals.is_full();
-        match retries {
-            Retries::Often if is_tracked => {
-                let attempts = self.refusals.record(new);
-                let (age, gap) = (now - attempts.first, now - attempts.last);
-                // A call that would only wait here loses nothing by a later admission. It must be admitted before its
-                // deadline, though, so that the metrics count its failure.
-                let would_wait = outage == Unavailable::Leaderless && message.is_some() && !metadata.require_leader;
-                let may_be_dialling = would_wait && now - self.opened < DIAL_TIME;
-                let is_due = would_wait && age >= GAP_MIN && metadata.deadline.is_some_and(|at| at < now + LAST_CHANCE);
-                if matches!(treatment, Treatment::AsLastResort(after) if is_due || (age >= after && !may_be_dialling)) {
-                    self.refusals.admit(attempts);
-                    return last_resort(handle, path, metadata).await;
-                }
-                if recovers(handle, pause(age, gap, message)).await {
-                    return Ok(());
-                }
-                self.refusals.extend(attempts);
-            }
+        let verdict = match retries {
+            Retries::Often if is_tracked => self.judge_repeated(attempt, treatment, self.refusals.record(new)).await,
             Retries::Once if is_tracked && !self.refusals.contains(new) => {
                 self.refusals.record(new);
                 // After GOAWAY, the repetition would arrive on a new connection, and look like a first attempt.
                 return Err(status.unprocessed());
             }
-            _ if treatment != Treatment::Hold => return last_resort(handle, path, metadata).await,
-            _ => {
-                self.first.get_or_init(|| now);
-                // The timeout of an HTTP client often begins anew after the TLS handshake. If it has waited for the port,
-                // a second long wait would cost its lease.
-                let is_urgent = client.uses_gateway && path == path::LEASE_KEEP_ALIVE && handle.has_just_opened();
-                let settings = handle.settings();
-                let patience = if is_urgent { settings.election_timeout / 2 } else { settings.request_timeout };
-                if recovers(handle, patience).await {
-                    return Ok(());
-                }
-            }
+            _ if treatment == Treatment::Hold => self.hold(attempt, client).await,
+            _ => Verdict::LastResort,
+        };
+        match verdict {
+            Verdict::Recovered => Ok(()),
+            Verdict::LastResort => last_resort(handle, path, metadata).await,
+            Verdict::Refuse if client.uses_gateway => Err(status),
+            Verdict::Refuse => Err(self.refusal(attempt, treatment, status)),
         }
-        let status = match retries {
-            _ if client.uses_gateway => return Err(status),
-            Retries::Often if path == path::RANGE => status,
-            Retries::Often if message.is_some() => repeat_call(),
+    }
+
+    /// Judges an attempt of a client that retries often. It continues the `earlier` ones.
+    async fn judge_repeated(&self, attempt: Attempt<'_>, treatment: Treatment, earlier: Attempts) -> Verdict {
+        let (age, gap) = (attempt.arrived - earlier.first, attempt.arrived - earlier.last);
+        if matches!(treatment, Treatment::AsLastResort(after) if self.has_no_alternative(attempt, age, after)) {
+            self.refusals.admit(earlier);
+            return Verdict::LastResort;
+        }
+        if recovers(attempt.access.handle, pause(age, gap, attempt.message)).await {
+            return Verdict::Recovered;
+        }
+        self.refusals.extend(earlier);
+        Verdict::Refuse
+    }
+
+    /// Whether a call that has been repeated for `age` will reach no other member. Usually that is so `after` some time.
+    fn has_no_alternative(&self, attempt: Attempt<'_>, age: Duration, after: Duration) -> bool {
+        let Attempt { outage, metadata, message, arrived, .. } = attempt;
+        let would_wait = outage == Unavailable::Leaderless && message.is_some() && !metadata.require_leader;
+        if !would_wait {
+            return age >= after;
+        }
+        // A call that would only wait here loses nothing by a later admission, so its client gets time to dial. It must
+        // be admitted before its deadline, though, so that the metrics count its failure.
+        let is_due = age >= GAP_MIN && metadata.deadline.is_some_and(|at| at < arrived + LAST_CHANCE);
+        is_due || (age >= after && arrived - self.opened >= DIAL_TIME)
+    }
+
+    /// Lets a last attempt wait for the end of the outage.
+    async fn hold(&self, Attempt { access, path, arrived, .. }: Attempt<'_>, client: &Client) -> Verdict {
+        self.first_held.get_or_init(|| arrived);
+        // The timeout of an HTTP client often begins anew after the TLS handshake. If it has waited for the port, a
+        // second long wait would cost its lease.
+        let is_urgent = client.uses_gateway && path == path::LEASE_KEEP_ALIVE && access.handle.has_just_opened();
+        let settings = access.handle.settings();
+        let patience = if is_urgent { settings.election_timeout / 2 } else { settings.request_timeout };
+        if recovers(access.handle, patience).await { Verdict::Recovered } else { Verdict::Refuse }
+    }
+
+    /// Gives `status` the form after which a gRPC client repeats this call.
+    fn refusal(&self, attempt: Attempt<'_>, treatment: Treatment, status: Status) -> Status {
+        let status = match attempt.retries {
+            Retries::Often if attempt.path == path::RANGE => status,
+            Retries::Often if attempt.message.is_some() => repeat_call(),
             _ => status.unprocessed(),
         };
-        let patience = if outage == Unavailable::Stalled { STALLED_RECONNECT } else { STARTING_RECONNECT };
-        Err(status.draining_if(treatment == Treatment::Hold && self.first.get_or_init(|| now).elapsed() >= patience))
+        let patience = if attempt.outage == Unavailable::Stalled { STALLED_RECONNECT } else { STARTING_RECONNECT };
+        let held_for = || self.first_held.get_or_init(|| attempt.arrived).elapsed();
+        status.draining_if(treatment == Treatment::Hold && held_for() >= patience)
     }
 }
 
@@ -168,14 +209,7 @@ pub(super) fn repeat_call() -> Status {
     Status::new(Code::Unavailable, NO_CONNECTION)
 }
 
-async fn treatment(
-    access: Access<'_>,
-    outage: Unavailable,
-    retries: Retries,
-    path: &str,
-    metadata: &Metadata,
-    message: Option<&Bytes>,
-) -> Treatment {
+async fn treatment(Attempt { access, outage, retries, path, metadata, message, .. }: Attempt<'_>) -> Treatment {
     let last_resort = Treatment::AsLastResort(REPEATED_AFTER);
     let is_served = is_served(access, outage, path, message);
     match outage {

@@ -162,6 +162,28 @@ async fn grpc_libraries_wait_for_the_quorum_while_our_tools_get_answers() {
 }
 
 #[tokio::test]
+async fn a_json_renewal_that_has_not_waited_for_the_port_waits_for_the_quorum() {
+    let mut cluster = stopped_cluster("").await;
+    let port = cluster.members[0].client_port;
+    let renewal = || http1::request("POST", "/v3/lease/keepalive", &[], r#"{"ID":"1"}"#).map(Full::new);
+    let renew = move |connection| async move {
+        let body = http1::begin(connection, renewal()).await.unwrap().into_body();
+        String::from_utf8_lossy(&body.collect().await.unwrap().to_bytes()).into_owned()
+    };
+    cluster.members[0].start();
+    let queued = until("its port is bound", async || http1::connect(port).await.ok()).await;
+    let refusal = renew(queued).await;
+    assert!(refusal.contains(STARTING), "{refusal}");
+
+    // That refusal shows that the port has been open for a while. The next renewal must outlast this failing write.
+    let renewed = tokio::spawn(renew(http1::connect(port).await.unwrap()));
+    cluster.members[0].client().with_timeout(Some(2 * SHORT_ELECTION)).put(put("k")).await.unwrap_err();
+    cluster.members[1].start();
+    let renewed = renewed.await.unwrap();
+    assert!(renewed.contains(r#""result""#), "{renewed}");
+}
+
+#[tokio::test]
 async fn a_member_that_has_never_served_keeps_its_port_closed() {
     let mut cluster = Cluster::plan("never-served", 3, &SHORT);
     let member = &mut cluster.members[0];
