@@ -12,6 +12,7 @@ use crate::discovery::DiscoveryFlags;
 use crate::fail::{Exit, Failure, Result};
 use crate::flag::{Flag, Kind, trimmed};
 use crate::print::{Format, Style};
+use crate::reporter::Reporter;
 use crate::secure::TlsFlags;
 use crate::v2::variables;
 use crate::{go, log, out, password};
@@ -91,11 +92,6 @@ pub const GLOBAL: &[Flag] = &[
 /// The connect timeout if `--dial-timeout` is 0, as in Go's gRPC.
 const UNLIMITED_DIAL: Duration = Duration::from_secs(20);
 
-/// The minimum interval between checks for failing endpoints.
-const REPORT_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Added to the interval, so that a command that times out reports its endpoints first.
-const REPORT_GRACE: Duration = Duration::from_millis(500);
-
 const PREFIX: &str = "ETCDCTL_";
 /// Read by `watch` itself.
 const WATCH_VARIABLES: [&str; 2] = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
@@ -114,8 +110,8 @@ pub struct Session {
     pub credentials: Option<Credentials>,
     /// Whether an endpoint uses TLS.
     pub uses_tls: bool,
-    /// The task that logs failing endpoints while the command waits.
-    pub reporter: tokio::task::AbortHandle,
+    /// Logs failing endpoints while the command waits.
+    pub reporter: Reporter,
     /// The output options.
     pub style: Style,
     /// How long a short command may take.
@@ -191,7 +187,7 @@ impl Session {
         let is_secure = |endpoint: &String| syntax::endpoint::split(endpoint).is_tls().unwrap_or(config.tls.is_some());
         let uses_tls = config.endpoints.iter().any(is_secure);
         let client = Client::new(config).map_err(bad_connection)?;
-        let reporter = tokio::spawn(log_failing_endpoints(client.clone(), command_timeout)).abort_handle();
+        let reporter = Reporter::start(client.clone(), command_timeout);
         record_connection(matches);
         let session = Self {
             client,
@@ -266,24 +262,6 @@ pub fn record_connection(matches: &ArgMatches) {
 /// Whether the scheme of a URL asks for TLS.
 pub fn is_tls_url(url: &str) -> bool {
     syntax::endpoint::split(url).is_tls() == Some(true)
-}
-
-/// Periodically logs failing endpoints, so that a command without a timeout does not hang silently. Unreachable
-/// endpoints are logged only while none is connected, or all fail: a member that refuses streams stays connected. An
-/// endpoint is logged once until it recovers.
-async fn log_failing_endpoints(client: Client, command_timeout: Duration) {
-    let pause = command_timeout.max(REPORT_INTERVAL_MIN) + REPORT_GRACE;
-    let mut logged: Vec<String> = Vec::new();
-    loop {
-        tokio::time::sleep(pause).await;
-        let mut failing = client.troubles();
-        let is_served = client.is_connected() && failing.len() < client.endpoints().len();
-        failing.retain(|trouble| trouble.answered || !is_served);
-        let present: Vec<String> = failing.iter().map(|trouble| trouble.endpoint.clone()).collect();
-        failing.retain(|trouble| !logged.contains(&trouble.endpoint));
-        log::troubles(&failing);
-        logged = present;
-    }
 }
 
 /// Flag values from the command line or the environment.

@@ -31,6 +31,7 @@ mod password;
 mod print;
 mod process;
 mod progress;
+mod reporter;
 mod route;
 mod secure;
 mod spec;

@@ -23,7 +23,7 @@ pub fn is_unavailable(error: &str) -> bool {
 /// Logs the state of the cluster if it has no leader. The endpoints that answer are then removed from `troubles`,
 /// because they are not the cause.
 pub async fn explain(session: &Session, troubles: &mut Vec<Trouble>) {
-    session.reporter.abort();
+    session.reporter.stop();
     let Ok(mut surveyor) = Surveyor::new(session, session.command_timeout / TIMEOUT_SHARE) else { return };
     if surveyor.discover().await.is_err() {
         return;

@@ -174,6 +174,7 @@ fn create(matches: &ArgMatches, bounds: &[Vec<u8>]) -> std::result::Result<Watch
 }
 
 fn watcher(session: &Session, create: WatchCreateRequest) -> Watcher {
+    session.reporter.check_health();
     let client: Client = session.client.clone();
     client.with_require_leader().watch(create).ending_without_leader()
 }

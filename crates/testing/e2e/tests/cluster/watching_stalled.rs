@@ -1,11 +1,22 @@
 //! `etcdctl watch` warns while its only endpoint is stalled.
 
+use proto::etcdserverpb::CompactionRequest;
 use std::process::Stdio;
 use std::time::Duration;
 use testkit::{Cluster, ELECTIONS, Process, TIMEOUT, command, ours};
 
 #[tokio::test]
 async fn etcdctl_warns_once_and_continues() {
+    warns_once_and_continues(false).await;
+}
+
+/// The member keeps such a watch, so etcdctl sees no error.
+#[tokio::test]
+async fn it_also_warns_if_the_watch_could_not_resume() {
+    warns_once_and_continues(true).await;
+}
+
+async fn warns_once_and_continues(is_compacted: bool) {
     let mut cluster = Cluster::plan("watch-stalled", 3, &ELECTIONS);
     let disk = cluster.members[0].slow_disk();
     cluster.start_all();
@@ -19,6 +30,12 @@ async fn etcdctl_warns_once_and_continues() {
     let event = || [(); 3].map(|()| output.recv_timeout(TIMEOUT).unwrap());
     kv.put("k", "before").await.unwrap();
     assert_eq!(event(), ["PUT", "k", "before"]);
+    if is_compacted {
+        for _ in 0..3 {
+            kv.put("other", "").await.unwrap();
+        }
+        member.client().compact(CompactionRequest { revision: 5, physical: true }).await.unwrap();
+    }
 
     disk.hang(&member.data);
     kv.put("k", "meanwhile").await.unwrap();
