@@ -19,6 +19,11 @@ async fn answers_alone(member: &mut Member) -> bool {
     client.status().await.is_ok()
 }
 
+/// Only a member that knows of its publication answers alone. The log records that commit with the next entry.
+async fn put_at(member: &Member) {
+    member.client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.unwrap();
+}
+
 #[tokio::test]
 async fn a_removed_member_that_restarts_alone_refuses_clients() {
     // A member that was down has only the report of a peer.
@@ -26,6 +31,7 @@ async fn a_removed_member_that_restarts_alone_refuses_clients() {
         let mut cluster = Cluster::start("removed-alone", 3, &["--strict-reconfig-check=false"]).await;
         cluster.make_leader(0).await;
         let id = cluster.id(2).await;
+        put_at(&cluster.members[2]).await;
         if is_down {
             cluster.members[2].kill();
         }
@@ -56,8 +62,7 @@ async fn a_quorum_ends_the_effect_of_a_false_report() {
     cluster.members[..2].iter_mut().for_each(Member::start);
     cluster.leader().await;
     until("the marker is deleted", async || (!marker.exists()).then_some(())).await;
-    // Only a member that knows of its publication answers alone. The log records that commit with the next entry.
-    cluster.members[0].client().put(PutRequest { key: "k".into(), ..PutRequest::default() }).await.unwrap();
+    put_at(&cluster.members[0]).await;
     cluster.kill_all();
     cluster.members[0].start();
     until("it answers alone", async || cluster.members[0].status().await).await;
