@@ -20,6 +20,8 @@ pub struct Client {
     pub may_list_members: bool,
     /// Whether it calls through the JSON gateway.
     pub uses_gateway: bool,
+    /// Whether the connection has TLS.
+    pub uses_tls: bool,
     /// Whether it is the console, which has no other endpoint.
     pub is_console: bool,
     /// Whether it has presented a certificate.
@@ -38,6 +40,7 @@ impl Client {
             server_address: traces::is_enabled().then(|| stream.local()).flatten(),
             common_name,
             certificate_name: handle.settings().audit.as_ref().and_then(|_| stream.common_name()),
+            uses_tls: stream.is_tls(),
             has_certificate: stream.peer_certificate().is_some(),
             ..Client::default()
         }

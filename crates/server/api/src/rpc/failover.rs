@@ -155,7 +155,7 @@ impl Failover {
             self.refusals.admit(earlier);
             return Verdict::LastResort;
         }
-        if recovers(attempt.access.handle, pause(age, gap, attempt.message)).await {
+        if recovers(attempt.access.handle, pause(age, gap)).await {
             return Verdict::Recovered;
         }
         self.refusals.extend(earlier);
@@ -180,7 +180,8 @@ impl Failover {
         self.first_held.get_or_init(|| arrived);
         // The timeout of an HTTP client often begins anew after the TLS handshake. If it has waited for the port, a
         // second long wait would cost its lease.
-        let is_urgent = client.uses_gateway && path == path::LEASE_KEEP_ALIVE && access.handle.has_just_opened();
+        let is_https = client.uses_gateway && client.uses_tls;
+        let is_urgent = is_https && path == path::LEASE_KEEP_ALIVE && access.handle.has_just_opened();
         let settings = access.handle.settings();
         let patience = if is_urgent { settings.election_timeout / 2 } else { settings.request_timeout };
         if recovers(access.handle, patience).await { Verdict::Recovered } else { Verdict::Refuse }
@@ -211,21 +212,27 @@ pub(super) fn repeat_call() -> Status {
 
 async fn treatment(Attempt { access, outage, retries, path, metadata, message, .. }: Attempt<'_>) -> Treatment {
     let last_resort = Treatment::AsLastResort(REPEATED_AFTER);
-    let is_served = is_served(access, outage, path, message);
+    let (is_served, is_login) = (is_served(access, outage, path, message), path == path::AUTHENTICATE);
     match outage {
         // The majority may be lost. The second attempt of a library would then fail at the next member.
         Unavailable::Leaderless if is_served || retries != Retries::Often => Treatment::Serve,
         // etcd's client logs in before it resumes a watch, and gives the watch up if that fails. One that requires a
-        // leader expects just that.
-        Unavailable::Leaderless if path == path::AUTHENTICATE && !metadata.require_leader => Treatment::Hold,
+        // leader expects just that. While authentication is off, this member can answer alone.
+        Unavailable::Leaderless if is_login && !metadata.require_leader && access.handle.is_auth_enabled() => {
+            Treatment::Hold
+        }
         Unavailable::Leaderless if message.is_some() || matches!(path, path::WATCH | path::LEASE_KEEP_ALIVE) => {
             last_resort
         }
         Unavailable::Leaderless => Treatment::Serve,
         // The token will be valid only here. A client of the gateway would take it to other members.
-        _ if !is_served && path == path::AUTHENTICATE && retries == Retries::Often => last_resort,
+        _ if !is_served && is_login && retries == Retries::Often => last_resort,
+        // Its login has already shown that the client has no other endpoint.
+        Unavailable::Stalled if path == path::WATCH && access.has_local_token() => {
+            if access.has_unknown_local_token().await { Treatment::Hold } else { Treatment::Serve }
+        }
         Unavailable::Stalled | Unavailable::DiskFull if awaits_events(path) => {
-            // A stream with a local token would end at once, because there is a leader.
+            // An observer with a local token would end at once, because there is a leader.
             if access.is_login_unapplied() || access.has_local_token() { Treatment::Hold } else { last_resort }
         }
         _ if !is_served => Treatment::Hold,
@@ -249,13 +256,13 @@ async fn last_resort(handle: &Handle, path: &str, metadata: &Metadata) -> Result
 
 /// The delay of a refusal, for a call of this `age` whose last attempt was `gap` ago. A first attempt has none, because
 /// its client may have another endpoint.
-fn pause(age: Duration, gap: Duration, message: Option<&Bytes>) -> Duration {
+fn pause(age: Duration, gap: Duration) -> Duration {
     match age {
         // The client backs off by itself.
         _ if gap >= GAP_MAX => Duration::ZERO,
         _ if age >= REPEATED_AFTER => (age / 4).clamp(PAUSE_MIN, PAUSE_MAX),
-        // The client of etcd 3.5 reopens a watch at once.
-        _ if message.is_none() && !age.is_zero() => GAP_MIN,
+        // A client with a short backoff, or none, would use up its attempts before one is admitted.
+        _ if !age.is_zero() => GAP_MIN,
         _ => Duration::ZERO,
     }
 }
@@ -286,11 +293,11 @@ pub(super) async fn until_sent_away(handle: &Handle, path: &str) -> Status {
 }
 
 /// Whether the stream at `path` is silent while this member applies no entries.
-pub(super) fn awaits_events(path: &str) -> bool {
+fn awaits_events(path: &str) -> bool {
     matches!(path, path::WATCH | path::ELECTION_OBSERVE)
 }
 
-/// Runs a stream that would outlast its local token. The password may have been changed before the login, so the stream
+/// Runs an observer that would outlast its local token. The password may have been changed before the login, so the stream
 /// either begins when this member has caught up, or ends before it applies anything new.
 pub(super) async fn with_local_token(handle: &Handle, served: Pending<'_, ()>) -> Result<(), Status> {
     let Some(outage) = handle.outage() else {

@@ -29,13 +29,14 @@ pub(super) struct Gate<'a> {
     access: Access<'a>,
     client: &'a Client,
     allows_batches: bool,
+    requires_leader: bool,
     retries: bool,
     agent: Agent,
 }
 
 impl<'a> Gate<'a> {
     pub(super) fn new(access: Access<'a>, client: &'a Client) -> Gate<'a> {
-        Gate { access, client, allows_batches: false, retries: false, agent: Agent::Other }
+        Gate { access, client, allows_batches: false, requires_leader: false, retries: false, agent: Agent::Other }
     }
 
     /// Records whether the caller repeats a failed range and resumes a watch, at its next endpoint.
@@ -45,7 +46,8 @@ impl<'a> Gate<'a> {
 
     /// Records what a watch stream must know of its caller.
     pub(super) fn for_stream(self, metadata: &Metadata) -> Gate<'a> {
-        Gate { allows_batches: metadata.allows_batches, agent: metadata.agent, ..self }
+        let Metadata { allows_batches, require_leader, agent, .. } = *metadata;
+        Gate { allows_batches, requires_leader: require_leader, agent, ..self }
     }
 
     /// Serves a call with one request and one response.
@@ -305,6 +307,10 @@ pub(super) struct Guarded<'a, M> {
 impl<'a, M: Message + Default> Guarded<'a, M> {
     pub(super) fn allows_batches(&self) -> bool {
         self.gate.allows_batches
+    }
+
+    pub(super) fn requires_leader(&self) -> bool {
+        self.gate.requires_leader
     }
 
     /// The library of the caller.

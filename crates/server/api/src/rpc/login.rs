@@ -22,7 +22,13 @@ use store::{Refusal, Reply};
 const ATTEMPTS_MAX: usize = 3;
 
 pub(super) async fn authenticate(permit: Permit<'_>, request: AuthenticateRequest) -> Result<Bytes, Status> {
-    if matches!(permit.handle().outage(), Some(Unavailable::Starting | Unavailable::Stalled)) {
+    let is_local = match permit.handle().diversion() {
+        Some(Unavailable::Starting | Unavailable::Stalled) => true,
+        // A client with a password asks before it resumes a watch, even if it needs no token.
+        Some(Unavailable::Leaderless) => permit.retries() && !permit.handle().is_auth_enabled(),
+        _ => false,
+    };
+    if is_local {
         return log_in_locally(&permit, request).await;
     }
     let request = shortened(request);

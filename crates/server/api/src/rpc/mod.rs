@@ -214,7 +214,7 @@ impl Router {
         if let Some(traced) = traced {
             served = traced.scope(served);
         }
-        if self.access(metadata).has_local_token() && failover::awaits_events(path) {
+        if path == path::ELECTION_OBSERVE && self.access(metadata).has_local_token() {
             served = Box::pin(failover::with_local_token(handle, served));
         }
         tokio::select! {

@@ -4,7 +4,7 @@
 //! gets no credit for unread responses, so the watchers of a slow client fall behind there. While too many responses
 //! are queued, the client's next request is not read.
 
-use super::answer::status_of;
+use super::answer::{refused, status_of};
 use super::audited;
 use super::failover::until_sent_away;
 use super::gate::{Guarded, Unchecked};
@@ -17,7 +17,7 @@ use futures_util::FutureExt;
 use grpc::{Agent, Status};
 use member::hub::Response;
 use node::access::{Access, Credentials};
-use node::{Error, Handle, Unavailable, WatchStream, metrics};
+use node::{Error, Handle, Unavailable, View, WatchStream, metrics};
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::methods::path;
@@ -39,16 +39,25 @@ enum Step<'a> {
     Response(Option<Response>),
 }
 
-/// The user of a stream. A client logs in again to resume it, which fails if the password has changed.
-#[derive(PartialEq)]
+/// The user of a stream with a token, and the password that this member knew when the stream began.
 struct Login {
     user: String,
     password_hash: Option<Bytes>,
+    /// Whether the token is local, so that the cluster may have had another password by then.
+    is_local: bool,
 }
 
 impl Login {
-    fn of(handle: &Handle, user: String) -> Login {
-        Login { password_hash: handle.with_auth(|auth| auth.password_hash(&user)).ok().flatten(), user }
+    /// Call this before the first request is checked. A change of the password in between then refuses a local token.
+    async fn of(access: Access<'_>) -> Option<Login> {
+        let Credentials::Token(_) = access.credentials else { return None };
+        let user = Box::pin(access.user()).await;
+        let password_hash = access.handle.with_auth(|auth| auth.password_hash(&user)).ok().flatten();
+        Some(Login { user, password_hash, is_local: access.has_local_token() })
+    }
+
+    fn is_current(&self, view: &View) -> bool {
+        view.auth().password_hash(&self.user).ok().flatten() == self.password_hash
     }
 }
 
@@ -59,13 +68,16 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     if matches!(access.credentials, Credentials::Token(_)) && !handle.is_auth_enabled() {
         Box::pin(access.catch_up()).await;
     }
+    let login = Login::of(access).await;
+    let local_login = login.as_ref().filter(|login| login.is_local);
     let mut watching = if inbound.allows_batches() { handle.batched_watch() } else { handle.watch() };
     // A client that has closed its sending side still receives events.
     let mut is_inbound_open = true;
     let mut is_writable = false;
     let mut requests = 0;
-    let mut login = None;
-    let (may_move, mut sent_away) = (inbound.retries(), pin!(until_sent_away(handle, path::WATCH)));
+    // Only a client without another endpoint gets a local token.
+    let may_move = inbound.retries() && local_login.is_none();
+    let mut sent_away = pin!(until_sent_away(handle, path::WATCH));
     loop {
         let step = tokio::select! {
             // Backpressure for a client that does not read its responses.
@@ -77,18 +89,20 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
         match step {
             Step::Request(None) => is_inbound_open = false,
             Step::Request(Some(request)) => {
-                submit(&watching, request, &mut login).await?;
+                submit(&watching, request).await?;
                 requests = (requests + 1) % QUEUED_REQUESTS_MAX;
                 if requests == 0 {
                     watching.flush().await;
                 }
             }
             Step::SentAway(status) => {
+                // A client logs in again to resume. That fails with an old password, and waits if the majority is lost.
+                // A compaction could then pass the closed watch. One that requires a leader ends with etcd too.
+                let may_wait = handle.outage().is_none() && !inbound.requires_leader();
+                let can_log_in = login.as_ref().is_none_or(|login| !may_wait && login.is_current(&handle.view()));
                 let is_resumable = watching.is_resumable(inbound.agent() != Agent::Quorate);
                 // Without an answer, Hub waits for the disk, and the stream gets nothing more here.
-                if login.as_ref().is_none_or(|login: &Login| *login == Login::of(handle, login.user.clone()))
-                    && timeout(handle.settings().election_timeout, is_resumable).await != Ok(false)
-                {
+                if can_log_in && timeout(handle.settings().election_timeout, is_resumable).await != Ok(false) {
                     return Err(status);
                 }
                 sent_away.set(until_sent_away(handle, path::WATCH));
@@ -96,7 +110,7 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
             Step::Writable => is_writable = true,
             Step::Response(Some(first)) => {
                 is_writable = false;
-                send_batch(access, &mut watching, &outbound, first).await?;
+                send_batch(access, local_login, &mut watching, &outbound, first).await?;
             }
             Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }
@@ -106,12 +120,17 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
 /// Sends `first`, and the responses that have arrived with it while flow control allows.
 async fn send_batch(
     Access { handle, flow, .. }: Access<'_>,
+    local_login: Option<&Login>,
     watching: &mut WatchStream,
     outbound: &Responses<'_>,
     first: Response,
 ) -> Result<(), Status> {
     let (mut started, mut next) = (Instant::now(), Some(first));
     while let Some(mut response) = next {
+        // The password may have been changed before the login. Nothing that followed the change may reach this client.
+        if local_login.is_some_and(|login| !login.is_current(&handle.view_of_event(response.revision))) {
+            return Err(refused(Refusal::InvalidAuthToken));
+        }
         if let Some(events) = response.long.take() {
             return Box::pin(watch_long::send(handle, flow, &watching.views, outbound, response, *events)).await;
         }
@@ -136,18 +155,12 @@ fn audit_revocation(handle: &Handle, cancellation: &Response) {
 }
 
 /// Passes a request to Hub. A refused watch does not end the stream.
-async fn submit(
-    watching: &WatchStream,
-    request: Unchecked<'_, WatchRequest>,
-    login: &mut Option<Login>,
-) -> Result<(), Status> {
+async fn submit(watching: &WatchStream, request: Unchecked<'_, WatchRequest>) -> Result<(), Status> {
     match request.check().await {
         Ok((permit, request)) => match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
                 traced::watch(permit.handle(), &create);
-                let caller = permit.lasting_caller();
-                login.get_or_insert_with(|| Login::of(permit.handle(), caller.user.clone()));
-                watching.create(caller, create);
+                watching.create(permit.lasting_caller(), create);
             }
             Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
             Some(RequestUnion::ProgressRequest(_)) => watching.progress(),

@@ -1,7 +1,7 @@
 //! The disk of a follower hangs.
 
 use super::{Etcdctl, Health, ROOT, create, enable_auth, expect_failover, expect_not_ready, has_watcher, library};
-use super::{put, refusals, until_started};
+use super::{logged_in, open_watch, put, refusals, until_started};
 use http_body_util::{BodyExt, Full};
 use proto::etcdserverpb::{LeaseGrantRequest, PutResponse, WatchCreateRequest, WatchResponse};
 use proto::health::health_check_response::ServingStatus;
@@ -103,6 +103,45 @@ async fn a_short_stall_fails_no_call_and_ends_no_watch_of_other_clients() {
     assert!(!in_time("the event", watch.message()).await.unwrap().unwrap().events.is_empty());
     let event = in_time("the event", json.frame()).await.unwrap().unwrap().into_data().unwrap();
     assert!(String::from_utf8_lossy(&event).contains("events"), "{event:?}");
+}
+
+#[tokio::test]
+async fn a_watch_stays_if_its_password_has_changed() {
+    let (cluster, disk) = start().await;
+    enable_auth(&cluster.members);
+    let member = &cluster.members[0];
+    let mut old = open_watch(&logged_in(member, "r")).await;
+    Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).change_password();
+    let mut new = open_watch(&logged_in(member, "new")).await;
+    disk.hang(&member.data);
+    logged_in(&cluster.members[1], "new").put(put("k")).await.unwrap();
+    in_time("the end", new.next()).await.unwrap_err();
+    disk.release();
+    assert_eq!(in_time("the event", old.next()).await.unwrap().unwrap().events.len(), 1);
+}
+
+#[tokio::test]
+async fn a_watch_with_a_local_token_lasts_as_long_as_its_password() {
+    for is_changed in [false, true] {
+        let (cluster, disk) = start().await;
+        enable_auth(&cluster.members);
+        let (member, mut healthy) = (&cluster.members[0], logged_in(&cluster.members[1], "r"));
+        let mut health = Health::watch(member).await;
+        logged_in(member, "r").put(put("applied")).await.unwrap();
+        disk.hang(&member.data);
+        if is_changed {
+            Etcdctl::new(&ours("etcdctl"), &cluster.members[1..]).change_password();
+            healthy = logged_in(&cluster.members[1], "new");
+        }
+        healthy.put(put("k")).await.unwrap();
+        health.until(ServingStatus::NotServing).await;
+        let mut stream = open_watch(&logged_in(member, "r")).await;
+        disk.release();
+        match in_time("a response", stream.next()).await {
+            Err(error) => assert!(is_changed && error.has_message("etcdserver: invalid auth token"), "{error}"),
+            Ok(response) => assert!(!is_changed && response.unwrap().events.len() == 1),
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! A running member loses its leader. It cannot tell whether a majority continues elsewhere.
 
 use super::{Etcdctl, ROOT, create, enable_auth, expect_failover, has_watcher, library};
-use super::{put, refusals, until_started, use_jwt, watch};
+use super::{logged_in, open_watch, put, refusals, until_started, use_jwt, watch};
 use crate::SHORT;
 use proto::etcdserverpb::{CompactionRequest, PutResponse, RangeRequest, WatchCreateRequest, WatchResponse};
 use proto::methods::path;
@@ -76,20 +76,20 @@ async fn they_are_served_here_if_they_have_no_other_endpoint() {
 async fn concurrent_equal_calls_are_all_admitted() {
     let mut cluster = start(2, "").await;
     let client = cluster.members[0].client().with_resumed_watches();
-    let mut sent_away = client.watch_stream(watch("k")).await.unwrap();
-    assert!(sent_away.next().await.unwrap().unwrap().created);
+    let mut sent_away = open_watch(&client).await;
     cluster.members[1].kill();
     in_time("the end", sent_away.next()).await.unwrap_err();
 
-    // Like etcd's client, each gives up after 100 attempts.
+    // Like etcd's client, each gives up after 100 attempts. Half of them do not back off.
     let (channel, mut calls) = (grpc::channel(&cluster.members[0]), tokio::task::JoinSet::new());
-    for channel in vec![channel; 30] {
+    for (channel, backoff) in vec![channel; 30].into_iter().zip([0, 25].map(Duration::from_millis).into_iter().cycle())
+    {
         calls.spawn(async move {
             for _ in 0..100 {
                 let mut request = tonic::Request::new(put("k"));
                 request.metadata_mut().insert("client-api-version", "3.7".parse().unwrap());
                 match grpc::request::<_, PutResponse>(&channel, path::PUT, request).await {
-                    Err(status) if status.message() == NO_CONNECTION => sleep(Duration::from_millis(25)).await,
+                    Err(status) if status.message() == NO_CONNECTION => sleep(backoff).await,
                     _ => return true,
                 }
             }
@@ -99,26 +99,27 @@ async fn concurrent_equal_calls_are_all_admitted() {
     assert_eq!(calls.join_all().await, [true; 30]);
 }
 
+/// The login before a resumption would wait for the majority, and a compaction could pass the watch meanwhile.
 #[tokio::test]
-async fn a_watch_stays_if_its_password_has_changed() {
+async fn a_watch_with_a_password_stays_unless_it_requires_a_leader() {
     let mut cluster = start(2, ROOT).await;
-    let etcdctl = Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]);
-    let mut config = client::Config::to([cluster.members[0].endpoint()]);
-    let mut open = async |password: &str| {
-        config.credentials = Some(client::Credentials::User { name: "root".into(), password: password.into() });
-        let client = client::Client::new(config.clone()).unwrap().with_resumed_watches();
-        let mut stream = client.watch_stream(watch("k")).await.unwrap();
-        assert!(stream.next().await.unwrap().unwrap().created);
-        stream
-    };
-    let mut old = open("r").await;
-    testkit::command::succeed(&mut etcdctl.command(&format!("{ROOT} user passwd root --interactive=false")), b"new\n");
-    let mut new = open("new").await;
+    let client = logged_in(&cluster.members[0], "r");
+    let mut staying = open_watch(&client).await;
+    let mut sent_away = open_watch(&client.with_require_leader()).await;
     cluster.members[1].kill();
-    in_time("the end", new.next()).await.unwrap_err();
+    assert!(in_time("the end", sent_away.next()).await.unwrap_err().has_message(LEADERLESS));
     cluster.members[1].start();
-    etcdctl.succeed("--user=root:new put k second");
-    assert_eq!(in_time("the event", old.next()).await.unwrap().unwrap().events.len(), 1);
+    Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).succeed(&format!("{ROOT} put k second"));
+    assert_eq!(in_time("the event", staying.next()).await.unwrap().unwrap().events.len(), 1);
+}
+
+#[tokio::test]
+async fn a_client_with_a_password_learns_at_once_that_it_needs_no_token() {
+    let mut cluster = start(2, "").await;
+    let mut sent_away = open_watch(&cluster.members[0].client().with_resumed_watches()).await;
+    cluster.members[1].kill();
+    in_time("the end", sent_away.next()).await.unwrap_err();
+    in_time("the login", logged_in(&cluster.members[0], "r").log_in()).await.unwrap();
 }
 
 #[tokio::test]
@@ -128,14 +129,12 @@ async fn clients_that_would_not_recover_are_not_sent_away() {
     let channel = library(member);
     let mut foreign = grpc::stream::<_, WatchResponse>(&channel, path::WATCH, create("k")).await.unwrap();
     assert!(foreign.message().await.unwrap().unwrap().created);
-    let mut compacted = client.watch_stream(watch("k")).await.unwrap();
-    assert!(compacted.next().await.unwrap().unwrap().created);
+    let mut compacted = open_watch(&client).await;
     for _ in 0..2 {
         client.put(put("other")).await.unwrap();
     }
     client.compact(CompactionRequest { revision: 4, physical: true }).await.unwrap();
-    let mut resumable = client.watch_stream(watch("k")).await.unwrap();
-    assert!(resumable.next().await.unwrap().unwrap().created);
+    let mut resumable = open_watch(&client).await;
 
     cluster.members[1].kill();
     assert!(in_time("the end", resumable.next()).await.unwrap_err().has_message(LEADERLESS));

@@ -4,6 +4,7 @@ mod hung_disk;
 mod leaderless;
 mod restarted;
 
+use client::Client;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest};
 use proto::health::health_check_response::ServingStatus;
@@ -28,6 +29,19 @@ fn watch(key: &'static str) -> WatchCreateRequest {
 
 fn create(key: &'static str) -> WatchRequest {
     WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch(key))) }
+}
+
+/// A client of `root` at one member, whose watches the member may send away.
+fn logged_in(member: &Member, password: &str) -> Client {
+    let mut config = client::Config::to([member.endpoint()]);
+    config.credentials = Some(client::Credentials::User { name: "root".into(), password: password.into() });
+    Client::new(config).unwrap().with_resumed_watches()
+}
+
+async fn open_watch(client: &Client) -> client::WatchStream {
+    let mut stream = client.watch_stream(watch("k")).await.unwrap();
+    assert!(stream.next().await.unwrap().unwrap().created);
+    stream
 }
 
 /// A connection that names gRPC for Java. Unlike that library, it repeats nothing.
@@ -76,6 +90,10 @@ impl Etcdctl {
         let output = command::run(&mut self.command(line), b"");
         let output = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.contains(text), "{line}: expected {text:?} in {output}");
+    }
+
+    fn change_password(&self) {
+        command::succeed(&mut self.command(&format!("{ROOT} user passwd root --interactive=false")), b"new\n");
     }
 
     fn spawn(&self, line: &str) -> Running {

@@ -84,9 +84,12 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
     testkit::in_time("systemd is notified", systemd.recv(&mut [0; 16])).await.unwrap();
     etcdctl.expect(&format!("{ROOT} get early -w json"), r#""version":1,"#);
 
-    // The member could have missed a change of the password.
+    // The member could have missed this change before the login.
+    etcdctl.change_password();
+    etcdctl.succeed("--user=root:new put k secret");
     let received = testkit::in_time("the watch with a local token ends", watch.collect()).await.unwrap().to_bytes();
-    assert!(String::from_utf8_lossy(&received).contains(STARTING), "{received:?}");
+    let received = String::from_utf8_lossy(&received);
+    assert!(received.contains("invalid auth token") && !received.contains("events"), "{received}");
 }
 
 /// The second member stands for the majority: it continues alone, at another peer port.
@@ -162,25 +165,19 @@ async fn grpc_libraries_wait_for_the_quorum_while_our_tools_get_answers() {
 }
 
 #[tokio::test]
-async fn a_json_renewal_that_has_not_waited_for_the_port_waits_for_the_quorum() {
+async fn a_plain_json_renewal_waits_for_the_port_and_then_for_the_quorum() {
     let mut cluster = stopped_cluster("").await;
     let port = cluster.members[0].client_port;
-    let renewal = || http1::request("POST", "/v3/lease/keepalive", &[], r#"{"ID":"1"}"#).map(Full::new);
-    let renew = move |connection| async move {
-        let body = http1::begin(connection, renewal()).await.unwrap().into_body();
-        String::from_utf8_lossy(&body.collect().await.unwrap().to_bytes()).into_owned()
-    };
     cluster.members[0].start();
-    let queued = until("its port is bound", async || http1::connect(port).await.ok()).await;
-    let refusal = renew(queued).await;
-    assert!(refusal.contains(STARTING), "{refusal}");
-
-    // That refusal shows that the port has been open for a while. The next renewal must outlast this failing write.
-    let renewed = tokio::spawn(renew(http1::connect(port).await.unwrap()));
+    let connection = until("its port is bound", async || http1::connect(port).await.ok()).await;
+    let renewal = http1::request("POST", "/v3/lease/keepalive", &[], r#"{"ID":"1"}"#).map(Full::new);
+    let renewed = tokio::spawn(async { http1::begin(connection, renewal).await.unwrap().collect().await.unwrap() });
+    http1::get(port, "/livez").await;
+    // Over TLS, the renewal would be refused while this write waits.
     cluster.members[0].client().with_timeout(Some(2 * SHORT_ELECTION)).put(put("k")).await.unwrap_err();
     cluster.members[1].start();
-    let renewed = renewed.await.unwrap();
-    assert!(renewed.contains(r#""result""#), "{renewed}");
+    let renewed = renewed.await.unwrap().to_bytes();
+    assert!(renewed.starts_with(br#"{"result""#), "{renewed:?}");
 }
 
 #[tokio::test]
