@@ -6,35 +6,61 @@ Pages such as COMPAT.md move into the site. A link to a file that is not in the 
 import json
 import re
 import sys
+from collections.abc import Iterator
 from os.path import dirname, join, normpath, relpath
 from pathlib import Path
+from typing import TypedDict
 
 LINK = re.compile(r"\[([^\[\]]*)\]\(([^)#:]+)(#[^)]*)?\)")
 
 
-def chapters(items):
+class Chapter(TypedDict):
+    """A page, as mdBook passes it in JSON."""
+
+    name: str
+    content: str
+    path: str
+    source_path: str
+    number: list[int] | None
+    sub_items: list["Item"]
+    parent_names: list[str]
+
+
+# The other items of a book are separators and the titles of parts.
+Item = dict[str, Chapter] | dict[str, str] | str
+
+
+def chapters(items: list[Item]) -> Iterator[Chapter]:
     for item in items:
-        if "Chapter" in item:
-            yield item["Chapter"]
-            yield from chapters(item["Chapter"]["sub_items"])
+        if isinstance(item, dict) and isinstance(chapter := item.get("Chapter"), dict):
+            yield chapter
+            yield from chapters(chapter["sub_items"])
 
 
-def decisions(docs, parent):
+def decisions(docs: Path, parent: Chapter) -> Iterator[Item]:
     """The decisions have their own index, so SUMMARY.md does not list them."""
     for file in sorted((docs / "decisions").glob("*.md")):
         if file.name != "README.md":
             text, path = file.read_text(encoding="utf-8"), f"decisions/{file.name}"
-            page = {"name": text.splitlines()[0].removeprefix("# "), "content": text, "path": path, "source_path": path}
-            yield {"Chapter": page | {"number": None, "sub_items": [], "parent_names": [parent["name"]]}}
+            page = Chapter(
+                name=text.splitlines()[0].removeprefix("# "),
+                content=text,
+                path=path,
+                source_path=path,
+                number=None,
+                sub_items=[],
+                parent_names=[parent["name"]],
+            )
+            yield {"Chapter": page}
 
 
-def place(source):
+def place(source: str) -> str:
     """The path in the site of a page whose source is relative to docs/."""
     return source.replace("../", "project/").replace("README.md", "index.md")
 
 
-def relink(source, text, sources):
-    def replace(link):
+def relink(source: str, text: str, sources: set[str]) -> str:
+    def replace(link: re.Match[str]) -> str:
         target = normpath(join("docs", dirname(source), link[2]))
         target = relpath(target, "docs")
         if target not in sources and not target.startswith("images/"):
@@ -47,7 +73,7 @@ def relink(source, text, sources):
     return "```".join(pieces)
 
 
-def main():
+def main() -> None:
     context, book = json.load(sys.stdin)
     for chapter in list(chapters(book["items"])):
         if chapter["path"] == "decisions/README.md":
