@@ -24,6 +24,7 @@ pub(super) struct Attempts {
     deadline: Option<Instant>,
     pub first: Instant,
     pub last: Instant,
+    pub repetitions: u32,
     /// When one of them was first let in.
     admitted: Option<Instant>,
 }
@@ -31,7 +32,7 @@ pub(super) struct Attempts {
 impl Attempts {
     pub fn new(request: impl Hash, deadline: Option<Instant>, now: Instant) -> Attempts {
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(request);
-        Attempts { hash, deadline, first: now, last: now, admitted: None }
+        Attempts { hash, deadline, first: now, last: now, repetitions: 0, admitted: None }
     }
 
     fn continues_with(&self, next: &Attempts) -> bool {
@@ -57,7 +58,9 @@ impl Refusals {
     /// Records an attempt. Returns the earlier attempts of its call, or `new` if there are none. Concurrent calls with
     /// equal requests share a record, so it outlasts the admission of one.
     pub fn record(&self, new: Attempts) -> Attempts {
-        let earlier = self.lock().iter().copied().find(|earlier| earlier.continues_with(&new)).unwrap_or(new);
+        let earlier = self.lock().iter().copied().find(|earlier| earlier.continues_with(&new));
+        let earlier =
+            earlier.map_or(new, |earlier| Attempts { repetitions: earlier.repetitions.saturating_add(1), ..earlier });
         self.extend(earlier);
         earlier
     }

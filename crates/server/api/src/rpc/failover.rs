@@ -25,6 +25,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// A client that repeats one call for this long has no other endpoint that serves it.
 const REPEATED_AFTER: Duration = Duration::from_millis(200);
+/// So many repetitions of a unary call are refused without a pause.
+const PROMPT_REPETITIONS: u32 = 12;
 /// A new client may need this long to connect to its other endpoints.
 const DIAL_TIME: Duration = Duration::from_secs(1);
 /// With less time left, a client that backs off may not try again.
@@ -155,7 +157,10 @@ impl Failover {
             self.refusals.admit(earlier);
             return Verdict::LastResort;
         }
-        if recovers(attempt.access.handle, pause(age, gap)).await {
+        // A client with a short backoff would use up its attempts before one is admitted, and that of etcd 3.5 reopens a
+        // watch at once. A few equal calls must not be delayed, though: they may be first attempts.
+        let is_hasty = earlier.repetitions > if attempt.message.is_some() { PROMPT_REPETITIONS } else { 0 };
+        if recovers(attempt.access.handle, pause(age, gap, is_hasty)).await {
             return Verdict::Recovered;
         }
         self.refusals.extend(earlier);
@@ -227,7 +232,7 @@ async fn treatment(Attempt { access, outage, retries, path, metadata, message, .
         Unavailable::Leaderless => Treatment::Serve,
         // The token will be valid only here. A client of the gateway would take it to other members.
         _ if !is_served && is_login && retries == Retries::Often => last_resort,
-        // Its login has already shown that the client has no other endpoint.
+        // Its login was already admitted as a last resort.
         Unavailable::Stalled if path == path::WATCH && access.has_local_token() => {
             if access.has_unknown_local_token().await { Treatment::Hold } else { Treatment::Serve }
         }
@@ -256,13 +261,12 @@ async fn last_resort(handle: &Handle, path: &str, metadata: &Metadata) -> Result
 
 /// The delay of a refusal, for a call of this `age` whose last attempt was `gap` ago. A first attempt has none, because
 /// its client may have another endpoint.
-fn pause(age: Duration, gap: Duration) -> Duration {
+fn pause(age: Duration, gap: Duration, is_hasty: bool) -> Duration {
     match age {
         // The client backs off by itself.
         _ if gap >= GAP_MAX => Duration::ZERO,
         _ if age >= REPEATED_AFTER => (age / 4).clamp(PAUSE_MIN, PAUSE_MAX),
-        // A client with a short backoff, or none, would use up its attempts before one is admitted.
-        _ if !age.is_zero() => GAP_MIN,
+        _ if is_hasty => GAP_MIN,
         _ => Duration::ZERO,
     }
 }
@@ -271,6 +275,12 @@ fn pause(age: Duration, gap: Duration) -> Duration {
 pub(super) fn is_resumed(path: &str, metadata: &Metadata, client: &Client) -> bool {
     let resumes_watch = path == path::WATCH && (metadata.agent != Agent::Quorate || metadata.resumes_watches);
     Retries::of(metadata, client) == Retries::Often && (resumes_watch || path == path::LEASE_KEEP_ALIVE)
+}
+
+/// Whether a stream of etcd's client has the local token of another member, which mistook that client for one without
+/// other endpoints. The client would give the stream up after "invalid auth token", but logs in before it reopens one.
+pub(super) async fn must_log_in_again(access: Access<'_>, metadata: &Metadata) -> bool {
+    metadata.agent != Agent::Quorate && access.has_local_token() && Box::pin(access.has_unknown_local_token()).await
 }
 
 /// Resolves with the status that sends the stream at `path` to another member, when it gains from that.

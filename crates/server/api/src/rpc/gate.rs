@@ -343,6 +343,12 @@ pub(super) struct Unchecked<'a, M> {
 }
 
 impl<'a, M> Unchecked<'a, M> {
+    /// Like [`Unchecked::check`], for a stream whose user is known otherwise than by its token.
+    pub(super) async fn check_as(mut self, credentials: Credentials<'a>) -> Result<(Permit<'a>, M), Error> {
+        self.gate.access.credentials = credentials;
+        self.check().await
+    }
+
     pub(super) async fn check(self) -> Result<(Permit<'a>, M), Error> {
         let permit = self.gate.admit(&(self.rule)(&self.request)).await?;
         Ok((permit, self.request))

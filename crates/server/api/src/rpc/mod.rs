@@ -36,6 +36,7 @@ mod table;
 mod timer;
 mod traced;
 mod watch;
+mod watch_login;
 mod watch_long;
 mod watch_wire;
 
@@ -207,6 +208,9 @@ impl Router {
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
         let moves = failover::is_resumed(path, metadata, &self.client);
+        if moves && failover::must_log_in_again(self.access(metadata), metadata).await {
+            return Err(failover::repeat_call());
+        }
         let mut served = start(self.gate(metadata).for_stream(metadata).with_retries(moves), messages);
         if let Some(log) = &handle.settings().audit {
             served = audited::call(log, self.access(metadata), &self.client, method, Bytes::new(), served);

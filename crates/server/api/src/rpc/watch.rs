@@ -10,14 +10,14 @@ use super::failover::until_sent_away;
 use super::gate::{Guarded, Unchecked};
 use super::streams::Responses;
 use super::traced;
+use super::watch_login::{Login, until_caught_up};
 use super::watch_long;
 use super::watch_wire::encode;
-use bytes::Bytes;
 use futures_util::FutureExt;
 use grpc::{Agent, Status};
 use member::hub::Response;
 use node::access::{Access, Credentials};
-use node::{Error, Handle, Unavailable, View, WatchStream, metrics};
+use node::{Error, Handle, Unavailable, WatchStream, metrics};
 use proto::etcdserverpb::WatchRequest;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::methods::path;
@@ -36,29 +36,8 @@ enum Step<'a> {
     Request(Option<Unchecked<'a, WatchRequest>>),
     Writable,
     SentAway(Status),
+    CaughtUp,
     Response(Option<Response>),
-}
-
-/// The user of a stream with a token, and the password that this member knew when the stream began.
-struct Login {
-    user: String,
-    password_hash: Option<Bytes>,
-    /// Whether the token is local, so that the cluster may have had another password by then.
-    is_local: bool,
-}
-
-impl Login {
-    /// Call this before the first request is checked. A change of the password in between then refuses a local token.
-    async fn of(access: Access<'_>) -> Option<Login> {
-        let Credentials::Token(_) = access.credentials else { return None };
-        let user = Box::pin(access.user()).await;
-        let password_hash = access.handle.with_auth(|auth| auth.password_hash(&user)).ok().flatten();
-        Some(Login { user, password_hash, is_local: access.has_local_token() })
-    }
-
-    fn is_current(&self, view: &View) -> bool {
-        view.auth().password_hash(&self.user).ok().flatten() == self.password_hash
-    }
 }
 
 pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Responses<'_>) -> Result<(), Status> {
@@ -68,28 +47,29 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
     if matches!(access.credentials, Credentials::Token(_)) && !handle.is_auth_enabled() {
         Box::pin(access.catch_up()).await;
     }
-    let login = Login::of(access).await;
-    let local_login = login.as_ref().filter(|login| login.is_local);
     let mut watching = if inbound.allows_batches() { handle.batched_watch() } else { handle.watch() };
     // A client that has closed its sending side still receives events.
     let mut is_inbound_open = true;
     let mut is_writable = false;
     let mut requests = 0;
-    // Only a client without another endpoint gets a local token.
-    let may_move = inbound.retries() && local_login.is_none();
-    let mut sent_away = pin!(until_sent_away(handle, path::WATCH));
+    let mut login: Option<Login> = None;
+    let (may_move, mut sent_away) = (inbound.retries(), pin!(until_sent_away(handle, path::WATCH)));
+    let mut caught_up = pin!(async { Box::pin(until_caught_up(handle)).await });
     loop {
+        // Its client has found no other endpoint, so such a stream is not sent away either.
+        let unconfirmed = login.as_ref().filter(|login| !login.is_confirmed);
         let step = tokio::select! {
             // Backpressure for a client that does not read its responses.
             request = inbound.next(), if is_inbound_open && watching.waiting() < QUEUED_RESPONSES_MAX => Step::Request(request?),
             ready = outbound.ready(), if !is_writable => { ready?; Step::Writable }
             response = watching.next(), if is_writable => Step::Response(response),
-            status = &mut sent_away, if may_move => Step::SentAway(status),
+            status = &mut sent_away, if may_move && unconfirmed.is_none() => Step::SentAway(status),
+            () = &mut caught_up, if unconfirmed.is_some() => Step::CaughtUp,
         };
         match step {
             Step::Request(None) => is_inbound_open = false,
             Step::Request(Some(request)) => {
-                submit(&watching, request).await?;
+                submit(&watching, access, request, &mut login).await?;
                 requests = (requests + 1) % QUEUED_REQUESTS_MAX;
                 if requests == 0 {
                     watching.flush().await;
@@ -107,10 +87,14 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
                 }
                 sent_away.set(until_sent_away(handle, path::WATCH));
             }
+            Step::CaughtUp => match &mut login {
+                Some(login) if login.is_current(&handle.view()) => login.is_confirmed = true,
+                _ => return Err(refused(Refusal::InvalidAuthToken)),
+            },
             Step::Writable => is_writable = true,
             Step::Response(Some(first)) => {
                 is_writable = false;
-                send_batch(access, local_login, &mut watching, &outbound, first).await?;
+                send_batch(access, unconfirmed, &mut watching, &outbound, first).await?;
             }
             Step::Response(None) => return Err(status_of(&Unavailable::Stopped.into())),
         }
@@ -120,15 +104,14 @@ pub(super) async fn watch(mut inbound: Guarded<'_, WatchRequest>, outbound: Resp
 /// Sends `first`, and the responses that have arrived with it while flow control allows.
 async fn send_batch(
     Access { handle, flow, .. }: Access<'_>,
-    local_login: Option<&Login>,
+    unconfirmed: Option<&Login>,
     watching: &mut WatchStream,
     outbound: &Responses<'_>,
     first: Response,
 ) -> Result<(), Status> {
     let (mut started, mut next) = (Instant::now(), Some(first));
     while let Some(mut response) = next {
-        // The password may have been changed before the login. Nothing that followed the change may reach this client.
-        if local_login.is_some_and(|login| !login.is_current(&handle.view_of_event(response.revision))) {
+        if unconfirmed.is_some_and(|login| !login.is_current(&handle.view_of_event(response.revision))) {
             return Err(refused(Refusal::InvalidAuthToken));
         }
         if let Some(events) = response.long.take() {
@@ -155,20 +138,38 @@ fn audit_revocation(handle: &Handle, cancellation: &Response) {
 }
 
 /// Passes a request to Hub. A refused watch does not end the stream.
-async fn submit(watching: &WatchStream, request: Unchecked<'_, WatchRequest>) -> Result<(), Status> {
-    match request.check().await {
-        Ok((permit, request)) => match request.request_union {
-            Some(RequestUnion::CreateRequest(create)) => {
-                traced::watch(permit.handle(), &create);
-                watching.create(permit.lasting_caller(), create);
+async fn submit(
+    watching: &WatchStream,
+    access: Access<'_>,
+    request: Unchecked<'_, WatchRequest>,
+    login: &mut Option<Login>,
+) -> Result<(), Status> {
+    let substitute = login.as_ref().and_then(|login| login.substitute(access.handle));
+    let (caller, request) = match request.check_as(substitute.unwrap_or(access.credentials)).await {
+        Ok((permit, request)) => (permit.lasting_caller(), request),
+        Err(error) => return refuse(watching, error),
+    };
+    match request.request_union {
+        Some(RequestUnion::CreateRequest(create)) => {
+            if login.is_none() && !caller.user.is_empty() {
+                match Box::pin(Login::of(access)).await {
+                    Ok(first) => *login = first,
+                    Err(error) => return refuse(watching, error),
+                }
             }
-            Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
-            Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
-            // etcd ignores unknown requests.
-            None => {}
-        },
-        Err(Error::Refused(refusal)) => watching.refuse(refusal),
-        Err(error) => return Err(status_of(&error)),
+            traced::watch(access.handle, &create);
+            watching.create(caller, create);
+        }
+        Some(RequestUnion::CancelRequest(cancel)) => watching.cancel(cancel.watch_id),
+        Some(RequestUnion::ProgressRequest(_)) => watching.progress(),
+        // etcd ignores unknown requests.
+        None => {}
     }
+    Ok(())
+}
+
+fn refuse(watching: &WatchStream, error: Error) -> Result<(), Status> {
+    let Error::Refused(refusal) = error else { return Err(status_of(&error)) };
+    watching.refuse(refusal);
     Ok(())
 }

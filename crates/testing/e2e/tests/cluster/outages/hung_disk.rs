@@ -120,28 +120,62 @@ async fn a_watch_stays_if_its_password_has_changed() {
     assert_eq!(in_time("the event", old.next()).await.unwrap().unwrap().events.len(), 1);
 }
 
+/// Stalls the first member before `last` is called with the others. Returns a watch with a local token of that member.
+async fn watch_after(cluster: &Cluster, disk: &SlowDisk, last: impl FnOnce(Etcdctl)) -> client::WatchStream {
+    enable_auth(&cluster.members);
+    let member = &cluster.members[0];
+    let mut health = Health::watch(member).await;
+    logged_in(member, "r").put(put("applied")).await.unwrap();
+    disk.hang(&member.data);
+    last(Etcdctl::new(&ours("etcdctl"), &cluster.members[1..]));
+    health.until(ServingStatus::NotServing).await;
+    open_watch(&logged_in(member, "r")).await
+}
+
 #[tokio::test]
-async fn a_watch_with_a_local_token_lasts_as_long_as_its_password() {
-    for is_changed in [false, true] {
-        let (cluster, disk) = start().await;
-        enable_auth(&cluster.members);
-        let (member, mut healthy) = (&cluster.members[0], logged_in(&cluster.members[1], "r"));
-        let mut health = Health::watch(member).await;
-        logged_in(member, "r").put(put("applied")).await.unwrap();
-        disk.hang(&member.data);
-        if is_changed {
-            Etcdctl::new(&ours("etcdctl"), &cluster.members[1..]).change_password();
-            healthy = logged_in(&cluster.members[1], "new");
-        }
-        healthy.put(put("k")).await.unwrap();
-        health.until(ServingStatus::NotServing).await;
-        let mut stream = open_watch(&logged_in(member, "r")).await;
-        disk.release();
-        match in_time("a response", stream.next()).await {
-            Err(error) => assert!(is_changed && error.has_message("etcdserver: invalid auth token"), "{error}"),
-            Ok(response) => assert!(!is_changed && response.unwrap().events.len() == 1),
-        }
-    }
+async fn a_local_token_for_an_old_password_gets_no_later_event() {
+    let (cluster, disk) = start().await;
+    let change = |healthy: Etcdctl| {
+        healthy.change_password();
+        healthy.succeed("--user=root:new put k secret");
+    };
+    let mut stream = watch_after(&cluster, &disk, change).await;
+    disk.release();
+    let error = in_time("the end", stream.next()).await.unwrap_err();
+    assert!(error.has_message("etcdserver: invalid auth token"), "{error}");
+}
+
+#[tokio::test]
+async fn a_watch_stream_outlasts_its_local_token() {
+    let (cluster, disk) = start().await;
+    let mut stream = watch_after(&cluster, &disk, |healthy| drop(healthy.succeed(&format!("{ROOT} put k 1")))).await;
+    disk.release();
+    assert_eq!(in_time("the event", stream.next()).await.unwrap().unwrap().events.len(), 1);
+
+    // Any change of users or roles ends a local token.
+    let etcdctl = Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]);
+    etcdctl.succeed(&format!("{ROOT} role add unrelated"));
+    stream.create(super::watch("other")).await;
+    let second = in_time("the second watch", stream.next()).await.unwrap().unwrap();
+    assert!(second.created && !second.canceled, "{second:?}");
+
+    etcdctl.change_password();
+    etcdctl.succeed("--user=root:new put k 2");
+    assert_eq!(in_time("the event", stream.next()).await.unwrap().unwrap().events.len(), 1);
+    stream.create(super::watch("third")).await;
+    assert!(in_time("the refusal", stream.next()).await.unwrap().unwrap().canceled);
+}
+
+#[tokio::test]
+async fn etcds_client_must_log_in_again_after_the_local_token_of_another_member() {
+    let (cluster, disk) = start().await;
+    let _watch = watch_after(&cluster, &disk, |healthy| drop(healthy.succeed(&format!("{ROOT} put k 1")))).await;
+    let token = cluster.members[0].client().authenticate("root", "r").await.unwrap().token;
+    let mut request = tonic::Request::new(create("k"));
+    request.metadata_mut().insert("client-api-version", "3.7".parse().unwrap());
+    request.metadata_mut().insert("token", token.parse().unwrap());
+    let refused = grpc::request::<_, WatchResponse>(&grpc::channel(&cluster.members[1]), path::WATCH, request).await;
+    assert_eq!(refused.unwrap_err().code(), Code::Unavailable);
 }
 
 #[tokio::test]

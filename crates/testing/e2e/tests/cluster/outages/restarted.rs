@@ -68,7 +68,7 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
     let headers = [("x-quorate-console", "1"), ("authorization", token)];
     let watch = http1::request("POST", "/console/api/v3/watch", &headers, r#"{"create_request":{"key":"aw=="}}"#);
     let connection = http1::connect(member.client_port).await.unwrap();
-    let watch = http1::begin(connection, watch.map(Full::new)).await.unwrap().into_body();
+    let mut watch = http1::begin(connection, watch.map(Full::new)).await.unwrap().into_body();
 
     expect_not_ready(member, STARTING).await;
     assert_eq!(member.output().matches("ready to serve client requests").count(), 1, "only at the first start");
@@ -84,12 +84,11 @@ async fn without_a_quorum(program: &Path, tokens: &str) {
     testkit::in_time("systemd is notified", systemd.recv(&mut [0; 16])).await.unwrap();
     etcdctl.expect(&format!("{ROOT} get early -w json"), r#""version":1,"#);
 
-    // The member could have missed this change before the login.
-    etcdctl.change_password();
-    etcdctl.succeed("--user=root:new put k secret");
-    let received = testkit::in_time("the watch with a local token ends", watch.collect()).await.unwrap().to_bytes();
-    let received = String::from_utf8_lossy(&received);
-    assert!(received.contains("invalid auth token") && !received.contains("events"), "{received}");
+    // The watch outlasts its local token, because the password was right.
+    etcdctl.succeed(&format!("{ROOT} role add unrelated"));
+    etcdctl.succeed(&format!("{ROOT} put k later"));
+    let has_event = |frame: bytes::Bytes| String::from_utf8_lossy(&frame).contains("events");
+    while !has_event(in_time("the event", watch.frame()).await.unwrap().unwrap().into_data().unwrap()) {}
 }
 
 /// The second member stands for the majority: it continues alone, at another peer port.
