@@ -12,7 +12,7 @@ use super::gate::Pending;
 use crate::client::Client;
 use bytes::Bytes;
 use grpc::{Agent, Code, Metadata, Status};
-use node::access::{Access, Freshness};
+use node::access::{Access, Credentials, Freshness};
 use node::{Handle, Unavailable};
 use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use proto::methods::path;
@@ -150,6 +150,19 @@ impl Failover {
         }
     }
 
+    /// Refuses a stream of etcd's client that has the local token of another member, which mistook that client for one
+    /// without other endpoints. It would give the stream up after "invalid auth token", but logs in before it reopens one.
+    pub(super) async fn check_local_token(&self, access: Access<'_>, metadata: &Metadata) -> Result<(), Status> {
+        let Credentials::Token(token) = access.credentials else { return Ok(()) };
+        let new = Attempts::new(token, None, Instant::now());
+        // A client without a password returns with the same token, and must then learn that it is invalid.
+        if metadata.agent == Agent::Quorate || self.refusals.contains(new) || !access.has_unknown_local_token().await {
+            return Ok(());
+        }
+        self.refusals.record(new);
+        Err(repeat_call())
+    }
+
     /// Judges an attempt of a client that retries often. It continues the `earlier` ones.
     async fn judge_repeated(&self, attempt: Attempt<'_>, treatment: Treatment, earlier: Attempts) -> Verdict {
         let (age, gap) = (attempt.arrived - earlier.first, attempt.arrived - earlier.last);
@@ -275,12 +288,6 @@ fn pause(age: Duration, gap: Duration, is_hasty: bool) -> Duration {
 pub(super) fn is_resumed(path: &str, metadata: &Metadata, client: &Client) -> bool {
     let resumes_watch = path == path::WATCH && (metadata.agent != Agent::Quorate || metadata.resumes_watches);
     Retries::of(metadata, client) == Retries::Often && (resumes_watch || path == path::LEASE_KEEP_ALIVE)
-}
-
-/// Whether a stream of etcd's client has the local token of another member, which mistook that client for one without
-/// other endpoints. The client would give the stream up after "invalid auth token", but logs in before it reopens one.
-pub(super) async fn must_log_in_again(access: Access<'_>, metadata: &Metadata) -> bool {
-    metadata.agent != Agent::Quorate && access.has_local_token() && Box::pin(access.has_unknown_local_token()).await
 }
 
 /// Resolves with the status that sends the stream at `path` to another member, when it gains from that.

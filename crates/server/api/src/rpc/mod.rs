@@ -208,8 +208,8 @@ impl Router {
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };
         let moves = failover::is_resumed(path, metadata, &self.client);
-        if moves && failover::must_log_in_again(self.access(metadata), metadata).await {
-            return Err(failover::repeat_call());
+        if moves && self.access(metadata).has_local_token() {
+            Box::pin(self.failover.check_local_token(self.access(metadata), metadata)).await?;
         }
         let mut served = start(self.gate(metadata).for_stream(metadata).with_retries(moves), messages);
         if let Some(log) = &handle.settings().audit {

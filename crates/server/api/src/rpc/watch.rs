@@ -151,6 +151,10 @@ async fn submit(
     };
     match request.request_union {
         Some(RequestUnion::CreateRequest(create)) => {
+            // The check may have caught up with a new password, and with permissions that the old one never had.
+            if substitute.is_some() && login.as_ref().is_some_and(|login| !login.is_current(&access.handle.view())) {
+                return refuse(watching, Refusal::InvalidAuthToken.into());
+            }
             if login.is_none() && !caller.user.is_empty() {
                 match Box::pin(Login::of(access)).await {
                     Ok(first) => *login = first,

@@ -51,6 +51,6 @@ pub(super) async fn until_caught_up(handle: &Handle) {
         if handle.linearizable().await.is_ok() {
             return;
         }
-        sleep(handle.settings().election_timeout).await;
+        sleep(handle.settings().heartbeat_interval).await;
     }
 }

@@ -1,12 +1,12 @@
 //! The disk of a follower hangs.
 
 use super::{Etcdctl, Health, ROOT, create, enable_auth, expect_failover, expect_not_ready, has_watcher, library};
-use super::{logged_in, open_watch, put, refusals, until_started};
+use super::{client_of, logged_in, open_watch, put, refusals, until_started};
 use http_body_util::{BodyExt, Full};
 use proto::etcdserverpb::{LeaseGrantRequest, PutResponse, WatchCreateRequest, WatchResponse};
 use proto::health::health_check_response::ServingStatus;
 use proto::methods::path;
-use proto::status::STALLED;
+use proto::status::{NO_CONNECTION, STALLED};
 use proto::v3electionpb::{LeaderRequest, LeaderResponse};
 use proto::v3lockpb::{LockRequest, LockResponse};
 use std::path::Path;
@@ -111,7 +111,7 @@ async fn a_watch_stays_if_its_password_has_changed() {
     enable_auth(&cluster.members);
     let member = &cluster.members[0];
     let mut old = open_watch(&logged_in(member, "r")).await;
-    Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).change_password();
+    Etcdctl::new(&ours("etcdctl"), &cluster.members[..1]).change_password("root");
     let mut new = open_watch(&logged_in(member, "new")).await;
     disk.hang(&member.data);
     logged_in(&cluster.members[1], "new").put(put("k")).await.unwrap();
@@ -136,7 +136,7 @@ async fn watch_after(cluster: &Cluster, disk: &SlowDisk, last: impl FnOnce(Etcdc
 async fn a_local_token_for_an_old_password_gets_no_later_event() {
     let (cluster, disk) = start().await;
     let change = |healthy: Etcdctl| {
-        healthy.change_password();
+        healthy.change_password("root");
         healthy.succeed("--user=root:new put k secret");
     };
     let mut stream = watch_after(&cluster, &disk, change).await;
@@ -159,7 +159,7 @@ async fn a_watch_stream_outlasts_its_local_token() {
     let second = in_time("the second watch", stream.next()).await.unwrap().unwrap();
     assert!(second.created && !second.canceled, "{second:?}");
 
-    etcdctl.change_password();
+    etcdctl.change_password("root");
     etcdctl.succeed("--user=root:new put k 2");
     assert_eq!(in_time("the event", stream.next()).await.unwrap().unwrap().events.len(), 1);
     stream.create(super::watch("third")).await;
@@ -171,11 +171,48 @@ async fn etcds_client_must_log_in_again_after_the_local_token_of_another_member(
     let (cluster, disk) = start().await;
     let _watch = watch_after(&cluster, &disk, |healthy| drop(healthy.succeed(&format!("{ROOT} put k 1")))).await;
     let token = cluster.members[0].client().authenticate("root", "r").await.unwrap().token;
-    let mut request = tonic::Request::new(create("k"));
-    request.metadata_mut().insert("client-api-version", "3.7".parse().unwrap());
-    request.metadata_mut().insert("token", token.parse().unwrap());
-    let refused = grpc::request::<_, WatchResponse>(&grpc::channel(&cluster.members[1]), path::WATCH, request).await;
-    assert_eq!(refused.unwrap_err().code(), Code::Unavailable);
+    let channel = grpc::channel(&cluster.members[1]);
+    let open = async || {
+        let mut request = tonic::Request::new(futures_util::stream::iter([create("k")]));
+        request.metadata_mut().insert("client-api-version", "3.7".parse().unwrap());
+        request.metadata_mut().insert("token", token.parse().unwrap());
+        grpc::bidi::<_, WatchResponse>(&channel, path::WATCH, request).await?.message().await
+    };
+    assert_eq!(open().await.unwrap_err().message(), NO_CONNECTION);
+    // A client without a password cannot log in, and must not try forever.
+    assert!(open().await.unwrap().unwrap().cancel_reason.ends_with("invalid auth token"));
+}
+
+/// The stream asks for a watch that needs a grant, which the member applies together with a new password.
+#[tokio::test]
+async fn a_local_token_gets_no_permission_that_followed_a_new_password() {
+    let (cluster, disk) = start().await;
+    enable_auth(&cluster.members);
+    let (member, healthy) = (&cluster.members[0], Etcdctl::new(&ours("etcdctl"), &cluster.members[1..]));
+    let as_root = |line: &str| healthy.succeed(&format!("{ROOT} {line}"));
+    for line in ["role add reader", "role grant-permission reader read k", "user grant-role guest reader"] {
+        as_root(line);
+    }
+    let mut health = Health::watch(member).await;
+    logged_in(member, "r").put(put("applied")).await.unwrap();
+    disk.hang(&member.data);
+    as_root("put k 1");
+    health.until(ServingStatus::NotServing).await;
+    let mut stream = open_watch(&client_of(member, "guest", "g")).await;
+    disk.release();
+    assert_eq!(in_time("the event", stream.next()).await.unwrap().unwrap().events.len(), 1);
+    health.until(ServingStatus::Serving).await;
+    logged_in(member, "r").put(put("applied")).await.unwrap();
+
+    disk.hang(&member.data);
+    healthy.change_password("guest");
+    as_root("role grant-permission reader read secret");
+    stream.create(super::watch("secret")).await;
+    // This gives the request time to arrive. On a busy machine, the member may stall first and end the stream.
+    has_watcher(member).await;
+    disk.release();
+    let answer = in_time("the refusal", stream.next()).await;
+    assert!(!matches!(&answer, Ok(Some(response)) if !response.canceled), "{answer:?}");
 }
 
 #[tokio::test]

@@ -31,10 +31,14 @@ fn create(key: &'static str) -> WatchRequest {
     WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch(key))) }
 }
 
-/// A client of `root` at one member, whose watches the member may send away.
 fn logged_in(member: &Member, password: &str) -> Client {
+    client_of(member, "root", password)
+}
+
+/// A client of one member, whose watches the member may send away.
+fn client_of(member: &Member, user: &str, password: &str) -> Client {
     let mut config = client::Config::to([member.endpoint()]);
-    config.credentials = Some(client::Credentials::User { name: "root".into(), password: password.into() });
+    config.credentials = Some(client::Credentials::User { name: user.into(), password: password.into() });
     Client::new(config).unwrap().with_resumed_watches()
 }
 
@@ -92,8 +96,8 @@ impl Etcdctl {
         assert!(output.contains(text), "{line}: expected {text:?} in {output}");
     }
 
-    fn change_password(&self) {
-        command::succeed(&mut self.command(&format!("{ROOT} user passwd root --interactive=false")), b"new\n");
+    fn change_password(&self, user: &str) {
+        command::succeed(&mut self.command(&format!("{ROOT} user passwd {user} --interactive=false")), b"new\n");
     }
 
     fn spawn(&self, line: &str) -> Running {
