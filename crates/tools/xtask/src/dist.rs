@@ -40,6 +40,8 @@ pub fn run(architecture: Option<Architecture>) -> Result<()> {
     check_glibc()?;
     let target = format!("{}-unknown-linux-gnu", architecture.processor());
     let directory = build_static(architecture, &target)?;
+    let bytes = std::fs::metadata(directory.join("etcd")).context("the build has made no program")?.len();
+    println!("The program has {bytes} bytes.");
     let mut packager = Command::new(build::programs(&["packager"])?.join("packager"));
     packager.args(["--target", &target, "--build"]).arg(directory).arg("--output").arg(shell::target().join("dist"));
     packager.env("PATH", tools::path_with(tools::CARGO_DEB)?).current_dir(shell::root());

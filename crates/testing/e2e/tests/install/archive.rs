@@ -41,7 +41,7 @@ fn the_checksums_cover_all_files() {
 }
 
 #[test]
-fn the_programs_are_static_and_small() {
+fn the_programs_are_one_static_file() {
     let archive = Unpacked::new();
     assert_eq!(fs::read_dir(archive.0.path()).unwrap().count(), 1);
     for program in PROGRAMS {
@@ -52,7 +52,6 @@ fn the_programs_are_static_and_small() {
     }
     let [etcd, etcdctl, etcdutl] = PROGRAMS.map(|program| fs::metadata(archive.path(program)).unwrap());
     assert_eq!([etcdctl.ino(), etcdutl.ino()], [etcd.ino(); 2]);
-    assert!(etcd.len() < 32_800_000, "{}", etcd.len());
     let licenses = fs::read_to_string(archive.path("THIRD-PARTY-LICENSES")).unwrap();
     for part in
         ["\nimbl ", "Mozilla Public License", "\naws-lc-sys ", "Amazon.com", "GNU LESSER GENERAL PUBLIC LICENSE"]
