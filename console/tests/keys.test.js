@@ -128,7 +128,7 @@ test("Kubernetes objects show their kind, namespace and name", async (t) => {
 
 /** A value that a real API server has stored, with a text replaced by one of the same length. @param {string} name */
 function stored(name, old = "", replacement = "") {
-  const value = readFileSync(new URL(`../../crates/common/k8s/testdata/${name}.pb`, import.meta.url), "latin1");
+  const value = readFileSync(new URL(`../../crates/base/k8s/testdata/${name}.pb`, import.meta.url), "latin1");
   return Buffer.from(value.replaceAll(old, replacement), "latin1");
 }
 

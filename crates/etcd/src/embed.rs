@@ -6,13 +6,13 @@
 //! A panic in a connection ends only that connection. Any other panic, or a disk fault, stops the member but not the
 //! process: see [`Embedded::failure`].
 
-use crate::Failure;
-use crate::StartError;
-use crate::flags;
-use crate::server::Server;
-use crate::server::host::Host;
-use config::Config;
+use crate::{Config, Failure, Server, StartError};
+use disk::OsDisk;
+use futures_util::future::BoxFuture;
+use node::Running;
+use quorate::program::{self, Host};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use syntax::Url;
 
 /// A member that runs until it is dropped. All acknowledged writes are durable after that. The drop does not wait for
@@ -45,10 +45,31 @@ fn start(mut config: Config) -> Result<Server, StartError> {
     config.listen_client_http_urls.clear();
     config.listen_peer_urls.clear();
     config.listen_metrics_urls.clear();
-    config.security = flags::parse([""; 0])?.0.security;
+    config.security = program::parse_flags([""; 0])?.0.security;
     config.discovery = None;
     config.initial_election_tick_advance = true;
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     let runtime = runtime.map_err(|error| StartError::system("start the async runtime", error))?;
-    runtime.block_on(Server::start_in(config, Host { is_passive: true, ..Host::default() }))
+    runtime.block_on(Server::start_in(config, Arc::new(Passive)))
+}
+
+/// A fuzzer's requests may remove the member or make a connection panic, and only they may change keys.
+struct Passive;
+
+impl Host for Passive {
+    fn shows_process(&self) -> bool {
+        true
+    }
+
+    fn begin(&self, _config: &Config) {
+        os::threads::ignore_connection_panics();
+    }
+
+    fn limit_connections(&self) {}
+
+    fn start_upkeep(&self, _config: &Config, _running: &Running, _disk: &OsDisk) {}
+
+    fn removed(&self, _running: &Running, _disk: &OsDisk) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
 }

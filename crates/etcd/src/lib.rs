@@ -1,49 +1,22 @@
-//! A member of an etcd cluster as a library, and the program `etcd`.
+//! The program `etcd`, and the first name of the library [`quorate`].
 //!
-//! [`Server`] runs a member in this process, and [`LocalCluster`] several of them for a test. [`serve`] adds what the
-//! program needs: signals, limits and the exit code.
-//!
-//! ```no_run
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let server = etcd::Server::start(etcd::parse_flags(["--data-dir=data"])?).await?;
-//! server.ready().await?;
-//! println!("serving {:?}", server.client_urls());
-//! server.shutdown().await?;
-//! # Ok(())
-//! # }
-//! ```
+//! New programs that embed a member should depend on `quorate`, which has no command lines. This crate adds what a whole
+//! process needs: [`serve`] has the signals, the limits and the exit code.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-mod bind;
-mod boot;
+mod archiver;
 pub mod embed;
-mod error;
 mod exit;
-mod failure;
-mod flags;
 mod limits;
-mod local_cluster;
-mod notify;
-mod options;
 pub mod playground;
 pub mod proxies;
-mod secure;
-mod seed;
 pub mod serve;
-mod server;
-mod setup;
 mod signals;
 
-pub use config::Config;
-pub use error::{DataPart, StartError, TlsError};
-pub use failure::Failure;
-pub use flags::parse_flags;
-pub use local_cluster::LocalCluster;
-pub use member::Fault;
-pub use server::Server;
 #[doc(hidden)]
-pub use server::archiver::exit_with_member;
+pub use archiver::exit_with_member;
+pub use quorate::{Config, DataPart, Failure, Fault, LocalCluster, Server, StartError, TlsError, parse_flags};
 
 /// Compiles the code in the guide.
 #[cfg(doctest)]

@@ -1,13 +1,15 @@
 //! The process around a [`Server`]: its limits, signals, service manager and exit code.
 
 use crate::exit::exit_by_signal;
-use crate::server::host::{Event, Host};
-use crate::server::{Server, lifecycle_log};
 use crate::signals::Signals;
-use crate::{Failure, StartError, limits, notify};
+use crate::{Failure, Server, StartError, archiver, limits};
 use config::Config;
+use futures_util::future::BoxFuture;
 use net::descriptors;
+use node::Handle;
+use quorate::program::{self, Archiver, Host, notify};
 use std::error::Error;
+use std::path::PathBuf;
 use std::sync::Arc;
 use telemetry::logging;
 use tokio::signal::unix::SignalKind;
@@ -46,7 +48,7 @@ pub fn main(config: &Config, commit: &str) -> i32 {
     traces::stop();
     match ended {
         Ok(signal) => {
-            lifecycle_log::closing(config, "closed etcd server");
+            program::log_closing(config, "closed etcd server");
             signal.map_or(0, exit_by_signal)
         }
         // As in etcd, a removal is not a failure, so a service manager does not start the member again.
@@ -89,25 +91,59 @@ pub(crate) fn exit_on_panic() {
     }));
 }
 
+/// The host of a member that has the process to itself.
+struct Program {
+    commit: String,
+    data_dir: PathBuf,
+    enable_graceful_shutdown: Box<dyn Fn() + Send + Sync>,
+}
+
+impl Host for Program {
+    fn commit(&self) -> &str {
+        &self.commit
+    }
+
+    fn shows_process(&self) -> bool {
+        true
+    }
+
+    /// etcd advertises port 0 as it is given.
+    fn fills_in_ports(&self) -> bool {
+        false
+    }
+
+    /// [`main`] has applied the flags that configure the process, so none is reported as ignored.
+    fn begin(&self, _config: &Config) {}
+
+    fn opened(&self) {
+        (self.enable_graceful_shutdown)();
+    }
+
+    fn start_archiver(&self, config: &Config, handle: &Handle, ready: BoxFuture<'static, ()>) -> Option<Archiver> {
+        archiver::start(config, handle, ready)
+    }
+
+    fn ready(&self) {
+        notify::ready();
+    }
+
+    /// Exits at once. A shutdown would wait for other threads, which may hang on the same disk.
+    fn halted(&self, failure: Option<&Failure>) {
+        let Some(failure) = failure else { std::process::exit(exit_by_signal(SignalKind::terminate())) };
+        logging::plain(&format!("etcd: data directory {}: {failure}", self.data_dir.display()));
+        logging::flush();
+        std::process::exit(2);
+    }
+}
+
 async fn run_member(config: &Config, commit: &str) -> Result<Option<SignalKind>, Box<dyn Error>> {
     let mut signals = Signals::listen()?;
-    let enable_graceful_shutdown = signals.graceful_shutdown_switch();
-    let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    let on_event = Arc::new(move |event: Event<'_>| match event {
-        Event::Opened => enable_graceful_shutdown(),
-        Event::Ready => notify::ready(),
-        // A shutdown would wait for other threads, which may hang on the same disk.
-        Event::Halted(Some(failure)) => {
-            logging::plain(&format!("etcd: data directory {}: {failure}", data_dir.display()));
-            logging::flush();
-            std::process::exit(2);
-        }
-        Event::Halted(None) => std::process::exit(exit_by_signal(SignalKind::terminate())),
+    let host = Arc::new(Program {
+        commit: commit.to_owned(),
+        data_dir: std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone()),
+        enable_graceful_shutdown: Box::new(signals.graceful_shutdown_switch()),
     });
-    let start = || {
-        let host = Host { commit: commit.to_owned(), is_program: true, is_passive: false, on_event: on_event.clone() };
-        Server::start_in(config.clone(), host)
-    };
+    let start = || Server::start_in(config.clone(), host.clone());
     let (mut server, mut restarts) = (start().await?, 0);
     let ended = loop {
         tokio::select! {

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-const SOURCE: &str = "../../../console/src";
+/// A link to `console/src` of the repository. `cargo package` copies the files behind it.
+const SOURCE: &str = "console";
 
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed={SOURCE}");

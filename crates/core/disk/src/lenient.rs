@@ -1,8 +1,8 @@
 //! Reads a file with bad sectors as one with damaged bytes. Only a reader that verifies checksums may use this.
 
+use locks::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::{DiskFile, is_unreadable};
 
@@ -30,7 +30,7 @@ impl<F: DiskFile> LenientFile<F> {
     }
 
     fn bad(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.bad.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bad.lock()
     }
 
     /// Returns `None` if the range has an unreadable block.

@@ -10,21 +10,22 @@ mod changes;
 mod directory;
 mod syncs;
 
+use locks::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, RwLock};
 
 use rustix::fs::{AtFlags, OFlags};
 
 use crate::error_path::named;
 use crate::{Disk, DiskFile, OpenMode, check_path, parent};
 use background::Background;
-use changes::{KnownFiles, Sampled, directory_change, lock};
+use changes::{KnownFiles, Sampled, directory_change};
 use directory::{At, not_synced};
 use syncs::Syncs;
 
@@ -113,7 +114,7 @@ impl OsDisk {
 
     /// Maps the subdirectory `dir` to the path `place`, also in the clones of this disk. Holds it if it exists.
     pub fn with_directory(self, dir: &str, place: PathBuf) -> OsDisk {
-        lock(&self.places).insert(dir.to_owned(), At::path(&place));
+        self.places.lock().insert(dir.to_owned(), At::path(&place));
         // The first use of the directory reports any error.
         let _ = self.hold(dir);
         self
@@ -123,7 +124,7 @@ impl OsDisk {
     pub fn hold(&self, dir: &str) -> io::Result<()> {
         let at = self.locate(dir, true)?;
         let base = Some(at.directory().map_err(self.with_path(dir))?);
-        lock(&self.places).insert(dir.to_owned(), At { base, base_path: at.shown(), below: PathBuf::new() });
+        self.places.lock().insert(dir.to_owned(), At { base, base_path: at.shown(), below: PathBuf::new() });
         Ok(())
     }
 
@@ -186,7 +187,7 @@ impl OsDisk {
     /// Resolves a path relative to the nearest directory above it that is held or mapped.
     fn locate(&self, path: &str, root_allowed: bool) -> io::Result<At> {
         check_path(path, root_allowed)?;
-        let places = lock(&self.places);
+        let places = self.places.lock();
         let mut dir = path;
         // The root is always present.
         while !places.contains_key(dir) {
@@ -263,7 +264,7 @@ impl Disk for OsDisk {
         if writes {
             self.frozen.check().map_err(self.with_path(path))?;
         }
-        let stable_names = if writes { None } else { self.names.try_write().ok() };
+        let stable_names = if writes { None } else { self.names.try_write() };
         let file = self.background.open(|| open_file(&at, mode)).map_err(self.with_path(path))?;
         let open = Arc::new(Sampled::new(file));
         if writes || stable_names.is_some() {

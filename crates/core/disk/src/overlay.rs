@@ -4,9 +4,10 @@
 //! open it through an [`Overlay`]: they see the repaired log, and the files stay unchanged. The files may be evidence
 //! of a fault, or be on a read-only file system.
 
+use locks::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::{Disk, DiskFile, OpenMode, OsDisk, parent};
 
@@ -60,11 +61,11 @@ impl<D: Disk> Overlay<D> {
     }
 
     fn files(&self) -> MutexGuard<'_, Files<D::File>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files.lock()
     }
 
     fn dirs(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.dirs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.dirs.lock()
     }
 }
 
@@ -149,7 +150,7 @@ impl<D: Disk> Disk for Overlay<D> {
 
 impl<F: DiskFile> OverlayFile<F> {
     fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.0.changes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.changes.lock()
     }
 
     fn read(&self, changes: &Changes, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {

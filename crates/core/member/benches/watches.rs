@@ -1,4 +1,4 @@
-//! Measures how long Hub takes to find that a put matches none of many prefix watches: `cargo bench -p member`.
+//! Measures how long Hub takes to find that a put matches none of many prefix watches: `cargo bench -p quorate-member`.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! The cost of applying a put and of reading one key, on a real disk, without consensus or network.
 //!
-//! `cargo bench -p store --bench apply [keys]`
+//! `cargo bench -p quorate-store --bench apply [keys]`
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock and removes its files")]
 

@@ -1,4 +1,4 @@
-//! Compares the key index with a plain `BTreeMap` (which has no views): `cargo bench -p store --bench keys`.
+//! Compares the key index with a plain `BTreeMap` (which has no views): `cargo bench -p quorate-store --bench keys`.
 //!
 //! There are two kinds of keys, 45 bytes each: Kubernetes-style paths, and incompressible random bytes. Every hundred
 //! operations a view is taken and the previous one is dropped.

@@ -4,8 +4,9 @@
 //! for each key that has changed since. History does not change, so the count of a page is that of the previous page,
 //! minus the keys between their starts. In a descending list, the end moves instead of the start.
 
+use locks::{Mutex, MutexGuard};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::keys::{KeyRange, Keys};
 
@@ -77,7 +78,7 @@ impl Counts {
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Counted>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -20,9 +20,10 @@ mod crc;
 mod revision;
 mod rows;
 
+use locks::{Mutex, MutexGuard};
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 
 use disk::Disk;
 
@@ -80,11 +81,7 @@ impl<D: Disk> CompactionHash<D> {
 
     /// `None` if another thread holds the lock.
     fn try_lock(&self) -> Option<MutexGuard<'_, Progress<D>>> {
-        match self.progress.try_lock() {
-            Ok(progress) => Some(progress),
-            Err(TryLockError::Poisoned(progress)) => Some(progress.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.progress.try_lock()
     }
 
     fn is_pinned(&self) -> bool {
@@ -93,7 +90,7 @@ impl<D: Disk> CompactionHash<D> {
 
     /// Finishes the hash. `None` if it was aborted.
     fn hash(&self) -> Result<Option<HashKv>, Fault> {
-        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progress = self.progress.lock();
         while !self.step(&mut progress, u64::MAX)? {}
         let Progress::Hash(hash) = *progress else { return Ok(None) };
         Ok(Some(HashKv { hash, compact_revision: self.before, hash_revision: self.revision }))

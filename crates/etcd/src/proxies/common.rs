@@ -1,8 +1,8 @@
 //! The flags that both proxies have: where they listen, and their endpoints.
 
-use crate::bind;
 use clap::ArgMatches;
 use etcdctl::commands::{Flag, Kind};
+use quorate::program::bind;
 use srv::Endpoint;
 use std::net::SocketAddr;
 use syntax::Url;

@@ -1,11 +1,11 @@
 //! `etcd gateway start`
 
 use super::common::{self, DISCOVERY_SRV, DISCOVERY_SRV_NAME, ENDPOINTS, INSECURE_DISCOVERY, LISTEN_ADDR};
-use crate::notify;
 use crate::signals::Signals;
 use clap::ArgMatches;
 use etcdctl::commands::{CommandSpec, Flag, Kind};
 use proxy::tcp::{self, Target};
+use quorate::program::notify;
 use std::time::Duration;
 use syntax::Url;
 use tokio::signal::unix::SignalKind;

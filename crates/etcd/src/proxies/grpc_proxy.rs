@@ -2,8 +2,6 @@
 
 use super::common::{self, DISCOVERY_SRV, DISCOVERY_SRV_NAME, ENDPOINTS, INSECURE_DISCOVERY, LISTEN_ADDR};
 use super::security;
-use crate::bind;
-use crate::notify;
 use crate::signals::Signals;
 use clap::ArgMatches;
 use client::{Client, Config};
@@ -11,6 +9,8 @@ use etcdctl::commands::{CommandSpec, Flag, Kind};
 use grpc::Limits;
 use net::{Edge, Endpoint, TlsAcceptor, TlsMode, descriptors, shutdown_signal};
 use proxy::{Profiles, Proxy, Registration, Settings};
+use quorate::program::bind;
+use quorate::program::notify;
 use socket::Listener;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! TLS of the gRPC proxy: to its clients, and to the members.
 
 use super::common;
-use crate::secure::{HTTP, HTTP1, pair};
 use clap::ArgMatches;
 use etcdctl::commands::{Flag, Kind};
 use net::TlsAcceptor;
+use quorate::program::{HTTP, HTTP1, pair};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tls::{Handshakes, Pair, Protocol, Server, ServerSettings, Trust, Version};

@@ -1,9 +1,10 @@
 //! The client at the other end of a connection.
 
 use fair::Flow;
+use locks::Mutex;
 use node::Handle;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]
@@ -48,13 +49,13 @@ impl Client {
 
     /// The flow of a permitted call of `user`. Sets [`Client::last_user`].
     pub(crate) fn identified_as(&self, user: &str) -> Flow {
-        let mut last = self.last_user.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last_user.lock();
         *last = (!user.is_empty()).then(|| last.as_ref().unwrap_or(&self.flow).with_user(user));
         last.as_ref().unwrap_or(&self.flow).clone()
     }
 
     /// The flow of its latest permitted call.
     pub(crate) fn last_flow(&self) -> Flow {
-        self.last_user.lock().unwrap_or_else(PoisonError::into_inner).as_ref().unwrap_or(&self.flow).clone()
+        self.last_user.lock().as_ref().unwrap_or(&self.flow).clone()
     }
 }

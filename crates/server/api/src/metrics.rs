@@ -1,9 +1,10 @@
 //! The metrics of clients' requests, and the page `/metrics`.
 
+use locks::{Mutex, RwLock};
 use node::Handle;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 use telemetry::metrics::{Histogram, REGISTRY};
 
@@ -92,11 +93,10 @@ impl Table {
 
     /// Whether this version gets its own label. Only the first [`API_VERSIONS_MAX`] versions do.
     fn has_api_version_label(&self, version: &str) -> bool {
-        let not_poisoned = "the lock is not poisoned";
-        if self.api_versions.read().expect(not_poisoned).contains(version) {
+        if self.api_versions.read().contains(version) {
             return true;
         }
-        let mut versions = self.api_versions.write().expect(not_poisoned);
+        let mut versions = self.api_versions.write();
         versions.len() < API_VERSIONS_MAX && (versions.insert(version.to_owned()) || versions.contains(version))
     }
 }
@@ -112,7 +112,7 @@ pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)
 
 /// Renders all metrics as text, with the current state of the member.
 pub(crate) fn render(handle: &Handle) -> Vec<u8> {
-    let _guard = TABLE.scrape_lock.lock().unwrap_or_else(PoisonError::into_inner);
+    let _guard = TABLE.scrape_lock.lock();
     handle.refresh_metrics();
     telemetry::metrics::render(telemetry::calls::latencies())
 }

@@ -3,7 +3,7 @@
 //! The member's users may be out of date. A token is therefore valid only at this member, and only until it applies a
 //! change of users or roles.
 
-use std::sync::{Mutex, PoisonError};
+use locks::Mutex;
 use std::time::{Duration, Instant};
 
 use store::auth::{AuthChange, Caller};
@@ -28,7 +28,7 @@ struct Logins {
 
 impl LocalTokens {
     pub fn issue(&self, user: &str, auth_revision: u64, now: Instant) -> String {
-        let mut logins = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logins = self.0.lock();
         logins.take_if(|logins| logins.auth_revision != auth_revision);
         let logins =
             logins.get_or_insert(Logins { auth_revision, start: now, count: 0, table: simple::Table::new(TTL) });
@@ -40,7 +40,7 @@ impl LocalTokens {
     }
 
     pub fn resolve(&self, token: &str, auth_revision: u64, now: Instant) -> Option<Caller> {
-        let logins = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let logins = self.0.lock();
         let logins = logins.as_ref().filter(|logins| logins.auth_revision == auth_revision)?;
         let user = logins.table.resolve(token.strip_prefix(PREFIX)?, now - logins.start)?;
         Some(Caller { user: user.to_owned(), revision: auth_revision })

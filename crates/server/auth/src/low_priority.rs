@@ -42,7 +42,7 @@ fn start() -> SyncSender<Weak<Job>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Mutex;
+    use locks::Mutex;
     use std::thread;
 
     #[test]

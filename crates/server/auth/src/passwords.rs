@@ -3,9 +3,10 @@
 //! The threads limit the rate of guesses, and the answers to repeated wrong passwords are delayed. Failures never
 //! cause a correct password to be refused, so a guesser cannot lock a user out.
 
+use locks::Mutex;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::Digest;
@@ -85,7 +86,7 @@ impl Passwords {
     /// Whether [`Passwords::verify_and_remember`] has accepted this password for this `hash` and source.
     pub fn recalls(&self, flow: &Flow, user: &str, password: &str, hash: &[u8]) -> bool {
         let digest = remembered::digest(password, hash);
-        lock(&self.remembered).recalls(self.key(flow, user), &digest)
+        self.remembered.lock().recalls(self.key(flow, user), &digest)
     }
 
     /// Like [`Passwords::verify`], and remembers a password that matches.
@@ -114,17 +115,17 @@ impl Passwords {
         let (password, hash) = (Password::new(password), self.hash_to_check(user, hash.as_deref()));
         let key = self.key(flow, user);
         // The user is not proven yet, so the group is the source. Its guesses are queued apart from its other logins.
-        let flow = &flow.in_group((flow.source(), lock(&self.failures).is_guessing(key, Instant::now())));
+        let flow = &flow.in_group((flow.source(), self.failures.lock().is_guessing(key, Instant::now())));
         let (failures, remembered) = (self.failures.clone(), self.remembered.clone());
         let work = move || {
             // Another request of the client may have been verified while this one was queued.
-            let matches = digest.is_some_and(|digest| lock(&remembered).recalls(key, &digest))
+            let matches = digest.is_some_and(|digest| remembered.lock().recalls(key, &digest))
                 || low_priority::run(timeout(hash.cost), move || hash.matches(&password));
             if let Some(digest) = digest.filter(|_| matches) {
-                lock(&remembered).remember(key, digest);
+                remembered.lock().remember(key, digest);
             }
             // The failure counts even if the client no longer waits.
-            (matches, if matches { Duration::ZERO } else { lock(&failures).record(key, Instant::now()) })
+            (matches, if matches { Duration::ZERO } else { failures.lock().record(key, Instant::now()) })
         };
         let (matches, delay) = self.pool.run(flow, work).await?;
         if !delay.is_zero() {
@@ -140,7 +141,7 @@ impl Passwords {
     fn hash_to_check(&self, user: &str, stored: Option<&[u8]>) -> PasswordHash {
         match stored.and_then(PasswordHash::parse) {
             Some(hash) if hash.cost <= self.cost.max(CHECKED_COST_MAX) => return hash,
-            Some(hash) if lock(&self.warnings).due(user, Instant::now()).is_some() => tracing::warn!(
+            Some(hash) if self.warnings.lock().due(user, Instant::now()).is_some() => tracing::warn!(
                 "user-name" = user,
                 cost = hash.cost,
                 "the cost of a password hash is too high to check; set a new password or raise --bcrypt-cost"
@@ -160,10 +161,6 @@ impl fmt::Debug for Passwords {
 /// How long a hash may take at the lowest priority.
 fn timeout(cost: u32) -> Duration {
     ROUND_TIMEOUT * (1 << cost)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -211,7 +208,7 @@ mod tests {
             );
         }
         assert_eq!(passwords.verify(&Flow::default(), "ann", "secret".into(), Some(hash)).await, Ok(true));
-        assert!(lock(&passwords.failures).is_guessing(passwords.key(&Flow::default(), "ann"), start));
+        assert!(passwords.failures.lock().is_guessing(passwords.key(&Flow::default(), "ann"), start));
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! Threads for expensive computations. They start when they are needed, and exit when the pool is dropped.
 
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use locks::Mutex;
+use std::sync::{Arc, mpsc};
 use std::thread;
 
 use fair::{Flow, Limits, Scheduler};
@@ -53,10 +54,10 @@ impl Pool {
 
     /// Starts a thread if there are fewer threads than jobs.
     fn grow(&self) -> Result<(), Error> {
-        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut threads = self.threads.lock();
         if *threads < self.threads_max.min(self.scheduler.used()) {
             let admitted = self.admitted.clone();
-            let jobs = std::iter::from_fn(move || admitted.lock().ok()?.recv().ok());
+            let jobs = std::iter::from_fn(move || admitted.lock().recv().ok());
             match os::threads::spawn(self.name, move || jobs.for_each(|job| job())) {
                 Ok(()) => *threads += 1,
                 Err(_) if *threads > 0 => {}
@@ -80,10 +81,10 @@ mod tests {
         for _ in 0..10 {
             assert_eq!(pool.run(&flow, thread::current).await.unwrap().name(), Some("test"));
         }
-        assert_eq!(*pool.threads.lock().unwrap(), 1);
+        assert_eq!(*pool.threads.lock(), 1);
         static TOGETHER: Barrier = Barrier::new(3);
         try_join_all((0..9).map(|_| pool.run(&flow, || TOGETHER.wait()))).await.unwrap();
-        assert_eq!(*pool.threads.lock().unwrap(), 3);
+        assert_eq!(*pool.threads.lock(), 3);
     }
 
     #[test]

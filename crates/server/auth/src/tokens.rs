@@ -1,7 +1,7 @@
 //! Issues and resolves tokens of the configured kind. This file reads the clocks for all kinds.
 
+use locks::RwLock;
 use std::fmt;
-use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use fair::{Backlog, Flow};
@@ -53,14 +53,14 @@ impl Tokens {
     pub fn apply(&self, changes: &[AuthChange]) {
         let Provider::Simple { table, start } = &self.provider else { return };
         for change in changes {
-            table.write().unwrap_or_else(PoisonError::into_inner).apply(change, start.elapsed());
+            table.write().apply(change, start.elapsed());
         }
     }
 
     /// Revokes all simple tokens. An installed snapshot may replace entries that revoked some of them.
     pub fn clear(&self) {
         if let Provider::Simple { table, .. } = &self.provider {
-            table.write().unwrap_or_else(PoisonError::into_inner).clear();
+            table.write().clear();
         }
     }
 
@@ -112,7 +112,7 @@ impl Tokens {
         match &self.provider {
             _ if Tokens::is_local(token) => self.local.resolve(token, auth_revision, Instant::now()),
             Provider::Simple { table, start } => {
-                let table = table.read().unwrap_or_else(PoisonError::into_inner);
+                let table = table.read();
                 Some(Caller { user: table.resolve(token, start.elapsed())?.to_owned(), revision: auth_revision })
             }
             Provider::Jwt(jwt) => jwt.resolve(flow, token, unix_time()).await,

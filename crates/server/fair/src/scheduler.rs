@@ -10,11 +10,12 @@ use crate::flow::Flow;
 use crate::metrics::Delays;
 use crate::queue::{FairQueue, Lane, Ticket};
 use foldhash::HashMap;
+use locks::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -259,7 +260,7 @@ impl Scheduler {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

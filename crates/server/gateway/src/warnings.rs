@@ -2,8 +2,9 @@
 
 use http::Response;
 use http::header::{HeaderValue, WARNING};
+use locks::Mutex;
 use net::page::Body;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// The maximum number of warnings about one call.
 pub(crate) const WARNINGS_MAX: usize = 4;
@@ -27,7 +28,7 @@ impl Warnings {
     /// Logs a warning in printable ASCII, and keeps it for the response.
     pub fn add(&self, text: String) {
         (self.log)(self.path, &text);
-        let mut texts = self.texts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut texts = self.texts.lock();
         if texts.len() < WARNINGS_MAX {
             texts.push(text);
         }
@@ -35,7 +36,7 @@ impl Warnings {
 
     /// Adds a `Warning` header for each warning so far (RFC 7234, section 5.5).
     pub fn add_headers(&self, response: &mut Response<Body>) {
-        for text in self.texts.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for text in self.texts.lock().iter() {
             if let Ok(value) = HeaderValue::from_str(&format!("299 - {text:?}")) {
                 response.headers_mut().append(WARNING, value);
             }

@@ -1,9 +1,10 @@
 //! One HTTP/2 connection and all its calls, as one task.
 
+use locks::Mutex;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 use super::exchange::exchange;
 use super::executor::Executor;
 use super::request_memory::RETRY_INTERVAL;
-use super::shared::{Shared, Stream, lock};
+use super::shared::{Shared, Stream};
 use super::socket::Socket;
 use super::{Limits, Service};
 
@@ -81,7 +82,7 @@ pub async fn serve_connection<I, S>(
         () = &mut watchdog => return,
     };
     if is_stopping {
-        lock(&shared).http2.shut_down();
+        shared.lock().http2.shut_down();
         // Calls that are still running after the timeout are dropped with the connection.
         if timeout(limits.stop_timeout, poll_fn(|context| connection.poll(context))).await.is_err() {
             return;
@@ -90,7 +91,7 @@ pub async fn serve_connection<I, S>(
     drop(connection);
     // The final frames, such as a GOAWAY, may not reach a client that is gone or does not read.
     let closed = poll_fn(|context| {
-        while ready!(socket.poll_write(context, &mut lock(&shared).http2))? {}
+        while ready!(socket.poll_write(context, &mut shared.lock().http2))? {}
         socket.poll_shutdown(context)
     });
     let _closed = timeout(limits.stop_timeout, closed).await;
@@ -102,14 +103,14 @@ pub async fn serve_connection<I, S>(
 /// It needs no waker for the input, because its task polls it after each poll of the connection.
 async fn watchdog(shared: &Mutex<Shared>, limits: &Limits) {
     let ready_if = |holds: bool| if holds { Poll::Ready(()) } else { Poll::Pending };
-    let last_input = || lock(shared).last_input;
-    let established = poll_fn(|_| ready_if(lock(shared).http2.is_established()));
+    let last_input = || shared.lock().last_input;
+    let established = poll_fn(|_| ready_if(shared.lock().http2.is_established()));
     let mut outcome = timeout(limits.handshake_timeout, established).await;
     while outcome.is_ok() {
         let since = last_input();
         sleep(limits.keepalive_interval.saturating_sub(since.elapsed())).await;
         if last_input() == since {
-            lock(shared).ping();
+            shared.lock().ping();
             outcome = timeout(limits.keepalive_timeout, poll_fn(|_| ready_if(last_input() != since))).await;
         }
     }
@@ -144,13 +145,13 @@ where
         let is_inline = is_polling_inline();
         // Many other calls may be ready too, and may have much work to do.
         let rounds = if is_inline && self.calls.count() > INLINE_CALLS_MAX { 0 } else { ROUNDS_MAX };
-        lock(self.shared).task = None;
+        self.shared.lock().task = None;
         for _ in 0..rounds {
             if !is_inline {
                 self.read(context)?;
             }
             self.run_calls(!is_inline);
-            let mut shared = lock(self.shared);
+            let mut shared = self.shared.lock();
             let written = self.socket.poll_write(context, &mut shared.http2)?;
             if written != Poll::Ready(false) {
                 self.unanswered = None;
@@ -181,7 +182,7 @@ where
     /// Passes the input to the streams. Creates the calls of new streams, and drops those of streams that are reset.
     fn read(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         let (mut total, mut cancelled) = (0, Vec::new());
-        let mut shared = lock(self.shared);
+        let mut shared = self.shared.lock();
         self.is_read_pending = false;
         shared.http2.pause_after(ROUND_HEAD_BYTES);
         while !shared.http2.is_paused()
@@ -234,14 +235,14 @@ where
     fn run_calls(&mut self, may_start: bool) {
         self.calls.collect_woken();
         while has_budget_remaining() {
-            let can_start = may_start && self.calls.has_new() && self.accepts_calls(&lock(self.shared));
+            let can_start = may_start && self.calls.has_new() && self.accepts_calls(&self.shared.lock());
             let next = [self.calls.next_woken(), if can_start { self.calls.next_new() } else { None }];
             if next == [None, None] {
                 return;
             }
             for stream in next.into_iter().flatten() {
                 if self.calls.poll(stream) {
-                    lock(self.shared).close(stream);
+                    self.shared.lock().close(stream);
                 }
                 turn::spend(0);
             }
@@ -267,8 +268,9 @@ where
 
 impl<I, B, F> Drop for Connection<'_, I, B, F> {
     fn drop(&mut self) {
-        if let Ok(mut shared) = self.shared.lock() {
-            shared.close_all();
+        // A second panic, in this destructor, would abort the process.
+        if !self.shared.has_panicked() {
+            self.shared.lock().close_all();
         }
     }
 }

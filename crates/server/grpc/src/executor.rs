@@ -2,10 +2,11 @@
 //!
 //! Unlike `FuturesUnordered`, it can cancel a call by its stream id, and it reuses the memory of finished calls.
 
+use locks::Mutex;
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
 
 use foldhash::HashMap;
@@ -19,10 +20,6 @@ const SPARE_MAX: usize = 128;
 struct Woken {
     streams: VecDeque<StreamId>,
     task: Option<Waker>,
-}
-
-fn lock(woken: &Mutex<Woken>) -> MutexGuard<'_, Woken> {
-    woken.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The waker of a call. A clone that outlives its call causes a spurious poll of a later one.
@@ -42,7 +39,7 @@ impl Wake for CallWaker {
         if self.is_queued.swap(true, Ordering::AcqRel) {
             return;
         }
-        let mut woken = lock(&self.woken);
+        let mut woken = self.woken.lock();
         woken.streams.push_back(self.stream.load(Ordering::Relaxed));
         let task = woken.task.take();
         drop(woken);
@@ -128,7 +125,7 @@ impl<F: Future<Output = ()>> Executor<F> {
     /// Makes the calls that were woken so far available to [`Executor::next_woken`]. Until [`Executor::park`], further
     /// wake-ups do not reach the connection's task.
     pub fn collect_woken(&mut self) {
-        let mut woken = lock(&self.woken);
+        let mut woken = self.woken.lock();
         woken.task = None;
         self.due.append(&mut woken.streams);
     }
@@ -152,7 +149,7 @@ impl<F: Future<Output = ()>> Executor<F> {
 
     /// Arranges for the next woken call to wake `task`. Returns false if one is woken already.
     pub fn park(&mut self, task: &Waker) -> bool {
-        let mut woken = lock(&self.woken);
+        let mut woken = self.woken.lock();
         let is_idle = self.due.is_empty() && woken.streams.is_empty();
         woken.task = is_idle.then(|| task.clone());
         is_idle

@@ -1,8 +1,9 @@
 //! The state that a connection shares with its calls: HTTP/2, and the unread input of each stream.
 
+use locks::Mutex;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
@@ -304,12 +305,6 @@ impl Drop for Shared {
     }
 }
 
-/// Locks the state of a connection. Only a call that has passed its stream to another task causes contention.
-pub fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    // Destructors take this lock, and a second panic would abort the process.
-    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}
-
 /// The handle of a call to its stream.
 #[derive(Clone)]
 pub struct Stream {
@@ -324,7 +319,7 @@ impl Stream {
 
     /// Runs `work`, and ensures that the connection's task sends the output that it may have caused.
     pub fn with<R>(&self, work: impl FnOnce(&mut Shared, StreamId) -> R) -> R {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         let result = work(&mut shared, self.id);
         shared.count_unsent();
         shared.wake_task();

@@ -3,9 +3,10 @@
 //! A connection is *pending* until it is confirmed: a client by its handshake, a peer by the cluster id. Connections to
 //! the metrics port are never confirmed. In a full pool, a new connection replaces the oldest pending one, or waits.
 
+use locks::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::LazyLock;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use telemetry::logging::throttle::Throttle;
@@ -166,7 +167,7 @@ impl Pool {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -12,11 +12,12 @@
 //! An inline poll must never wait. A connection that another thread is polling, or that has more work, is left to its
 //! task. A client's connection is polled only by a thread that holds neither Core nor Store.
 
+use locks::Mutex;
 use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::task::{Context, Poll, Wake, Waker};
 
 /// The result of a connection.
@@ -76,10 +77,6 @@ pub fn is_polling_inline() -> bool {
     IS_POLLING.get()
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A connection that its task and other threads can poll.
 pub struct InlineConnection {
     connection: Mutex<State>,
@@ -115,15 +112,15 @@ impl InlineConnection {
         struct Close<'a>(&'a InlineConnection);
         impl Drop for Close<'_> {
             fn drop(&mut self) {
-                let open = std::mem::replace(&mut *lock(&self.0.connection), State::Ended(None));
+                let open = std::mem::replace(&mut *self.0.connection.lock(), State::Ended(None));
                 drop(open);
             }
         }
-        *lock(&self.connection) = State::Open(Box::pin(connection));
+        *self.connection.lock() = State::Open(Box::pin(connection));
         let _close = Close(self);
         std::future::poll_fn(|context| {
             self.register_task(context.waker());
-            let mut state = lock(&self.connection);
+            let mut state = self.connection.lock();
             self.poll_once(&mut state);
             match &mut *state {
                 State::Ended(ended) => Poll::Ready(ended.take().unwrap_or(Ok(()))),
@@ -138,12 +135,8 @@ impl InlineConnection {
         if !self.due.swap(false, Ordering::AcqRel) {
             return;
         }
-        let mut state = match self.connection.try_lock() {
-            Ok(state) => state,
-            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            // The thread that is polling it may have checked the queue already.
-            Err(TryLockError::WouldBlock) => return self.wake_task(),
-        };
+        // Another thread that is polling it may have checked the queue already.
+        let Some(mut state) = self.connection.try_lock() else { return self.wake_task() };
         let _entered = self.runtime.enter();
         let before = IS_POLLING.replace(true);
         let mut has_more = true;
@@ -177,14 +170,14 @@ impl InlineConnection {
     }
 
     fn register_task(&self, waker: &Waker) {
-        let mut task = lock(&self.task);
+        let mut task = self.task.lock();
         if !task.as_ref().is_some_and(|task| task.will_wake(waker)) {
             *task = Some(waker.clone());
         }
     }
 
     fn wake_task(&self) {
-        let task = lock(&self.task).clone();
+        let task = self.task.lock().clone();
         if let Some(task) = task {
             task.wake();
         }

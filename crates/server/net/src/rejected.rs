@@ -1,11 +1,11 @@
 //! Logs connections that are rejected before their first request.
 
 use crate::origin::AddressMismatch;
+use locks::Mutex;
 use std::collections::VecDeque;
 use std::error::Error;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use telemetry::audit::{self, Name, Verdict};
 use telemetry::logging::throttle::Throttle;
@@ -76,12 +76,12 @@ impl Rejections {
 
     /// The hosts that were rejected because of TLS after `time`, each with the latest reason. The newest comes first.
     pub fn since(&self, time: Instant) -> Vec<(IpAddr, String)> {
-        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let latest = self.latest.lock();
         latest.iter().filter(|(_, at, _)| *at > time).map(|(host, _, reason)| (*host, reason.clone())).collect()
     }
 
     fn keep(&self, host: IpAddr, reason: String) {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         latest.retain(|(other, ..)| *other != host);
         latest.push_front((host, Instant::now(), reason));
         latest.truncate(HOSTS_MAX);
@@ -108,8 +108,7 @@ impl Rejections {
         if is_disconnect {
             return tracing::debug!("remote-addr" = address, error = %reason, "{}", self.message);
         }
-        let due =
-            self.throttle.lock().unwrap_or_else(PoisonError::into_inner).due(&reason.kind(&address), Instant::now());
+        let due = self.throttle.lock().due(&reason.kind(&address), Instant::now());
         let Some(suppressed) = due else { return };
         let mismatch = reason.cause::<AddressMismatch>();
         let handshake_name = reason.cause::<tls::Rejected>().and_then(|rejected| rejected.server_name.as_ref());

@@ -6,8 +6,9 @@
 use crate::handle::{Error, Handle, View};
 use bytes::Bytes;
 use fair::Flow;
+use locks::Mutex;
 use std::net::IpAddr;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use store::Refusal;
 use store::auth::{Caller, Operation, ROOT};
@@ -189,7 +190,7 @@ pub fn audit_password_check() {
 /// Warns about a failed login, at most once a second.
 pub fn log_failed_login(handle: &Handle, address: Option<IpAddr>, name: &str, error: &Error) {
     static WARNINGS: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(Duration::from_secs(1))));
-    let due = WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).due("login", Instant::now());
+    let due = WARNINGS.lock().due("login", Instant::now());
     let Some(suppressed) = due else { return };
     let user = known_user(handle, name);
     let remote = address.map(|address| address.to_string());

@@ -33,6 +33,7 @@ use crate::shares::Shares;
 use ::auth::{Passwords, Tokens};
 use arc_swap::ArcSwap;
 use disk::OsDisk;
+use locks::Mutex;
 use member::core::{Input, Rejection, Status};
 use member::corruption;
 use member::ids::{IdGenerator, MemberId, RequestId};
@@ -42,7 +43,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use store::Header;
 use tokio::sync::watch;
@@ -227,7 +228,7 @@ impl Handle {
 
     /// When this member last observed the election of a leader.
     pub fn leader_elected(&self) -> Option<Instant> {
-        *self.0.leader_elected.lock().expect("the timestamp lock is not poisoned")
+        *self.0.leader_elected.lock()
     }
 
     /// Whether this member has observed the election of a leader after `instant`.
@@ -265,7 +266,7 @@ impl Handle {
 
     /// A request id that this member has never used before.
     pub(crate) fn next_id(&self) -> RequestId {
-        self.0.ids.lock().expect("the id lock is not poisoned").next_id()
+        self.0.ids.lock().next_id()
     }
 
     /// A positive id for a lease whose client did not specify one.

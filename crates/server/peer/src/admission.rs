@@ -220,7 +220,7 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
     let (status, message) = refusal.status_and_text();
     let from = header(headers, "x-server-from").unwrap_or("unknown");
     let kind = format!("{from} {refusal:?}");
-    if let Some(suppressed) = remote::lock(&transport.refusals).due(&kind, Instant::now()) {
+    if let Some(suppressed) = transport.refusals.lock().due(&kind, Instant::now()) {
         let address = request
             .extensions()
             .get::<RemoteAddr>()

@@ -11,7 +11,7 @@ use store::chain::Report;
 use tokio::task::JoinSet;
 
 use super::other_histories;
-use super::remote::{Remote, lock};
+use super::remote::Remote;
 use super::transport::Transport;
 use net::http_client::{self, Connection, RequestError};
 use syntax::hex;
@@ -47,7 +47,7 @@ pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> 
 
 /// Returns `None` if the member has no chain that can be compared.
 async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>, RequestError> {
-    if lock(&remote.no_chain_until).is_some_and(|until| Instant::now() < until) {
+    if remote.no_chain_until.lock().is_some_and(|until| Instant::now() < until) {
         return Ok(None);
     }
     let Some(url) = remote.url() else { return Ok(None) };
@@ -65,7 +65,7 @@ async fn fetch(transport: &Transport, remote: &Remote) -> Result<Option<Report>,
         return Ok(None);
     }
     if status != StatusCode::OK {
-        *lock(&remote.no_chain_until) = Some(Instant::now() + UNSUPPORTED_BACKOFF);
+        *remote.no_chain_until.lock() = Some(Instant::now() + UNSUPPORTED_BACKOFF);
         return Ok(None);
     }
     Ok(Report::decode(&body))

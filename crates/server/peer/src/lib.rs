@@ -120,16 +120,16 @@ impl Peers {
             runtimes: runtimes.into(),
             dialer,
             remotes: ArcSwap::default(),
-            changing: std::sync::Mutex::default(),
+            changing: locks::Mutex::default(),
             sender_filter: SenderFilter::default(),
             strangers: Default::default(),
             last_round: tokio::sync::Mutex::default(),
             has_quorum_of_witnesses: Default::default(),
-            verdicts: std::sync::Mutex::default(),
-            testimony: std::sync::Mutex::default(),
-            refusals: std::sync::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
+            verdicts: locks::Mutex::default(),
+            testimony: locks::Mutex::default(),
+            refusals: locks::Mutex::new(Throttle::new(REFUSAL_LOG_INTERVAL)),
             rejections: net::Rejections::for_peers(),
-            receiving: std::sync::Mutex::default(),
+            receiving: locks::Mutex::default(),
             inspections: std::sync::OnceLock::new(),
             tokens: tokens::Tokens::default(),
         };
@@ -191,7 +191,7 @@ impl Peers {
 
     /// Applies a new member list: starts links to new members, stops those to removed members and updates URLs.
     pub fn set_remotes(&self, roster: Vec<(u64, Vec<String>)>) {
-        let _changing = remote::lock(&self.transport.changing);
+        let _changing = self.transport.changing.lock();
         let before = self.transport.remotes.load_full();
         let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone() };
         let others = roster.iter().map(|(id, _)| *id).filter(|&id| id != self.transport.identity.member_id);
@@ -374,7 +374,7 @@ impl Peers {
 
     /// Stops all links and drops queued messages. Without this call, the tasks that read streams keep running.
     pub fn stop(&self) {
-        let _changing = remote::lock(&self.transport.changing);
+        let _changing = self.transport.changing.lock();
         let before = self.transport.remotes.swap(Arc::default());
         before.members.values().chain(&before.unlisted).for_each(|remote| remote.stop());
     }

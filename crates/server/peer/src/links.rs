@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::remote::{self, Remote};
+use super::remote::Remote;
 use super::transport::{Remotes, Transport};
 use super::{first_start_check, pipeline, probe, reader};
 use syntax::hex;
@@ -33,7 +33,7 @@ pub(super) fn add_unlisted(transport: &Arc<Transport>, id: u64, urls: Vec<String
     {
         return;
     }
-    let _changing = remote::lock(&transport.changing);
+    let _changing = transport.changing.lock();
     let mut after = Remotes::clone(&transport.remotes.load());
     if after.get(id).is_some() {
         return;

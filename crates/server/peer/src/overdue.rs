@@ -9,7 +9,7 @@
 //! new one the writes of a set-up script.
 
 use super::membership::FetchError;
-use super::remote::{Remote, lock};
+use super::remote::Remote;
 use super::transport::Transport;
 use super::{other_histories, witnesses};
 use proto::quoratepb::OtherHistory;
@@ -39,20 +39,20 @@ async fn hears_unlisted(transport: &Arc<Transport>, id: u64, peer_urls: Vec<Stri
         let members = transport.local.members();
         // A removed member must get to the refusal that makes it exit.
         let is_known = transport.local.is_removed(id) || members.iter().any(|member| member.id == id);
-        !is_known && transport.card().suspects_unlisted(members.len()) && !lock(&transport.testimony).lists(id)
+        !is_known && transport.card().suspects_unlisted(members.len()) && !transport.testimony.lock().lists(id)
     };
     // etcd always names its URLs. Without them a sender gets no response, so it cannot be elected.
     if peer_urls.is_empty() || !is_suspect() {
         return true;
     }
     // Only its first request waits for the witnesses, because it may be the leader.
-    let earlier = lock(&transport.verdicts).get(&id).copied();
+    let earlier = transport.verdicts.lock().get(&id).copied();
     if earlier.is_none() && !remains(transport, is_suspect).await {
         return true;
     }
     // A refusal must outlast the failure of a witness. It ends when one of them lists the sender.
     let is_heard = earlier != Some(false) && !witnesses::have_quorum(transport);
-    let mut verdicts = lock(&transport.verdicts);
+    let mut verdicts = transport.verdicts.lock();
     verdicts.insert(id, is_heard);
     if verdicts.len() > VERDICTS_MAX {
         verdicts.pop_last();

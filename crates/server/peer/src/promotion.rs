@@ -10,7 +10,6 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use proto::etcdserverpb::Member;
 
 use super::local::PromoteError;
-use super::remote::lock;
 use super::reply::{self, Reply, text};
 use super::transport::Transport;
 use net::descriptors::FORWARDS;
@@ -31,7 +30,7 @@ pub(super) async fn handle(transport: &Transport, path: &str, headers: &HeaderMa
         Ok(members) => return reply::members(members),
         Err(error) => error,
     };
-    if let Some(suppressed) = lock(&transport.refusals).due(PREFIX, Instant::now()) {
+    if let Some(suppressed) = transport.refusals.lock().due(PREFIX, Instant::now()) {
         tracing::warn!("member-id" = %hex(id), error = %error, "suppressed-lines" = suppressed, "failed to promote a member");
     }
     let status = match error {

@@ -5,8 +5,8 @@ use std::time::Instant;
 use http::HeaderMap;
 
 use super::headers::header;
+use super::other_histories;
 use super::transport::{Rejected, Transport};
-use super::{other_histories, remote};
 use syntax::hex;
 
 /// etcd's error text for a request from another cluster.
@@ -28,7 +28,7 @@ pub(super) fn log_other_cluster(transport: &Transport, peer: u64, headers: &Head
 pub(super) fn log_rejected(transport: &Transport, from: u64, rejected: &Rejected) {
     let from = hex(from);
     let kind = format!("{from} {rejected}");
-    let Some(suppressed) = remote::lock(&transport.refusals).due(&kind, Instant::now()) else { return };
+    let Some(suppressed) = transport.refusals.lock().due(&kind, Instant::now()) else { return };
     let reason = match rejected {
         Rejected::Mismatch(to) => wrong_member(&hex(*to), &hex(transport.identity.member_id)),
         Rejected::Removed => "the peer has been removed from the cluster".to_owned(),

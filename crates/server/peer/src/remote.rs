@@ -10,8 +10,9 @@
 //! Sending never blocks. Without a stream, a message uses the pipeline. If its queue is full, it is dropped and raft is
 //! notified.
 
+use locks::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use raft::{Message, MessageKind};
@@ -149,7 +150,7 @@ impl Remote {
 
     /// All URLs of the peer.
     pub fn urls(&self) -> Vec<String> {
-        lock(&self.urls).all.clone()
+        self.urls.lock().all.clone()
     }
 
     /// Whether the peer last connected as a version of Quorate without authentication.
@@ -162,30 +163,30 @@ impl Remote {
     }
 
     pub fn version(&self) -> Option<Version> {
-        *lock(&self.version)
+        *self.version.lock()
     }
 
     pub fn set_version(&self, version: Option<Version>) {
-        *lock(&self.version) = version;
+        *self.version.lock() = version;
     }
 
     /// The version that the peer has reported for the member `id`.
     pub fn reported_version(&self, id: u64) -> Option<Version> {
-        lock(&self.reported_versions).iter().find(|(member, _)| *member == id).map(|(_, version)| *version)
+        self.reported_versions.lock().iter().find(|(member, _)| *member == id).map(|(_, version)| *version)
     }
 
     pub fn set_reported_versions(&self, versions: Vec<(u64, Version)>) {
-        *lock(&self.reported_versions) = versions;
+        *self.reported_versions.lock() = versions;
     }
 
     /// Records the round-trip time of a probe that has just succeeded, and the peer's time in its response.
     pub fn record_probe(&self, took: Duration, clock: Option<SystemTime>) {
-        lock(&self.round_trips).add(took);
-        *lock(&self.clock) = clock.map(|clock| (clock, Instant::now()));
+        self.round_trips.lock().add(took);
+        *self.clock.lock() = clock.map(|clock| (clock, Instant::now()));
     }
 
     pub fn forget_clock(&self) {
-        *lock(&self.clock) = None;
+        *self.clock.lock() = None;
     }
 
     pub fn stats(&self) -> LinkStats {
@@ -193,21 +194,21 @@ impl Remote {
             sent_appends: self.counters.sent_appends.load(Ordering::Relaxed),
             received_appends: self.counters.received_appends.load(Ordering::Relaxed),
             sent_failures: self.counters.sent_failures.load(Ordering::Relaxed),
-            round_trips: *lock(&self.round_trips),
+            round_trips: *self.round_trips.lock(),
             // This member's own wall clock may have been set since the probe.
-            clock: lock(&self.clock).and_then(|(clock, at)| clock.checked_add(at.elapsed())),
+            clock: self.clock.lock().and_then(|(clock, at)| clock.checked_add(at.elapsed())),
         }
     }
 
     /// The current URL, as `http://host:port`. `None` if the peer has no URL.
     pub fn url(&self) -> Option<String> {
-        let urls = lock(&self.urls);
+        let urls = self.urls.lock();
         urls.all.get(urls.next % urls.all.len().max(1)).cloned()
     }
 
     /// Switches to the next URL, if the failed `url` is still the current one.
     pub fn mark_url_failed(&self, url: &str) {
-        let mut urls = lock(&self.urls);
+        let mut urls = self.urls.lock();
         let count = urls.all.len().max(1);
         if urls.all.get(urls.next % count).is_some_and(|current| current == url) {
             urls.next = (urls.next + 1) % count;
@@ -215,24 +216,24 @@ impl Remote {
     }
 
     pub fn set_urls(&self, all: Vec<String>) {
-        let mut urls = lock(&self.urls);
+        let mut urls = self.urls.lock();
         if urls.all != all {
             *urls = Urls { all, next: 0 };
-            lock(&self.idle_connections).clear();
+            self.idle_connections.lock().clear();
         }
     }
 
     /// Takes an idle connection to `url` out of the pool. If the request is cancelled, the connection is dropped with
     /// it and never reused.
     pub fn take_connection(&self, url: &str) -> Option<Connection> {
-        let mut idle_connections = lock(&self.idle_connections);
+        let mut idle_connections = self.idle_connections.lock();
         idle_connections.retain(|connection| connection.is_open() && connection.url() == url);
         idle_connections.pop()
     }
 
     /// Returns a connection to the pool after its response was read.
     pub fn keep_connection(&self, connection: Connection) {
-        let mut idle_connections = lock(&self.idle_connections);
+        let mut idle_connections = self.idle_connections.lock();
         if idle_connections.len() < IDLE_CONNECTIONS_MAX {
             idle_connections.push(connection);
         }
@@ -243,22 +244,22 @@ impl Remote {
     pub fn attach(&self, kind: StreamKind, respects_bound_term: bool) -> (Outbox, Inbox) {
         let (mut outbox, inbox) = queue(STREAM_QUEUE_MAX);
         outbox.respects_bound_term = respects_bound_term;
-        *lock(self.slot(kind)) = Some(outbox.clone());
+        *self.slot(kind).lock() = Some(outbox.clone());
         (outbox, inbox)
     }
 
     /// Removes the queue of a stream that has ended, unless a newer stream has replaced it.
     pub fn detach(&self, kind: StreamKind, ended: &Outbox) {
-        let mut slot = lock(self.slot(kind));
+        let mut slot = self.slot(kind).lock();
         if slot.as_ref().is_some_and(|current| current.is_same(ended)) {
             *slot = None;
-            *lock(&self.detached_at) = Instant::now();
+            *self.detached_at.lock() = Instant::now();
         }
     }
 
     /// Whether the remote has dialled this stream.
     pub fn has_stream(&self, kind: StreamKind) -> bool {
-        lock(self.slot(kind)).as_ref().is_some_and(|outbox| !outbox.is_closed())
+        self.slot(kind).lock().as_ref().is_some_and(|outbox| !outbox.is_closed())
     }
 
     /// Records whether the peer has refused to replace a stream that it had closed.
@@ -302,7 +303,7 @@ impl Remote {
         let is_bound = is_bound(&message);
         let mut message = message;
         for kind in order {
-            let outbox = lock(self.slot(*kind)).clone();
+            let outbox = self.slot(*kind).lock().clone();
             let Some(outbox) = outbox.filter(|outbox| !outbox.is_closed()) else { continue };
             if is_bound && !outbox.respects_bound_term {
                 // The leader's process was replaced by one that would also append the proposal in a later term.
@@ -330,7 +331,7 @@ impl Remote {
 
     /// Marks the peer as reachable.
     pub fn activate(&self) {
-        let mut active = lock(&self.active);
+        let mut active = self.active.lock();
         if active.since.is_none() {
             *active = Active { since: Some(Instant::now()), last_error: None };
             tracing::info!("peer-id" = %hex(self.id), "peer became active");
@@ -340,7 +341,7 @@ impl Remote {
     /// Marks the peer as unreachable. Logs a warning only if it was reachable before.
     pub fn deactivate(&self, action: &str, reason: &str) {
         let failed = Active { since: None, last_error: Some(reason.to_owned()) };
-        let was_active = std::mem::replace(&mut *lock(&self.active), failed).since.is_some();
+        let was_active = std::mem::replace(&mut *self.active.lock(), failed).since.is_some();
         let id = hex(self.id);
         if was_active {
             count(&self.counters.disconnects, 1);
@@ -353,35 +354,35 @@ impl Remote {
     /// Logs that the peer has refused this member. Rate-limited, because the request is retried ten times a second.
     /// Returns whether a line was written.
     pub fn log_refusal(&self, reason: &str) -> bool {
-        let Some(suppressed) = lock(&self.refusals).due(reason, Instant::now()) else { return false };
+        let Some(suppressed) = self.refusals.lock().due(reason, Instant::now()) else { return false };
         let id = hex(self.id);
         tracing::warn!("remote-peer-id" = %id, error = reason, "suppressed-lines" = suppressed, "request sent was ignored by remote peer");
         true
     }
 
     pub fn active_since(&self) -> Option<Instant> {
-        lock(&self.active).since
+        self.active.lock().since
     }
 
     /// The error of the last attempt, while the peer is unreachable.
     pub fn last_error(&self) -> Option<String> {
-        lock(&self.active).last_error.clone()
+        self.active.lock().last_error.clone()
     }
 
     pub fn add_task(&self, task: AbortHandle) {
-        lock(&self.tasks).push(task);
+        self.tasks.lock().push(task);
     }
 
     /// Aborts the peer's tasks and detaches its streams. Queued messages may be lost.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
-        for task in lock(&self.tasks).drain(..) {
+        for task in self.tasks.lock().drain(..) {
             task.abort();
         }
         for kind in StreamKind::ALL {
-            *lock(self.slot(kind)) = None;
+            *self.slot(kind).lock() = None;
         }
-        lock(&self.idle_connections).clear();
+        self.idle_connections.lock().clear();
     }
 }
 
@@ -413,10 +414,6 @@ pub(super) fn on_stream_end(
         local.unreachable(remote.id);
         remote.report_if_down(&*local);
     })
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Increments a counter.

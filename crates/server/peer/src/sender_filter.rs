@@ -1,10 +1,9 @@
 //! The members whose raft messages are accepted during a first start. `first_start_check` explains why.
 
-use super::remote::lock;
+use locks::Mutex;
 use member::first_start::{Answer, Check};
 use member::history::Card;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use store::roster::Member;
 
@@ -31,26 +30,26 @@ struct State {
 
 impl SenderFilter {
     pub fn begin(&self, check: Check) {
-        lock(&self.state).check = Some(check);
+        self.state.lock().check = Some(check);
         self.is_enabled.store(true, Ordering::Release);
     }
 
     pub fn begin_after_restore(&self) {
-        lock(&self.state).is_restore = true;
+        self.state.lock().is_restore = true;
         self.begin(Check::new(false));
     }
 
     pub fn is_restore(&self) -> bool {
-        lock(&self.state).is_restore
+        self.state.lock().is_restore
     }
 
     pub fn announce(&self, id: u64, urls: Vec<String>) {
-        lock(&self.state).announced.entry(id).or_insert(urls);
+        self.state.lock().announced.entry(id).or_insert(urls);
     }
 
     /// Returns each announced URL once, and then `None`, so that the listed URL gets its turn.
     pub fn next_announced(&self, id: u64) -> Option<String> {
-        let State { announced, .. } = &mut *lock(&self.state);
+        let State { announced, .. } = &mut *self.state.lock();
         let url = announced.get_mut(&id)?.pop();
         if url.is_none() {
             announced.remove(&id);
@@ -67,16 +66,16 @@ impl SenderFilter {
     }
 
     pub fn is_unconfirmed(&self) -> bool {
-        lock(&self.state).check.as_ref().is_some_and(Check::is_unconfirmed)
+        self.state.lock().check.as_ref().is_some_and(Check::is_unconfirmed)
     }
 
     pub fn set_peers(&self, peers: Vec<u64>) {
-        lock(&self.state).peers = peers;
+        self.state.lock().peers = peers;
     }
 
     pub fn accepts(&self, id: u64) -> bool {
         !self.is_enabled() || {
-            let State { check, peers, .. } = &*lock(&self.state);
+            let State { check, peers, .. } = &*self.state.lock();
             let unknown = peers.is_empty().then_some(0);
             check.as_ref().is_some_and(|check| check.accepts(id, peers.iter().copied().chain(unknown)))
         }
@@ -84,7 +83,7 @@ impl SenderFilter {
 
     /// The members whose answers still block this first start. Empty once the messages of any peer are accepted.
     pub fn awaited(&self) -> Vec<u64> {
-        let State { check, peers, .. } = &*lock(&self.state);
+        let State { check, peers, .. } = &*self.state.lock();
         let is_waiting = |check: &&Check| !peers.iter().any(|&peer| check.accepts(peer, peers.iter().copied()));
         check
             .iter()
@@ -96,19 +95,19 @@ impl SenderFilter {
 
     /// Why a peer's messages are dropped, once a request has failed.
     pub fn drop_reason(&self, id: u64) -> Option<String> {
-        let restored = lock(&self.state).check.as_ref().and_then(Check::restored_peer).map(|peer| {
+        let restored = self.state.lock().check.as_ref().and_then(Check::restored_peer).map(|peer| {
             format!(
                 "its messages are ignored, because member {peer:x} holds a restored backup and this member is empty: \
                  restore that backup on every member, or begin anew: stop all members and move their data directories aside"
             )
         });
-        let failure = restored.or_else(|| lock(&self.state).failures.get(&id).cloned());
+        let failure = restored.or_else(|| self.state.lock().failures.get(&id).cloned());
         let others = || "its messages are ignored until all initial members have answered".to_owned();
         failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
     }
 
     pub fn record(&self, id: u64, me: u64, listed: &[Member], card: Option<&Card>, is_current: bool) {
-        let State { check, failures, .. } = &mut *lock(&self.state);
+        let State { check, failures, .. } = &mut *self.state.lock();
         failures.remove(&id);
         if let Some(check) = check {
             check.record(id, Answer::of(me, listed, card, is_current));
@@ -119,6 +118,6 @@ impl SenderFilter {
     pub fn record_failure(&self, id: u64, url: &str, error: &str) {
         let reason =
             format!("its messages are ignored until {url}/members shows whether this member has run before: {error}");
-        lock(&self.state).failures.insert(id, reason);
+        self.state.lock().failures.insert(id, reason);
     }
 }

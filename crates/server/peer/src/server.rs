@@ -30,7 +30,7 @@ use super::frame::{Decoder, FRAME_BYTES_MAX, Received};
 use super::headers::{header, set, set_card};
 use super::local::LeaseError;
 use super::proof::{self, HasCertificate};
-use super::remote::{REFUSAL_LOG_INTERVAL, lock};
+use super::remote::REFUSAL_LOG_INTERVAL;
 use super::reply::{Reply, empty, json, members, plain, protobuf, text, with_type};
 use super::snapshot::{ReceivePermit, Stored, Storing};
 use super::transport::{Rejected, Transport};
@@ -298,7 +298,7 @@ async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Rep
     if lineage
         .is_some_and(|lineage| matches!(transport.local.card().lineage.relation(&lineage), Relation::Apart { .. }))
     {
-        if let Some(suppressed) = lock(&transport.refusals).due(other_histories::MISMATCH, Instant::now()) {
+        if let Some(suppressed) = transport.refusals.lock().due(other_histories::MISMATCH, Instant::now()) {
             tracing::error!("remote-snapshot-sender-id" = %from, reason = other_histories::EXPLANATION, "suppressed-lines" = suppressed, "refused a database snapshot of another history");
         }
         return text(StatusCode::PRECONDITION_FAILED, other_histories::MISMATCH);

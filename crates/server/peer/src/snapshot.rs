@@ -22,7 +22,7 @@ use super::frame;
 use super::headers::set;
 use super::local::{SnapshotSink, SnapshotWriter};
 use super::pipeline::{self, PostError};
-use super::remote::{Remote, count, lock};
+use super::remote::{Remote, count};
 use super::transport::{Rejected, Sender, Transport};
 use net::http_client::{self, Connection};
 use syntax::hex;
@@ -192,14 +192,14 @@ impl ReceivePermit {
     /// knows the cluster id could fill the disk.
     pub fn begin(transport: &Arc<Transport>, from: u64) -> Option<ReceivePermit> {
         let sender = transport.member(from).map_or(Sender::Unlisted, |remote| Sender::Member(remote.id));
-        let is_first = lock(&transport.receiving).insert(sender);
+        let is_first = transport.receiving.lock().insert(sender);
         is_first.then(|| ReceivePermit { transport: transport.clone(), sender })
     }
 }
 
 impl Drop for ReceivePermit {
     fn drop(&mut self) {
-        lock(&self.transport.receiving).remove(&self.sender);
+        self.transport.receiving.lock().remove(&self.sender);
     }
 }
 

@@ -1,14 +1,12 @@
 //! The record of the peers that have shown another history: in an answer at their listed URL, or only in a call.
 
+use locks::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use proto::quoratepb::OtherHistory;
 use tokio::sync::Notify;
-
-use super::remote::lock;
 
 /// A refused peer calls ten times a second. It is reported for this long after its last call.
 const CALLER_LIFETIME: Duration = Duration::from_secs(10);
@@ -27,7 +25,7 @@ pub(super) struct Strangers {
 impl Strangers {
     /// Whether no message may be exchanged with this member.
     pub fn excludes(&self, id: u64) -> bool {
-        self.has_answered.load(Ordering::Acquire) && lock(&self.answered).contains_key(&id)
+        self.has_answered.load(Ordering::Acquire) && self.answered.lock().contains_key(&id)
     }
 
     /// Records the answer of a member with another history. Returns whether that is new.
@@ -46,7 +44,7 @@ impl Strangers {
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut BTreeMap<u64, OtherHistory>) -> T) -> T {
-        let mut answered = lock(&self.answered);
+        let mut answered = self.answered.lock();
         let result = change(&mut answered);
         self.has_answered.store(!answered.is_empty(), Ordering::Release);
         result
@@ -54,7 +52,7 @@ impl Strangers {
 
     /// Records a refused request.
     pub fn record_caller(&self, other: OtherHistory) {
-        let mut callers = lock(&self.callers);
+        let mut callers = self.callers.lock();
         callers.retain(|_, (_, at)| at.elapsed() < CALLER_LIFETIME);
         if callers.len() < CALLERS_MAX || callers.contains_key(&other.id) {
             callers.insert(other.id, (other, Instant::now()));
@@ -64,10 +62,10 @@ impl Strangers {
 
     /// All strangers by id, without the callers that `is_connected` refutes.
     pub fn list(&self, is_connected: impl Fn(u64) -> bool) -> Vec<OtherHistory> {
-        let callers = lock(&self.callers).clone().into_iter();
+        let callers = self.callers.lock().clone().into_iter();
         let callers = callers.filter(|(id, (_, at))| at.elapsed() < CALLER_LIFETIME && !is_connected(*id));
         let mut all: BTreeMap<u64, OtherHistory> = callers.map(|(id, (other, _))| (id, other)).collect();
-        all.extend(lock(&self.answered).clone());
+        all.extend(self.answered.lock().clone());
         all.into_values().collect()
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::frame::StreamKind;
-use super::remote::{Remote, lock};
+use super::remote::Remote;
 use super::transport::Transport;
 
 /// How long a rejected connection is reported.
@@ -42,7 +42,7 @@ fn rejections(transport: &Transport, remote: &Remote) -> Vec<(IpAddr, String)> {
     if remote.has_stream(StreamKind::Message) {
         return Vec::new();
     }
-    let detached = *lock(&remote.detached_at);
+    let detached = *remote.detached_at.lock();
     let since = Instant::now().checked_sub(REJECTION_AGE_MAX).map_or(detached, |oldest| oldest.max(detached));
     transport.rejections.since(since)
 }

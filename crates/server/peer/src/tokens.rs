@@ -1,12 +1,11 @@
 //! The random tokens by which a member recognises its own requests (`proof`).
 
-use std::sync::Mutex;
+use locks::Mutex;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use http::HeaderMap;
 
 use super::headers::header;
-use super::remote::lock;
 
 pub(super) const TOKEN_HEADER: &str = "x-quorate-token";
 
@@ -23,19 +22,19 @@ pub(super) struct Issued<'a> {
 impl Tokens {
     pub fn issue(&self) -> Issued<'_> {
         let token = new_token();
-        lock(&self.0).push(token.clone());
+        self.0.lock().push(token.clone());
         Issued { tokens: self, token }
     }
 
     /// Whether the headers have one of them.
     pub fn contain(&self, headers: &HeaderMap) -> bool {
-        lock(&self.0).iter().any(|token| has_token(headers, token))
+        self.0.lock().iter().any(|token| has_token(headers, token))
     }
 }
 
 impl Drop for Issued<'_> {
     fn drop(&mut self) {
-        lock(&self.tokens.0).retain(|token| *token != self.token);
+        self.tokens.0.lock().retain(|token| *token != self.token);
     }
 }
 

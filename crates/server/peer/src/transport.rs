@@ -1,8 +1,9 @@
 //! The state that all tasks of the peer transport share, and the delivery of received messages to raft.
 
+use locks::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use http::HeaderMap;
@@ -11,7 +12,7 @@ use raft::{Message, MessageKind};
 
 use super::headers::{header, set, set_card, set_identity};
 use super::local::Local;
-use super::remote::{Remote, lock};
+use super::remote::Remote;
 use super::sender_filter::SenderFilter;
 use super::settings::{Identity, Runtimes, Timeouts};
 use super::strangers::Strangers;
@@ -91,7 +92,7 @@ impl Transport {
     /// What this member tells its peers about its history.
     pub fn card(&self) -> Card {
         let card = self.local.card();
-        lock(&self.testimony).amend(card)
+        self.testimony.lock().amend(card)
     }
 
     /// Spawns a task that is aborted when `remote` is stopped.

@@ -1,7 +1,6 @@
 //! Asks the members that have run in this history what this member has missed. `member::history::Testimony` says why.
 
 use super::membership::{Cluster, FetchError, fetch_cluster};
-use super::remote::lock;
 use super::transport::Transport;
 use futures_util::future::join_all;
 use proto::etcdserverpb::Member;
@@ -49,7 +48,7 @@ async fn hear(transport: &Transport, member: &Member, members: &[Member]) -> boo
     let own = transport.local.card();
     let is_known = |id| transport.local.is_removed(id) || members.iter().any(|member| member.id == id);
     lists.iter().flatten().any(|list| {
-        lock(&transport.testimony).record(&own, &list.members, list.card.as_ref())
+        transport.testimony.lock().record(&own, &list.members, list.card.as_ref())
             && list.members.iter().all(|listed| is_known(listed.id))
     })
 }

@@ -15,11 +15,11 @@ use client::relay::Route;
 use entries::{Entries, Entry, Keys, STALE_MAX};
 use flights::Flights;
 use grpc::{Metadata, Status};
+use locks::{Mutex, MutexGuard};
 use prost::Message;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest};
 use proto::methods::path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 #[derive(Default)]
@@ -117,7 +117,7 @@ impl Cache {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 

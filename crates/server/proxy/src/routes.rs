@@ -5,8 +5,8 @@
 
 use client::relay::{Kind, Route};
 use grpc::{Code, Metadata, Status};
+use locks::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -48,7 +48,7 @@ impl Routes {
             id: CLIENTS.fetch_add(1, Ordering::Relaxed),
             brief: 0.into(),
             lasting: 0.into(),
-            slow_until: Instant::now().into(),
+            slow_until: Mutex::new(Instant::now()),
         }
     }
 
@@ -72,7 +72,7 @@ impl Routes {
     }
 
     fn slow_until(&self) -> MutexGuard<'_, Instant> {
-        self.slow_until.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slow_until.lock()
     }
 }
 

@@ -22,6 +22,7 @@ use crate::upstream::{Upstream, decode, encode, is_transient};
 use bytes::Bytes;
 use client::relay::Route;
 use grpc::{Code, Metadata, Status};
+use locks::Mutex;
 use lru::LruCache;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, WatchRequest};
@@ -29,8 +30,8 @@ use queue::{Item, Queue};
 use session::{Command, Session, UNREACHABLE_TIMEOUT, unreachable};
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use table::{StreamId, expired_token, refusal};
 use tokio::sync::mpsc::{self, UnboundedSender, WeakUnboundedSender};
 
@@ -91,14 +92,14 @@ impl Watches {
         let (name, token) =
             (decode::<AuthenticateRequest>(request)?.name, decode::<AuthenticateResponse>(response)?.token);
         if name.len() + token.len() <= LOGIN_BYTES_MAX {
-            lock(&self.users).put(token.into(), name);
+            self.users.lock().put(token.into(), name);
         }
         Ok(())
     }
 
     /// The caller's name, if its token was issued through this proxy.
     pub fn user(&self, metadata: &Metadata) -> Option<String> {
-        metadata.token.as_ref().and_then(|token| lock(&self.users).get(token).cloned())
+        metadata.token.as_ref().and_then(|token| self.users.lock().get(token).cloned())
     }
 
     /// Serves one stream. The next request is read when the client has received the response to the previous one.
@@ -158,7 +159,7 @@ impl Watches {
     fn join(&self, route: Route, caller: Caller, metadata: &Metadata) -> Membership {
         // A client can invent any number of tokens, so their sessions count as its own calls.
         let route = Route { owner: route.owner.filter(|_| matches!(caller, Caller::Token(Some(_)))), ..route };
-        let (key, mut sessions) = ((caller, metadata.require_leader, route), lock(&self.sessions));
+        let (key, mut sessions) = ((caller, metadata.require_leader, route), self.sessions.lock());
         let commands = sessions.get(&key).and_then(WeakUnboundedSender::upgrade).unwrap_or_else(|| {
             // Ended sessions are removed before the table would grow.
             if sessions.len() == sessions.capacity() {
@@ -226,8 +227,4 @@ async fn send_events(responses: &Responses<'_>, id: i64, from: i64, batch: &batc
         responses.ready().await?;
     }
     Ok(())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

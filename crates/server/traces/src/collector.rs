@@ -1,13 +1,13 @@
 //! Sends batches of spans to the collector, on the thread of the SDK's batch processor. A batch that fails is dropped.
 
 use hyper_util::rt::TokioIo;
+use locks::Mutex;
 use net::Dialer;
 use opentelemetry_otlp::{WithExportConfig, WithTonicConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use std::io;
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use syntax::Url;
@@ -50,7 +50,7 @@ impl Collector {
     }
 
     fn warn(&self, error: &str) {
-        let due = self.warnings.lock().unwrap_or_else(PoisonError::into_inner).due("export", Instant::now());
+        let due = self.warnings.lock().due("export", Instant::now());
         if let Some(suppressed) = due {
             tracing::warn!(
                 address = self.address.authority(),

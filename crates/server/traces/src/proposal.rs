@@ -12,9 +12,10 @@
 use crate::provider::is_enabled;
 use crate::span::{self, Open};
 use foldhash::HashMap;
+use locks::{Mutex, MutexGuard};
 use prost::Message;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
 /// The traced proposals by request id. Each belongs to an open call, and those are limited.
@@ -137,7 +138,7 @@ fn update_waiting(entries: &mut dyn Iterator<Item = &[u8]>, update: &dyn Fn(&mut
 }
 
 fn waiting() -> MutexGuard<'static, HashMap<u64, Steps>> {
-    WAITING.lock().unwrap_or_else(PoisonError::into_inner)
+    WAITING.lock()
 }
 
 /// The request id in the data of an entry, or 0. The request itself is skipped, not decoded.

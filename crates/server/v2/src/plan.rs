@@ -9,12 +9,12 @@ use crate::error::{Code, Error};
 use crate::request::Write;
 use crate::tree::{self, Lookup, Node};
 use bytes::Bytes;
+use locks::Mutex;
 use node::{Handle, View};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::Mutex;
 use store::AlarmKind;
 use store::keys::KeyRange;
 use v2keys::{Action, Path, Record};
@@ -144,7 +144,7 @@ impl Default for LastNames {
 /// Reserves a name from `lowest` on. It does not depend on other directories, which may belong to other users.
 fn next_name(names: &LastNames, directory: &Path, lowest: u64) -> u64 {
     let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(directory);
-    let mut last = names.0[hash as usize % DIRECTORIES_MAX].lock().expect("no holder panics");
+    let mut last = names.0[hash as usize % DIRECTORIES_MAX].lock();
     *last = (hash, if last.0 == hash { lowest.max(last.1 + 1) } else { lowest });
     last.1
 }

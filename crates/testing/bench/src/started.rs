@@ -3,11 +3,11 @@
 //! The list is global, because the signal handler and the panic hook need it. In a release build a panic aborts without
 //! running destructors. Processes are killed only through their handles.
 
+use locks::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 
 use anyhow::{Context, Result};
 use testkit::Process;
@@ -29,7 +29,7 @@ impl Started {
 }
 
 fn started() -> MutexGuard<'static, Started> {
-    STARTED.lock().unwrap_or_else(PoisonError::into_inner)
+    STARTED.lock()
 }
 
 /// Starts a process with its output in `log`, and returns its pid.
@@ -78,11 +78,9 @@ pub fn guard() -> Result<()> {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);
-        match STARTED.try_lock() {
-            Ok(mut started) => started.end(),
-            Err(TryLockError::Poisoned(started)) => started.into_inner().end(),
-            // The lock is held, for example because the panic comes from this file.
-            Err(TryLockError::WouldBlock) => {}
+        // The lock may be held, for example because the panic comes from this file.
+        if let Some(mut started) = STARTED.try_lock() {
+            started.end();
         }
     }));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("creating a runtime")?;

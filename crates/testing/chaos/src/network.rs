@@ -15,12 +15,13 @@ mod reset;
 use crate::effect::EffectCounter;
 use anyhow::{Context, Result};
 use fastrand::Rng;
+use locks::RwLock;
 use reset::ResetPackets;
 use std::collections::BinaryHeap;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, PoisonError, RwLock};
 use std::thread;
 use std::time::{Duration, Instant};
 use tun_rs::{DeviceBuilder, SyncDevice};
@@ -173,7 +174,7 @@ impl Network {
 
     fn add(&self, rule: Rule, until: Option<Instant>) -> u64 {
         let number = self.shared.next.fetch_add(1, Ordering::Relaxed);
-        let mut rules = self.shared.rules.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rules = self.shared.rules.write();
         rules.retain(|active| active.until.is_none_or(|until| until > Instant::now()));
         rules.push(ActiveRule { number, until, rule });
         number
@@ -181,13 +182,13 @@ impl Network {
 
     /// Removes a rule.
     pub fn remove_rule(&self, number: u64) {
-        let mut rules = self.shared.rules.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rules = self.shared.rules.write();
         rules.retain(|active| active.number != number);
     }
 
     /// Removes all rules.
     pub fn clear_rules(&self) {
-        self.shared.rules.write().unwrap_or_else(PoisonError::into_inner).clear();
+        self.shared.rules.write().clear();
     }
 
     /// The number of all packets, and of those that a rule affected.
@@ -199,7 +200,7 @@ impl Network {
 impl Shared {
     /// Applies the active rules to a packet.
     fn delivery(&self, from: usize, to: usize, packet: &[u8], rng: &mut Rng) -> Delivery {
-        let rules = self.rules.read().unwrap_or_else(PoisonError::into_inner);
+        let rules = self.rules.read();
         let is_active = |active: &&ActiveRule| active.until.is_none_or(|until| until > Instant::now());
         let matching = rules.iter().filter(|active| active.rule.links.contains(&(from, to))).filter(is_active);
         delivery(matching.map(|active| &active.rule), packet, rng)

@@ -1,9 +1,9 @@
 //! Records the history of all clients, and provides their clock.
 
 use crate::history::{History, Nanos, Op, Outcome, Request, WatchRecord};
+use locks::Mutex;
 use proto::etcdserverpb::WatchResponse;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -142,6 +142,6 @@ impl Recorder {
     }
 
     fn with<T>(&self, action: impl FnOnce(&mut History) -> T) -> T {
-        action(&mut self.history.lock().unwrap_or_else(PoisonError::into_inner))
+        action(&mut self.history.lock())
     }
 }

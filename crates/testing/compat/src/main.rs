@@ -23,10 +23,10 @@ use clap::Parser;
 use cluster::Programs;
 use futures_util::future::join_all;
 use lane::{Lane, Proxied};
+use locks::Mutex;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The default number of seeds.
@@ -108,7 +108,7 @@ async fn main() -> Result<ExitCode> {
     ends.into_iter().collect::<Result<()>>()?;
     let load = |number: &AtomicU64| number.load(Ordering::Relaxed);
     let requests = load(&totals.requests);
-    let differences = totals.differences.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let differences = totals.differences.into_inner();
     println!("not compared with etcd {}:", release.series());
     for excluded in excluded::EXCLUDED.iter().filter(|excluded| excluded.applies_to(release)) {
         println!("  {}: {}", excluded.name, excluded.why);
@@ -136,7 +136,7 @@ async fn main() -> Result<ExitCode> {
 /// Runs lanes one after another.
 async fn runner(arguments: &Arguments, programs: &Programs, started: Instant, totals: &Totals) -> Result<()> {
     loop {
-        let stop = totals.differences.lock().is_ok_and(|differences| !differences.is_empty());
+        let stop = !totals.differences.lock().is_empty();
         let seed = arguments.seed.unwrap_or_else(|| totals.next.fetch_add(1, Ordering::Relaxed));
         let over = match (arguments.seed, arguments.minutes) {
             (Some(_), _) => false,
@@ -202,6 +202,6 @@ async fn run_lane(programs: &Programs, lane: Lane, totals: &Totals) -> Result<()
         (None, None) => return Ok(()),
     };
     println!("{message}");
-    totals.differences.lock().unwrap_or_else(PoisonError::into_inner).push(message);
+    totals.differences.lock().push(message);
     Ok(())
 }

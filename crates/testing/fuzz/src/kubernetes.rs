@@ -50,10 +50,10 @@ fn with_numbers_as_text(value: &Value) -> Value {
 /// Stored values, and texts that are hard for YAML.
 pub fn seeds() -> Vec<Vec<u8>> {
     let seeds: [&[u8]; 8] = [
-        include_bytes!("../../../common/k8s/testdata/pod.pb"),
-        include_bytes!("../../../common/k8s/testdata/secret.pb"),
-        include_bytes!("../../../common/k8s/testdata/lease.pb"),
-        include_bytes!("../../../common/k8s/testdata/secret.json"),
+        include_bytes!("../../../base/k8s/testdata/pod.pb"),
+        include_bytes!("../../../base/k8s/testdata/secret.pb"),
+        include_bytes!("../../../base/k8s/testdata/lease.pb"),
+        include_bytes!("../../../base/k8s/testdata/secret.json"),
         b"k8s:enc:aescbc:v1:first:\x01\x02",
         b"a: b\n\n  - c \n\t\n---\n# d\n",
         b"-a #b",

@@ -64,7 +64,7 @@ pub fn run() -> Result<()> {
         let root = answer["Dir"].as_str().with_context(|| format!("cannot download {module}: {}", answer["Error"]))?;
         source.read_folder(Path::new(&format!("{root}{folder}")), &format!("{module}{folder}"))?;
     }
-    let path = shell::root().join("crates/common/k8s/src/schema.txt");
+    let path = shell::root().join("crates/base/k8s/src/schema.txt");
     fs::write(&path, source.table()?).with_context(|| format!("cannot write {}", path.display()))
 }
 

@@ -5,63 +5,64 @@ use crate::{imports, pages, rules, shell};
 use anyhow::{Context, Result, bail};
 use clap::CommandFactory;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The workspace crates that each crate may depend on, lowest layer first.
-const LAYERS: &[(&str, &str)] = &[
-    ("os", ""),
-    ("syntax", ""),
-    ("v2keys", "syntax"),
-    ("srv", ""),
-    ("http2", ""),
-    ("socket", ""),
-    ("tls", "socket"),
+/// The folders in `crates`, lowest layer first. A crate may depend only on its own layer and on lower ones.
+const LAYERS: [&str; 12] = [
+    "base",
+    "core",
+    "data",
+    "quorate-client",
+    "server",
+    "quorate",
+    "admin",
+    "cli",
+    "client",
+    "etcd",
+    "testing",
+    "tools",
+];
+
+/// The crates outside `base` that each crate may depend on. Crates are named by their folders.
+const ALLOWED: &[(&str, &str)] = &[
     ("raft", ""),
     ("proto", ""),
     ("bolt", ""),
-    ("inspect", "proto syntax"),
-    ("k8s", ""),
-    ("disk", "os"),
+    ("disk", ""),
     ("store", "disk proto bolt"),
     ("member", "raft store disk proto bolt"),
-    ("offline", "inspect member store raft disk proto bolt v2keys syntax os"),
-    ("telemetry", "os syntax proto"),
+    ("inspect", "proto"),
+    ("offline", "inspect member store raft disk proto bolt"),
+    ("quorate-client", "proto"),
+    ("telemetry", "proto"),
     ("fair", "telemetry"),
-    ("net", "telemetry os syntax tls socket srv"),
-    ("traces", "net telemetry syntax tls"),
-    ("auth", "fair telemetry os tls store"),
-    ("grpc", "net http2 proto"),
-    ("gateway", "net os proto"),
-    ("config", "auth traces telemetry os syntax tls"),
-    ("peer", "grpc net telemetry os syntax tls socket member store raft proto"),
-    ("node", "peer auth fair traces net offline telemetry os v2keys syntax member store raft disk proto"),
-    ("v2", "node peer fair net telemetry os v2keys syntax member store raft proto"),
-    (
-        "api",
-        "inspect k8s v2 node gateway grpc auth fair traces net telemetry os syntax tls member store raft disk proto",
-    ),
-    ("client", "os proto syntax tls socket"),
-    ("proxy", "client grpc fair net telemetry os tls socket proto"),
-    ("archive", "client offline store bolt proto"),
-    ("etcdctl", "archive inspect k8s client offline v2keys syntax proto tls srv"),
-    (
-        "etcd",
-        "api v2 config node peer traces net telemetry etcdctl offline os syntax tls socket member store disk proto client srv proxy grpc",
-    ),
+    ("net", "telemetry"),
+    ("traces", "net telemetry"),
+    ("auth", "fair telemetry store"),
+    ("grpc", "net proto"),
+    ("gateway", "net proto"),
+    ("config", "auth traces telemetry"),
+    ("peer", "grpc net telemetry member store raft proto"),
+    ("node", "peer auth fair traces net offline telemetry member store raft disk proto"),
+    ("v2", "node peer fair net telemetry member store raft proto"),
+    ("api", "inspect v2 node gateway grpc auth fair traces net telemetry member store raft disk proto"),
+    ("proxy", "quorate-client grpc fair net telemetry proto"),
+    ("quorate", "api v2 config node peer net telemetry quorate-client offline member store disk proto"),
+    ("archive", "quorate-client offline store bolt proto"),
+    ("etcdctl", "archive inspect quorate-client offline proto"),
+    ("client", "quorate-client"),
+    ("etcd", "quorate api config node traces net telemetry etcdctl quorate-client member disk proxy grpc"),
     ("sim", "member store raft disk proto"),
-    ("testkit", "client proto tls"),
+    ("testkit", "client proto"),
     ("e2e", ""),
-    ("bench", "http2 client proto tls socket syntax testkit"),
+    ("bench", "client proto testkit"),
     ("compat", "client proto testkit"),
     ("chaos", "client proto sim testkit"),
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
-    (
-        "fuzz",
-        "archive etcd config peer gateway auth fair net member store raft disk bolt proto http2 k8s syntax tls testkit",
-    ),
+    ("fuzz", "archive etcd config peer gateway auth fair net member store raft disk bolt proto testkit"),
     ("packager", "config etcdctl"),
     ("xtask", ""),
 ];
@@ -102,18 +103,36 @@ pub fn tidy() -> Result<()> {
     Ok(())
 }
 
+/// Where a crate is in the folder `crates`.
+struct Place<'a> {
+    /// The name of its own folder.
+    name: &'a str,
+    /// The position in [`LAYERS`].
+    layer: usize,
+}
+
+impl Place<'_> {
+    fn of(package: &Value) -> Option<Place<'_>> {
+        let directory = Path::new(package["manifest_path"].as_str()?).parent()?;
+        let group = directory.strip_prefix(shell::root().join("crates")).ok()?.iter().next()?;
+        Some(Place { name: directory.file_name()?.to_str()?, layer: LAYERS.iter().position(|layer| group == *layer)? })
+    }
+}
+
 fn dependencies(problems: &mut Vec<String>) -> Result<()> {
     let output = shell::cargo(&["metadata", "--format-version", "1", "--no-deps"]).output()?;
     let metadata: Value =
         serde_json::from_slice(&output.stdout).context("cannot parse the output of cargo metadata")?;
-    let layers: BTreeMap<&str, BTreeSet<&str>> =
-        LAYERS.iter().map(|(name, allowed)| (*name, allowed.split_whitespace().collect())).collect();
-    for package in metadata["packages"].as_array().into_iter().flatten() {
-        let name = package["name"].as_str().unwrap_or_default();
-        let Some(allowed) = layers.get(name) else {
-            problems.push(format!("crate {name} is not listed in crates/tools/xtask/src/tidy.rs"));
+    let packages = || metadata["packages"].as_array().into_iter().flatten();
+    let places: BTreeMap<&str, Place> =
+        packages().filter_map(|package| Some((package["name"].as_str()?, Place::of(package)?))).collect();
+    for package in packages() {
+        let Some(own) = package["name"].as_str().and_then(|name| places.get(name)) else {
+            problems.push(format!("crate {} is in none of the folders {LAYERS:?}", package["name"]));
             continue;
         };
+        let name = own.name;
+        let allowed = ALLOWED.iter().find(|(listed, _)| *listed == name).map_or("", |(_, allowed)| allowed);
         for target in package["targets"].as_array().into_iter().flatten() {
             if name == "e2e" && target["test"] == true {
                 problems.push(format!("crate e2e: {} starts servers, so it needs `test = false`", target["name"]));
@@ -122,7 +141,10 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
             let on = dependency["name"].as_str().unwrap_or_default();
             let shipped = dependency["kind"].is_null();
-            if shipped && layers.contains_key(on) && !allowed.contains(on) {
+            let is_allowed = |other: &Place| {
+                other.layer == 0 || other.layer <= own.layer && allowed.split(' ').any(|name| name == other.name)
+            };
+            if shipped && !places.get(on).is_none_or(is_allowed) {
                 problems.push(format!("crate {name} must not depend on {on}"));
             }
             if shipped && PURE.contains(&name) && IMPURE.contains(&on) {

@@ -4,15 +4,15 @@
 //! takes tens of milliseconds. So does the removal of a segment, if the file system discards freed blocks. Files are
 //! therefore synced while they grow, and removed files are truncated from their end.
 
+use locks::Mutex;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex};
 
 use rustix::fs::OFlags;
 
-use super::changes::lock;
 use super::directory::At;
 
 /// The bytes that one truncation frees.
@@ -48,13 +48,13 @@ pub(super) struct Background {
 impl Background {
     pub fn start(self: &Arc<Self>) -> (BackgroundWork, BackgroundGuard) {
         let (sender, jobs) = mpsc::channel();
-        lock(&self.queues).jobs = Some(sender);
+        self.queues.lock().jobs = Some(sender);
         (BackgroundWork { shared: self.clone(), jobs }, BackgroundGuard(self.clone()))
     }
 
     /// Queues a sync. It may never run.
     pub fn sync(&self, sync: impl FnOnce() + Send + 'static) {
-        if let Some(jobs) = &lock(&self.queues).jobs {
+        if let Some(jobs) = &self.queues.lock().jobs {
             let _ = jobs.send(BackgroundJob(Some(Box::new(sync))));
         }
     }
@@ -79,7 +79,7 @@ impl Background {
         let removed = self.hold(at, dir);
         unlink()?;
         if let Some(removed) = removed
-            && let Queues { jobs: Some(jobs), removed: all } = &mut *lock(&self.queues)
+            && let Queues { jobs: Some(jobs), removed: all } = &mut *self.queues.lock()
         {
             all.push(Arc::new(removed));
             let _ = jobs.send(BackgroundJob(None));
@@ -89,7 +89,7 @@ impl Background {
 
     /// Opens the file at `at`, if it can be freed in steps.
     fn hold(&self, at: &At, dir: &str) -> Option<Removed> {
-        let held = Some(lock(&self.queues)).filter(|queues| queues.jobs.is_some())?.removed.len();
+        let held = Some(self.queues.lock()).filter(|queues| queues.jobs.is_some())?.removed.len();
         let bytes = u64::try_from(at.stat().ok()?.st_size).ok().filter(|bytes| *bytes > STEP_BYTES)?;
         let directory = at.parent().directory().ok()?;
         let is_local = self.accepts_any_file_system.load(Ordering::Relaxed) || os::is_on_local_disk(&directory);
@@ -103,7 +103,7 @@ impl Background {
     /// Runs `sync`, which makes the removals in the directory `dir` durable.
     pub fn sync_dir<E>(&self, dir: &str, sync: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         let removed: Vec<_> =
-            lock(&self.queues).removed.iter().filter(|it| it.dir == dir).map(Arc::downgrade).collect();
+            self.queues.lock().removed.iter().filter(|it| it.dir == dir).map(Arc::downgrade).collect();
         sync()?;
         removed.iter().filter_map(|it| it.upgrade()).for_each(|it| it.is_durable.store(true, Ordering::SeqCst));
         Ok(())
@@ -111,7 +111,7 @@ impl Background {
 
     /// The size of the files that were removed from `dir`, and are not freed yet.
     pub fn held_bytes(&self, dir: &str) -> u64 {
-        lock(&self.queues).removed.iter().filter(|it| it.dir == dir).map(|it| it.bytes.load(Ordering::Relaxed)).sum()
+        self.queues.lock().removed.iter().filter(|it| it.dir == dir).map(|it| it.bytes.load(Ordering::Relaxed)).sum()
     }
 
     /// Truncates a removed file by one step, unless anyone can still read it.
@@ -166,12 +166,12 @@ pub struct BackgroundWork {
 impl BackgroundWork {
     /// Whether steps are due even without a job.
     pub fn has_removed_files(&self) -> bool {
-        !lock(&self.shared.queues).removed.is_empty()
+        !self.shared.queues.lock().removed.is_empty()
     }
 
     /// Runs the job, and frees a part of one removed file. Does nothing once the guard is dropped.
     pub fn step(&self, job: Option<BackgroundJob>) {
-        let queues = Some(lock(&self.shared.queues)).filter(|queues| queues.jobs.is_some());
+        let queues = Some(self.shared.queues.lock()).filter(|queues| queues.jobs.is_some());
         let Some(all) = queues.map(|queues| queues.removed.clone()) else { return };
         job.and_then(|job| job.0).into_iter().for_each(|sync| sync());
         for removed in &all {
@@ -179,7 +179,7 @@ impl BackgroundWork {
                 Shrunk::NotYet => {}
                 Shrunk::ByOneStep => return,
                 // `all` closes the file, after the lock is released.
-                Shrunk::Close => return lock(&self.shared.queues).removed.retain(|it| !Arc::ptr_eq(it, removed)),
+                Shrunk::Close => return self.shared.queues.lock().removed.retain(|it| !Arc::ptr_eq(it, removed)),
             }
         }
     }
@@ -187,7 +187,7 @@ impl BackgroundWork {
 
 impl Drop for BackgroundWork {
     fn drop(&mut self) {
-        let _closed_without_the_lock = std::mem::take(&mut *lock(&self.shared.queues));
+        let _closed_without_the_lock = std::mem::take(&mut *self.shared.queues.lock());
     }
 }
 
@@ -197,7 +197,7 @@ pub struct BackgroundGuard(Arc<Background>);
 
 impl Drop for BackgroundGuard {
     fn drop(&mut self) {
-        lock(&self.0.queues).jobs = None;
+        self.0.queues.lock().jobs = None;
     }
 }
 
@@ -223,7 +223,7 @@ mod tests {
     /// The length of the removed file after one step, if it is still open.
     fn step(work: &BackgroundWork) -> Option<u64> {
         work.step(work.jobs.try_recv().ok());
-        lock(&work.shared.queues).removed.first().map(|removed| removed.file.metadata().unwrap().len())
+        work.shared.queues.lock().removed.first().map(|removed| removed.file.metadata().unwrap().len())
     }
 
     #[test]

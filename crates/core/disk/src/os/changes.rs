@@ -4,12 +4,13 @@
 //! not used, because overlay and network file systems may change them. Link counts and times are not used, because
 //! backups change them. An error that does not prove a change, such as a timeout, is ignored.
 
+use locks::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use super::directory::At;
 
@@ -71,7 +72,7 @@ impl Sampled {
             many => write_gathered(&self.file, offset, many)?,
         }
         if let Some(&bytes) = first.first_chunk() {
-            let mut samples = lock(&self.samples);
+            let mut samples = self.samples.lock();
             samples.truncate(SAMPLES_MAX - 1);
             samples.push(Sample { offset, bytes });
         }
@@ -84,7 +85,7 @@ impl Sampled {
     }
 
     fn forget_from(&self, offset: u64) {
-        let mut samples = lock(&self.samples);
+        let mut samples = self.samples.lock();
         while samples.pop_if(|sample| sample.offset + SAMPLE_BYTES as u64 > offset).is_some() {}
     }
 
@@ -99,9 +100,9 @@ impl Sampled {
             }
         };
         // The writer must not wait for these reads.
-        let taken = lock(&self.samples).clone();
+        let taken = self.samples.lock().clone();
         let suspect = taken.iter().find(|sample| differs(sample));
-        let mut samples = lock(&self.samples);
+        let mut samples = self.samples.lock();
         match (suspect, taken.last()) {
             // The writer may have truncated the file meanwhile.
             (Some(suspect), _) => return samples.contains(suspect) && differs(suspect),
@@ -138,7 +139,7 @@ pub(super) struct KnownFiles(Mutex<BTreeMap<String, Known>>);
 impl KnownFiles {
     /// Records an opened file. A reader does not displace a file that is still open.
     pub fn opened(&self, path: &str, file: &Arc<Sampled>, writes: bool) {
-        let mut files = lock(&self.0);
+        let mut files = self.0.lock();
         if writes || files.get(path).is_none_or(|known| known.strong_count() == 0) {
             files.insert(path.to_owned(), Arc::new(Arc::downgrade(file)));
         }
@@ -146,21 +147,21 @@ impl KnownFiles {
 
     /// Must precede the removal or rename of a file.
     pub fn take(&self, path: &str) -> Option<Known> {
-        lock(&self.0).remove(path)
+        self.0.lock().remove(path)
     }
 
     /// Must follow the rename of a file.
     pub fn put(&self, path: &str, known: Option<Known>) {
-        lock(&self.0).extend(known.map(|known| (path.to_owned(), Arc::new(Weak::clone(&known)))));
+        self.0.lock().extend(known.map(|known| (path.to_owned(), Arc::new(Weak::clone(&known)))));
     }
 
     /// The first change among the files for which `locate` returns a place.
     pub fn find_change(&self, locate: impl Fn(&str) -> Option<At>) -> Option<Change> {
-        let files = lock(&self.0).clone();
+        let files = self.0.lock().clone();
         files.iter().find_map(|(path, known)| {
             let change = file_change(&locate(path)?, known.upgrade().as_deref())?;
             // The disk itself may have removed or renamed the file meanwhile.
-            lock(&self.0).get(path).is_some_and(|still| Arc::ptr_eq(still, known)).then_some(change)
+            self.0.lock().get(path).is_some_and(|still| Arc::ptr_eq(still, known)).then_some(change)
         })
     }
 }
@@ -200,8 +201,4 @@ fn leads_to(at: &At, open: Option<&File>) -> Lookup {
         (Ok(_), Some(Err(rustix::io::Errno::STALE))) => Lookup::Other,
         _ => Lookup::Same,
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,11 +1,11 @@
 //! The syncs of one open file, by its owner and in the background.
 
+use locks::Mutex;
 use std::fs::File;
 use std::io;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock};
 
-use super::changes::lock;
 use super::directory::not_synced;
 
 /// A file is synced in the background when it has this many unsynced bytes and is written again.
@@ -30,7 +30,7 @@ impl Syncs {
 
     /// Syncs `file`, unless an earlier sync has failed or `is_allowed` fails.
     pub fn run(&self, file: &File, is_allowed: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        let _running = lock(&self.running);
+        let _running = self.running.lock();
         self.check().and_then(|()| is_allowed())?;
         self.unsynced_bytes.store(0, Ordering::Relaxed);
         file.sync_data().map_err(not_synced).inspect_err(|error| {

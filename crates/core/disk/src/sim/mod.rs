@@ -11,9 +11,10 @@ mod inode;
 mod names;
 mod rng;
 
+use locks::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::{Disk, DiskFile, OpenMode, check_path};
 pub use faults::{SimFaults, SimStats};
@@ -162,7 +163,7 @@ impl SimDisk {
     }
 
     fn locked(&self) -> MutexGuard<'_, State> {
-        locked(&self.state)
+        self.state.lock()
     }
 }
 
@@ -392,7 +393,7 @@ impl DiskFile for SimFile {
 
 impl SimFile {
     fn locked(&self) -> io::Result<MutexGuard<'_, State>> {
-        let state = locked(&self.state);
+        let state = self.state.lock();
         state.check_power()?;
         if state.generation != self.generation {
             return Err(power_is_off());
@@ -410,7 +411,7 @@ impl SimFile {
 
 impl Drop for SimFile {
     fn drop(&mut self) {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         if let Some(inode) = state.inodes.get_mut(&self.inode) {
             inode.handles -= 1;
             state.collect(Some(self.inode));
@@ -556,10 +557,6 @@ impl State {
             }
         }
     }
-}
-
-fn locked(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn power_is_off() -> io::Error {

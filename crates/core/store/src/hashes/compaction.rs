@@ -4,7 +4,8 @@
 //! compaction leaves the CRCs of its live rows for the next. That one reads only the new rows, and removes the CRC of
 //! the row that each of them replaces. Without such CRCs, as after a start, the old rows are read first.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use locks::Mutex;
+use std::sync::Arc;
 
 use disk::DiskFile;
 
@@ -28,12 +29,12 @@ pub(super) struct LiveRows(Arc<Mutex<Option<(i64, Rows)>>>);
 
 impl LiveRows {
     fn take(&self, revision: i64) -> Option<Rows> {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.lock();
         kept.take_if(|(at, _)| *at == revision).map(|(_, rows)| rows)
     }
 
     fn keep(&self, revision: i64, rows: Rows) {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.lock();
         if kept.as_ref().is_none_or(|(at, _)| *at < revision) {
             *kept = Some((revision, rows));
         }

@@ -3,7 +3,8 @@
 //! It never changes the log, so the writer can abort it whenever it needs the disk space. `sweep` chooses the segments,
 //! starts the rewrite and installs the result.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use locks::{Mutex, MutexGuard};
+use std::sync::Arc;
 
 use disk::Disk;
 
@@ -95,7 +96,7 @@ impl<D: Disk> SharedSweep<D> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Box<Sweep<D>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

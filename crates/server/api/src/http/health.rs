@@ -3,9 +3,9 @@
 use crate::metrics;
 use bytes::Bytes;
 use http::{Response, StatusCode};
+use locks::Mutex;
 use net::page::{error, text};
 use node::{Error, Handle, Unavailable};
-use std::sync::Mutex;
 use std::time::Instant;
 use store::{AlarmKind, Alarms};
 use syntax::go;
@@ -18,7 +18,7 @@ pub(super) async fn answer(handle: &Handle, query: &str) -> Response<Bytes> {
         None => text(r#"{"health":"true","reason":""}"#.to_owned()),
         Some(reason) => {
             static LINES: Mutex<Quota> = Mutex::new(Quota::new(1));
-            if LINES.lock().is_ok_and(|mut lines| lines.take(Instant::now())) {
+            if LINES.lock().take(Instant::now()) {
                 tracing::warn!(reason, "serving /health false");
             }
             let reason = serde_json::Value::from(reason);

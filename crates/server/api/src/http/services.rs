@@ -5,10 +5,11 @@ use crate::limits::client_limits;
 use crate::rpc::{HttpHandler, Router};
 use bytes::Bytes;
 use gateway::Gateway;
+use locks::Mutex;
 use node::Handle;
 use std::future::{Future, pending, poll_fn};
 use std::pin::pin;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
 
@@ -38,7 +39,7 @@ pub(super) fn gateway(handle: &Handle, client: Client, http: HttpHandler) -> Gat
 
 fn log_ignored(path: &'static str, reason: &str) {
     static THROTTLE: LazyLock<Mutex<Throttle>> = LazyLock::new(|| Mutex::new(Throttle::new(WARNING_INTERVAL)));
-    let due = THROTTLE.lock().unwrap_or_else(PoisonError::into_inner).due(path, Instant::now());
+    let due = THROTTLE.lock().due(path, Instant::now());
     if let Some(suppressed) = due {
         tracing::warn!(method = path, reason, "suppressed-lines" = suppressed, "ignored a part of a gateway request");
     }

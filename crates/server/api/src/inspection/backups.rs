@@ -1,12 +1,12 @@
 //! What this member has learned about backups since its start.
 
+use locks::{Mutex, MutexGuard};
 use node::Handle;
 use proto::quoratepb::{Backups, ReportBackupRequest};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 fn locked(handle: &Handle) -> MutexGuard<'_, Backups> {
-    handle.extension::<Mutex<Backups>>().lock().unwrap_or_else(PoisonError::into_inner)
+    handle.extension::<Mutex<Backups>>().lock()
 }
 
 pub(crate) fn known(handle: &Handle) -> Backups {

@@ -2,10 +2,10 @@
 
 use super::backups;
 use crate::{metrics, status};
+use locks::Mutex;
 use node::Handle;
 use proto::quoratepb::{Counters, Observation, Setup};
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// The counters are kept at this interval, so that findings cover only the last 15 minutes.
@@ -29,7 +29,7 @@ pub(super) async fn observe(handle: Handle) -> Observation {
 /// Takes a few milliseconds.
 fn read(handle: &Handle) -> Observation {
     // Observations take turns, so that an edge thread waits for at most one when it serves `/metrics`.
-    let readings = handle.extension::<Readings>().0.lock().unwrap_or_else(PoisonError::into_inner);
+    let readings = handle.extension::<Readings>().0.lock();
     let (metrics, status) = (metrics::render(handle), status::with_current_term(handle));
     let now = inspect::observe(&String::from_utf8_lossy(&metrics), Some(&status), inspect::seconds(SystemTime::now()));
     let earlier = readings.front().filter(|_| readings.len() == READINGS_MAX).cloned();
@@ -48,7 +48,7 @@ fn read(handle: &Handle) -> Observation {
 
 pub(super) fn keep_reading(handle: &Handle) {
     let counters = read(handle).counters;
-    let mut readings = handle.extension::<Readings>().0.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut readings = handle.extension::<Readings>().0.lock();
     if readings.len() == READINGS_MAX {
         readings.pop_front();
     }

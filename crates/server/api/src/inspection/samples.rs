@@ -4,9 +4,10 @@
 //! of that probability as its weight, so sums of weights are unbiased. Of 100,000 calls a second, about 500 are
 //! recorded. The others cost a random number.
 
+use locks::Mutex;
 use std::cell::Cell;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The weight grows by one after this many calls of a thread in one second.
@@ -73,14 +74,14 @@ impl Samples {
     pub(crate) fn record(&self, sample: Sample, weight: Option<u32>, is_slow: bool) {
         let sample = Arc::new(sample);
         if is_slow {
-            let mut slow = self.slow.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut slow = self.slow.lock();
             if slow.len() == SLOW_MAX {
                 slow.pop_front();
             }
             slow.push_back(sample.clone());
         }
         if let Some(weight) = weight {
-            let mut samples = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut samples = self.drawn.lock();
             while samples.len() == SAMPLES_MAX
                 || samples.front().is_some_and(|(it, _)| sample.ended - it.ended > WINDOW)
             {
@@ -92,7 +93,7 @@ impl Samples {
 
     /// The recent samples, and the period that they cover.
     pub(super) fn recent(&self, now: Instant) -> (Vec<Weighted>, Duration) {
-        let samples = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = self.drawn.lock();
         let oldest = samples.front().filter(|_| samples.len() == SAMPLES_MAX);
         let window = oldest.map_or(WINDOW, |(oldest, _)| (now - oldest.ended).clamp(Duration::from_millis(1), WINDOW));
         (samples.iter().filter(|(sample, _)| now - sample.ended <= window).cloned().collect(), window)
@@ -100,7 +101,7 @@ impl Samples {
 
     /// The recent slow calls.
     pub(super) fn slow(&self, now: Instant) -> Vec<Arc<Sample>> {
-        let slow = self.slow.lock().unwrap_or_else(PoisonError::into_inner);
+        let slow = self.slow.lock();
         slow.iter().filter(|sample| now - sample.ended <= SLOW_WINDOW).cloned().collect()
     }
 }

@@ -1,9 +1,9 @@
 //! Recognises a refused call when its client repeats it on the same connection. Attempts carry no number, so this is a
 //! guess from the request, its deadline and the time. A wrong guess makes a call wait here, as it would with etcd.
 
+use locks::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -89,7 +89,7 @@ impl Refusals {
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Attempts>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Signs and verifies tokens on a thread pool, and caches the results.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use locks::RwLock;
+use std::sync::Arc;
 use std::time::Duration;
 
 use fair::Flow;
@@ -40,7 +41,7 @@ impl Jwt {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(Error::Failed("auth: the user name is too long for a token".to_owned()));
         }
-        self.cache.write().unwrap_or_else(PoisonError::into_inner).insert(&token, claims, now);
+        self.cache.write().insert(&token, claims, now);
         Ok(token)
     }
 
@@ -48,7 +49,7 @@ impl Jwt {
         if token.len() > TOKEN_BYTES_MAX {
             return None;
         }
-        if let Some(claims) = self.cache.read().unwrap_or_else(PoisonError::into_inner).get(token) {
+        if let Some(claims) = self.cache.read().get(token) {
             return claims.caller_at(now);
         }
         // Boxed, so that this rare case does not enlarge the future of every request.
@@ -59,7 +60,7 @@ impl Jwt {
         let (keys, text) = (self.keys.clone(), token.to_owned());
         let claims = self.pool.run(flow, move || Claims::verify(&text, &keys)).await.ok()??;
         let caller = claims.caller_at(now)?;
-        self.cache.write().unwrap_or_else(PoisonError::into_inner).insert(token, claims, now);
+        self.cache.write().insert(token, claims, now);
         Some(caller)
     }
 }

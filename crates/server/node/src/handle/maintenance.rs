@@ -2,12 +2,12 @@
 
 use super::{Error, Handle, Unavailable};
 use crate::run::store_worker::StoreJob;
+use locks::MutexGuard;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::DowngradeInfoSetRequest;
 use proto::quoratepb::KeyComparison;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError};
 use store::Refusal;
 use syntax::Version;
 use tokio::sync::oneshot;
@@ -42,7 +42,7 @@ impl Handle {
 
     /// For each peer, whether it has the keys that this member has inherited.
     pub fn comparisons(&self) -> MutexGuard<'_, BTreeMap<u64, KeyComparison>> {
-        self.0.comparisons.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.comparisons.lock()
     }
 
     /// The size in use below which this member's NOSPACE alarm may be disarmed. `None` if the quota has not caused the

@@ -3,8 +3,8 @@
 
 use super::{Handle, Unavailable};
 use member::core::Status;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -52,7 +52,7 @@ impl Handle {
     }
 
     fn leaderless_since(&self) -> Option<Instant> {
-        *self.0.leaderless_since.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.leaderless_since.lock()
     }
 
     /// Waits until the [diversion](Handle::diversion) is as `wanted`, and returns it. Shutdown does not end the wait.
@@ -110,7 +110,7 @@ impl Handle {
     pub async fn track_diversions(&self, needs_leader: bool) {
         let mut changes = self.status_changes();
         let set = |since| {
-            *self.0.leaderless_since.lock().unwrap_or_else(PoisonError::into_inner) = since;
+            *self.0.leaderless_since.lock() = since;
             self.0.diversion_changed.notify_waiters();
         };
         let leaders = async {

@@ -10,11 +10,10 @@
 //! - An owner finishes with [`Guard::release`], which wakes the dedicated thread if work is left, or with
 //!   [`Guard::hand_over`].
 //!
-//! This module contains no policy. Each executor decides which work runs inline. Poisoned locks are ignored: a
-//! panic halts the member, and shutdown must still drop the component.
+//! This module contains no policy. Each executor decides which work runs inline.
 
+use locks::{Condvar, Mutex, MutexGuard};
 use std::ops::{Deref, DerefMut};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The pending input of a component.
@@ -58,7 +57,7 @@ impl<Q: Queue, C> Combiner<Q, C> {
 
     /// Locks the queue. Never run the component while holding this lock.
     pub fn lock(&self) -> Guard<'_, Q> {
-        Guard { state: self.state.lock().unwrap_or_else(PoisonError::into_inner), ready: &self.ready }
+        Guard { state: self.state.lock(), ready: &self.ready }
     }
 
     /// Locks the queue in order to add work.
@@ -73,7 +72,7 @@ impl<Q: Queue, C> Combiner<Q, C> {
     /// Locks the component, which is taken out at shutdown. Only the owner runs it, so this lock is normally
     /// uncontended. The caller must not hold the queue lock.
     pub fn component(&self) -> MutexGuard<'_, Option<C>> {
-        self.component.lock().unwrap_or_else(PoisonError::into_inner)
+        self.component.lock()
     }
 
     /// Blocks the dedicated thread until there is work and it has acquired the component. Returns `None` once the
@@ -84,7 +83,7 @@ impl<Q: Queue, C> Combiner<Q, C> {
             if guard.is_closed() && guard.is_idle() {
                 return None;
             }
-            guard.state = self.ready.wait(guard.state).unwrap_or_else(PoisonError::into_inner);
+            guard.state = self.ready.wait(guard.state);
         }
         Some(guard)
     }
@@ -155,7 +154,7 @@ impl<Q: Queue> Guard<'_, Q> {
 
     /// Unlocks the queue and blocks the dedicated thread until a wake-up or the timeout. May return spuriously.
     pub fn wait_timeout(self, timeout: Duration) -> Self {
-        let (state, _) = self.ready.wait_timeout(self.state, timeout).unwrap_or_else(PoisonError::into_inner);
+        let (state, _) = self.ready.wait_timeout(self.state, timeout);
         Guard { state, ready: self.ready }
     }
 

@@ -7,12 +7,13 @@
 use super::file_check;
 use crate::halt::Halt;
 use disk::{OsDisk, PathAndReason};
+use locks::Mutex;
 use member::core::Rollback;
 use member::ids::MemberId;
 use member::{Fault, limits};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 use store::BlockedSweep;
 use tokio::sync::Notify;
@@ -221,7 +222,7 @@ impl Fatal {
     /// Logs a rate-limited warning if there is too little free space to rewrite the files that contain deleted data.
     pub fn warn_if_unreclaimable(&self, held: Option<BlockedSweep>) {
         let Some(BlockedSweep { dead_bytes, required_bytes: needs_bytes, free_bytes }) = held else { return };
-        let mut last_warning = self.last_reclaim_warning.lock().expect("the timestamp lock is not poisoned");
+        let mut last_warning = self.last_reclaim_warning.lock();
         if last_warning.is_some_and(|at| at.elapsed() < RECLAIM_LOG_INTERVAL) {
             return;
         }
@@ -314,8 +315,8 @@ impl Fatal {
         }
     }
 
-    fn waiting(&self, kind: LogKind) -> std::sync::MutexGuard<'_, Option<Waiting>> {
-        self.waiting[kind as usize - 1].lock().expect("the timestamp lock is not poisoned")
+    fn waiting(&self, kind: LogKind) -> locks::MutexGuard<'_, Option<Waiting>> {
+        self.waiting[kind as usize - 1].lock()
     }
 }
 

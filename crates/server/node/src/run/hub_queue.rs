@@ -18,13 +18,14 @@
 use super::hub_views::StreamViews;
 use arc_swap::ArcSwap;
 use disk::OsDisk;
+use locks::{Condvar, Mutex, MutexGuard};
 use member::hub::{Response, StreamId};
 use member::limits;
 use member::store_driver::{Publisher, publish};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use store::auth::Caller;
 use store::{Event, Events, Refusal};
@@ -119,7 +120,7 @@ impl Backlog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counts.lock()
     }
 }
 
@@ -218,8 +219,8 @@ impl HubReceiver {
     pub fn pause(&self) {
         let mut counts = self.backlog.lock();
         counts.is_paused = counts.may_pause();
-        let waited = self.backlog.resume.wait_timeout_while(counts, BATCH_PAUSE, |counts| counts.is_paused);
-        waited.unwrap_or_else(PoisonError::into_inner).0.is_paused = false;
+        let mut waited = self.backlog.resume.wait_timeout_while(counts, BATCH_PAUSE, |counts| counts.is_paused);
+        waited.0.is_paused = false;
     }
 
     /// Removes a dequeued update from the counts.

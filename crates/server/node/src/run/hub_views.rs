@@ -5,9 +5,10 @@
 //! cannot, and the stream keeps its Views only while it is read.
 
 use disk::OsDisk;
+use locks::{Mutex, MutexGuard};
 use member::hub::Source;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 type View = store::View<OsDisk>;
@@ -31,7 +32,7 @@ struct State {
 
 impl StreamViews {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("the lock of the Views is not poisoned")
+        self.0.lock()
     }
 
     /// Adds the source of the next long response.

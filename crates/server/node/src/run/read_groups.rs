@@ -4,9 +4,10 @@
 //! before Core processes it, so its read round begins after the arrival of each of its reads.
 
 use foldhash::HashMap;
+use locks::{Mutex, MutexGuard};
 use member::core::Rejection;
 use member::ids::ReadId;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::SetOnce;
 
 /// The result of a read round. `Ok` means that the View is recent enough.
@@ -62,7 +63,7 @@ impl ReadGroups {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

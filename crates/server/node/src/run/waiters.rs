@@ -7,10 +7,11 @@
 use super::read_groups::ReadGroups;
 use fair::Grant;
 use foldhash::HashMap;
+use locks::{Mutex, MutexGuard};
 use member::core::Rejection;
 use member::ids::RequestId;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use store::Refusal;
 use store::reply::Reply;
@@ -92,7 +93,7 @@ impl Waiters {
     }
 
     fn shard(&self, id: u64) -> MutexGuard<'_, HashMap<u64, Waiter>> {
-        self.shards[id as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[id as usize % SHARDS].lock()
     }
 }
 

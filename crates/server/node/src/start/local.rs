@@ -8,6 +8,7 @@ use crate::run::log_executor::LogExecutor;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use disk::{Disk, DiskFile, OsDisk};
+use locks::Mutex;
 use member::boot::{self, ReceivedSnapshots};
 use member::core::{Input, Status};
 use member::history::{AtStart, Card};
@@ -15,8 +16,8 @@ use peer::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
 };
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use store::ReadError;
 use store::auth::Operation;
 use store::roster::Member;
@@ -133,7 +134,7 @@ impl Local for LocalMember {
 
     fn discard_snapshot(&self, index: u64) {
         let applied = self.view().applied();
-        let mut received = self.received.lock().expect("the snapshot lock is not poisoned");
+        let mut received = self.received.lock();
         if let Err(error) = received.discard(&self.disk, index, applied) {
             tracing::warn!(index, error = %error, "cannot remove an obsolete snapshot");
         }
@@ -261,7 +262,7 @@ impl SnapshotSink for SnapshotFile {
         self.file.sync()?;
         // Validate first: a snapshot that raft has accepted cannot be rolled back.
         boot::check_image(&self.disk, &self.part, &self.metadata).map_err(io::Error::other)?;
-        let mut received = self.received.lock().expect("the snapshot lock is not poisoned");
+        let mut received = self.received.lock();
         received.add(&self.disk, &self.part, self.index, &self.metadata)?;
         self.is_complete = true;
         Ok(())

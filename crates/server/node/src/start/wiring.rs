@@ -16,6 +16,7 @@ use crate::shares::Shares;
 use arc_swap::ArcSwap;
 use auth::{self, Passwords, Tokens};
 use disk::{BackgroundGuard, OsDisk};
+use locks::Mutex;
 use member::core::{Core, Status};
 use member::history::AtStart;
 use member::hub;
@@ -26,9 +27,9 @@ use net::Dialer;
 use os::threads::{self, spawn};
 use peer::{Identity, Peers, Runtimes, Timeouts};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{self, Sender};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use store::Store;
 use store::roster::Member;
@@ -135,7 +136,7 @@ impl Wiring {
         let context = keeper_loop::Context {
             inbox: self.inbox.clone(),
             fatal: self.fatal.clone(),
-            next_id: Arc::new(move || ids.lock().expect("the id lock is not poisoned").next_id()),
+            next_id: Arc::new(move || ids.lock().next_id()),
             retry: self.options.settings.request_timeout,
             checkpoint_interval: self.options.lease_checkpoint_interval,
         };
@@ -336,7 +337,7 @@ async fn record_elections(mut status: watch::Receiver<Arc<Status>>, at: Arc<Mute
     while status.changed().await.is_ok() {
         let now = status.borrow().leader_changes;
         if std::mem::replace(&mut changes, now) != now {
-            *at.lock().expect("the timestamp lock is not poisoned") = Some(Instant::now());
+            *at.lock() = Some(Instant::now());
         }
     }
 }

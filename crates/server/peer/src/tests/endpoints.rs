@@ -85,7 +85,7 @@ async fn lease_requests_are_forwarded_to_the_leader() {
     assert_eq!(left, RemainingLease { ttl: 59, granted_ttl: 60, keys: vec![Bytes::from_static(b"k")] });
     assert_eq!(one.peers.lease_time_to_live(2, 99, false).await.unwrap().ttl, -1);
     assert_eq!(
-        remote::lock(&one.peers.transport.member(2).unwrap().idle_connections).len(),
+        one.peers.transport.member(2).unwrap().idle_connections.lock().len(),
         1,
         "one connection served them all"
     );

@@ -2,10 +2,11 @@
 
 use super::details::{Details, bytes, number};
 use super::queue::Log;
+use locks::{Mutex, MutexGuard};
 use std::cell::RefCell;
 use std::fmt::Write;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 tokio::task_local! {
     static CURRENT: Option<Entry>;
@@ -150,7 +151,7 @@ impl Entry {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 }
 
@@ -203,7 +204,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         if !state.is_recorded && !matches!(state.verdict, Some(Verdict::Refused(_))) {
             return;
         }

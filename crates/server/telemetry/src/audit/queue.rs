@@ -5,10 +5,11 @@ use crate::logging::rotating::Rotating;
 use crate::logging::throttle::Throttle;
 use crate::logging::timestamp::rfc3339;
 use crate::metrics::REGISTRY;
+use locks::{Condvar, Mutex, MutexGuard};
 use prometheus::IntCounter;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
 /// Further lines are lost while this much waits.
@@ -76,8 +77,8 @@ impl Log {
         let queue = &self.0.0;
         let state = queue.state();
         let last = state.taken + u64::from(!state.lines.is_empty());
-        let waited = queue.written.wait_timeout_while(state, FLUSH_TIMEOUT, |state| state.finished < last);
-        if waited.is_ok_and(|(_, waited)| waited.timed_out()) {
+        let waited = queue.written.wait_timeout_while(state, FLUSH_TIMEOUT, |state| state.finished < last).1;
+        if waited.timed_out() {
             tracing::warn!("the audit log is blocked; its last lines are not written");
         }
     }
@@ -124,7 +125,7 @@ impl Drop for Owner {
 
 impl Queue {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn drive(&self, mut file: Rotating) {
@@ -133,7 +134,7 @@ impl Queue {
             let timeout = if lost > 0 { RETRY_INTERVAL } else { Duration::MAX };
             let is_idle = |state: &mut State| state.lines.is_empty() && !state.is_closed;
             let waited = self.pushed.wait_timeout_while(self.state(), timeout, is_idle);
-            let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            let (mut state, _) = waited;
             std::mem::swap(&mut batch, &mut state.lines);
             state.taken += 1;
             let (dropped, is_closed) = (std::mem::take(&mut state.dropped), state.is_closed);

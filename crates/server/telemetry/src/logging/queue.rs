@@ -9,11 +9,12 @@ use super::level::Level;
 use super::record::{Line, Record, line_of};
 use super::rotating::Rotating;
 use crate::metrics::REGISTRY;
+use locks::{Condvar, Mutex, MutexGuard};
 use prometheus::IntCounter;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Write};
-use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 /// The capacity of a queue.
@@ -125,20 +126,20 @@ impl Queue {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn wait<'a>(&self, state: MutexGuard<'a, State>, timeout: Duration) -> MutexGuard<'a, State> {
         let newest = state.newest;
         let waited = self.written.wait_timeout_while(state, timeout, |state| state.finished < newest);
-        waited.unwrap_or_else(PoisonError::into_inner).0
+        waited.0
     }
 
     fn drive(&self, mut sink: Sink) {
         let mut missing = 0;
         loop {
             let waited = self.pushed.wait_while(self.state(), |state| state.lines.is_empty());
-            let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+            let mut state = waited;
             let line = state.pop().expect("the queue is not empty");
             let number = state.newest - state.lines.len() as u64;
             missing += number - state.finished - 1;

@@ -2,8 +2,8 @@
 
 use super::level::Level;
 use super::record::Line;
+use locks::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 
 /// The number of lines kept.
 const LINES_MAX: usize = 100;
@@ -15,18 +15,18 @@ static RECENT: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
 /// Keeps a line if it is a warning or more severe.
 pub(super) fn record(line: &Line) {
     if line.level >= Level::Warn {
-        keep(&mut RECENT.lock().unwrap_or_else(PoisonError::into_inner), &line.text);
+        keep(&mut RECENT.lock(), &line.text);
     }
 }
 
 /// Forgets all lines.
 pub fn clear() {
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    RECENT.lock().clear();
 }
 
 /// The kept lines, newest first.
 pub fn page() -> String {
-    let lines = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+    let lines = RECENT.lock();
     match lines.len() {
         0 => "There was no warning.\n".to_owned(),
         _ => lines.iter().map(String::as_str).collect(),

@@ -3,10 +3,11 @@
 //! The output has the same format as that of the crate `prometheus`, whose histograms add one value at a time with a
 //! compare-and-swap.
 
+use locks::RwLock;
 use prometheus::proto::{Bucket, Histogram as ExportedHistogram, LabelPair, Metric, MetricFamily, MetricType};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 /// The unit of a histogram's bounds and sum.
@@ -133,7 +134,7 @@ impl Histograms {
     pub fn with(&self, values: &[&str]) -> Arc<Histogram> {
         assert_eq!(values.len(), self.0.labels.len(), "each label has a value");
         let key: Vec<String> = values.iter().map(|&value| value.to_owned()).collect();
-        let mut rows = self.0.rows.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.0.rows.write();
         rows.entry(key).or_insert_with(|| Arc::new(Histogram::new(self.0.bounds.clone()))).clone()
     }
 
@@ -148,7 +149,7 @@ impl Histograms {
     }
 
     fn family_of(&self, include: impl Fn(&Histogram) -> bool) -> MetricFamily {
-        let rows = self.0.rows.read().unwrap_or_else(PoisonError::into_inner);
+        let rows = self.0.rows.read();
         let pair = |(name, value): (&&str, &String)| {
             let mut pair = LabelPair::default();
             pair.set_name((*name).to_owned());

@@ -1,10 +1,11 @@
 //! Creates and registers metrics in one step, so that every metric is exported.
 
 use super::histogram::{Histogram, Histograms, Unit};
+use locks::Mutex;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, exponential_buckets};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 /// The metrics of this process.
 pub static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::default);
@@ -72,14 +73,14 @@ impl Registry {
     ) -> Histograms {
         let bounds = exponential_buckets(first, 2.0, count).expect("the bucket parameters are valid");
         let metric = Histograms::new(name, help, labels, unit, bounds);
-        self.histograms.lock().unwrap_or_else(PoisonError::into_inner).push(metric.clone());
+        self.histograms.lock().push(metric.clone());
         metric
     }
 
     /// The current values of all metrics.
     pub fn families(&self) -> Vec<MetricFamily> {
         let mut families = self.registry.gather();
-        let histograms = self.histograms.lock().unwrap_or_else(PoisonError::into_inner);
+        let histograms = self.histograms.lock();
         families.extend(histograms.iter().map(Histograms::family_in_use));
         families.retain(|family| !family.get_metric().is_empty());
         families

@@ -3,7 +3,7 @@
 use super::text::{self, Keys};
 use super::warnings::{apply_record, due, emit, format_duration};
 use crate::logging::{Level, Record};
-use std::sync::{Mutex, PoisonError};
+use locks::Mutex;
 use std::time::{Duration, Instant};
 
 /// The threshold above which a sync is reported as the cause of a slow write.
@@ -53,17 +53,17 @@ pub fn applied<'a>(took: Duration, expected: Duration, entries: impl ExactSizeIt
 
 /// Forgets the latest slow apply.
 pub(super) fn clear() {
-    *APPLY.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    *APPLY.lock() = None;
 }
 
 fn record(last: &Last, took: Duration, detail: String) {
-    *last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), took, detail));
+    *last.lock() = Some((Instant::now(), took, detail));
 }
 
 /// Describes the latest slow sync and apply, if they ended after `started`.
 pub(super) fn since(started: Instant) -> impl Iterator<Item = String> {
     [(&SYNC, "syncing the write-ahead log"), (&APPLY, "applying")].into_iter().filter_map(move |(last, operation)| {
-        let last = last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = last.lock();
         let (_, took, detail) = last.as_ref().filter(|(ended, ..)| *ended >= started)?;
         Some(format!("{operation} took {} {detail}", format_duration(*took)).trim_end().to_owned())
     })

@@ -2,9 +2,9 @@
 
 use super::warnings::format_duration;
 use crate::logging::timestamp;
+use locks::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// The number of calls kept per method.
@@ -29,17 +29,17 @@ static RECENT: Mutex<Recent> = Mutex::new(Recent(BTreeMap::new()));
 
 /// Records a slow call of this method.
 pub(super) fn record(method: &'static str, slow: SlowCall) {
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).record(method, slow);
+    RECENT.lock().record(method, slow);
 }
 
 /// Forgets all calls.
 pub(super) fn clear() {
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).0.clear();
+    RECENT.lock().0.clear();
 }
 
 /// The recorded calls as plain text, newest first for each method.
 pub fn page() -> String {
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).page()
+    RECENT.lock().page()
 }
 
 impl Recent {

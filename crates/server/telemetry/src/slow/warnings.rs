@@ -2,7 +2,8 @@
 
 use crate::logging::throttle::{Quota, Throttle};
 use crate::logging::{self, Level, Record};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use locks::Mutex;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 /// The minimum interval between warnings of one kind for one method.
@@ -39,8 +40,8 @@ pub(super) fn apply_record(
 pub(super) fn due(level: Level, kind: &str) -> Option<u64> {
     let now = Instant::now();
     match level {
-        Level::Debug => DEBUG_QUOTA.lock().unwrap_or_else(PoisonError::into_inner).take(now).then_some(0),
-        _ => THROTTLE.lock().unwrap_or_else(PoisonError::into_inner).due(kind, now),
+        Level::Debug => DEBUG_QUOTA.lock().take(now).then_some(0),
+        _ => THROTTLE.lock().due(kind, now),
     }
 }
 

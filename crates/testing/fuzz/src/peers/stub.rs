@@ -2,6 +2,7 @@
 
 use super::timeout::with_timeout;
 use bytes::Bytes;
+use locks::{Mutex, MutexGuard};
 use peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
     Timeouts,
@@ -9,7 +10,7 @@ use peer::{
 use proto::etcdserverpb::Member;
 use raft::{Message, SnapshotMeta};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -48,7 +49,7 @@ impl Stub {
     }
 
     fn lock(&self) -> MutexGuard<'_, Received> {
-        self.received.lock().unwrap_or_else(PoisonError::into_inner)
+        self.received.lock()
     }
 
     /// Waits until no snapshot is in progress, then takes what was received.

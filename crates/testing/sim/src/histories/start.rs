@@ -1,4 +1,4 @@
-//! Starts a member as `etcd/src/boot.rs` does: asks the peers, opens the files, and repairs or replaces them.
+//! Starts a member as `quorate/src/boot.rs` does: asks the peers, opens the files, and repairs or replaces them.
 //!
 //! A start that would wait for its peers exits here, and is repeated when anything has changed.
 

@@ -95,7 +95,7 @@ fn profile(samples: &Samples) -> Profile {
     let mut value_type = |kind: &str, unit: &str| ValueType { kind: tables.text(kind), unit: tables.text(unit) };
     let (count, time) = (value_type("samples", "count"), value_type("cpu", "nanoseconds"));
     let thread = tables.text("thread");
-    let program = tables.text(env!("CARGO_PKG_NAME"));
+    let program = tables.text(env!("CARGO_CRATE_NAME"));
     let period = 1_000_000_000 / i64::from(HERTZ);
     let locations = samples.symbols.iter().map(|(address, symbols)| Location {
         id: *address,

@@ -9,10 +9,11 @@
 //! - Nothing is allocated before the first profile. Afterwards the process keeps about 200 MB of sample memory. One
 //!   thread takes all profiles, because the allocator would keep that much per thread.
 
+use locks::Mutex;
 use pprof::ProfilerGuardBuilder;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Samples per second, as in Go.
@@ -65,7 +66,7 @@ pub(super) struct Samples {
 /// # Errors
 /// If another profile is running, the profiler cannot start, or the client disconnects.
 pub(super) fn sample(duration: Duration, client: Receiver<()>) -> Result<Samples, String> {
-    let Ok(sampler) = SAMPLER.try_lock() else { return Err("cpu profiling already in use".to_owned()) };
+    let Some(sampler) = SAMPLER.try_lock() else { return Err("cpu profiling already in use".to_owned()) };
     let (samples, taken) = sync_channel(1);
     let no_thread = || "cannot start a thread".to_owned();
     sampler.send((duration, client, samples)).map_err(|_| no_thread())?;

@@ -3,8 +3,12 @@
 use std::path::Path;
 
 /// The sources with advice, below `crates`.
-const SOURCES: [&str; 4] =
-    ["common/inspect/src/findings", "etcdctl/src/cmd/member", "etcdctl/src/cmd/migration", "etcdctl/src/cmd/no_leader"];
+const SOURCES: [&str; 4] = [
+    "data/inspect/src/findings",
+    "cli/etcdctl/src/cmd/member",
+    "cli/etcdctl/src/cmd/migration",
+    "cli/etcdctl/src/cmd/no_leader",
+];
 
 /// The tests that cause findings, below `crates`.
 const TESTS: [&str; 2] = ["testing/e2e/tests/operations/inspect", "testing/e2e/tests/cluster/repair"];

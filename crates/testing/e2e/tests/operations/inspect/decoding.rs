@@ -8,8 +8,8 @@ use serde_json::json;
 use testkit::http1::{self, request};
 use testkit::our_program;
 
-const POD: &[u8] = include_bytes!("../../../../../common/k8s/testdata/pod.pb");
-const SECRET: &[u8] = include_bytes!("../../../../../common/k8s/testdata/secret.pb");
+const POD: &[u8] = include_bytes!("../../../../../base/k8s/testdata/pod.pb");
+const SECRET: &[u8] = include_bytes!("../../../../../base/k8s/testdata/secret.pb");
 
 /// Replaces the last occurrence by a text of the same length.
 fn replaced(value: &[u8], old: &str, new: &str) -> Vec<u8> {

@@ -1,0 +1,133 @@
+//! A lenient PEM parser, and a writer for certificates.
+
+use crate::unreadable::Unreadable;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use locks::Mutex;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+const NO_END: &str = "its END line is missing";
+
+/// The file as ASCII, if it is PEM in UTF-16, as Windows PowerShell writes it. Other files are unchanged.
+pub(crate) fn narrow(bytes: &[u8]) -> Cow<'_, [u8]> {
+    const BEGIN: &[u8] = b"-\0B\0E\0G\0I\0N\0";
+    match bytes.windows(BEGIN.len()).any(|part| part == BEGIN) {
+        true => bytes.iter().copied().filter(|byte| matches!(byte, 1..0x80)).collect(),
+        false => bytes.into(),
+    }
+}
+
+/// The contents of all blocks with one of `labels`, such as `CERTIFICATE`, in file order.
+///
+/// Other blocks and surrounding text are skipped. As in Go, blocks may have headers, and a block that is interrupted by
+/// the next BEGIN line is ignored. Unlike in Go, lines may be indented, a byte order mark may come first, and the
+/// file may be in UTF-16.
+pub(crate) fn blocks(bytes: &[u8], labels: &[&str]) -> Vec<Result<Vec<u8>, Unreadable>> {
+    let mut blocks = Vec::new();
+    let mut open: Option<(&str, Vec<u8>)> = None;
+    for line in narrow(bytes).split(|byte| *byte == b'\n') {
+        // Joining files without a final line break puts two markers on one line.
+        let (end, begin) = line.split_at(joint(line).unwrap_or(line.len()));
+        for line in [end, begin] {
+            let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
+            if let Some(line) = line.strip_prefix(b"-----BEGIN ") {
+                let label = labels.iter().find(|label| line.strip_suffix(b"-----") == Some(label.as_bytes()));
+                open = label.map(|label| (*label, Vec::new()));
+            } else if let Some(line) = line.strip_prefix(b"-----END ") {
+                let closed = open.take_if(|(label, _)| line.strip_suffix(b"-----") == Some(label.as_bytes()));
+                blocks.extend(closed.map(|(_, text)| decode(&text)));
+            } else if let Some((_, text)) = &mut open
+                && !line.contains(&b':')
+            {
+                text.extend(line.iter().filter(|byte| !byte.is_ascii_whitespace()));
+            }
+        }
+    }
+    blocks.extend(open.map(|_| Err(Unreadable::new(NO_END))));
+    blocks
+}
+
+/// The offset of a BEGIN marker that follows an END marker.
+fn joint(line: &[u8]) -> Option<usize> {
+    const JOINT: &[u8] = b"----------BEGIN ";
+    line.windows(JOINT.len()).position(|part| part == JOINT).map(|at| at + "-----".len())
+}
+
+/// Like [`blocks`], for certificates. As in Go, malformed blocks are skipped, unless there is no other. A file that
+/// ends within a block is refused, because it may be a replacement that is not completely written.
+pub(crate) fn certificates(bytes: &[u8], labels: &[&str]) -> Result<Vec<Vec<u8>>, Unreadable> {
+    let blocks = blocks(bytes, labels);
+    let has_valid = blocks.iter().any(Result::is_ok) && blocks.last() != Some(&Err(Unreadable::new(NO_END)));
+    for (number, block) in (1..).zip(&blocks) {
+        match block.as_ref().map_err(|error| error.clone().within(&format!("certificate {number}"))) {
+            Err(error) if has_valid => warn_once(error.to_string()),
+            Err(error) => return Err(error),
+            Ok(_) => {}
+        }
+    }
+    Ok(blocks.into_iter().flatten().collect())
+}
+
+/// A file that has just changed is parsed for every handshake.
+fn warn_once(error: String) {
+    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if LOGGED.lock().insert(error.clone()) {
+        tracing::warn!(error, "skipped a malformed certificate in a PEM file");
+    }
+}
+
+/// A certificate as a PEM block.
+pub(crate) fn encode(certificate: &[u8]) -> String {
+    // 48 bytes make a line of 64 characters.
+    let lines: String = certificate.chunks(48).map(|part| STANDARD.encode(part) + "\n").collect();
+    format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
+}
+
+fn decode(text: &[u8]) -> Result<Vec<u8>, Unreadable> {
+    STANDARD.decode(text).map_err(|error| Unreadable::new(format!("it is not base64: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::blocks;
+
+    /// The contents of each `CRL` block, or `None` for a malformed block.
+    fn found(file: &str) -> Vec<Option<Vec<u8>>> {
+        blocks(file.as_bytes(), &["CRL"]).into_iter().map(Result::ok).collect()
+    }
+
+    #[test]
+    fn utf_16_is_accepted() {
+        let text = "\u{feff}-----BEGIN CRL-----\r\nAQID\r\n-----END CRL-----\r\n".repeat(2);
+        for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+            let file: Vec<u8> = text.encode_utf16().flat_map(encode).collect();
+            assert_eq!(blocks(&file, &["CRL"]), [Ok(vec![1, 2, 3]), Ok(vec![1, 2, 3])]);
+        }
+    }
+
+    #[test]
+    fn formatting_variations_are_accepted() {
+        let one = Some(vec![1, 2, 3]);
+        for file in [
+            "-----BEGIN CRL-----\nAQID\n-----END CRL-----\n",
+            "-----BEGIN CRL-----\r\nAQID\r\n-----END CRL-----\r\n",
+            "-----BEGIN CRL-----\nAQID\n-----END CRL-----",
+            "\u{feff}-----BEGIN CRL-----\nAQID\n-----END CRL-----",
+            "  -----BEGIN CRL-----\n  AQ\n\n  ID\n  -----END CRL-----  \n",
+            "subject=CN = node\n-----BEGIN CRL-----\nAQID\n-----END CRL-----\nissuer=?",
+            "-----BEGIN CRL-----\nMade: today\n\nAQID\n-----END CRL-----\n",
+            "-----BEGIN KEY-----\n????\n-----END KEY-----\n-----BEGIN CRL-----\nAQID\n-----END CRL-----\n",
+            "-----BEGIN CRL-----\nAQ\n-----BEGIN CRL-----\nAQID\n-----END CRL-----\n",
+        ] {
+            assert_eq!(found(file), std::slice::from_ref(&one), "{file}");
+        }
+        assert_eq!(found("-----BEGIN CRL-----\nAQI\n-----END CRL-----\n"), [None]);
+        assert_eq!(found("-----BEGIN CRL-----\nAQID\n-----END KEY-----\n"), [None]);
+        assert_eq!(found("-----BEGIN CRL-----\nAQID"), [None]);
+        assert_eq!(found("-----END CRL-----\n-----BEGIN \n-----BEGIN KEY-----\nAQID\n"), []);
+        let joined = "-----BEGIN CRL-----\nAQID\n-----END CRL-----".repeat(2);
+        assert_eq!(found(&joined), [one.clone(), one]);
+        assert_eq!(found(""), []);
+    }
+}

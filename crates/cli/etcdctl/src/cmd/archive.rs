@@ -1,0 +1,150 @@
+//! `archive run`: continuous backup. The crate `archive` does the work, and this file logs it.
+
+use locks::Mutex;
+use std::path::Path;
+use std::time::Duration;
+
+use archive::time::parse_period;
+use archive::write::{Event, Settings};
+use archive::{Location, Recipients};
+use clap::ArgMatches;
+use inspect::words::duration;
+use serde_json::Value;
+use tokio::net::TcpListener;
+
+use crate::archive_flags::{self, CLOUD_CREDENTIALS, TEMP_DIR, given};
+use crate::cancellation::Cancellation;
+use crate::fail::{Exit, Failure, Result};
+use crate::flag::{Flag, Kind};
+use crate::global::Session;
+use crate::go::size::si;
+use crate::log;
+use crate::progress::Progress;
+use crate::spec::CommandSpec;
+
+const INTERVAL: Flag = Flag::text("interval", "3s", "The longest time for which a change waits before its upload");
+const SNAPSHOT_INTERVAL: Flag =
+    Flag::text("snapshot-interval", "6h", "The time between snapshots of a cluster that changes");
+const RETAIN: Flag = Flag::text("retain", "7d", "How far back every state stays restorable, or `forever`");
+const RECIPIENT: Flag = Flag::new("recipient", Kind::Texts, "", "Encrypt for these public keys of age (age1...)");
+const RECIPIENTS_FILE: Flag = Flag::text("recipients-file", "", "Encrypt for the public keys in this file");
+const UNENCRYPTED: Flag =
+    Flag::switch("unencrypted", "Go on without encryption at a location that has encrypted objects");
+const LISTEN_METRICS: Flag = Flag::text("listen-metrics", "", "Serve /metrics and /health at this HOST:PORT");
+
+const INTERVAL_MIN: Duration = Duration::from_millis(10);
+const INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
+
+const RUN: CommandSpec = CommandSpec {
+    long: "\
+Stores a snapshot, then all changes, until it is stopped. The location is a directory or s3://bucket/prefix. S3 needs
+the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
+
+Give the endpoints of all members, and a user with the role root if authentication is enabled. `etcdutl archive` lists,
+verifies and restores an archive.
+
+Examples:
+  etcdctl archive run /backup/etcd
+  etcdctl archive run s3://backups/etcd --retain 30d --recipient age1...
+",
+    ..CommandSpec::new("run [options] <location>", "Backs up the cluster continuously").flags(&[
+        INTERVAL,
+        SNAPSHOT_INTERVAL,
+        RETAIN,
+        RECIPIENT,
+        RECIPIENTS_FILE,
+        UNENCRYPTED,
+        LISTEN_METRICS,
+        TEMP_DIR,
+        CLOUD_CREDENTIALS,
+    ])
+};
+
+/// The commands.
+pub const COMMAND: CommandSpec = CommandSpec {
+    long: "Continuous backup. To list, verify or restore an archive, use `etcdutl archive`.\n",
+    ..CommandSpec::new("archive <subcommand>", "Backs up the cluster continuously").subcommands(&[RUN])
+};
+
+/// Runs the command.
+pub async fn run(matches: &ArgMatches) -> Result<()> {
+    let location = archive_flags::location("run", matches)?;
+    let interval = period(&INTERVAL, matches)?;
+    if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
+        return Err(Failure::arguments("--interval must be between 10ms and 1h"));
+    }
+    let snapshot_interval = period(&SNAPSHOT_INTERVAL, matches)?;
+    let retain = (RETAIN.value(matches) != "forever").then(|| period(&RETAIN, matches)).transpose()?;
+    let keys = RECIPIENT.list(matches);
+    // An unset variable must not turn encryption off.
+    if keys.is_empty() && RECIPIENT.is_given(matches) {
+        return Err(Failure::arguments("--recipient is empty: give a public key of age, or omit the flag"));
+    }
+    let recipients = Recipients::new(keys, given(&RECIPIENTS_FILE, matches).as_deref().map(Path::new))?;
+    let session = Session::without_login(matches, &[]).await?;
+    let (temp_dir, request_timeout) = (archive_flags::temp_dir(matches), session.command_timeout);
+    let (may_stop_encrypting, kept) = (UNENCRYPTED.is_on(matches), retain.map(|it| duration(it.as_secs_f64())));
+    let started = [
+        ("location", Value::from(&*location)),
+        ("retain", kept.as_deref().unwrap_or("forever").into()),
+        ("encrypted", (!recipients.is_empty()).into()),
+    ];
+    let settings =
+        Settings { interval, snapshot_interval, retain, recipients, may_stop_encrypting, temp_dir, request_timeout };
+    let listener = match given(&LISTEN_METRICS, matches).filter(|address| !address.is_empty()) {
+        Some(address) => Some(listen(&address).await?),
+        None => None,
+    };
+    let location = Location::create(&location, archive_flags::credentials(matches))?;
+    let mut cancellation = Cancellation::new(None)?;
+    let stop = futures_util::FutureExt::map(cancellation.or(std::future::pending::<()>()), |_signal| ());
+    let progress = Mutex::new(None);
+    let report = move |event| report(event, &started, &mut progress.lock());
+    Ok(archive::write::run(&session.client, location, settings, listener, report, stop).await?)
+}
+
+fn period(flag: &Flag, matches: &ArgMatches) -> Result<Duration> {
+    let text = flag.value(matches);
+    parse_period(&text).ok_or_else(|| {
+        Failure::arguments(format!("--{} {text:?} is not a period: give one such as 30s, 12h or 7d", flag.name))
+    })
+}
+
+async fn listen(given: &str) -> Result<TcpListener> {
+    let address = given.strip_prefix("http://").unwrap_or(given);
+    let address = if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
+    let failed = |error| {
+        Failure::new(Exit::Error, format!("cannot listen at --listen-metrics {given}: {error}. Give a free HOST:PORT"))
+    };
+    TcpListener::bind(address).await.map_err(failed)
+}
+
+fn report(event: Event, started: &[(&str, Value)], progress: &mut Option<Progress>) {
+    match event {
+        Event::Started => log::info("archiving", started.iter().cloned()),
+        Event::Progress(None) => *progress = None,
+        Event::Progress(Some((step, done, total))) => {
+            let text = format!("{step} a snapshot: {} of {}", si(done), si(total));
+            progress.get_or_insert_with(|| Progress::new("")).set(text);
+        }
+        Event::Began { timeline, revision, reason } => {
+            let fields = [("timeline", timeline.into()), ("revision", revision.into()), ("reason", reason.into())];
+            log::info("began a timeline", fields);
+        }
+        Event::Ended { reason } => log::line("warn", "the timeline has ended", &[("reason", &reason)]),
+        Event::Following { endpoint } => log::line("info", "following a member", &[("endpoint", &endpoint)]),
+        Event::MemberFailed { endpoint, error } => {
+            log::line("warn", "cannot follow a member", &[("endpoint", &endpoint), ("error", &error)]);
+        }
+        Event::SnapshotStored { revision, bytes } => {
+            log::info("stored a snapshot", [("revision", revision.into()), ("size", si(bytes).into())]);
+        }
+        Event::SnapshotFailed { error } => log::line("warn", "cannot take a snapshot", &[("error", &error)]),
+        Event::StoreFailed { error } => log::line("warn", "the store has failed", &[("error", &error)]),
+        Event::StoreRecovered => log::line("info", "the store works again", &[]),
+        Event::Vanished => log::line("warn", "objects have vanished from the store; taking a new snapshot", &[]),
+        Event::Expired { objects } => log::info("removed expired objects", [("objects", objects.into())]),
+        Event::RetentionFailed { error } => log::line("warn", "cannot remove expired objects", &[("error", &error)]),
+        Event::Stopped { revision } => log::info("stopped", [("revision", revision.into())]),
+    }
+}
