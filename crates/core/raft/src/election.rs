@@ -86,6 +86,8 @@ impl Raft {
     fn may_campaign(&self) -> bool {
         !matches!(self.state, State::Leader(_))
             && self.is_promotable()
+            // Changes take effect when they are applied. Until then, this member would count votes among outdated
+            // voters, whose majority need not overlap with that of the current ones.
             && !self.tail.has_change(self.applied, self.commit)
     }
 
@@ -106,6 +108,8 @@ impl Raft {
         self.enter_term(self.term + 1);
         self.vote = self.config.id;
         self.state = State::Candidate { votes: Votes::new() };
+        // The own vote counts only when it is durable. After a crash, this member could otherwise vote for another
+        // candidate in a term that it has already led.
         self.writes.held.own_vote = Some(self.term);
         self.delay_fast_election();
         let context = if transfer { Bytes::from_static(CAMPAIGN_TRANSFER) } else { Bytes::new() };
@@ -134,9 +138,13 @@ impl Raft {
     /// Handles a vote or pre-vote request. Learners respond too: they may have been promoted without knowing it yet.
     pub(crate) fn handle_vote_request(&mut self, message: &Message) {
         let pre = message.kind == MessageKind::PreVote;
+        // A repeated request gets the same answer, because the first response may be lost. Any second vote in a term
+        // could elect two leaders. A pre-vote for a later term binds nobody, so the vote of this term is no obstacle.
         let can_vote = self.vote == message.from
             || (self.vote == NO_MEMBER && self.leader() == NO_MEMBER)
             || (pre && message.term > self.term);
+        // Every committed entry is on a majority, so a winner has it if no voter helps a less recent log (Raft, 5.4.1).
+        // A member that may have lost entries cannot judge that by its own log.
         let grant = can_vote
             && self.is_up_to_date(message)
             && !self.may_have_lost_entries()
@@ -175,6 +183,8 @@ impl Raft {
             State::Candidate { .. } => MessageKind::VoteResp,
             State::Follower { .. } | State::Leader(_) => return,
         };
+        // A pre-vote is no promise: its sender may grant any number of them. Counting a late one as a vote could elect
+        // two leaders in a term.
         if message.kind == expected {
             self.record_vote(message.from, !message.reject);
         }
@@ -183,6 +193,7 @@ impl Raft {
     /// This member's vote for itself in `term` is durable.
     pub(crate) fn count_own_vote(&mut self, term: Term) {
         match &mut self.state {
+            // The sync belongs to an earlier campaign, and says nothing about the vote of this term.
             _ if term != self.term => {}
             State::Candidate { .. } => self.record_vote(self.config.id, true),
             State::PreCandidate { timed_out: Some(votes), .. } => _ = votes.insert(self.config.id, true),
@@ -196,6 +207,7 @@ impl Raft {
             State::Candidate { votes } => (votes, false),
             State::Follower { .. } | State::Leader(_) => unreachable!("only campaigns count votes"),
         };
+        // Votes are kept by voter, so that a duplicated response counts once.
         votes.entry(from).or_insert(granted);
         match self.voters.tally(|id| votes.get(&id).copied()) {
             Tally::Pending => {}
@@ -253,6 +265,8 @@ impl Raft {
             // Others learn at once that their proposals are bound to this term.
             heartbeat: true,
         }));
+        // Entries of earlier terms commit only with one of this term. Without it, they and all reads would wait for the
+        // next proposal.
         let first = Entry { term: self.term, index: last + 1, ..Entry::default() };
         self.tail.extend([first]);
     }

@@ -1,10 +1,19 @@
 //! Fast elections: a follower whose leader is reported down campaigns without waiting for the election timeout
 //! (`docs/decisions/017-fast-failover.md`).
 //!
-//! A report may be false. It only makes this member forget its leader and ask for pre-votes. Members that still have a
-//! leader ignore these requests, so the term increases only if a quorum has lost the leader.
+//! The exit of a leader otherwise stops all writes for one to two election timeouts. A shorter timeout would also
+//! depose leaders that are only slow.
 //!
-//! The timer counts subticks, because a tick is too long to stagger candidates. It runs beside the election timer.
+//! A report may be false. It only makes this member forget its leader and ask for pre-votes. Members that still have a
+//! leader ignore these requests, so the term increases only if a quorum has lost the leader. All followers notice an
+//! exit at about the same time, so random delays stagger them. The timer counts subticks, because a tick is too long
+//! for that.
+//!
+//! Invariants:
+//!
+//! - A report changes neither the term nor the vote.
+//! - A leader has no fast election.
+//! - A fast election ends within an election timeout. The election timer runs beside it, and remains as the fallback.
 
 use crate::role::{FastElection, State};
 use crate::{MemberId, Message, MessageKind, NO_MEMBER, Raft};
@@ -25,6 +34,7 @@ impl Raft {
         if !is_leader || !self.config.pre_vote || !self.config.check_quorum {
             return;
         }
+        // A member with a leader ignores requests for votes, also those of the other followers that have seen the exit.
         self.forget_leader();
         self.reported_down_ticks = self.config.election_ticks;
         let remaining = self.config.election_ticks.saturating_mul(SUBTICKS_PER_TICK);
@@ -34,6 +44,7 @@ impl Raft {
     /// Ends a fast election and follows `leader` again. It must be the leader of the current term.
     pub fn withdraw_report(&mut self, leader: MemberId) {
         if self.fast_election.take().is_some() {
+            assert!(!matches!(self.state, State::Leader(_)), "a leader has no fast election");
             self.state = State::Follower { leader };
         }
     }
@@ -51,9 +62,11 @@ impl Raft {
     /// Advances the timers of a fast election by a tick divided by [`SUBTICKS_PER_TICK`]. Subticks do not replace ticks.
     pub fn subtick(&mut self) {
         let Some(FastElection { delay, remaining }) = self.fast_election else { return };
+        assert!(delay > 0, "a delay that has run out is drawn again");
         // Votes wait for disks, which may be slow. A candidate starts again only if a rejection suggests a split vote.
         let awaits_votes = matches!(&self.state, State::Candidate { votes } if votes.values().all(|granted| *granted));
         let delay = if awaits_votes { delay } else { delay - 1 };
+        // One pre-vote is not enough: a voter that has not noticed the exit yet ignores it.
         let next = if delay == 0 { self.draw_stagger() } else { delay };
         self.fast_election = (remaining > 1).then(|| FastElection { delay: next, remaining: remaining - 1 });
         if delay == 0 {
@@ -66,6 +79,8 @@ impl Raft {
         if self.fast_election.is_none() {
             return;
         }
+        // The candidate may be about to win, and another campaign would depose it. A pre-vote promises less, because
+        // its sender may still fail, so it only delays this member.
         if request.kind == MessageKind::Vote {
             self.fast_election = None;
             return;

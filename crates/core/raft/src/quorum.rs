@@ -32,6 +32,8 @@ pub(crate) fn majority_index(voters: &[MemberId], held: impl Fn(MemberId) -> Ind
         *slot = held(*id);
     }
     found.sort_unstable();
+    // The voters from this position on hold at least its index, and they are `count / 2 + 1`. With an even count, the
+    // upper middle would be held by only half, and the other half need not know of it.
     Some(found[(count - 1) / 2])
 }
 
@@ -47,6 +49,7 @@ pub(crate) fn majority_vote(voters: &[MemberId], vote: impl Fn(MemberId) -> Opti
             None => open += 1,
         }
     }
+    // Outside a joint configuration, the outgoing voters are an empty set, which must not block the result.
     if voters.is_empty() || yes >= needed {
         Tally::Won
     } else if yes + open >= needed {

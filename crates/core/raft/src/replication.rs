@@ -189,6 +189,8 @@ impl Raft {
         let Some(peer) = leader.progress.get_mut(&to) else {
             return;
         };
+        // A heartbeat does not check that the logs match. Beyond `matched`, the peer may have entries of a deposed
+        // leader, and would commit those.
         let commit = peer.matched.min(self.commit);
         peer.set_sent_commit(commit);
         let mut message = Message::new(MessageKind::Heartbeat, to);
@@ -283,6 +285,8 @@ impl Raft {
 
     /// Counts the durable part of the leader's own log towards the quorum.
     pub(crate) fn count_own_copy(&mut self) {
+        // The leader sends entries while it still writes them. If its copy counted before the sync, a crash could leave
+        // a committed entry on a minority.
         let durable = self.tail.durable();
         if let State::Leader(leader) = &mut self.state
             && let Some(own) = leader.progress.get_mut(&self.config.id)
@@ -292,8 +296,8 @@ impl Raft {
         }
     }
 
-    /// Commits the highest entry that a quorum holds, if it is from this term. Older entries are committed only
-    /// indirectly.
+    /// Commits the highest entry that a quorum holds, if it is from this term. Returns whether the commit index has
+    /// risen.
     pub(crate) fn advance_commit(&mut self) -> bool {
         let State::Leader(leader) = &mut self.state else {
             return false;
@@ -302,10 +306,13 @@ impl Raft {
         let Some(index) = self.voters.quorum_index(held) else {
             return false;
         };
+        // A majority is not enough for an entry of an earlier term: a candidate with a newer last entry could still win
+        // and overwrite it (Raft, 5.4.2). It commits with the first entry of this term.
         if index <= self.commit || !self.tail.matches(index, self.term) {
             return false;
         }
         leader.broadcast = true;
+        // These reads have waited for the first commit of this term, see `lead_read`.
         let held_reads = leader.reads.take_held();
         self.commit_to(index);
         for request in held_reads {
@@ -316,6 +323,8 @@ impl Raft {
 
     /// Handles a read on the leader.
     pub(crate) fn lead_read(&mut self, request: ReadRequest) -> Result<(), DropReason> {
+        // A new leader has all committed entries, but its commit index may be behind its predecessor's until it commits
+        // an entry of its own. A read at that index could miss an acknowledged write (Raft, 8).
         let knows_commit = self.tail.matches(self.commit, self.term);
         let State::Leader(leader) = &mut self.state else {
             unreachable!("only a leader answers reads");
