@@ -1,10 +1,20 @@
-//! Sends the calls of one connection to other members while this one [cannot serve](Handle::diversion).
-//!
-//! A refusal helps only a client that tries again. For any other, it turns a wait into a failure. So there is one rule:
-//! an attempt is refused if its client will repeat it, and the last attempt waits as it would with etcd
+//! Sends the calls of one connection to other members while this one [cannot serve](Handle::diversion)
 //! (`docs/decisions/020-members-that-cannot-serve.md`).
 //!
-//! A call is refused here before it has any effect. Only a login, which is harmless to repeat, also uses these forms.
+//! Clients know all members, but keep sending calls to one that is sick, where they wait until they time out. A refusal
+//! moves a client to its next endpoint, but only if it tries again. For any other client it turns a wait, which the
+//! member might have ended by recovering, into a failure.
+//!
+//! An attempt is therefore refused only if its client will repeat it, and the last attempt waits as it would with etcd.
+//! The library tells how often a client repeats. A call that keeps returning tells that its client has no other
+//! endpoint.
+//!
+//! Invariants:
+//!
+//! - A call is refused before it has any effect, so that repeating a write is safe. Only a login, which is harmless to
+//!   repeat, also uses these forms later.
+//! - A gRPC client that will not repeat a call is refused only after it has waited for the end of the outage.
+//! - A call that this member serves as well as any other is never refused.
 
 use super::answer::{decode, decode_txn, status_of};
 use super::attempts::{Attempts, GAP_MAX, GAP_MIN, Refusals};
@@ -55,6 +65,7 @@ pub(super) enum Retries {
 impl Retries {
     pub(super) fn of(metadata: &Metadata, client: &Client) -> Retries {
         match metadata.agent {
+            // This comes first, because an HTTP client repeats nothing, whatever metadata its request carries.
             _ if client.uses_gateway => Retries::Never,
             _ if metadata.client_api_version.is_some() => Retries::Often,
             // The gRPC proxy passes on the version of its caller, which may have none.
@@ -131,9 +142,12 @@ impl Failover {
             return if matches!(path, path::AUTHENTICATE | path::WATCH) { Ok(()) } else { Err(status) };
         }
         let new = Attempts::new((path, message, metadata.require_leader), metadata.deadline, attempt.arrived);
+        // Without a record, each repetition would look like a first attempt, and be refused until the client gives up.
+        // A call that cannot be tracked is therefore treated as a last attempt.
         let is_tracked = !self.refusals.is_full();
         let verdict = match retries {
             Retries::Often if is_tracked => self.judge_repeated(attempt, treatment, self.refusals.record(new)).await,
+            // The second attempt is the last one of this client, so a request that was just refused must wait below.
             Retries::Once if is_tracked && !self.refusals.contains(new) => {
                 self.refusals.record(new);
                 // After GOAWAY, the repetition would arrive on a new connection, and look like a first attempt.
@@ -165,6 +179,7 @@ impl Failover {
 
     /// Judges an attempt of a client that retries often. It continues the `earlier` ones.
     async fn judge_repeated(&self, attempt: Attempt<'_>, treatment: Treatment, earlier: Attempts) -> Verdict {
+        assert!(attempt.retries == Retries::Often, "only a client that retries often is refused repeatedly");
         let (age, gap) = (attempt.arrived - earlier.first, attempt.arrived - earlier.last);
         if matches!(treatment, Treatment::AsLastResort(after) if self.has_no_alternative(attempt, age, after)) {
             self.refusals.admit(earlier);
@@ -176,6 +191,7 @@ impl Failover {
         if recovers(attempt.access.handle, pause(age, gap, is_hasty)).await {
             return Verdict::Recovered;
         }
+        // The pause counts as part of this attempt. Otherwise the next one would seem too late to be a repetition.
         self.refusals.extend(earlier);
         Verdict::Refuse
     }
@@ -207,11 +223,19 @@ impl Failover {
 
     /// Gives `status` the form after which a gRPC client repeats this call.
     fn refusal(&self, attempt: Attempt<'_>, treatment: Treatment, status: Status) -> Status {
+        assert!(treatment != Treatment::Serve, "a call that this member can serve is not refused");
+        if attempt.retries != Retries::Often {
+            assert!(treatment == Treatment::Hold, "a last attempt is refused only after it was held");
+        }
+        // After an ordinary Unavailable, etcd's client repeats a range, but fails a write, a txn or a login. A stream
+        // needs REFUSED_STREAM: the client logs in before it reopens one, so with two endpoints each new attempt would
+        // reach this member again.
         let status = match attempt.retries {
             Retries::Often if attempt.path == path::RANGE => status,
             Retries::Often if attempt.message.is_some() => repeat_call(),
             _ => status.unprocessed(),
         };
+        // Behind a load balancer, every repetition uses the same connection. Only a new one can reach another member.
         let patience = if attempt.outage == Unavailable::Stalled { STALLED_RECONNECT } else { STARTING_RECONNECT };
         let held_for = || self.first_held.get_or_init(|| attempt.arrived).elapsed();
         status.draining_if(treatment == Treatment::Hold && held_for() >= patience)
@@ -254,6 +278,7 @@ async fn treatment(Attempt { access, outage, retries, path, metadata, message, .
             if access.is_login_unapplied() || access.has_local_token() { Treatment::Hold } else { last_resort }
         }
         _ if !is_served => Treatment::Hold,
+        // The remaining calls can be answered here. A client that never repeats would get an error instead.
         _ if retries == Retries::Never || message.is_none() || outage == Unavailable::DiskFull => Treatment::Serve,
         _ if access.has_unknown_local_token().await => last_resort,
         // Keys and permissions may be very old. After a restart, etcd would not serve them at all.
@@ -296,6 +321,7 @@ pub(super) async fn until_sent_away(handle: &Handle, path: &str) -> Status {
     let applies =
         |outage: Option<_>| outage == Some(Unavailable::Leaderless) || (outage.is_some() && awaits_events(path));
     loop {
+        // A stream that opens during the outage had no other endpoint. Sent away at once, it would return in a loop.
         if applies(handle.diversion()) {
             sleep(LAST_RESORT_TIMEOUTS * handle.settings().election_timeout).await;
         }
