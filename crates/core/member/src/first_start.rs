@@ -1,8 +1,19 @@
 //! The first start of a member: it has an id, but may have run under it before and lost its data
 //! (`docs/decisions/006-lost-data.md`).
 //!
-//! While the marker `member/first-start` exists, the member ignores its peers as far as [`Check`] says. This also holds
-//! after restarts, because the log may so far contain only entries from peers that did not know.
+//! Ids follow from the flags, so a wiped member looks like a new one. It has forgotten its votes and acknowledgements,
+//! and could elect a leader that lacks an acknowledged write. Only its peers know that it has run, and they may be
+//! down.
+//!
+//! The member therefore starts, but ignores its peers as far as [`Check`] says while the marker `member/first-start`
+//! exists. This also holds after restarts, because the log may so far contain only entries from peers that did not
+//! know.
+//!
+//! Invariants:
+//!
+//! - The marker is durable before the log exists. A log without it would be trusted at the next start.
+//! - The marker is removed before the member publishes its client URLs. A restart would otherwise take this run for an
+//!   earlier one, and exit.
 
 mod check;
 
@@ -49,6 +60,7 @@ pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<
     Ok(Some(match unconfirmed::minutes(disk)? {
         // The record of any member shows that a cluster has existed, also in a directory that was copied.
         Some(_) => Check::of_founder(is_strict || files::exists(disk, HAS_RUN)?),
+        // The peer that knew of the earlier run may be down now, and the answer of one that lags must not suffice.
         None if has_run(disk, id)? => Check::new(true),
         None if is_strict => Check::of_strict_join(),
         None => Check::new(false),

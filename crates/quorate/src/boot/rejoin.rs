@@ -1,7 +1,13 @@
 //! Gives a member that has lost its data a new id in its cluster.
 //!
-//! With `--auto-rejoin` the member asks the leader to replace it. Without the flag it only takes the place that an
-//! operator has made for it. Files are set aside only after their id is removed.
+//! The flags of such a member still describe its first start, and would make it use its old id or create a second
+//! cluster. Each kind of start therefore asks the peers first. With `--auto-rejoin` the member asks the leader to
+//! replace it. Without the flag it only takes the place that an operator has made for it.
+//!
+//! Invariants:
+//!
+//! - Files are set aside only after their id is removed. Until then, the rejoin may still be refused.
+//! - The peers are recorded before the files are set aside, so an interrupted rejoin continues at the next start.
 
 mod requester;
 mod survey;
@@ -108,7 +114,7 @@ pub async fn instead_of_restart(
     let Identity { member_id, cluster_id } = identity;
     let disk = data_dir::open(config)?;
     let _locks = data_dir::lock_all(config, &disk)?;
-    // Damage is reported when the data is opened.
+    // The overlay keeps this read from changing the files. Damage is reported when the data is opened.
     let roster = member::boot::roster(Overlay::new(disk.clone()), store_settings(config, identity)).unwrap_or_default();
     let peer_urls = known_urls(config, &roster);
     let mut requester = Requester::new(config, dialer, Data::FirstStart(member_id), Some(cluster_id), &peer_urls);
@@ -158,6 +164,7 @@ pub async fn check_replaced(
         }
     }
     if !is_first_start {
+        // A start with intact files asks no peer, and would only learn of its removal again.
         first_start::begin(disk, false).map_err(|fault| unwritable(config, fault))?;
     }
     let message = format!(
@@ -180,6 +187,8 @@ fn finish(config: &Config, admitted: Admitted, old: Option<&OsDisk>, cause: &str
     let Identity { member_id: id, cluster_id } = plan.identity;
     let urls: BTreeSet<_> = plan.join_members.iter().flat_map(|member| member.peer_urls.clone()).collect();
     let peers = Peers { cluster_id, urls: urls.into_iter().collect() };
+    // The logs may be the only place that names the peers. Without the record, a start after a crash here would find an
+    // empty directory, and follow its flags.
     let files = old.map(|disk| peers.record(disk).and_then(|()| set_aside(disk)));
     let files = files.transpose().map_err(|fault| unreadable(config, fault))?;
     tracing::info!("local-member-id" = format!("{id:x}"), cause, files, "joining the cluster under a new id");

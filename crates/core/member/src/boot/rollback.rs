@@ -41,7 +41,9 @@ pub(crate) fn check<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
     }
     let (last, last_term) = log.end();
     match parse(&files::read(disk, ROLLED_BACK)?) {
+        // The length alone is not enough: an old image can have as many entries, from a deposed leader.
         Some(Rollback { term, index }) if last >= index && last_term >= term => Ok(()),
+        // A marker that a crash has cut short still shows that a rollback was found.
         _ => Err(Fault::RolledBack { id: log.identity.member_id }),
     }
 }

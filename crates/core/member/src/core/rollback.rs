@@ -1,8 +1,14 @@
 //! Detects that this member lacks entries that it has acknowledged, as after a rollback to an older disk image.
 //!
-//! A heartbeat of etcd or Quorate commits only entries that its receiver has acknowledged in that term. Such entries are
-//! durable and are never truncated, so no delay or reordering of messages makes raft refuse the commit index. A new
-//! leader knows no earlier acknowledgements: it treats the member as one that is behind.
+//! Such files are intact, so no start notices the loss. But the member may have been one of the majority that stores a
+//! write, and could now help to elect a leader without it.
+//!
+//! A heartbeat of etcd or Quorate commits only entries that its receiver has acknowledged in that term. Such entries
+//! are durable and are never truncated, so no delay or reordering of messages makes raft refuse the commit index. A
+//! refused heartbeat is therefore evidence of a loss.
+//!
+//! A finding is never withdrawn. Its absence proves nothing: a new leader knows no earlier acknowledgements, and treats
+//! the member as one that is behind (`docs/decisions/023-repair.md`, "Undetected rollbacks").
 
 use crate::ids::{Index, MemberId, Term};
 use raft::{Contradiction, NO_MEMBER, Raft, Refused, Role};
@@ -30,6 +36,8 @@ pub(super) struct Detector {
 impl Detector {
     pub fn tick(&mut self, raft: &Raft) {
         self.refused_ticks = self.refused_ticks.map(|ticks| ticks.saturating_add(1));
+        // A leader receives no heartbeats. It would otherwise count as just started, and one stray message could stop
+        // it.
         if raft.role() == Role::Leader {
             self.contact();
         }
@@ -45,8 +53,11 @@ impl Detector {
     ) {
         use Contradiction::{CommitBeyondLog, CommitNotAcknowledged};
         match result {
+            // Raft does not compare a heartbeat of an earlier term with the log, so that one shows nothing.
             Ok(()) if term == raft.term() => self.contact(),
             Err(Refused::Contradiction(CommitBeyondLog { commit, .. } | CommitNotAcknowledged { commit })) => {
+                // Waiting is a risk after a start: if this leader fails meanwhile, the evidence is gone, and the member
+                // votes. If it already follows another leader, though, this heartbeat may be a stray one.
                 let is_first = !self.has_had_contact && [NO_MEMBER, from].contains(&raft.leader_id());
                 if is_first || *self.refused_ticks.get_or_insert(0) >= timeout {
                     self.found = Some(Rollback { term, index: commit });

@@ -1,4 +1,14 @@
 //! Decides whose raft messages a member accepts during its first start.
+//!
+//! A member that has lost its data must not vote or acknowledge, but a new cluster must be able to begin with a
+//! majority. The member therefore asks each peer whether its id has run, and listens to that peer only after the
+//! answer. A peer that lags can wrongly say no, so a strict check needs the answers of all, or of one that has made a
+//! linearizable read.
+//!
+//! Invariants:
+//!
+//! - No message is accepted from a peer that has not answered.
+//! - After one [`Answer::HasRun`], no message is accepted from any peer.
 
 use crate::history::Card;
 use crate::ids::MemberId;
@@ -81,6 +91,8 @@ impl Check {
 
     /// Records the newest answer of a peer. [`Answer::HasRun`] is final.
     pub fn record(&mut self, peer: MemberId, answer: Answer) {
+        // An id that has run never becomes new again. A peer that says otherwise later has lost data itself, or is
+        // stale.
         if self.answers.get(&peer) != Some(&Answer::HasRun) {
             self.answers.insert(peer, answer);
         }
@@ -88,6 +100,7 @@ impl Check {
 
     /// Those of the other members, `peers`, without whose answer this member elects no leader.
     pub fn awaited(&self, peers: impl IntoIterator<Item = MemberId>) -> Vec<MemberId> {
+        // A peer that does not list this member knows nothing about its runs, so that answer confirms nothing.
         let has_confirmed = |peer: &MemberId| matches!(self.answers.get(peer), Some(Answer::NeverRan { .. }));
         let listed = self.voters.as_ref().filter(|voters| !voters.is_empty());
         let needed: Vec<MemberId> =
@@ -106,7 +119,10 @@ impl Check {
     pub fn accepts(&self, from: MemberId, peers: impl IntoIterator<Item = MemberId>) -> bool {
         match self.answers.get(&from) {
             _ if self.answers.values().any(|answer| *answer == Answer::HasRun) => false,
+            // A linearizable read covers all that the cluster has committed, so no other peer can know more. That does
+            // not help a founder beside a restored peer: it would take that peer's entries without having the backup.
             Some(Answer::NeverRan { is_current: true, is_restored }) if !(self.is_founder && *is_restored) => true,
+            // The empty members could otherwise form a majority, and begin a cluster without the backup.
             _ if self.restored_peer().is_some() => false,
             Some(_) => self.awaited(peers).is_empty(),
             None => false,

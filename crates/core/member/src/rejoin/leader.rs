@@ -1,4 +1,8 @@
 //! How the other members answer a request, and complete a replacement.
+//!
+//! A removal cannot be undone, and a request may be late, repeated, or sent by a machine with the wrong files or a
+//! copied configuration. The leader therefore checks each request against its current roster, and decides one change at
+//! a time. Everything that could refuse the addition is checked before the removal.
 
 use super::requester::Request;
 use super::successor::{self, is_successor};
@@ -109,27 +113,38 @@ impl Refusal {
 /// If nothing may be changed now.
 pub fn decide(roster: &Roster, leader: &Leader, request: &Request) -> Result<Decision, Refusal> {
     let listed = roster.members().find(|member| member.is_at(&request.peer_urls));
+    // Files of a removed id are what a rejoin leaves until its end. Those of any other id must belong to the member at
+    // these URLs. With a wrong --data-dir, one member would be removed and the files of another set aside.
     let stored = request.stored.filter(|&id| !roster.is_removed(id));
     if let Some(id) = stored.filter(|&id| listed.is_none_or(|member| member.id != id)) {
         return Err(Refusal::ForeignData(id));
     }
     let Some(old) = listed else {
+        // Only the removal of a rejoin names a successor. Without one, an addition would undo the removal by an
+        // operator.
         if !roster.successors().iter().any(|member| member.is_at(&request.peer_urls)) {
             return Err(Refusal::NotMember);
         }
         return addition(roster, leader.learners_max).map(Decision::Propose).ok_or(Refusal::TooManyLearners);
     };
+    // The member at these URLs runs, so the request comes from a copy of its configuration, or is late.
     if leader.connected.contains(&old.id) {
         return Err(Refusal::Connected(old.id));
     }
+    // An id that has never run needs no replacement. If it is in the files, though, the requester has used it and may
+    // have voted, even if it has not published its client URLs.
     if !old.has_run() && stored.is_none() {
         return Ok(Decision::Join(old.id));
     }
+    // The successor has the same URLs. A late or repeated request would otherwise remove it too.
     if request.old != Some(old.id) {
         return Err(Refusal::Outdated);
     }
     check_removal(roster, leader, old)?;
-    Ok(Decision::Propose(Change::Remove { old: old.id, successor: successor::of(roster, old) }))
+    let successor = successor::of(roster, old);
+    assert!(successor.is_learner, "a successor begins as a learner");
+    assert!(successor.is_at(&old.peer_urls), "a successor has the peer URLs of the member that it replaces");
+    Ok(Decision::Propose(Change::Remove { old: old.id, successor }))
 }
 
 /// Also checks everything that could refuse the addition, so that no member is removed in vain.
@@ -141,11 +156,14 @@ fn check_removal(roster: &Roster, leader: &Leader, old: &Member) -> Result<(), R
     } else if leader.is_corrupt {
         Err(Refusal::Corrupt)
     } else if running.count() <= voters.len() / 2 {
+        // The removal is committed by the present voters, among which the lost member still counts.
         Err(Refusal::NoQuorum)
     } else if let Some(other) = unfinished(roster).next().filter(|_| !old.is_learner) {
         // A lost learner does not wait: it changes no quorum, and the replacement in progress may be its own.
         Err(Refusal::Busy(other.id))
     } else if learners.len() - usize::from(old.is_learner) >= leader.learners_max {
+        // The successor could not be added, and the cluster would stay one member short. A lost learner frees its own
+        // place.
         Err(Refusal::TooManyLearners)
     } else if leader.is_too_soon {
         Err(Refusal::TooSoon)

@@ -1,7 +1,13 @@
 //! What a starting member concludes from its files and the rosters of its peers.
 //!
-//! Any roster may be stale. Two facts never change once they hold, so one peer is enough to prove them: that an id has
-//! run, and that it was removed.
+//! The member cannot tell a first start from a lost disk, or current files from an old copy. Its peers can, but any of
+//! their rosters may be stale. Two facts never change once they hold, so one peer is enough to prove them: that an id
+//! has run, and that it was removed.
+//!
+//! Invariants:
+//!
+//! - A member gives up usable files only on one of these facts. That a peer does not list it proves nothing.
+//! - A member never joins under the id of its files.
 
 use super::successor::{has_rejoined, is_successor};
 use crate::history::{Card, Relation};
@@ -118,15 +124,21 @@ pub fn next(data: Data, peer_urls: &[String], reports: &[Report]) -> Step {
     let has_run = |id| members().any(|member| member.id == id && member.has_run());
     let is_removed = |id| reports.iter().any(|report| report.removed.contains(&id));
     match data {
+        // A peer that lags may not list this id yet, so only its removal counts against it.
         Data::Intact(id) if !is_removed(id) => return Step::Start,
+        // A member publishes its client URLs only after its first start. If the id has run, that was with other files.
         Data::FirstStart(id) if !is_removed(id) && !has_run(id) => return Step::Start,
         _ => {}
     }
-    // etcd does not report removed ids, so a lagging peer may add a predecessor.
+    // etcd does not report removed ids, so a lagging peer may still list a predecessor at these URLs. An id that has
+    // never run is the newer one, and is preferred.
     let listed = members().filter(|member| member.is_at(peer_urls) && !is_removed(member.id));
     match listed.map(|member| member.id).min_by_key(|&id| has_run(id)) {
         // The cluster may have no leader until an added voter starts. A successor can wait for the leader's roster.
-        Some(id) if !has_run(id) && !is_successor(id) && data.id().is_none_or(is_removed) => Step::Join(id),
+        Some(id) if !has_run(id) && !is_successor(id) && data.id().is_none_or(is_removed) => {
+            assert!(data.id() != Some(id), "a member never joins under the id of its files");
+            Step::Join(id)
+        }
         listed => {
             // An operator has replaced intact files on purpose, and their URLs may now belong to another machine.
             let old = listed.filter(|&id| match data {

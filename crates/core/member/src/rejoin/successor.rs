@@ -27,11 +27,17 @@ pub(super) fn has_rejoined(member: &Member, old: MemberId) -> bool {
 
 /// The learner that replaces `old`. Every leader derives the same one.
 pub(super) fn of(roster: &Roster, old: &Member) -> Member {
+    // A successor that is lost before its promotion still stands for a voter. Without the mark, the next one would stay
+    // a learner for good.
     let will_vote = !old.is_learner || is_successor(old.id);
     let id = (0..)
         .map(|attempt| derived(old.id, &old.peer_urls, attempt))
         .map(|id| if will_vote { marked(id) } else { id })
+        // Store refuses to add an id that exists or was removed, and by then the old member would be gone.
         .find(|&id| roster.get(id).is_none() && !roster.is_removed(id))
         .expect("a roster has fewer ids than there are attempts");
+    if will_vote {
+        assert!(is_successor(id), "the successor of a voter is marked for promotion");
+    }
     Member { id, peer_urls: old.peer_urls.clone(), is_learner: true, ..Member::default() }
 }

@@ -1,4 +1,14 @@
-//! Executes the steps of [`member::rejoin::next`] until this member has an id. Changes no data.
+//! Executes the steps of [`member::rejoin::next`] until this member has an id.
+//!
+//! Peers may be down, lag, or belong to another cluster, and the leader can change during a replacement. Each round
+//! therefore asks the peers again and derives its step from their lists. Only what was proven is carried over.
+//!
+//! Invariants:
+//!
+//! - Neither log is changed. The caller sets them aside once there is a new id.
+//! - A member that has learned that its data is lost never starts under its old id.
+//! - With `--auto-rejoin`, the files are compared with those of the peers before each request, because the request
+//!   removes their id.
 
 use super::survey::Survey;
 use crate::boot::errors::{advice_to_add, lost_data, refused, unreadable};
@@ -52,7 +62,7 @@ pub struct Requester<'a> {
     dialer: &'a Dialer,
     ports: PeerPorts<'a>,
     data: Data,
-    /// It never changes once it is known.
+    /// Once it is known, it changes only if the flags have derived a wrong one, see [`Survey::original_cluster`].
     cluster_id: Option<u64>,
     /// This member's peer URLs, as the cluster spells them once it has listed them.
     pub own_urls: Vec<String>,
@@ -95,7 +105,9 @@ impl<'a> Requester<'a> {
             (self.cluster_id, self.data) = (Some(original), Data::Empty);
         }
         self.cluster_id = self.cluster_id.or_else(|| self.only_cluster(survey));
+        // A URL may now belong to another cluster, whose list proves nothing about this member.
         survey.retain(self.cluster_id.unwrap_or_default());
+        // Only the leader grants a request, and it may have joined after the flags and the files were written.
         self.peers.extend(survey.members().flat_map(|member| member.peer_urls.clone()));
         let mut reports = survey.reports(self.dialer, self.data.id()).await;
         // etcd does not report removed ids. But all initial members are added before any member runs.
@@ -165,6 +177,7 @@ impl<'a> Requester<'a> {
             let ran = survey.lists.iter().find_map(|(url, list)| Some((list.has_run(old?)?, url)));
             if let (Data::FirstStart(id), _) | (Data::Empty, Some(&(&Member { id, .. }, _))) = (self.data, ran.as_ref())
             {
+                // After a restart, the peer that knows this may be down, and the member would begin under its old id.
                 remember_run(self.config, id);
             }
             // The peer that has shown the loss may be unreachable in the next round.
@@ -181,6 +194,8 @@ impl<'a> Requester<'a> {
                 Ok(id) => return Ok(Some(Admitted { plan: self.plan(id, &survey), has_lost_data })),
                 Err(error) => error,
             };
+            // Only an unbroken series of final refusals counts, because a new leader or an operator may change the
+            // answer.
             final_since = error.is_final().then(|| final_since.unwrap_or_else(Instant::now));
             if final_since.is_some_and(|since| since.elapsed() >= grace) {
                 return Err(self.refusal(&request, cause, &error));
@@ -201,6 +216,8 @@ impl<'a> Requester<'a> {
     /// # Errors
     /// If this member's URLs are in use, or its ports cannot be opened.
     async fn ask(&self, survey: &Survey, request: &Request) -> Result<Result<u64, RejoinError>, StartError> {
+        // This process serves no member list yet, so an answer at its own URLs comes from the member that it would have
+        // removed.
         if let Some((url, _)) = Survey::take(self.dialer, &self.own_urls).await.lists.first() {
             return Err(StartError::Config(format!(
                 "cannot rejoin (--auto-rejoin): a member is still running at {url}. If this configuration is a copy, \
@@ -220,6 +237,7 @@ impl<'a> Requester<'a> {
         let mut errors = Vec::new();
         while let Some(answer) = answers.next().await {
             match answer {
+                // Only the leader decides, so waiting for peers that are slow or down adds nothing.
                 Ok(_) | Err(RejoinError::Refused { .. }) => return answer,
                 Err(error) => errors.push(error),
             }
