@@ -1,6 +1,14 @@
 //! What follows a start that has found damage: a local repair, a snapshot from a peer, a rejoin, or a refusal.
 //!
-//! `member::boot::repair` decides what is safe. This module provides the locks, the peers and the messages.
+//! Damage would otherwise stop a member until an operator replaces it, although its other log or a peer has the data.
+//! The remedies are tried in the order of what they need: the member's own files, one peer, and a quorum that changes
+//! the membership. `member::boot::repair` decides what is safe. This module provides the locks, the peers and the
+//! messages.
+//!
+//! Invariants:
+//!
+//! - The files are changed only under the locks, and before the member runs.
+//! - A member gets a new id here only with `--auto-rejoin`.
 
 mod image;
 
@@ -32,10 +40,12 @@ pub async fn repair(config: &Config, dialer: &Dialer, error: StartError) -> Resu
     let StartError::Damaged { part, path, .. } = error.clone() else { return Err(error) };
     let refusal = |message| StartError::Damaged { part, path, message };
     let disk = data_dir::open(config)?;
+    // A forced start asks to continue with these files, which a rejoin would set aside.
     let may_rejoin = config.auto_rejoin && !config.force_new_cluster;
     let is_rolled_back = rollback::is_marked(&disk).map_err(|fault| unreadable(config, fault))?;
     // A log without any file may be on a volume that is not mounted, so no new log may take its place.
     let has_log = wal_dir::has_log(config);
+    // No repair brings back the entries of a rolled-back member. Only a forced start accepts their loss.
     let is_lost = !has_log || (is_rolled_back && !config.force_new_cluster);
     if !(if is_lost { may_rejoin } else { config.auto_repair }) {
         return Err(error);
@@ -64,7 +74,8 @@ pub async fn repair(config: &Config, dialer: &Dialer, error: StartError) -> Resu
                     return Ok(None);
                 }
                 Err(FetchError::Local(fault)) => return Err(failed(config, &disk, fault)),
-                // An operator may be replacing this member.
+                // An operator may be replacing this member. Any other failure is no reason to give up its id: its vote
+                // and its entries are intact, and the peers may only be down.
                 Err(FetchError::Peers { is_removed: true, .. }) if may_rejoin => (Some(identity), urls, cause, false),
                 Err(FetchError::Peers { reasons, .. }) => {
                     return Err(refusal(errors::no_image(config, identity, &cause, &reasons)));

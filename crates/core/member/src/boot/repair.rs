@@ -1,11 +1,21 @@
-//! Repairs a member whose start has found damage. `plan` decides, and this module changes the files.
+//! Repairs a member whose start has found damage (`docs/decisions/023-repair.md`).
 //!
-//! 1. The marker `member/repairing` is created. Until it is removed, a start refuses the directory.
+//! One flipped bit makes a log unusable, although the other log or a peer usually has the same data. The store can be
+//! rebuilt from committed entries, and the write-ahead log needs no entries that the store has applied. But a repair
+//! changes several files, and a crash in between can leave logs that look intact and have less data.
+//!
+//! `plan` therefore decides without changing anything, and this module changes the files under a marker:
+//!
+//! 1. The marker `member/repairing` is created.
 //! 2. If needed, one new segment replaces the write-ahead log.
 //! 3. The revision log is cut to its valid prefix, or replaced by an image or the empty store.
 //! 4. The committed entries are applied, so the member never runs with an older configuration or older permissions.
 //!
-//! No step removes data that a later one needs. An interrupted repair is therefore simply planned again.
+//! Invariants:
+//!
+//! - A start refuses the directory while the marker exists, and it is removed only when the repaired store is durable.
+//! - No step removes data that a later one needs. An interrupted repair is therefore simply planned again.
+//! - Replaced files are kept until other data provably has all that they had committed.
 
 pub(super) mod aside;
 mod contents;
@@ -81,11 +91,14 @@ fn run<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Re
             Err(outcome) => return Ok(outcome),
         };
         if options.is_forced {
+            // A forced start may drop writes that only the files of earlier repairs still have.
             aside::keep_all(disk)?;
         }
         let repaired = plan.lineage.clone();
         let result = execute(disk, plan, &options.store);
         if result.as_ref().is_err_and(Fault::is_full) {
+            // Each remedy is used once, which bounds the attempts. The failed attempt has changed the files, so the
+            // next one needs a new plan.
             for remedy in remedies.by_ref() {
                 if remedy(disk, &repaired)? {
                     continue 'attempts;
@@ -97,6 +110,7 @@ fn run<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Re
 }
 
 fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) -> Result<Decision, Fault> {
+    // The id of these files is already removed. A repair of those that were not moved yet would revive a part of them.
     if files::exists(disk, dirs::SETTING_ASIDE)? {
         set_aside(disk)?;
     }
@@ -106,9 +120,11 @@ fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) ->
             let cause = format!("{fault}, after an interrupted repair");
             return Ok(Err(Outcome::BeyondRepair { identity: None, peers: Vec::new(), cause, can_force: false }));
         }
+        // A file belongs to another member, program or version. Its data may be intact, so it is left to the operator.
         Err(fault) if fault.is_damage() => return Ok(Err(Outcome::NotDamage)),
         read => read?,
     };
+    // The logs of an interrupted repair can look whole before the committed entries are applied again.
     if evidence.is_whole() && !files::exists(disk, dirs::REPAIRING)? {
         return Ok(Err(Outcome::NotDamage));
     }
@@ -121,11 +137,13 @@ fn decide<D: Disk>(disk: &D, options: &Options, image: Option<(Index, Term)>) ->
 
 fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<Report, Fault> {
     let Plan { kind, cause, log, prefix, commit, lineage, proof, hindsight } = plan;
+    // The next steps make the log look whole, so any doubt about its end must be recorded first.
     let was_flush = super::tail::before_repair(disk)?;
     let archive = aside::begin(disk, dirs::REPAIRING, format!("{kind:?} {cause}\n").as_bytes(), proof.as_ref())?;
     if let Some(log) = log {
         if let Some(path) = prefix.as_ref().map(|prefix| prefix.path(dirs::STORE)) {
-            // The new log lacks the entries of the prefix.
+            // The new log lacks the entries of the prefix, which a crashed process may have left unsynced. A power loss
+            // would then take them from both logs.
             let synced = disk.open(&path, OpenMode::ReadWrite).and_then(|file| file.sync());
             synced.and_then(|()| disk.sync_dir(dirs::STORE)).map_err(at(&path))?;
         }
@@ -141,6 +159,7 @@ fn execute<D: Disk>(disk: &D, plan: Plan, settings: &store::Settings) -> Result<
     let mut store = open(disk.clone(), dirs::STORE, store::Settings { resident_bytes, hindsight, ..settings.clone() })?;
     check(disk, &store, &recovered)?;
     install_pending(disk, &mut store, &recovered)?;
+    // Later entries stay in the log, but are not applied: a leader may still replace them.
     recovered.entries.retain(|entry| entry.index <= commit.max(recovered.hard_state.commit));
     force_new::apply(&mut store, &recovered.entries)?;
     let applied = store.sync()?;

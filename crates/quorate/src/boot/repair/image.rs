@@ -1,7 +1,13 @@
 //! Replaces the store with a snapshot from the first peer that provides one.
 //!
-//! All peers are asked at once, and those that agree send in turn. A slow one loses its turn, and has more time in the
-//! next. The disk is used on the calling thread, so that no write outlives a cancelled start and its locks.
+//! The store is a function of committed entries, so any intact peer can supply it, without a quorum. But peers may be
+//! down, still starting or slow, and one of those must not block the repair. All are therefore asked at once, and those
+//! that agree send in turn. A slow one loses its turn, and has more time in the next.
+//!
+//! Invariants:
+//!
+//! - One transfer runs at a time, because all of them write the same file.
+//! - The disk is used on the calling thread, so that no write outlives a cancelled start and its locks.
 
 use crate::StartError;
 use crate::boot::peer_ports::PeerPorts;
@@ -82,6 +88,7 @@ pub async fn fetch(
     while let Some((url, result)) = peers.next().await {
         match result {
             Ok(report) => return Ok(report),
+            // The snapshot of another peer would fail on this member's disk in the same way.
             Err(PeerError::Local(fault)) => return Err(FetchError::Local(fault)),
             Err(error) => {
                 is_removed |= matches!(error, PeerError::Request(ImageError::Removed));
@@ -172,6 +179,7 @@ impl Fetch<'_> {
         self.disk.remove_if_exists(&part)?;
         stored?;
         repair::install_image(self.disk, self.options, index, snapshot.meta.term).map_err(|fault| match fault {
+            // An unusable image is the failure of this peer. As a local fault, it would end the attempts of all others.
             Fault::Store(store::Fault::Image(reason)) => ImageError::Failed(reason).into(),
             fault => fault.into(),
         })
@@ -191,6 +199,8 @@ async fn receive(mut body: ImageBody, file: OsFile, step_timeout: Duration) -> R
     while let Some(piece) = timeout_at(deadline, body.read()).await?? {
         file.write_at(done_bytes, &[&piece])?;
         done_bytes += piece.len() as u64;
+        // A limit on the whole transfer would fail a large store, and one on each piece would let a trickle keep the
+        // turn for good.
         if done_bytes / STEP_BYTES > step {
             (step, deadline) = (done_bytes / STEP_BYTES, Instant::now() + step_timeout);
             if reports.due("", Instant::now().into()).is_some() {

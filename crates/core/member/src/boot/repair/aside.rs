@@ -1,6 +1,8 @@
 //! Keeps the files that a repair has replaced: in `member/damaged`, then `member/damaged.2` and so on.
 //!
-//! A folder may hold the last copy of a write. It is deleted only if it has a [`Proof`] that other data meets.
+//! Damaged files may hold the last copy of a write, as when the other members have lost it too. Keeping all of them
+//! would fill the disk of a member that is repaired often. Each folder therefore gets a [`Proof`] of what its files had
+//! committed, and is deleted only when other data meets it. A folder without one is never deleted.
 
 use super::contents::Contents;
 use super::proof::Proof;
@@ -26,6 +28,8 @@ pub fn begin<D: Disk>(disk: &D, marker: &str, contents: &[u8], proof: Option<&Pr
         disk.sync_dir(disk::parent(marker)).map_err(at(marker))?;
     } else {
         let archive = Archive::begin(disk, NAME)?;
+        // The proof precedes the marker. A repeated operation sees only the files that were not moved yet, and its
+        // proof would ask for too little.
         proof.map_or_else(|| files::remove(disk, &archive.record()), |proof| proof.write(disk, &archive))?;
         if files::exists(disk, dirs::KEYS_DIFFER)? {
             keep_all(disk)?;
@@ -78,6 +82,7 @@ pub fn set_aside<D: Disk>(disk: &D) -> Result<String, Fault> {
     crate::boot::tail::forget(disk)?;
     crate::history::saved::forget(disk)?;
     files::remove(disk, dirs::KEYS_DIFFER)?;
+    // The marker of this operation goes last, so that a start after a crash removes the others too.
     [dirs::STOPPED, dirs::REPAIRING, dirs::SETTING_ASIDE].iter().try_for_each(|marker| files::remove(disk, marker))?;
     // A member that rejoins repeatedly may never start with its data.
     if let Some(present) = contents.as_ref().and_then(Contents::intact_store) {
@@ -113,6 +118,7 @@ pub fn prune<D: Disk>(disk: &D, present: &Lineage) {
 /// # Errors
 /// If a disk operation fails.
 pub fn free_space<D: Disk>(disk: &D, repaired: &Lineage) -> Result<bool, Fault> {
+    // While the marker exists, the newest folder belongs to the repair in progress, which still moves files into it.
     delete_redundant(disk, repaired, files::exists(disk, dirs::REPAIRING)?.into())
 }
 

@@ -1,7 +1,17 @@
 //! Decides how a damaged member is repaired. Changes nothing.
 //!
-//! A member keeps its id only if it provably keeps its vote and every entry that it has acknowledged. The only member of
-//! a cluster needs no vote.
+//! Raft relies on each member to remember its vote and the entries that it has acknowledged. One that continues without
+//! them can vote twice in a term, or elect a leader that lacks a committed entry. A peer can supply the store, which is
+//! a function of committed entries, but it cannot supply these.
+//!
+//! The plan therefore rests on what the intact parts of the files prove, and treats whatever a gap may hide as lost.
+//!
+//! Invariants:
+//!
+//! - A member keeps its id only if it provably keeps its vote and every entry that it has acknowledged. The only member
+//!   of a cluster needs no vote.
+//! - Only `--force-new-cluster` continues without that proof. It uses no peer's image, and keeps the replaced files.
+//! - The repaired store gets only committed entries, and all that are known to be committed.
 
 use super::contents::Contents;
 use super::outcome::{Kind, Options, Outcome};
@@ -69,13 +79,18 @@ impl Evidence {
             return Err(Fault::corrupt(dirs::LOG, format!("{} belongs to another member", dirs::LOG)));
         }
         let contents = Contents::of(disk, &log, &store);
+        // Ids follow from the flags, so they do not tell two histories apart. A repair would apply the entries of one
+        // to the store of the other.
         if contents.is_mixed() {
             return Err(Fault::corrupt(dirs::STORE, format!("{} has another history than {}", dirs::STORE, dirs::LOG)));
         }
         let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(0));
+        // An older build leaves the record in place when it runs, and may have acknowledged more since.
         let stop = stop.filter(|stop| stop.is_current(store.applied.0, term.max(store.applied.1)));
         let applied = stop.map_or(store.applied, |stop| stop.applied);
+        // Store applies only committed entries, and the commit index in the log may lag behind it.
         let commit = log.hard_state.commit.max(applied.0);
+        // An applied entry was durable in the log. A log without it has lost its end, even if it shows no gap.
         log.has_end &= commit <= log.last() && !log.contradicts(applied);
         if !log.has_end {
             let shortfall = stop.and_then(|stop| stop.shortfall(dirs::LOG, log.last()));
@@ -117,6 +132,7 @@ impl Evidence {
         if self.start().is_some() || !self.accepts_image() {
             return Ok(());
         }
+        // An older image would leave entries that are in neither place, or that may not be applied again.
         let verified = if index < self.image_index_min() {
             Err(format!("it ends at index {index}, but the write-ahead log needs {}", self.image_index_min()))
         } else if index <= self.commit && self.log.contradicts((index, term)) {
@@ -142,6 +158,7 @@ impl Evidence {
         let (committed, newest) = (self.roster_at(self.commit, &settings), self.roster_at(Index::MAX, &settings));
         let identity = self.log.identity.or(options.identity.filter(|own| committed.get(own.member_id).is_some()));
         let me = identity.map_or(0, |identity| identity.member_id);
+        // Both rosters count. An addition may be committed without this log showing it, and a removal may never be.
         let is_sole = is_sole_member(&committed, me) && is_sole_member(&newest, me);
         let mut peers: Vec<_> = committed.members().filter(|member| member.id != me).cloned().collect();
         peers.extend(newest.members().filter(|new| new.id != me && committed.get(new.id).is_none()).cloned());
@@ -157,6 +174,7 @@ impl Evidence {
         let Some(start) = self.start().filter(|_| self.has_committed_entries()) else {
             // A roster from before the base of the log can lack members.
             let (index_min, is_alone) = (self.image_index_min(), is_sole && self.store.applied.0 >= self.log.base);
+            // Only the sole member of a cluster records its stop, so with that record there is no peer to ask.
             if self.accepts_image() && !is_alone && self.stop.is_none() {
                 return Ok(Err(Outcome::NeedsImage { identity, index_min, peers, cause }));
             }
@@ -165,6 +183,8 @@ impl Evidence {
             }
             return beyond_repair("some entries are intact in neither log", false);
         };
+        // A sole member has no rival for its vote, but it still needs every acknowledged write. Either the log has its
+        // end, or the record of an orderly stop shows that the store has them all.
         let is_safe = self.is_proven()
             || is_sole && !self.uses_image() && self.loss.is_none() && (self.log.has_end || self.stop.is_some());
         let can_force = committed.get(me).is_some() && !self.uses_image();
@@ -175,6 +195,10 @@ impl Evidence {
                 _ => "the cluster's id is lost".to_owned(),
             };
             return beyond_repair(self.loss.as_ref().unwrap_or(&loss), can_force);
+        }
+        assert!(self.commit <= self.log.last(), "a repair has every entry that is known to be committed");
+        if self.uses_image() {
+            assert!(self.is_proven(), "only a member with its vote and its entries continues from an image");
         }
 
         let kind = match self.store_damage() {
@@ -190,6 +214,9 @@ impl Evidence {
             (_, true) => self.contents.proof_of_committed(),
             (_, false) => Some(self.contents.proof_of_store()),
         };
+        if !is_safe {
+            assert!(proof.is_none(), "a repair that may lose writes never makes the replaced files redundant");
+        }
         let mut log = (self.log.damage.is_some() || self.is_rebased || !is_safe).then(|| self.new_log(identity, start));
         if let Some(log) = log.as_mut().filter(|_| !is_safe) {
             // The new log must never be opened as a member of the old cluster, not even after a crash.
@@ -271,6 +298,8 @@ impl Evidence {
     fn new_log(mut self, identity: Identity, base: (Index, Term)) -> Recovered {
         self.log.begin_at(base);
         let old = self.log.hard_state;
+        // A crash can keep the entries of a new term and lose the hard state that follows them. The old vote belongs to
+        // the old term, and must not count in that one.
         let term = old.term.max(self.log.entries.last().map_or(base.1, |entry| entry.term));
         let hard_state = HardState { term, vote: if term == old.term { old.vote } else { 0 }, commit: self.commit };
         Recovered { identity, hard_state, base, entries: self.log.entries, torn_tail: None }

@@ -1,7 +1,11 @@
 //! The record of an orderly stop of a cluster's only member. It proves that the store has every acknowledged write.
 //!
+//! Such a member has no peer that could supply the end of a damaged write-ahead log, or show that nothing is missing.
+//! With the record, a repair can do without that log, and a start notices if both logs have lost the same entries. A
+//! start removes the record before the member can acknowledge anything, because it would no longer be true.
+//!
 //! The file has the member id, the cluster id, the applied index and its term in 8 little-endian bytes each, and their
-//! CRC-32C. A start removes it before the member can acknowledge anything.
+//! CRC-32C.
 
 use crate::Fault;
 use crate::boot::dirs::{LOG, STOPPED, STORE};

@@ -1,7 +1,13 @@
 //! The intact suffix of a write-ahead log, and whether it is the log's final state.
 //!
-//! A gap can hide votes, entries and truncations. A hard state after it replaces all hidden ones. An entry or a position
-//! after it shows where the log ended at that time.
+//! Later records of the log replace earlier ones, and a gap can hide votes, entries and truncations. An intact record
+//! before a gap may therefore be outdated. One after it is not: a hard state replaces all hidden ones, and an entry or
+//! a position shows where the log ended at that time.
+//!
+//! Invariants:
+//!
+//! - The entries are consecutive, and were all in the log at the same time.
+//! - `has_vote` and `has_end` become true only through an intact record after the last gap that can hide one.
 
 use crate::Fault;
 use crate::boot::dirs;
@@ -75,6 +81,8 @@ impl Suffix {
     /// The index up to which its entries are known to be committed. A gap may hide that later ones have replaced them.
     pub fn reliable_commit(&self) -> Index {
         let commit = self.hard_state.commit.min(self.last());
+        // The commit index may come from after a gap, and the entries from before it. No leader up to the term of that
+        // hard state can have replaced an entry of that term or a later one.
         if self.has_end || self.term_at(commit) >= Some(self.hard_state.term) { commit } else { 0 }
     }
 
@@ -104,6 +112,8 @@ impl Suffix {
             }
             Record::Entry(entry) => {
                 let (is_next, term) = (entry.index.checked_sub(1) == Some(self.last()), self.term_at(self.last()));
+                // Without a gap, the log never skips an index or goes back in terms. After one, both may be what it
+                // hides.
                 self.is_invalid |= entry.index == 0 || self.has_end && (!is_next || Some(entry.term) < term);
                 // Consecutive entries of one term come from one leader's log, whatever was written between them.
                 if !(is_next && (self.has_end || term == Some(entry.term))) {
@@ -117,9 +127,11 @@ impl Suffix {
 
     fn gap(&mut self, hides: Hidden) {
         if self.has_end && matches!(hides, Hidden::Entry | Hidden::Unknown) {
+            // The entries so far may be dropped below, but their marks are needed to refuse data of another history.
             self.earlier.extend(Some(self.lineage(self.reliable_commit())).filter(Lineage::has_marks));
         }
         match hides {
+            // Exactly one entry is missing, so the end is still known, but the intact run begins after it.
             Hidden::Entry if self.has_end => self.restart(self.last().saturating_add(1), None),
             Hidden::Entry | Hidden::Nothing => {}
             Hidden::HardState => self.has_vote = false,
