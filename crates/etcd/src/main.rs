@@ -23,8 +23,8 @@ fn main() -> ExitCode {
         }
         return etcdctl::main();
     }
-    if etcdctl::utl::is_called() {
-        return etcdctl::utl::main();
+    if etcdutl::is_called() {
+        return etcdutl::main();
     }
     if proxies::is_called() {
         return proxies::main();

@@ -9,7 +9,9 @@ use crate::limits;
 use crate::serve::exit_on_panic;
 use crate::signals::Signals;
 use clap::ArgMatches;
-use etcdctl::commands::{self, CommandSpec, Group, Program};
+use cmdline::cli::{Group, Program};
+use cmdline::dispatch;
+use cmdline::spec::CommandSpec;
 use std::process::ExitCode;
 use telemetry::logging::{self, Level, Settings};
 
@@ -31,7 +33,7 @@ pub fn is_called() -> bool {
 
 /// Runs a proxy until it receives a signal.
 pub fn main() -> ExitCode {
-    commands::main(&ETCD, |path, matches| {
+    dispatch::main(&ETCD, |path, matches| {
         if let Err(reason) = run(path, matches) {
             // A direct write would overtake the queued lines, and block if nobody reads stderr.
             logging::plain(&format!("Error: {reason}"));

@@ -1,7 +1,7 @@
 //! Endpoints from DNS SRV records (`--discovery-srv`), for both versions of the API.
 
-use crate::fail::{Exit, Failure, Result};
-use crate::out;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::out;
 
 /// The flags of DNS discovery.
 pub struct DiscoveryFlags {

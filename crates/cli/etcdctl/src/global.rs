@@ -7,15 +7,18 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use client::{Client, Config, Credentials};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::{Flag, Kind, trimmed};
+use cmdline::format::Format;
+use cmdline::{log, out};
+use syntax::go;
 
 use crate::discovery::DiscoveryFlags;
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::{Flag, Kind, trimmed};
-use crate::print::{Format, Style};
+use crate::password;
+use crate::print::Style;
 use crate::reporter::Reporter;
 use crate::secure::TlsFlags;
 use crate::v2::variables;
-use crate::{go, log, out, password};
 
 const ENDPOINTS: Flag = Flag::new("endpoints", Kind::Texts, "127.0.0.1:2379", "gRPC endpoints");
 const DEBUG: Flag = Flag::switch("debug", "enable client-side debug logging");

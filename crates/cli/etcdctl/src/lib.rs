@@ -1,55 +1,41 @@
 //! etcdctl: a command line client for etcd, version 3.7.
 //!
 //! Everything visible to scripts matches etcd's etcdctl: commands, flags, environment variables, output formats, error
-//! messages and exit codes. `cli` parses the command line, a module in `cmd` checks the arguments and calls the
-//! cluster, and a module in `print` formats the resulting [`print::Answer`]. No code exits the process; [`main`]
+//! messages and exit codes. The crate `cmdline` parses the command line, a module in `cmd` checks the arguments and
+//! calls the cluster, and a module in `print` formats the resulting `Answer`. No code exits the process; [`main`]
 //! returns the exit code.
 //!
 //! With `ETCDCTL_API=2`, `v2` has the commands of API version 2, and `route` decides which version runs a line.
 //!
-//! [`utl`] is a second program, etcdutl. It shares the parser, the help and the exit codes.
+//! Only the program is public. The commands that moved to etcdutl in 3.6 call that crate.
 
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod advice;
-mod archive_flags;
-mod cancellation;
-mod cli;
 mod cmd;
-pub mod commands;
 mod discovery;
-mod dispatch;
-mod fail;
-mod flag;
 mod global;
-mod help;
-mod log;
-mod manual;
-mod misread;
-mod out;
 mod password;
 mod print;
 mod process;
-mod progress;
 mod reporter;
 mod route;
 mod secure;
-mod spec;
 mod surveyor;
-mod text;
-pub mod utl;
+#[cfg(test)]
+mod tests;
 mod v2;
 mod words;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use cmd::ETCDCTL;
-use dispatch::{block_on, dispatch, is_called_as, report};
-use fail::{Exit, Failure, Result};
-pub use manual::manuals;
-use route::{Route, route};
-use syntax::go;
+use cmdline::dispatch::{block_on, dispatch, is_called_as, report};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::out;
+
+use self::cmd::ETCDCTL;
+use self::route::{Route, route};
 
 /// Whether this process was started as `etcdctl`, for example through a link to the `etcd` binary.
 pub fn is_called() -> bool {
@@ -69,6 +55,15 @@ pub fn main() -> ExitCode {
     let code = report(result);
     hint.iter().for_each(|hint| out::warning(hint));
     code
+}
+
+/// The program with all its commands, for man pages.
+pub fn manual() -> clap::Command {
+    cmdline::manual::program(&ETCDCTL, "command line client for Quorate and etcd").long_about(
+        "Reads and changes the keys of a cluster, and administers it. Each of the options below can also be given as \
+         an environment variable: ETCDCTL_ and its name in capitals, with _ for -. ETCDCTL_API=2 selects the commands \
+         of API version 2; with it, --help lists them.",
+    )
 }
 
 fn run_v3() -> Result<()> {

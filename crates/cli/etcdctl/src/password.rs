@@ -7,10 +7,9 @@ use std::io::{BufRead, IsTerminal, Read};
 use std::process::{Command, Stdio};
 
 use client::Credentials;
-
-use crate::fail::{Exit, Failure, Result};
-use crate::text::utf8;
-use crate::{misread, out};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::text::utf8;
+use cmdline::{misread, out};
 
 /// The byte that Ctrl-C sends.
 const INTERRUPT: u8 = 3;
@@ -44,7 +43,7 @@ pub fn warn_about(password: &str) {
 
 /// Reads a line without a prompt, and returns its first word, like Go's `Scanf("%s")`.
 pub fn read_word() -> Result<String> {
-    let line = line(&mut std::io::stdin().lock().take(INPUT_BYTES_MAX), false)?;
+    let line = line(&mut std::io::stdin().lock().take(INPUT_BYTES_MAX), Interrupt::IsData)?;
     let line = text(line.unwrap_or_default())?;
     let mut words = line.split_whitespace();
     let first = words.next().unwrap_or_default();
@@ -65,10 +64,11 @@ fn text(line: Vec<u8>) -> Result<String> {
 pub fn ask(prompt: &str) -> Result<String> {
     let stdin = std::io::stdin();
     let before = if stdin.is_terminal() { stty(&["-g"]) } else { None };
-    let hidden = before.as_deref().is_some_and(|_| stty(&HIDDEN).is_some());
+    let is_hidden = before.as_deref().is_some_and(|_| stty(&HIDDEN).is_some());
+    let interrupt = if is_hidden { Interrupt::Cancels } else { Interrupt::IsData };
     // Prompt only after echo is off, because the user may type immediately.
     let prompted = out::write(prompt.as_bytes());
-    let typed = prompted.and_then(|()| Ok(line(&mut stdin.lock().take(INPUT_BYTES_MAX), hidden)?));
+    let typed = prompted.and_then(|()| Ok(line(&mut stdin.lock().take(INPUT_BYTES_MAX), interrupt)?));
     if let Some(settings) = &before {
         // Reading the settings succeeded, so restoring them should too.
         drop(stty(&[settings]));
@@ -81,12 +81,19 @@ pub fn ask(prompt: &str) -> Result<String> {
     }
 }
 
-/// Reads up to a newline or EOF. Returns `None` on Ctrl-C, if `interrupt_ends`.
-fn line(input: &mut impl BufRead, interrupt_ends: bool) -> std::io::Result<Option<Vec<u8>>> {
+/// What the byte of Ctrl-C means in the input.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Interrupt {
+    Cancels,
+    IsData,
+}
+
+/// Reads up to a newline or EOF. Returns `None` if Ctrl-C cancels it.
+fn line(input: &mut impl BufRead, interrupt: Interrupt) -> std::io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     loop {
         let ready = input.fill_buf()?;
-        let is_end = |byte: &u8| *byte == b'\n' || (interrupt_ends && *byte == INTERRUPT);
+        let is_end = |byte: &u8| *byte == b'\n' || (interrupt == Interrupt::Cancels && *byte == INTERRUPT);
         let Some(at) = ready.iter().position(is_end) else {
             let length = ready.len();
             if length == 0 {
@@ -114,19 +121,19 @@ fn stty(arguments: &[&str]) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn typed(mut text: &[u8], interrupt_ends: bool) -> Option<Vec<u8>> {
-        line(&mut text, interrupt_ends).unwrap()
+    fn typed(mut text: &[u8], interrupt: Interrupt) -> Option<Vec<u8>> {
+        line(&mut text, interrupt).unwrap()
     }
 
     #[test]
     fn a_line_ends_or_is_interrupted() {
-        assert_eq!(typed(b"secret\nmore", true).as_deref(), Some(&b"secret"[..]));
-        assert_eq!(typed(b"secret", true).as_deref(), Some(&b"secret"[..]));
-        assert_eq!(typed(b"", true).as_deref(), Some(&b""[..]));
-        assert_eq!(typed(b"sec\x03ret\n", true), None);
-        assert_eq!(typed(b"sec\x03ret\n", false).as_deref(), Some(&b"sec\x03ret"[..]));
+        assert_eq!(typed(b"secret\nmore", Interrupt::Cancels).as_deref(), Some(&b"secret"[..]));
+        assert_eq!(typed(b"secret", Interrupt::Cancels).as_deref(), Some(&b"secret"[..]));
+        assert_eq!(typed(b"", Interrupt::Cancels).as_deref(), Some(&b""[..]));
+        assert_eq!(typed(b"sec\x03ret\n", Interrupt::Cancels), None);
+        assert_eq!(typed(b"sec\x03ret\n", Interrupt::IsData).as_deref(), Some(&b"sec\x03ret"[..]));
         // A terminal may deliver the input in several reads.
         let mut pieces = Read::chain(&b"sec"[..], &b"ret\n"[..]);
-        assert_eq!(line(&mut pieces, true).unwrap().as_deref(), Some(&b"secret"[..]));
+        assert_eq!(line(&mut pieces, Interrupt::Cancels).unwrap().as_deref(), Some(&b"secret"[..]));
     }
 }

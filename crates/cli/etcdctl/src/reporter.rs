@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::relay::Call;
 use client::{Client, Trouble};
+use cmdline::log;
 use futures_util::future::join_all;
 use prost::Message;
 use proto::health::HealthCheckResponse;
@@ -14,8 +15,6 @@ use proto::health::health_check_response::ServingStatus;
 use proto::methods::path;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
-
-use crate::log;
 
 /// The minimum interval between checks for failing endpoints.
 const REPORT_INTERVAL_MIN: Duration = Duration::from_secs(1);

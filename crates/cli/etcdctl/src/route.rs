@@ -5,9 +5,10 @@
 
 use std::ffi::OsString;
 
-use crate::cli::{self, Parsed as V3};
+use cmdline::cli::{self, Parsed as V3};
+use cmdline::spec::CommandSpec;
+
 use crate::cmd::ETCDCTL;
-use crate::spec::CommandSpec;
 use crate::v2::commands;
 use crate::v2::line::{self, Line, Parsed as V2};
 
@@ -89,7 +90,7 @@ fn loses_words(line: &Line) -> bool {
 /// The hint for a line that version 3 refuses and that was written for version 2.
 fn hint(v3: &V3, v2: &V2) -> Option<String> {
     let is_v2 = match (v3, v2) {
-        (V3::UnknownCommand(word), _) if word == "backup" => return Some(commands::NO_BACKUP.to_owned()),
+        (V3::UnknownCommand(word), _) if word == "backup" => return Some(etcdutl::NO_BACKUP.to_owned()),
         // Version 3 takes the URLs from a flag.
         (V3::Run(..), V2::Run(line)) if line.path[0].name() == "member" => {
             line.arguments.len() == 2 && !line.has_unknown_flag

@@ -6,8 +6,7 @@ use std::fs::File;
 use std::io;
 
 use client::{Pair, Tls};
-
-use crate::fail::{Failure, Result};
+use cmdline::fail::{Failure, Result};
 
 /// The TLS flags. Paths are empty if unset.
 #[derive(Clone, Debug, Default)]

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{Client, Credentials, Trouble};
+use cmdline::fail::{Exit, Failure, Result};
 use futures_util::future::{join_all, select_ok};
 use inspect::words::list;
 use proto::etcdserverpb::Member;
@@ -18,7 +19,6 @@ use syntax::shell_word;
 
 use self::probe::{Answer, probe};
 use crate::advice;
-use crate::fail::{Exit, Failure, Result};
 use crate::global::{Session, is_tls_url};
 
 /// Surveys a cluster, once or repeatedly.

@@ -1,5 +1,5 @@
 //! The program `etcdutl`.
 
 fn main() -> std::process::ExitCode {
-    etcdctl::utl::main()
+    etcdutl::main()
 }

@@ -1,7 +1,7 @@
 //! The flags that both proxies have: where they listen, and their endpoints.
 
 use clap::ArgMatches;
-use etcdctl::commands::{Flag, Kind};
+use cmdline::flag::{Flag, Kind};
 use quorate::program::bind;
 use srv::Endpoint;
 use std::net::SocketAddr;

@@ -3,7 +3,8 @@
 use super::common::{self, DISCOVERY_SRV, DISCOVERY_SRV_NAME, ENDPOINTS, INSECURE_DISCOVERY, LISTEN_ADDR};
 use crate::signals::Signals;
 use clap::ArgMatches;
-use etcdctl::commands::{CommandSpec, Flag, Kind};
+use cmdline::flag::{Flag, Kind};
+use cmdline::spec::CommandSpec;
 use proxy::tcp::{self, Target};
 use quorate::program::notify;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::common;
 use clap::ArgMatches;
-use etcdctl::commands::{Flag, Kind};
+use cmdline::flag::{Flag, Kind};
 use net::TlsAcceptor;
 use quorate::program::{HTTP, HTTP1, pair};
 use std::path::PathBuf;

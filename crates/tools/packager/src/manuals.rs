@@ -18,7 +18,7 @@ etcd --version prints the version, and etcd playground runs a whole cluster on t
 
 /// `etcd`, `etcdctl` and `etcdutl`.
 pub fn programs() -> impl Iterator<Item = Command> {
-    std::iter::once(server()).chain(etcdctl::manuals())
+    [server(), etcdctl::manual(), etcdutl::manual()].into_iter()
 }
 
 fn server() -> Command {

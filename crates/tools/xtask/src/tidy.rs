@@ -51,9 +51,17 @@ const ALLOWED: &[(&str, &str)] = &[
     ("proxy", "quorate-client grpc fair net telemetry proto"),
     ("quorate", "api v2 config node peer net telemetry quorate-client offline member store disk proto"),
     ("archive", "quorate-client offline store bolt proto"),
-    ("etcdctl", "archive inspect quorate-client offline proto"),
+    ("past", "archive inspect quorate-client proto"),
+    ("namespace", "past archive quorate-client proto"),
+    ("provision", "inspect quorate-client proto"),
+    ("cmdline", "past archive inspect quorate-client offline proto"),
+    ("etcdutl", "cmdline provision past archive inspect quorate-client offline"),
+    ("etcdctl", "etcdutl cmdline namespace past archive inspect quorate-client proto"),
     ("client", "quorate-client"),
-    ("etcd", "quorate api config node traces net telemetry etcdctl quorate-client member disk proxy grpc"),
+    (
+        "etcd",
+        "quorate api config node traces net telemetry etcdctl etcdutl cmdline quorate-client member disk proxy grpc",
+    ),
     ("sim", "member store raft disk proto"),
     ("testkit", "client proto"),
     ("e2e", ""),
@@ -63,7 +71,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
     ("fuzz", "archive etcd config peer gateway auth fair net member store raft disk bolt proto testkit"),
-    ("packager", "config etcdctl"),
+    ("packager", "config etcdctl etcdutl"),
     ("xtask", ""),
 ];
 

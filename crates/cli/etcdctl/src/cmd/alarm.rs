@@ -1,13 +1,13 @@
 //! `alarm`: lists and disarms alarms.
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, AlarmResponse};
 
-use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("alarm <subcommand>", "Alarm related commands")

@@ -1,6 +1,5 @@
 //! `archive run`: continuous backup. The crate `archive` does the work, and this file logs it.
 
-use locks::Mutex;
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,19 +7,20 @@ use archive::time::parse_period;
 use archive::write::{Event, Settings};
 use archive::{Location, Recipients};
 use clap::ArgMatches;
+use cmdline::archive_flags::{self, CLOUD_CREDENTIALS, TEMP_DIR, given};
+use cmdline::cancellation::Cancellation;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::log;
+use cmdline::progress::Progress;
+use cmdline::spec::CommandSpec;
 use inspect::words::duration;
+use locks::Mutex;
 use serde_json::Value;
+use syntax::go::size::si;
 use tokio::net::TcpListener;
 
-use crate::archive_flags::{self, CLOUD_CREDENTIALS, TEMP_DIR, given};
-use crate::cancellation::Cancellation;
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::{Flag, Kind};
 use crate::global::Session;
-use crate::go::size::si;
-use crate::log;
-use crate::progress::Progress;
-use crate::spec::CommandSpec;
 
 const INTERVAL: Flag = Flag::text("interval", "3s", "The longest time for which a change waits before its upload");
 const SNAPSHOT_INTERVAL: Flag =

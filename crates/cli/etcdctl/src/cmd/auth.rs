@@ -1,12 +1,12 @@
 //! `auth`: enables and disables authentication, and shows its status.
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 
-use crate::fail::{Failure, Result};
 use crate::global::Session;
-use crate::out;
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("auth <enable or disable>", "Enable or disable authentication")

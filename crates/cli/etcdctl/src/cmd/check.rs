@@ -5,7 +5,7 @@ mod load;
 pub mod perf;
 mod steps;
 
-use crate::spec::CommandSpec;
+use cmdline::spec::CommandSpec;
 
 /// The commands.
 pub const COMMAND: CommandSpec =

@@ -1,15 +1,15 @@
 //! `compaction`: discards history.
 
 use clap::ArgMatches;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::CompactionRequest;
+use syntax::go::number::parse_int;
 
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::number::parse_int;
-use crate::out;
-use crate::progress::Progress;
-use crate::spec::{CommandSpec, arguments};
 
 const PHYSICAL: Flag = Flag::switch("physical", "'true' to wait for compaction to physically remove all old revisions");
 

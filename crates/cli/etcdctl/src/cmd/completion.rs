@@ -2,11 +2,10 @@
 
 use clap::ArgMatches;
 use clap_complete::Shell;
-
-use crate::cli::Program;
-use crate::fail::{Exit, Failure, Result};
-use crate::out;
-use crate::spec::{CommandSpec, arguments};
+use cmdline::cli::Program;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -41,7 +40,7 @@ pub fn run(program: &Program, matches: &ArgMatches) -> Result<()> {
         b"fish" => Shell::Fish,
         b"powershell" => Shell::PowerShell,
         other => {
-            let other = crate::go::quote(other);
+            let other = syntax::go::quote(other);
             let text = format!("invalid argument {other} for \"etcdctl completion\"");
             return Err(Failure::new(Exit::Error, text));
         }

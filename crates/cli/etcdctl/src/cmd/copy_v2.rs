@@ -8,18 +8,19 @@ mod source;
 use std::time::Duration;
 
 use clap::ArgMatches;
+use cmdline::cancellation::{Cancellation, Cancelled};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 use v2keys::{DEPTH_MAX, Path};
 
 use self::destination::Destination;
 use self::source::{Contents, name};
-use crate::cancellation::{Cancellation, Cancelled};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::{Flag, Kind};
 use crate::global::Session;
+use crate::password;
 use crate::secure::TlsFlags;
-use crate::spec::{CommandSpec, arguments};
 use crate::v2::cluster::Cluster;
-use crate::{out, password};
 
 const FROM: Flag = Flag::new("from", Kind::Texts, "", "client URLs of the etcd whose keys are copied");
 const FROM_CACERT: Flag = Flag::text("from-cacert", "", "verify the certificates of the source using this CA bundle");

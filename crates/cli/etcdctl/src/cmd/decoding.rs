@@ -1,10 +1,9 @@
 //! The flags and the output of commands that decode Kubernetes objects.
 
 use clap::ArgMatches;
+use cmdline::flag::Flag;
 use k8s::{Secrets, View};
 use proto::mvccpb::KeyValue;
-
-use crate::flag::Flag;
 
 pub const SHOW_SECRETS: Flag = Flag::switch("show-secrets", "Do not mask the data of decoded Kubernetes Secrets");
 pub const SHOW_MANAGED_FIELDS: Flag =

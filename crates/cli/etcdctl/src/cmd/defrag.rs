@@ -3,14 +3,15 @@
 use std::time::Instant;
 
 use clap::ArgMatches;
+use cmdline::fail::{Exit, Failure, Result, troubles};
+use cmdline::flag::Flag;
+use cmdline::progress::Progress;
+use cmdline::spec::CommandSpec;
+use cmdline::{log, out};
+use syntax::go;
 
 use super::deprecated::{LOCK_TIMEOUT, print_deprecation};
 use super::endpoint::{CLUSTER, USE_ENDPOINTS, endpoints, open};
-use crate::fail::{Exit, Failure, Result, troubles};
-use crate::flag::Flag;
-use crate::progress::Progress;
-use crate::spec::CommandSpec;
-use crate::{go, log, out, utl};
 
 /// A flag of etcdctl 3.5, kept for maintenance scripts.
 const DATA_DIR: Flag =
@@ -27,7 +28,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let dir = DATA_DIR.value(matches);
     if !dir.is_empty() {
         print_deprecation("defrag");
-        return utl::defrag::defragment(&dir, LOCK_TIMEOUT);
+        return etcdutl::defragment(&dir, LOCK_TIMEOUT);
     }
     let session = open(matches, &[]).await?;
     let mut has_failed = false;

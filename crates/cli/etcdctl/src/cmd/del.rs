@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use client::range::widen;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::DeleteRangeRequest;
+use syntax::go::quote;
 
-use crate::fail::{Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::quote;
-use crate::out;
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
 
 const PREFIX: Flag = Flag::switch("prefix", "delete keys with matching prefix");
 const PREV_KV: Flag = Flag::switch("prev-kv", "return deleted key-value pairs");
@@ -78,7 +78,7 @@ fn needs_delay(matches: &ArgMatches, request: &DeleteRangeRequest) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::parse_alone;
+    use cmdline::cli::parse_alone;
 
     #[test]
     fn only_a_bare_range_waits() {

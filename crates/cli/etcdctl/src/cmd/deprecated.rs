@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::out;
+use cmdline::out;
 
 /// Prints the notice that a command has moved to etcdutl.
 pub fn print_deprecation(command: &str) {

@@ -1,25 +1,23 @@
 //! `diff`: the changes below a prefix between two revisions.
 
-use std::cmp::Ordering;
-
 use archive::read::Target;
 use bytes::Bytes;
 use clap::ArgMatches;
-use client::range::range_of;
+use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::format::{Format, unsupported};
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::{CommandSpec, arguments};
 use inspect::words::count;
+use past::{Changes, Keys, Scope, describe};
 use serde_json::json;
 
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
-use super::past::{self, Keys, history_command, readable};
-use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
-use crate::fail::{Failure, Result};
-use crate::flag::Flag;
+use super::past_flags::{self, history_command, unreadable, warn};
 use crate::global::{Session, record_connection};
-use crate::out;
-use crate::print::keys::Change;
-use crate::print::{Format, unsupported};
-use crate::progress::Progress;
-use crate::spec::{CommandSpec, arguments};
+use crate::print::keys::{change_json, change_text};
 
 const FROM: Flag = Flag::text("from", "", "The earlier revision (required); with --archive, also a time");
 const TO: Flag = Flag::text("to", "", "The later revision (default: the current one); with --archive, also a time");
@@ -56,31 +54,35 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let Ok([prefix]) = <[Vec<u8>; 1]>::try_from(arguments(matches)) else {
         return Err(Failure::arguments("diff command needs 1 argument, the prefix; \"\" means all keys"));
     };
-    let (from, to) = (past::target(&FROM, matches)?, past::target(&TO, matches)?);
+    let (from, to) = (past_flags::target(&FROM, matches)?, past_flags::target(&TO, matches)?);
     if matches!(to, Some(Target::Revision(..0))) {
         return Err(Failure::arguments("--to must not be negative"));
     }
     let to = to.filter(|to| *to != Target::Revision(0));
-    if matches!(from, Some(Target::Revision(..1))) || (from.is_none() && !past::is_file(matches)) {
+    if matches!(from, Some(Target::Revision(..1))) || (from.is_none() && !past_flags::is_file(matches)) {
         record_connection(matches);
-        crate::archive_flags::record(matches);
-        let history = history_command(&prefix, true);
+        cmdline::archive_flags::record(matches);
+        let history = history_command(&prefix, Scope::Prefix);
         let or_time = if ARCHIVE.is_given(matches) { ", or a time" } else { "" };
         return Err(Failure::arguments(format!("give --from a revision, 1 or more{or_time}; {history} lists them")));
     }
     let needs_cluster = to.is_none() || !ARCHIVE.is_given(matches);
     let session =
         if needs_cluster { Session::open(matches).await? } else { Session::without_login(matches, &[]).await? };
-    let (is_json, client, range) = (is_json(&session)?, session.timed(), range_of(&prefix, true));
+    let (is_json, client, range) = (is_json(&session)?, session.timed(), Scope::Prefix.range(&prefix));
     let progress = Progress::new("comparing the revisions");
-    let mut source = past::source(matches, &progress).await?;
-    let mut open = async |flag: &Flag, target: Option<Target>| match (&mut source, target) {
-        (Some(source), Some(target)) => Keys::archived(source, &range, target).await,
-        (None, Some(Target::Revision(revision))) => {
-            readable(&client, &prefix, true, flag, revision).await?;
-            Keys::list(&client, &range, revision).await
-        }
-        _ => Keys::list(&client, &range, 0).await,
+    let mut source = past_flags::source(matches, &progress).await?;
+    let mut open = async |flag: &Flag, target: Option<Target>| {
+        let keys = match (&mut source, target) {
+            (Some(source), Some(target)) => Keys::archived(source, &range, target, &warn).await,
+            (None, Some(Target::Revision(revision))) => {
+                let checked = past::readable(&client, &prefix, Scope::Prefix, revision).await;
+                checked.map_err(|error| unreadable(error, &prefix, Scope::Prefix, flag))?;
+                Keys::list(&client, &range, revision).await
+            }
+            _ => Keys::list(&client, &range, 0).await,
+        };
+        keys.map_err(Failure::from)
     };
     let mut changes =
         Changes { before: open(&FROM, from.or(Some(Target::Newest))).await?, after: open(&TO, to).await? };
@@ -88,13 +90,13 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     while let Some(mut change) = changes.next().await? {
         found += 1;
         if !is_json {
-            out::write(change.text((!KEYS_ONLY.is_on(matches)).then(|| decoding::view(matches))).as_bytes())?;
+            out::write(change_text(&change, (!KEYS_ONLY.is_on(matches)).then(|| decoding::view(matches))).as_bytes())?;
             continue;
         }
         if KEYS_ONLY.is_on(matches) {
             change.before.iter_mut().chain(&mut change.after).for_each(|kv| kv.value = Bytes::new());
         }
-        listed.push(change.json());
+        listed.push(change_json(&change));
     }
     let [from, to] = [&changes.before, &changes.after].map(Keys::point);
     out::line(&match is_json {
@@ -110,39 +112,5 @@ pub fn is_json(session: &Session) -> Result<bool> {
         Err(unsupported("table"))
     } else {
         Ok(session.style.format == Format::Json)
-    }
-}
-
-/// The keys of a range that differ between two revisions, in order.
-pub struct Changes {
-    pub before: Keys,
-    pub after: Keys,
-}
-
-impl Changes {
-    pub async fn next(&mut self) -> Result<Option<Change>> {
-        loop {
-            let order = match (self.before.peek().await?, self.after.peek().await?) {
-                (None, None) => return Ok(None),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (Some(before), Some(after)) => before.key.cmp(&after.key),
-            };
-            let mut change = Change { before: None, after: None };
-            if order.is_le() {
-                change.before = self.before.next().await?;
-            }
-            if order.is_ge() {
-                change.after = self.after.next().await?;
-            }
-            if !matches!((&change.before, &change.after), (Some(a), Some(b)) if (&a.value, a.lease) == (&b.value, b.lease))
-            {
-                // A slice would keep its whole page in memory.
-                for kv in change.before.iter_mut().chain(&mut change.after) {
-                    (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
-                }
-                return Ok(Some(change));
-            }
-        }
     }
 }

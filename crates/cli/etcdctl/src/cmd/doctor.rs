@@ -4,20 +4,22 @@ use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::format::Format;
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::CommandSpec;
+use cmdline::table::{Names, listing};
 use proto::quoratepb::finding::Severity;
 use proto::quoratepb::key_comparison::Outcome;
 use proto::quoratepb::{Diagnosis, MemberSurvey};
 
 use super::endpoint::USE_ENDPOINTS;
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
+use crate::advice;
 use crate::global::Session;
-use crate::print::keys::listing;
-use crate::print::{Format, survey};
-use crate::progress::Progress;
-use crate::spec::CommandSpec;
+use crate::print::survey;
 use crate::surveyor::Surveyor;
-use crate::{advice, out};
 
 /// Each of the four steps may take this share of `--command-timeout`.
 const TIMEOUT_SHARE: u32 = 5;
@@ -73,7 +75,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     if format == Format::Json {
         out::line(&survey::json(&surveyor.members, &diagnosis).to_string())?;
     } else {
-        let members = listing(format, survey::overview(&surveyor.members), true);
+        let members = listing(format, survey::overview(&surveyor.members), Names::First);
         let findings: Vec<String> = diagnosis.findings.iter().map(survey::finding).collect();
         let findings = if findings.is_empty() { "No findings.\n".to_owned() } else { findings.join("\n") };
         let transfers: String = diagnosis.transfers.iter().map(|it| format!("\n{}.", it.escape_debug())).collect();

@@ -1,11 +1,11 @@
 //! `downgrade`: downgrades the cluster to the previous minor version.
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::spec::{CommandSpec, arguments};
 
-use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("downgrade <TARGET_VERSION>", "Downgrade related commands")

@@ -3,6 +3,12 @@
 use clap::ArgMatches;
 use client::range::range_of;
 use client::{Client, Code};
+use cmdline::fail::Result;
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::{CommandSpec, arguments};
+use cmdline::usage::{self, DEPTH, LIMIT, LONG, request};
 use inspect::Usage;
 use inspect::words::grouped;
 use prost::Message;
@@ -10,14 +16,7 @@ use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use proto::quoratepb::{UsageRequest, UsageResponse};
 
 use super::get::serializable;
-use crate::fail::{Result, while_listing};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::out;
-use crate::print::usage;
-use crate::progress::Progress;
-use crate::spec::{CommandSpec, arguments};
-use crate::utl::du::{DEPTH, LIMIT, LONG, request};
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s), which needs no quorum");
 
@@ -72,7 +71,7 @@ async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress)
     let range = RangeRequest { key, range_end, serializable: request.serializable, ..RangeRequest::default() };
     let mut listing = client.list(range).await?;
     let (mut usage, mut done) = (Usage::new(request), 0);
-    while let Some(kv) = listing.next().await.map_err(while_listing(listing.revision()))? {
+    while let Some(kv) = listing.next().await.map_err(past::Error::while_listing(listing.revision()))? {
         usage.add(&kv.key, kv.encoded_len() as u64, kv.version);
         done += 1;
         if done % PROGRESS_KEYS == 1 {

@@ -2,15 +2,15 @@
 
 use clap::ArgMatches;
 use client::{ErrorKind, Waiter};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::log;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::RangeResponse;
 
 use super::waiter::{Signals, enqueue, leave, lost, or_expired};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::log;
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
 
 const LISTEN: Flag = Flag::switch("listen", "observation mode").short('l');
 /// The TTL of a candidate's lease, in seconds.

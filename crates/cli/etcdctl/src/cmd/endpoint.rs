@@ -7,16 +7,17 @@ use std::time::Instant;
 
 use clap::ArgMatches;
 use client::{Client, Trouble};
+use cmdline::fail::{Exit, Failure, Result, troubles};
+use cmdline::flag::Flag;
+use cmdline::progress::Progress;
+use cmdline::spec::CommandSpec;
+use cmdline::{log, out};
 use proto::etcdserverpb::{AlarmType, MemberListRequest, RangeRequest};
+use syntax::go;
 
 use super::no_leader::{explain, is_unavailable};
-use crate::fail::{Exit, Failure, Result, troubles};
-use crate::flag::Flag;
 use crate::global::Session;
 use crate::print::{Answer, Health};
-use crate::progress::Progress;
-use crate::spec::CommandSpec;
-use crate::{go, log, out};
 
 /// Also a flag of `defrag`.
 pub const CLUSTER: Flag = Flag::switch("cluster", "use all endpoints from the cluster member list");

@@ -2,16 +2,17 @@
 
 use clap::ArgMatches;
 use client::range::widen;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::format::Format;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use syntax::go::quote;
 
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::quote;
-use crate::print::{Answer, Format};
-use crate::spec::{CommandSpec, arguments};
+use crate::print::Answer;
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s)");
 const ORDER: Flag = Flag::text("order", "", "Order of results; ASCEND or DESCEND (ASCEND by default)");
@@ -189,8 +190,8 @@ fn sort_target(text: &str) -> Result<SortTarget> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::parse_alone;
     use client::range::FROM_KEY;
+    use cmdline::cli::parse_alone;
 
     fn of(line: &str) -> Result<RangeRequest> {
         let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.into()).collect();

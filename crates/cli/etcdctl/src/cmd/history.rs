@@ -1,46 +1,34 @@
-//! `history`: the versions of a key. A watch reads them, because only a watch reports deletions.
+//! `history`: the versions of a key.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use archive::Time;
-use archive::read::{Point, Source, Target};
-use bytes::Bytes;
+use archive::read::Target;
 use clap::ArgMatches;
-use client::range::range_of;
-use client::{Client, Watcher};
+use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::format::Format;
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::{CommandSpec, arguments};
+use cmdline::table::{Names, Table, cut, listing};
 use inspect::words::count;
 use k8s::{Decoded, View};
-use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use past::{Change, History, describe};
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
-use syntax::Version;
-use tokio::time::timeout;
+use syntax::go::size::si;
 
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
-use super::past;
-use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::{Flag, Kind};
+use super::past_flags::{self, warn};
 use crate::global::Session;
-use crate::go::size::si;
-use crate::out;
-use crate::print::keys::Change;
-use crate::print::{Format, Style, Table, cut, keys};
-use crate::progress::Progress;
-use crate::spec::{CommandSpec, arguments};
+use crate::print::{Style, keys};
 
 const PREFIX: Flag = Flag::switch("prefix", "List the changes of all keys with this prefix");
 const LIMIT: Flag = Flag::new("limit", Kind::Int, "20", "Maximum number of versions; 0 means all");
 const TO: Flag = Flag::text("to", "", "With --archive: the last revision or time to list");
 
-/// A watch that is silent for this long is asked for its progress. Servers ignore that while it is catching up.
-const SILENCE: Duration = Duration::from_millis(100);
-/// Older releases of etcd report progress too early. They get a longer silence.
-const EXACT_PROGRESS: Version = Version { major: 3, minor: 5, patch: 13 };
-const SILENCE_OF_OLD_ETCD: Duration = Duration::from_secs(2);
-/// How long a watch may be silent, unless `--command-timeout` is longer. etcd reads the history of all keys.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// How much of a value is shown.
 const VALUE_CHARACTERS_MAX: usize = 200;
 
@@ -68,22 +56,6 @@ cluster.
     ])
 };
 
-/// What is left of the history of a key.
-pub struct History {
-    /// Newest first. A deletion has the version 0.
-    pub versions: VecDeque<KeyValue>,
-    /// The number of older versions beyond the limit. An archive counts only the first.
-    omitted: u64,
-    /// From an archive: when each version arrived, and whether that was long after it was written.
-    times: Option<Vec<(Option<Time>, bool)>>,
-    /// The newest state of an archive, if it was read up to there. The cluster may have later versions.
-    end: Option<Point>,
-    /// The revision at which it was read.
-    revision: i64,
-    /// The revision of the last compaction, or 0.
-    compacted: i64,
-}
-
 /// Runs the command.
 pub async fn run(matches: &ArgMatches) -> Result<()> {
     let Ok([key]) = <[Vec<u8>; 1]>::try_from(arguments(matches)) else {
@@ -91,19 +63,21 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     };
     let limit =
         usize::try_from(LIMIT.number(matches)).map_err(|_| Failure::arguments("--limit must not be negative"))?;
-    let (limit, to) = (if limit == 0 { usize::MAX } else { limit }, past::target(&TO, matches)?);
+    let (limit, to) = (if limit == 0 { usize::MAX } else { limit }, past_flags::target(&TO, matches)?);
     let is_archived = ARCHIVE.is_given(matches);
     if to.is_some() && !is_archived {
         return Err(Failure::arguments("--to needs --archive"));
     }
     let session =
         if is_archived { Session::without_login(matches, &[]).await? } else { Session::open(matches).await? };
-    let (format, range) = (session.style.format, range_of(&key, PREFIX.is_on(matches)));
+    let (format, range) = (session.style.format, past_flags::scope(&PREFIX, matches).range(&key));
     format.require_text_or_json()?;
     let progress = Progress::new("reading the history");
-    let history = match past::source(matches, &progress).await? {
-        Some(mut source) => read_archive(&mut source, &range, to.unwrap_or(Target::Newest), limit).await?,
-        None => read(&session, range, limit).await?,
+    let history = match past_flags::source(matches, &progress).await? {
+        Some(mut source) => {
+            History::read_archive(&mut source, &range, to.unwrap_or(Target::Newest), limit, &warn).await?
+        }
+        None => History::read(&session.client, session.command_timeout, range, limit).await?,
     };
     drop(progress);
     if format == Format::Json {
@@ -131,7 +105,7 @@ fn write_objects(versions: &VecDeque<KeyValue>, view: View) -> Result<()> {
         if matches!(k8s::decode(&kv.value), Decoded::Object(_)) {
             let before = versions.get(at + 1).filter(|earlier| earlier.version > 0).cloned();
             let note = if before.is_none() && kv.version > 1 { " (the version before it is not listed)" } else { "" };
-            let lines = Change { before, after: Some(kv.clone()) }.lines(view);
+            let lines = keys::changed_lines(&Change { before, after: Some(kv.clone()) }, view);
             out::write(format!("\nrevision {}{note}\n{lines}", kv.mod_revision).as_bytes())?;
         }
     }
@@ -170,10 +144,10 @@ fn text(history: &History, style: Style, is_prefix: bool, view: View) -> String 
     let mut text = match history.versions.is_empty() {
         true if is_prefix => "No key with this prefix has changed.\n".to_owned(),
         true => "The key has no history. For all keys with a prefix, add --prefix.\n".to_owned(),
-        false => keys::listing(
+        false => listing(
             style.format,
             Table { titles, rows: history.versions.iter().enumerate().map(row).collect() },
-            false,
+            Names::Last,
         ),
     };
     if history.omitted > 0 && history.times.is_some() {
@@ -184,83 +158,4 @@ fn text(history: &History, style: Style, is_prefix: bool, view: View) -> String 
         text += &format!("The history before revision {} has been compacted.\n", history.compacted);
     }
     text
-}
-
-/// Like [`read`], from an archive or a snapshot file.
-pub async fn read_archive(source: &mut Source, range: &(Bytes, Bytes), to: Target, limit: usize) -> Result<History> {
-    let (found, point) = source.versions(range, to, limit).await?;
-    point.warnings.iter().for_each(|warning| out::warning(warning));
-    let (versions, times) = found.versions.into_iter().map(|it| (it.kv, (it.time, it.is_late))).unzip();
-    let compacted = if found.oldest_revision > 1 && !found.has_more { found.oldest_revision } else { 0 };
-    let (revision, end) = (point.revision, Some(point).filter(|_| to == Target::Newest && !source.is_file()));
-    Ok(History { versions, omitted: found.has_more.into(), times: Some(times), end, revision, compacted })
-}
-
-/// Reads the newest `limit` versions of a key or a range.
-pub async fn read(session: &Session, (key, range_end): (Bytes, Bytes), limit: usize) -> Result<History> {
-    let client = session.timed();
-    let is_range = !range_end.is_empty();
-    let at = |revision| RangeRequest {
-        key: key.clone(),
-        range_end: range_end.clone(),
-        revision,
-        count_only: is_range,
-        ..Default::default()
-    };
-    let current = client.range(at(0)).await?;
-    let revision = current.header.unwrap_or_default().revision;
-    // The last change of a key that exists is known. That of a deleted key or a range is not.
-    let last = current.kvs.first().map_or(revision, |kv| kv.mod_revision);
-    let silence = if current.kvs.is_empty() { silence(&client).await } else { SILENCE };
-    let mut history = History { versions: VecDeque::new(), omitted: 0, times: None, end: None, revision, compacted: 0 };
-    let watch = async |start_revision| {
-        let create =
-            WatchCreateRequest { key: key.clone(), range_end: range_end.clone(), start_revision, ..Default::default() };
-        timeout(session.command_timeout, client.watch_stream(create))
-            .await
-            .unwrap_or_else(|_| Err(client::Error::Deadline { troubles: client.troubles() }))
-    };
-    let mut watcher = watch(1).await?;
-    let mut silent = Duration::ZERO;
-    while history.versions.front().map_or(0, |kv| kv.mod_revision).max(history.compacted) < last {
-        let Ok(response) = timeout(silence, watcher.next()).await else {
-            silent += silence;
-            if silent > SILENCE_MAX.max(session.command_timeout) {
-                return Err(client::Error::Deadline { troubles: client.troubles() }.into());
-            }
-            if current.kvs.is_empty() {
-                watcher.request_progress().await;
-            }
-            continue;
-        };
-        let response = response?.ok_or_else(|| Failure::new(Exit::Interrupted, "the watch has ended early"))?;
-        silent = Duration::ZERO;
-        if response.compact_revision > history.compacted {
-            // The version that was current at the compaction remains.
-            let revision = response.compact_revision;
-            let oldest = client.range(at(revision)).await?;
-            history = History { versions: oldest.kvs.into(), omitted: 0, compacted: revision, ..history };
-            watcher = watch(revision + 1).await?;
-        } else if let Some(error) = Watcher::cancellation(&response) {
-            return Err(error.into());
-        } else if response.events.is_empty()
-            && !response.created
-            && current.kvs.is_empty()
-            && response.header.unwrap_or_default().revision >= last
-        {
-            break;
-        }
-        for kv in response.events.into_iter().filter_map(|event| event.kv) {
-            history.versions.push_front(kv);
-            history.omitted += u64::from(history.versions.len() > limit);
-            history.versions.truncate(limit);
-        }
-    }
-    Ok(history)
-}
-
-/// The silence after which a report of progress can be trusted.
-async fn silence(client: &Client) -> Duration {
-    let version = client.status().await.ok().and_then(|status| Version::parse(&status.version));
-    if version.is_some_and(|version| version >= EXACT_PROGRESS) { SILENCE } else { SILENCE_OF_OLD_ETCD }
 }

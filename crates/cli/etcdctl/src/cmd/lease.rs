@@ -1,15 +1,16 @@
 //! `lease`: time-bounded ownership of keys.
 
 use clap::ArgMatches;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::format::Format;
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest};
+use syntax::go::number::parse_int;
 
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::number::parse_int;
-use crate::out;
-use crate::print::{Answer, Format};
-use crate::spec::{CommandSpec, arguments};
+use crate::print::Answer;
 
 const KEYS: Flag = Flag::switch("keys", "Get keys attached to this lease");
 const ONCE: Flag = Flag::switch("once", "Resets the keep-alive time to its original value and exits immediately");

@@ -7,15 +7,15 @@ use std::process::Stdio;
 
 use clap::ArgMatches;
 use client::Waiter;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::spec::{CommandSpec, arguments};
 use tokio::process::Command;
 
 use super::waiter::{Signals, enqueue, leave, lost, or_expired};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::{Flag, Kind};
 use crate::global::Session;
 use crate::print::Answer;
 use crate::process::{ended, not_started};
-use crate::spec::{CommandSpec, arguments};
 
 const TTL: Flag = Flag::new("ttl", Kind::Int, "10", "timeout for session");
 /// Replaces a TTL that is not positive. This is the default of Go's sessions, not of the flag.

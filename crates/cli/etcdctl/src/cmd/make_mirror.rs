@@ -7,17 +7,18 @@ use std::time::Duration;
 use clap::ArgMatches;
 use client::Client;
 use client::range::{FROM_KEY, prefix_end};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
 use tokio::task::JoinSet;
 
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::{Flag, Kind};
 use crate::global::Session;
+use crate::password;
 use crate::secure::TlsFlags;
-use crate::spec::{CommandSpec, arguments};
-use crate::{out, password};
 
 const PREFIX: Flag = Flag::text("prefix", "", "Key-value prefix to mirror");
 const REV: Flag = Flag::int("rev", "Specify the kv revision to start to mirror");
@@ -228,7 +229,7 @@ mod tests {
     use proto::mvccpb::{Event, KeyValue};
 
     use super::*;
-    use crate::cli::parse_alone;
+    use cmdline::cli::parse_alone;
 
     fn keys(line: &str) -> Result<Keys> {
         let words: Vec<Vec<u8>> = line.split_whitespace().map(Into::into).collect();

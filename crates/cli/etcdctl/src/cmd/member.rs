@@ -9,6 +9,11 @@ pub mod replace;
 use std::time::Duration;
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::format::Format;
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::MemberListRequest;
 use proto::quoratepb::SurveyRequest;
 
@@ -16,12 +21,8 @@ use self::lookup::ID_OR_NAME;
 use self::peer_urls::split;
 use crate::advice;
 use crate::cmd::get::serializable;
-use crate::fail::{Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::out;
-use crate::print::{Answer, Format};
-use crate::spec::{CommandSpec, arguments};
+use crate::print::Answer;
 
 const CONSISTENCY: Flag = Flag::text("consistency", "l", "Linearizable(l) or Serializable(s)");
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.");

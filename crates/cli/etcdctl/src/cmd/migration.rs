@@ -8,14 +8,14 @@ mod survey;
 mod verdict;
 
 use clap::ArgMatches;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::format::{Format, unsupported};
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::CommandSpec;
 use syntax::version::FINISH_MIGRATION;
 
-use crate::fail::{Exit, Failure, Result};
 use crate::global::Session;
-use crate::out;
-use crate::print::{Format, unsupported};
-use crate::progress::Progress;
-use crate::spec::CommandSpec;
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("migration <subcommand>", "Commands for moving from etcd to Quorate")

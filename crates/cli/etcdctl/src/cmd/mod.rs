@@ -9,6 +9,7 @@ pub mod auth;
 pub mod check;
 pub mod compaction;
 pub mod completion;
+mod confirm;
 pub mod copy_v2;
 mod decoding;
 pub mod defrag;
@@ -21,7 +22,6 @@ mod du;
 pub mod elect;
 pub mod endpoint;
 pub mod get;
-mod guarded;
 mod history;
 pub mod lease;
 pub mod lock;
@@ -31,7 +31,7 @@ pub mod migration;
 pub mod move_leader;
 mod no_leader;
 pub mod options;
-mod past;
+mod past_flags;
 pub mod put;
 mod restore_namespace;
 mod revert;
@@ -45,11 +45,11 @@ mod waiter;
 pub mod watch;
 
 use clap::ArgMatches;
+use cmdline::cli::{Group, HELP, Program};
+use cmdline::fail::Result;
+use cmdline::spec::CommandSpec;
 
-use crate::cli::{Group, HELP, Program};
-use crate::fail::Result;
 use crate::global::{GLOBAL, Session};
-use crate::spec::CommandSpec;
 
 /// `etcdctl`
 pub static ETCDCTL: Program = Program {

@@ -1,12 +1,12 @@
 //! `move-leader`: transfers leadership.
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::spec::{CommandSpec, arguments};
 
 use super::member::lookup::{ID_OR_NAME, id_of};
-use crate::fail::{Failure, Result};
 use crate::global::Session;
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {

@@ -3,10 +3,11 @@
 use std::sync::atomic::Ordering;
 
 use client::Trouble;
+use cmdline::log;
 
+use crate::advice;
 use crate::global::Session;
 use crate::surveyor::Surveyor;
-use crate::{advice, log};
 
 /// Each of the two steps may take this share of `--command-timeout`.
 const TIMEOUT_SHARE: u32 = 10;

@@ -1,10 +1,11 @@
 //! `options`: the flags that every command has.
 
-use crate::fail::Result;
-use crate::flag::Flag;
+use cmdline::fail::Result;
+use cmdline::flag::Flag;
+use cmdline::spec::CommandSpec;
+use cmdline::{help, out};
+
 use crate::global::GLOBAL;
-use crate::spec::CommandSpec;
-use crate::{help, out};
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec::new("options", "Show the global command-line flags");

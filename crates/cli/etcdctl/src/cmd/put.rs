@@ -3,14 +3,14 @@
 use std::io::Read;
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::PutRequest;
+use syntax::go::number::parse_int;
 
-use crate::fail::{Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::number::parse_int;
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
 
 const LEASE: Flag = Flag::text("lease", "0", "lease ID (in hexadecimal) to attach to the key");
 const PREV_KV: Flag = Flag::switch("prev-kv", "return the previous key-value pair before modification");
@@ -94,7 +94,7 @@ fn read_input() -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::parse_alone;
+    use cmdline::cli::parse_alone;
 
     fn of(line: &str, input: &str) -> Result<PutRequest> {
         let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.into()).collect();

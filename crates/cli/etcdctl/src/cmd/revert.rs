@@ -7,24 +7,23 @@ use std::collections::BTreeMap;
 use archive::read::{Point, Source, Target};
 use clap::ArgMatches;
 use client::Client;
-use client::range::range_of;
+use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::{CommandSpec, arguments};
 use inspect::words::count;
+use past::{Change, Changes, History, Keys, Scope, Writer, describe};
 use proto::etcdserverpb::LeaseTimeToLiveRequest;
 use serde_json::{Value, json};
 
+use super::confirm::{DRY_RUN, YES, again, confirm, excerpt, interrupted};
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
-use super::diff::{Changes, is_json};
-use super::guarded::{DRY_RUN, Writer, YES, confirm, excerpt};
-use super::history;
-use super::past::{self, Keys, TIME, history_command, readable};
-use crate::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE, describe};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
+use super::diff::is_json;
+use super::past_flags::{self, TIME, history_command, scope, unreadable, warn};
 use crate::global::{Session, record_connection};
-use crate::out;
-use crate::print::keys::Change;
-use crate::progress::Progress;
-use crate::spec::{CommandSpec, arguments};
+use crate::print::keys::{change_json, change_text};
 
 const REV: Flag = Flag::int("rev", "The revision to return to (default for a key: the one before its last change)");
 const PREFIX: Flag = Flag::switch("prefix", "Revert all keys with this prefix; needs --rev or --time");
@@ -81,11 +80,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return Err(Failure::arguments("revert command needs 1 argument, the key or the prefix"));
     };
     let (is_prefix, is_dry) = (PREFIX.is_on(matches), DRY_RUN.is_on(matches));
-    let target = past::revision_or_time(&REV, matches)?.or(past::is_file(matches).then_some(Target::Newest));
+    let target =
+        past_flags::revision_or_time(&REV, matches)?.or(past_flags::is_file(matches).then_some(Target::Newest));
     if matches!(target, Some(Target::Revision(..1))) || (is_prefix && target.is_none()) {
         record_connection(matches);
-        crate::archive_flags::record(matches);
-        let history = history_command(&key, is_prefix);
+        cmdline::archive_flags::record(matches);
+        let history = history_command(&key, scope(&PREFIX, matches));
         let or_time = if ARCHIVE.is_given(matches) { ", or give --time" } else { "" };
         return Err(Failure::arguments(format!(
             "--rev needs a revision, which is 1 or more{or_time}; {history} lists revisions"
@@ -94,7 +94,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     let is_json = is_json(&session)?;
     let progress = Progress::new("comparing the revisions");
-    let mut source = past::source(matches, &progress).await?;
+    let mut source = past_flags::source(matches, &progress).await?;
     let target = match target {
         Some(target) => target,
         None => Target::Revision(previous_revision(&session, source.as_mut(), &key).await?),
@@ -106,19 +106,21 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         out::write(preview(&plan, decoding::view(matches), is_prefix, is_dry).as_bytes())?;
     }
     plan.warnings.iter().for_each(|warning| out::warning(warning));
-    let mut writer = Writer::new(session.timed(), matches, revision, plan.changes.len(), "reverted");
+    let mut writer = Writer::new(session.timed(), plan.changes.len(), "reverted");
     let mut result = Ok(());
     if !is_dry && !plan.changes.is_empty() {
         result = confirm(matches, is_json, plan.changes.len());
         if result.is_ok() {
-            result = writer.write(&plan.changes, &Progress::new("reverting")).await;
+            let progress = Progress::new("reverting");
+            let written = writer.write(&plan.changes, &|text| progress.set(text)).await;
+            result = written.map_err(|error| interrupted(&error, &again(matches, revision)));
         }
     }
-    let applied = writer.applied;
+    let applied = writer.applied();
     if is_json {
         let Plan { changes, kept, .. } = &plan;
         let expired = plan.expired + plan.expired_nodes;
-        let changes: Value = changes.iter().map(Change::json).collect();
+        let changes: Value = changes.iter().map(change_json).collect();
         let all =
             json!({ "revision": revision, "changes": changes, "applied": applied, "kept": kept, "expired": expired });
         out::line(&all.to_string())?;
@@ -130,12 +132,12 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 /// The revision before the last change of a key.
 async fn previous_revision(session: &Session, source: Option<&mut Source>, key: &[u8]) -> Result<i64> {
-    let range = range_of(key, false);
+    let range = Scope::Key.range(key);
     let last = match (session.timed().kv().get(key).await?, source) {
         (Some(current), _) => Some(current),
-        (None, None) => history::read(session, range, 1).await?.versions.pop_front(),
+        (None, None) => History::read(&session.client, session.command_timeout, range, 1).await?.versions.pop_front(),
         (None, Some(source)) => {
-            let last = history::read_archive(source, &range, Target::Newest, 1).await?.versions.pop_front();
+            let last = History::read_archive(source, &range, Target::Newest, 1, &warn).await?.versions.pop_front();
             // The archive may not have the deletion yet.
             if let Some(put) = last.as_ref().filter(|last| last.version > 0) {
                 return Ok(put.mod_revision);
@@ -153,20 +155,22 @@ async fn old_keys(
     client: &Client,
     source: Option<Source>,
     key: &[u8],
-    is_prefix: bool,
+    scope: Scope,
     target: Target,
 ) -> Result<(Keys, Point)> {
-    let range = range_of(key, is_prefix);
+    let range = scope.range(key);
     let keys = match (source, target) {
-        (Some(mut source), _) => Keys::archived(&mut source, &range, target).await?,
+        (Some(mut source), _) => Keys::archived(&mut source, &range, target, &warn).await?,
         (None, Target::Revision(revision)) => {
-            let keys = Keys::list(client, &range, readable(client, key, is_prefix, &REV, revision).await?).await?;
+            let readable = past::readable(client, key, scope, revision).await;
+            let readable = readable.map_err(|error| unreadable(error, key, scope, &REV))?;
+            let keys = Keys::list(client, &range, readable).await?;
             return Ok((keys, Point { revision, ..Point::default() }));
         }
         (None, _) => unreachable!("only an archive has other targets"),
     };
     let point = keys.point();
-    past::warn_of_other_cluster(client, &point).await?;
+    past::warn_of_other_cluster(client, &point, &warn).await?;
     Ok((keys, point))
 }
 
@@ -177,10 +181,11 @@ async fn plan(
     target: Target,
     matches: &ArgMatches,
 ) -> Result<Plan> {
-    let is_prefix = PREFIX.is_on(matches);
-    let (mut old, point) = old_keys(client, source, key, is_prefix, target).await?;
+    let scope = scope(&PREFIX, matches);
+    let is_prefix = scope == Scope::Prefix;
+    let (mut old, point) = old_keys(client, source, key, scope, target).await?;
     let (revision, had_keys) = (describe(&point), old.peek().await?.is_some());
-    let mut changes = Changes { before: Keys::list(client, &range_of(key, is_prefix), 0).await?, after: old };
+    let mut changes = Changes { before: Keys::list(client, &scope.range(key), 0).await?, after: old };
     let mut plan = Plan { point, ..Plan::default() };
     let mut has_ended = BTreeMap::from([(0, false)]);
     while let Some(mut change) = changes.next().await? {
@@ -213,7 +218,7 @@ async fn plan(
             (true, _) => format!(
                 "no key with this prefix existed at revision {revision}. To undo a deletion, give the revision before \
                  it; {} lists the changes",
-                history_command(key, true)
+                history_command(key, scope)
             ),
             (false, 0) => format!(
                 "the key did not exist at revision {revision}. To undo a deletion, give the revision before it. For \
@@ -237,7 +242,7 @@ fn preview(plan: &Plan, view: k8s::View, is_prefix: bool, is_dry: bool) -> Strin
             describe(&plan.point)
         ),
     };
-    text += &excerpt(plan.changes.iter().map(|change| change.text(Some(view))), is_dry);
+    text += &excerpt(plan.changes.iter().map(|change| change_text(change, Some(view))), is_dry);
     if plan.kept > 0 {
         text +=
             &format!("Kept: {} that did not exist then. --delete-new deletes such keys.\n", count(plan.kept, "key"));

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use clap::ArgMatches;
 use client::range::{FROM_KEY as SMALLEST_KEY, widen};
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
+use cmdline::text::{names, utf8};
 use proto::authpb::{Permission, permission};
 
-use crate::fail::{Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::out;
 use crate::print::{Answer, AuthChange};
-use crate::spec::{CommandSpec, arguments};
-use crate::text::{names, utf8};
 
 const PREFIX: Flag = Flag::switch("prefix", "grant a prefix permission");
 const FROM_KEY: Flag = Flag::switch(

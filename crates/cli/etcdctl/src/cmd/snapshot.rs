@@ -4,7 +4,7 @@ mod checksum;
 pub mod legacy;
 pub mod save;
 
-use crate::spec::CommandSpec;
+use cmdline::spec::CommandSpec;
 
 /// The commands.
 pub const COMMAND: CommandSpec = CommandSpec::new("snapshot <subcommand>", "Manages etcd node snapshots")

@@ -6,17 +6,17 @@ mod screen;
 use std::io::IsTerminal;
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::format::Format;
+use cmdline::out;
+use cmdline::spec::CommandSpec;
 use tokio::time::MissedTickBehavior;
 
 use self::sample::Sample;
 use super::doctor;
 use super::endpoint::USE_ENDPOINTS;
-use crate::fail::{Failure, Result};
-use crate::flag::{Flag, Kind};
 use crate::global::Session;
-use crate::out;
-use crate::print::Format;
-use crate::spec::CommandSpec;
 
 const INTERVAL: Flag = Flag::new("interval", Kind::Duration, "1s", "Time between samples, at least 100ms");
 const DEPTH: Flag = Flag::new("depth", Kind::Int, "2", "Number of levels of a key that form its prefix");

@@ -5,22 +5,23 @@
 use std::io::{BufRead, BufReader, Read};
 
 use clap::ArgMatches;
+use cmdline::cli::{first_word, parse_alone};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::misread::{self, BYTE_ORDER_MARK};
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
+use syntax::go::number::parse_int;
+use syntax::go::quote;
+use syntax::go::quote::unquote_prefix;
 
-use crate::cli::{first_word, parse_alone};
 use crate::cmd::{del, get, put};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::number::parse_int;
-use crate::go::quote;
-use crate::go::quote::unquote_prefix;
-use crate::misread::{self, BYTE_ORDER_MARK};
 use crate::print::Answer;
-use crate::spec::{CommandSpec, arguments};
-use crate::{out, words};
+use crate::words;
 
 const INTERACTIVE: Flag = Flag::switch("interactive", "Input transaction in interactive mode").short('i');
 
@@ -67,6 +68,29 @@ fn invalid(text: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::InvalidInput, text)
 }
 
+/// Why the conditions cannot be read.
+#[derive(Debug)]
+enum CompareError {
+    /// A line does not have the form of a comparison. The text is the line, with any details.
+    Malformed(String),
+    Other(Failure),
+}
+
+impl From<Failure> for CompareError {
+    fn from(failure: Failure) -> CompareError {
+        CompareError::Other(failure)
+    }
+}
+
+impl From<CompareError> for Failure {
+    fn from(error: CompareError) -> Failure {
+        match error {
+            CompareError::Malformed(text) => invalid(format!("malformed comparison: {text}")),
+            CompareError::Other(failure) => failure,
+        }
+    }
+}
+
 /// Receives warnings.
 type Warn<'a> = &'a mut dyn FnMut(&str);
 
@@ -74,8 +98,8 @@ type Warn<'a> = &'a mut dyn FnMut(&str);
 fn read(input: impl Read, prompt: impl Fn(&str) -> Result<()>, warn: Warn<'_>) -> Result<TxnRequest> {
     let mut input = Input { reader: BufReader::new(input), lines: 0, paragraphs: 0 };
     prompt("compares:")?;
-    let compare = input.paragraph(compare, warn).inspect_err(|failure| {
-        if failure.text.as_ref().is_some_and(|text| text.starts_with("malformed comparison")) {
+    let compare = input.paragraph(compare, warn).inspect_err(|error| {
+        if matches!(error, CompareError::Malformed(_)) {
             warn(&format!("write a condition as value(\"KEY\") = \"TEXT\", with these quotes and spaces. {LAYOUT}"));
         }
     })?;
@@ -102,18 +126,22 @@ struct Input<R> {
 
 impl<R: Read> Input<R> {
     /// Parses lines up to an empty one. An unterminated line counts as EOF.
-    fn paragraph<T>(&mut self, parse: fn(&[u8], Warn<'_>) -> Result<T>, warn: Warn<'_>) -> Result<Vec<T>> {
+    fn paragraph<T, E: From<Failure>>(
+        &mut self,
+        parse: fn(&[u8], Warn<'_>) -> std::result::Result<T, E>,
+        warn: Warn<'_>,
+    ) -> std::result::Result<Vec<T>, E> {
         let mut all = Vec::new();
         loop {
             let mut line = Vec::new();
-            self.reader.read_until(b'\n', &mut line)?;
+            self.reader.read_until(b'\n', &mut line).map_err(Failure::from)?;
             self.lines += 1;
             misread::encoding(&line).into_iter().for_each(&mut *warn);
             if line.last() != Some(&b'\n') {
                 let missing = 3 - self.paragraphs + usize::from(!line.trim_ascii().is_empty());
                 let breaks = if missing == 1 { "line break" } else { "line breaks" };
                 warn(&format!("nothing was executed: the input lacks {missing} {breaks} at its end. {LAYOUT}"));
-                return Err(invalid("EOF"));
+                return Err(invalid("EOF").into());
             }
             match line.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&line).trim_ascii() {
                 [] => break,
@@ -126,16 +154,16 @@ impl<R: Read> Input<R> {
 }
 
 /// `target("key") op "value"`
-fn compare(line: &[u8], warn: Warn<'_>) -> Result<Compare> {
+fn compare(line: &[u8], warn: Warn<'_>) -> std::result::Result<Compare, CompareError> {
     let shown = String::from_utf8_lossy(line);
     let Some(open) = line.iter().position(|byte| *byte == b'(') else {
-        return Err(invalid(format!("malformed comparison: {shown}")));
+        return Err(CompareError::Malformed(shown.into_owned()));
     };
     let (target, inside) = (&line[..open], &line[open + 1..]);
     let parts = Parts::read(inside);
     let (Some(key), Some(operator), Some(value)) = (&parts.key, &parts.operator, &parts.value) else {
-        return Err(invalid(format!(
-            "malformed comparison: {shown}; got {}({}) {} {}",
+        return Err(CompareError::Malformed(format!(
+            "{shown}; got {}({}) {} {}",
             String::from_utf8_lossy(target),
             quote(parts.key.as_deref().unwrap_or_default()),
             String::from_utf8_lossy(parts.operator.as_deref().unwrap_or_default()),
@@ -154,8 +182,7 @@ fn compare(line: &[u8], warn: Warn<'_>) -> Result<Compare> {
         b"lease" => (CompareTarget::Lease, TargetUnion::Lease(number(16)?)),
         other => {
             let other = String::from_utf8_lossy(other);
-            let text = format!("malformed comparison: {shown} (unknown target {other})");
-            return Err(invalid(text));
+            return Err(CompareError::Malformed(format!("{shown} (unknown target {other})")));
         }
     };
     let result = match operator.as_slice() {
@@ -166,8 +193,7 @@ fn compare(line: &[u8], warn: Warn<'_>) -> Result<Compare> {
         // etcdctl panics here.
         other => {
             let other = String::from_utf8_lossy(other);
-            let text = format!("malformed comparison: {shown} (unknown operator {other})");
-            return Err(invalid(text));
+            return Err(CompareError::Malformed(format!("{shown} (unknown operator {other})")));
         }
     };
     if parts.has_more {
@@ -282,7 +308,7 @@ mod tests {
             (r#"ver("a") = "b""#, r#"invalid txn compare request: ver("a") = "b""#),
             (r#"ver("a") ? "3""#, r#"malformed comparison: ver("a") ? "3" (unknown operator ?)"#),
         ] {
-            let failure = compare(line.as_bytes(), &mut |_| ()).unwrap_err();
+            let failure = Failure::from(compare(line.as_bytes(), &mut |_| ()).unwrap_err());
             assert_eq!(failure, invalid(text), "{line}");
         }
     }

@@ -1,14 +1,15 @@
 //! `user`: users, their passwords and their roles. As in etcd's etcdctl, `--command-timeout` does not apply.
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::out;
+use cmdline::spec::CommandSpec;
+use cmdline::text::names;
 
-use crate::fail::{Failure, Result};
-use crate::flag::{Flag, Kind};
 use crate::global::Session;
+use crate::password;
 use crate::print::{Answer, AuthChange};
-use crate::spec::CommandSpec;
-use crate::text::names;
-use crate::{out, password};
 
 const INTERACTIVE: Flag =
     Flag::new("interactive", Kind::Bool, "true", "Read password from stdin instead of interactive terminal");

@@ -1,8 +1,8 @@
 //! `version`
 
-use crate::fail::Result;
-use crate::out;
-use crate::spec::CommandSpec;
+use cmdline::fail::Result;
+use cmdline::out;
+use cmdline::spec::CommandSpec;
 use syntax::version::SERVER;
 
 /// The command.

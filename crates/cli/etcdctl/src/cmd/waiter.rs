@@ -6,10 +6,9 @@ use std::sync::Once;
 use std::time::Duration;
 
 use client::{Client, ErrorKind, Op, Waiter};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::log;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-
-use crate::fail::{Exit, Failure, Result};
-use crate::log;
 
 /// The timeout for leaving the queue after a signal, so that the user need not wait for the whole TTL.
 const LEAVE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
@@ -31,15 +30,22 @@ pub async fn or_expired<T>(expired: &str, work: impl Future<Output = client::Res
 /// service `Lock` with the same lease shares it.
 pub async fn lost(waiter: &Waiter) {
     waiter.lost().await;
-    log_loss(waiter, waiter.session().is_lost());
+    log_loss(waiter, if waiter.session().is_lost() { Loss::Session } else { Loss::Key });
+}
+
+/// Why a waiter no longer has its place.
+#[derive(Clone, Copy)]
+enum Loss {
+    Session,
+    Key,
 }
 
 /// A process has one waiter, whose loss both its watch and its release can notice.
-fn log_loss(waiter: &Waiter, is_expired: bool) {
+fn log_loss(waiter: &Waiter, loss: Loss) {
     static LOGGED: Once = Once::new();
-    let message = match is_expired {
-        true => "the session has expired: the lock or leadership is lost",
-        false => "the key was deleted or cannot be read: the lock or leadership is lost",
+    let message = match loss {
+        Loss::Session => "the session has expired: the lock or leadership is lost",
+        Loss::Key => "the key was deleted or cannot be read: the lock or leadership is lost",
     };
     LOGGED.call_once(|| log::line("warn", message, &[("key", &String::from_utf8_lossy(waiter.key()))]));
 }
@@ -58,7 +64,7 @@ pub async fn leave(waiter: Waiter, signals: &mut Signals) -> Result<()> {
             biased;
             released = release(&waiter, ttl) => {
                 if !released? {
-                    log_loss(&waiter, false);
+                    log_loss(&waiter, Loss::Key);
                 }
                 return Ok(());
             }

@@ -10,19 +10,19 @@ use std::process::Command;
 use clap::ArgMatches;
 use client::range::{FROM_KEY, prefix_end};
 use client::{Client, Watcher};
+use cmdline::cli::parse_alone;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::misread::{self, BYTE_ORDER_MARK};
+use cmdline::out;
+use cmdline::spec::{CommandSpec, Rest, arguments, program};
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use syntax::go::quote;
 use tokio::sync::{broadcast, mpsc};
 
-use crate::cli::parse_alone;
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::go::quote;
-use crate::misread::{self, BYTE_ORDER_MARK};
 use crate::print::{Answer, Style};
-use crate::process;
-use crate::spec::{CommandSpec, Rest, arguments, program};
-use crate::{out, words};
+use crate::{process, words};
 
 const INTERACTIVE: Flag = Flag::switch("interactive", "Interactive mode").short('i');
 const PREFIX: Flag = Flag::switch("prefix", "Watch on a prefix if prefix is set");
@@ -60,7 +60,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
         return interactive(&Session::open(matches).await?, &bounds).await;
     }
     let bare_dashes = std::env::args_os().next_back().is_some_and(|last| last == "--");
-    let job = Job::of(matches, &bounds, bare_dashes)?;
+    let job = Job::of(matches, &bounds, if bare_dashes { LastWord::Dashes } else { LastWord::Other })?;
     let session = Session::open(matches).await?;
     let create = job.create.map_err(Failure::arguments)?;
     let mut watcher = watcher(&session, create);
@@ -123,10 +123,17 @@ struct Job {
     program: Vec<Vec<u8>>,
 }
 
+/// How a command line ends. The parser drops a final `--`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LastWord {
+    Dashes,
+    Other,
+}
+
 impl Job {
-    fn of(matches: &ArgMatches, bounds: &[Vec<u8>], bare_dashes: bool) -> Result<Self> {
+    fn of(matches: &ArgMatches, bounds: &[Vec<u8>], last_word: LastWord) -> Result<Self> {
         let (given, program) = (arguments(matches), program(matches));
-        if bare_dashes && program.is_empty() {
+        if last_word == LastWord::Dashes && program.is_empty() {
             return Err(Failure::arguments(NO_PROGRAM));
         }
         if given.is_empty() && bounds.is_empty() && program.is_empty() {
@@ -286,7 +293,7 @@ fn parse_line(words: &[Vec<u8>], bounds: &[Vec<u8>]) -> Result<Job> {
     }
     let matches = parse_alone(&COMMAND, words).map_err(Failure::arguments)?;
     misread::command(&[], &[&COMMAND], words, &matches).iter().for_each(|text| out::warning(text));
-    Job::of(&matches, bounds, false)
+    Job::of(&matches, bounds, LastWord::Other)
 }
 
 /// Sends each line without its newline, and finally a read error, if any. An unterminated line counts as EOF.
@@ -340,35 +347,35 @@ async fn follow(
 mod tests {
     use super::*;
 
-    fn job(line: &[&str], bounds: &[&str], bare_dashes: bool) -> Result<Job> {
+    fn job(line: &[&str], bounds: &[&str], last_word: LastWord) -> Result<Job> {
         let words: Vec<Vec<u8>> = line.iter().map(|word| (*word).into()).collect();
         let bounds: Vec<Vec<u8>> = bounds.iter().map(|end| (*end).into()).collect();
-        Job::of(&parse_alone(&COMMAND, &words).unwrap(), &bounds, bare_dashes)
+        Job::of(&parse_alone(&COMMAND, &words).unwrap(), &bounds, last_word)
     }
 
     #[test]
     fn bounds_come_from_arguments_or_environment() {
         let bounds = |line: &[&str], bounds: &[&str]| {
-            let create = job(line, bounds, false).unwrap().create.unwrap();
+            let create = job(line, bounds, LastWord::Other).unwrap().create.unwrap();
             (create.key.to_vec(), create.range_end.to_vec())
         };
         assert_eq!(bounds(&["a", "c"], &[]), (b"a".to_vec(), b"c".to_vec()));
         assert_eq!(bounds(&["--rev", "1"], &["a", "c"]), (b"a".to_vec(), b"c".to_vec()));
         assert_eq!(bounds(&["a", "--prefix"], &[]), (b"a".to_vec(), b"b".to_vec()));
         assert_eq!(bounds(&["", "--prefix"], &[]), (vec![0], vec![0]));
-        let conflict = job(&["b"], &["a"], false).unwrap_err();
+        let conflict = job(&["b"], &["a"], LastWord::Other).unwrap_err();
         assert_eq!(conflict, Failure::arguments(CONFLICT));
-        let conflict = job(&["b", "--", "echo"], &["a"], false).unwrap_err();
+        let conflict = job(&["b", "--", "echo"], &["a"], LastWord::Other).unwrap_err();
         assert_eq!(conflict, Failure::arguments(CONFLICT));
     }
 
     #[test]
     fn invalid_arguments() {
-        let failure = job(&[], &[], false).unwrap_err();
+        let failure = job(&[], &[], LastWord::Other).unwrap_err();
         assert_eq!(failure, Failure::arguments(BAD_NUMBER));
-        let failure = job(&["a", "--"], &[], true).unwrap_err();
+        let failure = job(&["a", "--"], &[], LastWord::Dashes).unwrap_err();
         assert_eq!(failure, Failure::arguments(NO_PROGRAM));
-        let error = job(&["a", "b", "--prefix"], &[], false).unwrap().create;
+        let error = job(&["a", "b", "--prefix"], &[], LastWord::Other).unwrap().create;
         assert_eq!(error.unwrap_err(), "`range_end` and `--prefix` are mutually exclusive");
     }
 
@@ -391,7 +398,7 @@ mod tests {
 
     #[test]
     fn a_program_may_follow() {
-        let job = job(&["a", "--prev-kv", "--", "sh", "-c", "x"], &[], false).unwrap();
+        let job = job(&["a", "--prev-kv", "--", "sh", "-c", "x"], &[], LastWord::Other).unwrap();
         assert_eq!(job.program, [b"sh".to_vec(), b"-c".to_vec(), b"x".to_vec()]);
         assert!(job.create.unwrap().prev_kv);
         let interactive = parse_line(&["--".into()], &[]).unwrap_err();

@@ -2,17 +2,17 @@
 
 use std::fmt::{Display, Write};
 
+use cmdline::fail::Result;
+use cmdline::format::unsupported;
 use proto::authpb::{Permission, permission};
 use proto::etcdserverpb::{
     DeleteRangeResponse, HashKvResponse, MemberListResponse, PutResponse, RangeResponse, ResponseHeader,
     StatusResponse, TxnResponse, response_op::Response,
 };
 use proto::mvccpb::KeyValue;
+use syntax::go::quote;
 
-use super::style::unsupported;
 use super::{Answer, rows};
-use crate::fail::Result;
-use crate::go::quote;
 
 /// Formats an answer field by field. `hex` prints ids in hexadecimal.
 pub fn text(answer: &Answer, hex: bool) -> Result<String> {

@@ -3,8 +3,7 @@
 use std::fmt;
 
 use proto::etcdserverpb::Member;
-
-use crate::go::quote;
+use syntax::go::quote;
 
 /// The settings of a new member, shown as the variables that etcd reads.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,16 +9,14 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use inspect::words::count;
 use k8s::{Decoded, View};
+use past::Change;
 use proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
 use similar::DiffTag;
 use similar::algorithms::{Capture, Compact, Replace, myers};
+use syntax::go::quote::escape_controls;
 
 use super::outline::Outline;
-use super::rows::Table;
-use super::style::Format;
-use super::table::{columns, draw};
-use crate::go::quote::escape_controls;
 
 /// How much of a binary value is shown.
 const BINARY_BYTES_MAX: usize = 48;
@@ -68,79 +66,62 @@ pub fn binary(value: &[u8]) -> String {
     )
 }
 
-/// A table with borders if the format asks for them. See [`columns`] for `has_names`.
-pub fn listing(format: Format, table: Table, has_names: bool) -> String {
-    if format == Format::Table { draw(table) } else { columns(table, has_names) }
+fn kind(change: &Change) -> &'static str {
+    match (&change.before, &change.after) {
+        (None, _) => "created",
+        (_, None) => "deleted",
+        _ => "changed",
+    }
 }
 
-/// A key at two revisions. It exists in at least one of them.
-#[derive(Clone)]
-pub struct Change {
-    pub before: Option<KeyValue>,
-    pub after: Option<KeyValue>,
+/// A change in JSON.
+pub fn change_json(change: &Change) -> Value {
+    let [before, after] = [&change.before, &change.after].map(|kv| kv.as_ref().map(json));
+    json!({ "key": base64(change.key()), "change": kind(change), "before": before, "after": after })
 }
 
-impl Change {
-    pub fn key(&self) -> &bytes::Bytes {
-        &self.after.as_ref().or(self.before.as_ref()).expect("the key exists on one side").key
-    }
+/// The key, and with a view the lines that differ.
+pub fn change_text(change: &Change, view: Option<View>) -> String {
+    let lines = view.map(|view| changed_lines(change, view)).unwrap_or_default();
+    format!("{} {}\n{lines}", kind(change), name(change.key()))
+}
 
-    fn kind(&self) -> &'static str {
-        match (&self.before, &self.after) {
-            (None, _) => "created",
-            (_, None) => "deleted",
-            _ => "changed",
-        }
-    }
-
-    pub fn json(&self) -> Value {
-        let [before, after] = [&self.before, &self.after].map(|kv| kv.as_ref().map(json));
-        json!({ "key": base64(self.key()), "change": self.kind(), "before": before, "after": after })
-    }
-
-    /// The key, and with a view the lines that differ.
-    pub fn text(&self, view: Option<View>) -> String {
-        let lines = view.map(|view| self.lines(view)).unwrap_or_default();
-        format!("{} {}\n{lines}", self.kind(), name(self.key()))
-    }
-
-    /// The lines that differ. In a Kubernetes object, each place has its path. In other values, it has its number in
-    /// the old value, if there are several.
-    pub fn lines(&self, view: View) -> String {
-        let [earlier, later] = [&self.before, &self.after].map(|kv| kv.as_ref().map(|kv| k8s::decode(&kv.value)));
-        let before = Side::new(self.before.as_ref(), earlier.as_ref().and_then(|it| it.text(view, None)));
-        let after = Side::new(self.after.as_ref(), later.as_ref().and_then(|it| it.text(view, earlier.as_ref())));
-        let are_objects = matches!((earlier, later), (Some(Decoded::Object(_)), Some(Decoded::Object(_))));
-        // Two binary values can have the same description.
-        let places = if before.is_binary || after.is_binary {
-            vec![(0..before.lines.len(), 0..after.lines.len())]
-        } else {
-            places(&before.lines, &after.lines)
+/// The lines that differ. In a Kubernetes object, each place has its path. In other values, it has its number in
+/// the old value, if there are several.
+pub fn changed_lines(change: &Change, view: View) -> String {
+    let [earlier, later] = [&change.before, &change.after].map(|kv| kv.as_ref().map(|kv| k8s::decode(&kv.value)));
+    let before = Side::new(change.before.as_ref(), earlier.as_ref().and_then(|it| it.text(view, None)));
+    let after = Side::new(change.after.as_ref(), later.as_ref().and_then(|it| it.text(view, earlier.as_ref())));
+    let are_objects = matches!((earlier, later), (Some(Decoded::Object(_)), Some(Decoded::Object(_))));
+    // Two binary values can have the same description.
+    let places = if before.is_binary || after.is_binary {
+        vec![(0..before.lines.len(), 0..after.lines.len())]
+    } else {
+        places(&before.lines, &after.lines)
+    };
+    if places.is_empty() && change.before.as_ref().map(|kv| &kv.value) != change.after.as_ref().map(|kv| &kv.value) {
+        return match are_objects {
+            true => "  (only managedFields or the encoding differ)\n".to_owned(),
+            false => after.lines.iter().map(|line| format!("    {line}\n")).collect(),
         };
-        if places.is_empty() && self.before.as_ref().map(|kv| &kv.value) != self.after.as_ref().map(|kv| &kv.value) {
-            return match are_objects {
-                true => "  (only managedFields or the encoding differ)\n".to_owned(),
-                false => after.lines.iter().map(|line| format!("    {line}\n")).collect(),
-            };
-        }
-        let (has_numbers, mut text) = (places.len() > 1, String::new());
-        let (mut outline, mut read, mut last_path) = (Outline::default(), 0, String::new());
-        for (old, new) in places {
-            let (removed, added) = (&before.lines[old.clone()], &after.lines[new]);
-            if are_objects {
-                before.lines[read..old.start].iter().for_each(|line| outline.read(line));
-                let path = outline.path(removed.first().or(added.first()).map_or("", String::as_str));
-                text.extend((path != last_path).then(|| format!("  @ .{path}\n")));
-                (read, last_path) = (old.start, path);
-            } else if has_numbers {
-                text += &format!("  @ line {}\n", old.start + 1);
-            }
-            for (sign, lines) in [('-', removed), ('+', added)] {
-                text.extend(lines.iter().map(|line| format!("  {sign} {line}\n")));
-            }
-        }
-        text
     }
+    let (has_numbers, mut text) = (places.len() > 1, String::new());
+    let (mut outline, mut read, mut last_path) = (Outline::default(), 0, String::new());
+    for (old, new) in places {
+        let (removed, added) = (&before.lines[old.clone()], &after.lines[new]);
+        if are_objects {
+            before.lines[read..old.start].iter().for_each(|line| outline.read(line));
+            let path = outline.path(removed.first().or(added.first()).map_or("", String::as_str));
+            text.extend((path != last_path).then(|| format!("  @ .{path}\n")));
+            (read, last_path) = (old.start, path);
+        } else if has_numbers {
+            text += &format!("  @ line {}\n", old.start + 1);
+        }
+        for (sign, lines) in [('-', removed), ('+', added)] {
+            text.extend(lines.iter().map(|line| format!("  {sign} {line}\n")));
+        }
+    }
+    text
 }
 
 /// One side of a change.
@@ -186,14 +167,14 @@ mod tests {
         let [before, after] =
             [old, new].map(|value| Some(KeyValue { key: "k".into(), value: value.into(), ..KeyValue::default() }));
         let expected = "changed k\n  @ line 2\n  - <2>\n  + two\n  @ line 4999\n  - <4999>\n";
-        assert_eq!(Change { before, after }.text(Some(View::default())), expected);
+        assert_eq!(change_text(&Change { before, after }, Some(View::default())), expected);
     }
 
     #[test]
     fn a_change_shows_only_the_lines_that_differ_and_no_control_characters() {
         let kv =
             |value: &'static [u8]| Some(KeyValue { key: "k\n".into(), value: value.into(), ..KeyValue::default() });
-        let text = |before, after| Change { before, after }.text(Some(View::default()));
+        let text = |before, after| change_text(&Change { before, after }, Some(View::default()));
         assert_eq!(text(kv(b"a\nb\nc"), kv(b"a\n\x1b[2J\nc")), "changed k\\n\n  - b\n  + \\x1b[2J\n");
         assert_eq!(text(kv(b"a"), kv(b"a\na")), "changed k\\n\n  + a\n");
         assert_eq!(

@@ -18,17 +18,14 @@ mod rows;
 mod simple;
 mod style;
 pub mod survey;
-mod table;
-pub mod usage;
 
 pub use answer::{Answer, Health};
 pub use auth::AuthChange;
-pub use rows::Table;
-pub use style::{Format, Style, unsupported};
-pub use table::{cut, draw};
+pub use style::Style;
 
-use crate::fail::Result;
-use crate::out;
+use cmdline::fail::Result;
+use cmdline::format::Format;
+use cmdline::out;
 
 impl Style {
     /// Writes the answer to standard output.
@@ -47,7 +44,7 @@ impl Style {
             Format::Fields => fields::text(answer, self.hex)?.into_bytes(),
             Format::Json => json::line(answer, self.hex).into_bytes(),
             Format::Protobuf => protobuf::bytes(answer)?,
-            Format::Table => table::text(answer)?.into_bytes(),
+            Format::Table => rows::table(answer)?.into_bytes(),
         };
         let has_values =
             matches!(answer, Answer::Get(_) | Answer::Put(_) | Answer::Delete(_) | Answer::Txn(_) | Answer::Watch(_));

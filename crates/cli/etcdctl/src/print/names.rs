@@ -3,8 +3,9 @@
 //! `out` escapes the finished text, but keeps its line breaks. The names in a listing are escaped before the layout, so
 //! that a name cannot add a row or shift the columns of a table.
 
+use syntax::go::quote::escape_controls;
+
 use super::Answer;
-use crate::go::quote::escape_controls;
 
 /// A copy of a listing with all control characters escaped. `None` for other answers.
 pub fn escaped(answer: &Answer) -> Option<Answer> {
@@ -43,7 +44,7 @@ mod tests {
     fn a_name_cannot_add_a_row_or_shift_a_column() {
         let member = Member { name: "a\nb".into(), peer_urls: vec!["\x1b[2J".into()], ..Member::default() };
         let list = Answer::Members(MemberListResponse { members: vec![member], header: None });
-        let table = crate::print::table::text(&escaped(&list).unwrap()).unwrap();
+        let table = crate::print::rows::table(&escaped(&list).unwrap()).unwrap();
         let widths: Vec<usize> = table.lines().map(|line| line.chars().count()).collect();
         assert_eq!(widths, [widths[0]; 5], "{table}");
         assert!(table.contains(r" a\nb │") && table.contains(r" \x1b[2J │"), "{table}");

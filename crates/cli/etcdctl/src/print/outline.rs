@@ -1,6 +1,6 @@
 //! The path of a line in the YAML of a Kubernetes object, such as `spec.containers[0]`.
 
-use super::cut;
+use cmdline::table::cut;
 
 /// The limits of a path. A diff repeats it for each place, and a line of text may look like a field of any length.
 const LEVELS_MAX: usize = 32;

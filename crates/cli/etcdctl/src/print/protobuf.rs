@@ -1,11 +1,11 @@
 //! `--write-out=protobuf`: the encoded message, without a trailing newline.
 
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::format::unsupported;
 use prost::Message;
 use proto::etcdserverpb::{AuthUserAddResponse, ResponseHeader, WatchResponse};
 
 use super::Answer;
-use super::style::unsupported;
-use crate::fail::{Exit, Failure, Result};
 
 /// The wire encoding of the response.
 pub fn bytes(answer: &Answer) -> Result<Vec<u8>> {

@@ -1,18 +1,22 @@
 //! Tabular results, shared by the simple format (joined by commas) and the table format.
 
+use cmdline::fail::Result;
+use cmdline::format::unsupported;
+use cmdline::table::{Table, draw};
 use proto::etcdserverpb::{AlarmType, HashKvResponse, MemberListResponse, StatusResponse};
+use syntax::go::size::si;
 
-use crate::go::size::si;
+use super::{Answer, Health};
 
-use super::Health;
-
-/// Titles and rows, all of the same width.
-#[derive(Debug)]
-pub struct Table {
-    /// The column titles, before conversion to upper case.
-    pub titles: Vec<&'static str>,
-    /// Rows of cells.
-    pub rows: Vec<Vec<String>>,
+/// The answer as a table.
+pub fn table(answer: &Answer) -> Result<String> {
+    match answer {
+        Answer::Members(response) => Ok(draw(members(response))),
+        Answer::Health(all) => Ok(draw(healths(all))),
+        Answer::Status(all) => Ok(draw(statuses(all))),
+        Answer::HashKv(all) => Ok(draw(hashes(all))),
+        _ => Err(unsupported("table")),
+    }
 }
 
 /// `member list`
@@ -113,5 +117,50 @@ fn percentage_not_in_use(status: &StatusResponse) -> String {
     match i128::from(status.db_size) {
         0 => "0%".to_owned(),
         size => format!("{}%", 100 - used / size),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::etcdserverpb::{Member, RangeResponse};
+
+    use super::*;
+
+    #[test]
+    fn members_look_like_etcdctl_3_7() {
+        let answer = Answer::Members(MemberListResponse {
+            members: vec![Member {
+                id: 0x8e9e_05c5_2164_694d,
+                name: "m1".into(),
+                peer_urls: vec!["http://localhost:2380".into()],
+                client_urls: vec!["http://localhost:2379".into()],
+                is_learner: false,
+            }],
+            ..MemberListResponse::default()
+        });
+        let expected = "\
+┌──────────────────┬─────────┬──────┬───────────────────────┬───────────────────────┬────────────┐
+│        ID        │ STATUS  │ NAME │      PEER ADDRS       │     CLIENT ADDRS      │ IS LEARNER │
+├──────────────────┼─────────┼──────┼───────────────────────┼───────────────────────┼────────────┤
+│ 8e9e05c52164694d │ started │   m1 │ http://localhost:2380 │ http://localhost:2379 │      false │
+└──────────────────┴─────────┴──────┴───────────────────────┴───────────────────────┴────────────┘
+";
+        assert_eq!(table(&answer).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_table_without_rows_has_a_bottom_border() {
+        let expected = "\
+┌──────────┬──────┬───────────────┐
+│ ENDPOINT │ HASH │ HASH REVISION │
+└──────────┴──────┴───────────────┘
+";
+        assert_eq!(table(&Answer::HashKv(Vec::new())).unwrap(), expected);
+    }
+
+    #[test]
+    fn ranges_are_not_supported() {
+        let failure = table(&Answer::Get(RangeResponse::default())).unwrap_err();
+        assert_eq!(failure.text.as_deref(), Some("table not supported as output format"));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use cmdline::table::Table;
 use proto::etcdserverpb::{
     AlarmResponse, DeleteRangeResponse, LeaseTimeToLiveResponse, PutResponse, RangeResponse, ResponseHeader,
     TxnResponse, WatchResponse, response_op::Response,
@@ -108,7 +109,7 @@ impl Lines<'_> {
         self.bytes.push(b'\n');
     }
 
-    fn rows(&mut self, table: rows::Table) {
+    fn rows(&mut self, table: Table) {
         for row in table.rows {
             self.line(&row.join(", "));
         }

@@ -1,13 +1,13 @@
 //! The members and the findings of a survey, for `doctor` and `top`.
 
+use cmdline::table::Table;
 use inspect::words::{duration, grouped};
 use proto::quoratepb::member_survey::State;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, Observation, Rates};
 use serde_json::{Value, json};
+use syntax::go::size::si;
 
 use super::keys::name;
-use super::rows::Table;
-use crate::go::size::si;
 
 /// The state in lower case, such as `no leader`.
 fn state(member: &MemberSurvey) -> String {

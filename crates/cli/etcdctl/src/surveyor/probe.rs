@@ -3,12 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use client::{Client, Code, Error};
+use cmdline::fail::troubles;
 use inspect::{measure_clock, members_of, observe, seconds};
 use proto::etcdserverpb::{MemberListRequest, MemberListResponse, StatusResponse};
 use proto::quoratepb::{Certificate, MemberSurvey, Observation, SurveyRequest};
 use tokio::time::Instant;
-
-use crate::fail::troubles;
 
 /// The client redials until its deadline, and has no event for a failed connection. It is polled at this interval.
 const REFUSAL_POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use client::{Credentials, Tls};
+use cmdline::out;
 use hyper::StatusCode;
 use serde_json::Value;
+use syntax::go;
 
 use super::error::Error;
 use super::http::{Endpoint, Request, Response};
-use crate::{go, out};
 
 /// How many redirects one request follows, as in etcd's client.
 const REDIRECTS_MAX: usize = 10;

@@ -1,7 +1,7 @@
 //! The commands and flags of API version 2. The help text of a flag is its documentation.
 
-use crate::flag::{Flag, Kind};
-use crate::spec::CommandSpec;
+use cmdline::flag::{Flag, Kind};
+use cmdline::spec::CommandSpec;
 
 pub const DEBUG: Flag = Flag::switch("debug", "print each request as a cURL command");
 pub const NO_SYNC: Flag = Flag::switch("no-sync", "use the given endpoints, not the client URLs of the members");
@@ -86,7 +86,3 @@ pub const ALL: &[CommandSpec] = &[
     CommandSpec::new("cluster-health", "check the health of every member").flags(&[FOREVER]),
     CommandSpec::new("backup", "not supported; use `snapshot save`"),
 ];
-
-/// The error of `backup`.
-pub const NO_BACKUP: &str =
-    "`backup` is not supported. `etcdctl snapshot save FILE` saves the keys of both API versions";

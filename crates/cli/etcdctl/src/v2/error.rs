@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Display};
 
-use crate::fail::{Exit, Failure};
-use crate::out;
+use cmdline::fail::{Exit, Failure};
+use cmdline::out;
 
 /// The exit code after a failed request.
 pub const SERVER_ERROR: Exit = Exit::Program(4);

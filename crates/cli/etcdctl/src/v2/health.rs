@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use cmdline::fail::{Failure, Result};
+use cmdline::out;
+
 use super::cluster::{Cluster, Member};
 use super::commands::FOREVER;
 use super::error::{Error, NOT_HEALTHY};
 use super::http::Request;
 use super::line::Line;
 use super::{settings, variables};
-use crate::fail::{Failure, Result};
-use crate::out;
 
 /// The pause between the checks of `--forever`.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -18,7 +19,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs the command.
 pub async fn run(line: &Line) -> Result<()> {
-    let mut cluster = settings::cluster(line, variables::get, true).await?;
+    let mut cluster = settings::cluster(line, variables::get, settings::Prompt::Allowed).await?;
     settings::debug_endpoints(&cluster);
     let members = match cluster.members().await {
         Ok(members) => members,

@@ -1,8 +1,9 @@
 //! Help, with the sections of etcdctl 3.4.
 
+use cmdline::help::flags;
+use cmdline::spec::CommandSpec;
+
 use super::commands::{ALL, GLOBAL, HELP};
-use crate::help::flags;
-use crate::spec::CommandSpec;
 
 const ROOT: CommandSpec = CommandSpec {
     long: "ETCDCTL_API=2 selects these commands. They need members that run with --enable-v2.\n   \

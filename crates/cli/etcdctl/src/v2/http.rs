@@ -11,10 +11,10 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{HeaderMap, Method};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
+use syntax::go::{path, query};
 use tokio::task::JoinSet;
 
 use super::error::Error;
-use crate::go::{path, query};
 
 /// A request, independent of the endpoint.
 #[derive(Clone, Debug, Default)]

@@ -2,6 +2,9 @@
 
 use std::io::Read;
 
+use cmdline::fail::{Exit, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
 use hyper::Method;
 
 use super::commands::{
@@ -13,9 +16,6 @@ use super::http::{Request, boolean, encode};
 use super::line::Line;
 use super::reply::{Node, Reply};
 use super::{print, settings};
-use crate::fail::{Exit, Result};
-use crate::flag::Flag;
-use crate::out;
 
 const FORM: &str = "application/x-www-form-urlencoded";
 

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cmdline::flag::{Flag, Kind};
+use cmdline::spec::CommandSpec;
+use syntax::go;
+
 use super::commands::{ALL, GLOBAL, HELP, VERSION};
-use crate::flag::{Flag, Kind};
-use crate::go;
-use crate::spec::CommandSpec;
 
 /// The result of parsing.
 pub enum Parsed {

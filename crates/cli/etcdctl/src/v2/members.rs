@@ -1,7 +1,10 @@
 //! `member`: cluster membership through `/v2/members`.
 
+use cmdline::fail::Result;
+use cmdline::out;
 use hyper::Method;
 use serde_json::{Value, json};
+use syntax::go;
 use syntax::url::Url;
 
 use super::cluster::{Cluster, Member, expect};
@@ -9,8 +12,6 @@ use super::error::{Error, refusal};
 use super::http::Request;
 use super::line::Line;
 use super::settings::connect;
-use crate::fail::Result;
-use crate::{go, out};
 
 /// `member list`
 pub async fn list(line: &Line) -> Result<()> {

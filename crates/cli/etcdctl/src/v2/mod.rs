@@ -19,12 +19,12 @@ mod settings;
 pub mod variables;
 mod watch;
 
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::out;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::error::refusal;
 use self::line::{Line, Parsed};
-use crate::fail::{Exit, Failure, Result};
-use crate::out;
 
 /// Prints help or runs the command.
 pub async fn run(parsed: Parsed) -> Result<()> {
@@ -44,7 +44,7 @@ pub async fn run(parsed: Parsed) -> Result<()> {
 async fn command(line: &Line) -> Result<()> {
     let names: Vec<&str> = line.path.iter().map(|spec| spec.name()).collect();
     match names.as_slice() {
-        ["backup"] => Err(Failure::new(Exit::Error, commands::NO_BACKUP)),
+        ["backup"] => Err(Failure::new(Exit::Error, etcdutl::NO_BACKUP)),
         ["cluster-health"] if line.is_on(&commands::FOREVER) => until_interrupted(health::run(line)).await,
         ["cluster-health"] => health::run(line).await,
         ["watch"] => until_interrupted(watch::watch(line)).await,

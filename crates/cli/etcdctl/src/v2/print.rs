@@ -1,9 +1,10 @@
 //! The output formats `simple`, `extended` and `json`.
 
+use cmdline::fail::Result;
+use cmdline::out;
+use syntax::go::json::string;
+
 use super::reply::{Node, Reply};
-use crate::fail::Result;
-use crate::go::json::string;
-use crate::out;
 use crate::print::object::Object;
 
 /// Prints a reply. As in etcdctl, an unknown format is reported, but is no failure.

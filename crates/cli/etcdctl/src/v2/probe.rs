@@ -6,6 +6,8 @@
 use std::time::Duration;
 
 use client::{Client, Config};
+use cmdline::out;
+use syntax::go;
 use tokio::time::{Instant, sleep};
 use v2keys::MIXED_CLUSTER;
 
@@ -14,7 +16,6 @@ use super::error::Error;
 use super::http::{Endpoint, Request};
 use super::line::Line;
 use super::{settings, variables};
-use crate::{go, out};
 
 /// The pause between attempts. Version 3 waits for a server that is starting, so the probe does too.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -38,7 +39,7 @@ pub async fn why_unavailable(line: &Line) -> Option<String> {
     // Version 3 ignores the TLS files of version 2, so they must not hide a server that has only version 3.
     let mut clusters: Vec<Cluster> = Vec::new();
     for environment in [variables::get, variables::get_without_files] {
-        clusters.extend(settings::cluster(line, environment, false).await);
+        clusters.extend(settings::cluster(line, environment, settings::Prompt::Never).await);
     }
     clusters.dedup_by(|a, b| a.tls == b.tls);
     clusters.iter_mut().for_each(|cluster| cluster.is_debug = false);

@@ -5,6 +5,11 @@
 
 use std::time::Duration;
 
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use syntax::go;
+
 use super::cluster::Cluster;
 use super::commands::{
     CA_FILE, CERT_FILE, DEBUG, DISCOVERY_SRV, ENDPOINT, ENDPOINTS, INSECURE_DISCOVERY, KEY_FILE, NO_SYNC, PEERS,
@@ -14,16 +19,22 @@ use super::error::{Error, SERVER_ERROR, failure};
 use super::line::Line;
 use super::variables;
 use crate::discovery::DiscoveryFlags;
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
+use crate::password;
 use crate::secure::TlsFlags;
-use crate::{go, out, password};
 
 /// The longest connection attempt, as in etcdctl.
 const DIAL_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 
 /// Reads a variable; see [`variables::get`].
 pub type Environment = fn(&str) -> String;
+
+/// Whether a missing password is asked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Prompt {
+    Allowed,
+    /// A user without a password is ignored.
+    Never,
+}
 
 /// The first value that is not empty: of each flag, and then of its variable.
 fn setting(line: &Line, environment: Environment, flags: &[&Flag]) -> Option<String> {
@@ -34,9 +45,8 @@ fn setting(line: &Line, environment: Environment, flags: &[&Flag]) -> Option<Str
     values.into_iter().find(|value| !value.is_empty())
 }
 
-/// The cluster at the given or discovered endpoints. Sends nothing to them. Without `may_prompt`, a user without a
-/// password is ignored.
-pub async fn cluster(line: &Line, environment: Environment, may_prompt: bool) -> Result<Cluster> {
+/// The cluster at the given or discovered endpoints. Sends nothing to them.
+pub async fn cluster(line: &Line, environment: Environment, prompt: Prompt) -> Result<Cluster> {
     let setting = |flags: &[&Flag]| setting(line, environment, flags);
     let discovery = DiscoveryFlags {
         domain: setting(&[&DISCOVERY_SRV]).unwrap_or_default(),
@@ -78,7 +88,7 @@ pub async fn cluster(line: &Line, environment: Environment, may_prompt: bool) ->
         Some(user) => (user, String::new()),
         None => (environment("ETCDCTL_USER"), environment("ETCDCTL_PASSWORD")),
     };
-    if may_prompt || user.contains(':') || !password.is_empty() {
+    if prompt == Prompt::Allowed || user.contains(':') || !password.is_empty() {
         cluster.credentials = password::credentials(&user, password, "Password: ")?;
     }
     Ok(cluster)
@@ -87,7 +97,7 @@ pub async fn cluster(line: &Line, environment: Environment, may_prompt: bool) ->
 /// Splits a list of endpoints. As in version 3, those without a scheme follow the first.
 fn with_schemes(list: &str) -> Vec<String> {
     let urls = go::parse_list(list).unwrap_or_else(|_| vec![list.to_owned()]);
-    let urls = crate::flag::trimmed(&urls);
+    let urls = cmdline::flag::trimmed(&urls);
     let first =
         ["http://", "https://"].into_iter().find(|scheme| urls.first().is_some_and(|url| url.starts_with(scheme)));
     let has_scheme = |url: &str| syntax::endpoint::split(url).scheme.is_some();
@@ -96,7 +106,7 @@ fn with_schemes(list: &str) -> Vec<String> {
 
 /// The cluster for a command. Unless `--no-sync` is given, the client URLs of the members become its endpoints.
 pub async fn connect(line: &Line) -> Result<Cluster> {
-    let mut cluster = cluster(line, variables::get, true).await?;
+    let mut cluster = cluster(line, variables::get, Prompt::Allowed).await?;
     if !line.is_on(&NO_SYNC) {
         debug(&cluster, format!("start to sync cluster using endpoints({})", cluster.urls().join(",")));
         sync(&mut cluster).await?;
@@ -154,7 +164,7 @@ mod tests {
         let Parsed::Run(line) = parse(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()) else {
             panic!("{line}")
         };
-        cluster(&line, environment, false).await.unwrap()
+        cluster(&line, environment, Prompt::Never).await.unwrap()
     }
 
     #[tokio::test]

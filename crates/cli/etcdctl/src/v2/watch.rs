@@ -5,6 +5,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::Stdio;
 use std::time::Duration;
 
+use cmdline::fail::{Exit, Result};
+use cmdline::out;
 use hyper::Method;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep_until};
@@ -16,8 +18,7 @@ use super::http::{Request, boolean};
 use super::line::Line;
 use super::reply::Reply;
 use super::{keys, print, settings};
-use crate::fail::{Exit, Result};
-use crate::{out, process};
+use crate::process;
 
 /// The shortest time between two waits that end without a change.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

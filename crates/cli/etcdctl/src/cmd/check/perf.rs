@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use client::Client;
+use cmdline::cancellation::Cancellation;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::progress::Progress;
+use cmdline::spec::CommandSpec;
 use proto::etcdserverpb::PutRequest;
 use tokio::sync::mpsc;
 use tokio::time::interval;
 
 use super::load::{self, Outcome, random_put};
 use super::steps::{AUTO_COMPACT, AUTO_DEFRAG, CLEANUP_TIMEOUT, compact, defragment, delete, load_of, must_be_empty};
-use crate::cancellation::Cancellation;
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::out;
-use crate::progress::Progress;
-use crate::spec::CommandSpec;
 
 const LOAD: Flag = Flag::text(
     "load",

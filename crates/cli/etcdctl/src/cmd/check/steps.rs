@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use client::Client;
 use client::range::prefix_end;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
 use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest};
-
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::Flag;
-use crate::out;
 
 pub const AUTO_COMPACT: Flag =
     Flag::switch("auto-compact", "Compact storage with last revision after test is finished.");
@@ -40,7 +39,7 @@ pub async fn must_be_empty(client: &Client, prefix: &str, quote: &str) -> Result
     if client.range(request).await?.kvs.is_empty() {
         return Ok(());
     }
-    let quoted = crate::go::quote(prefix.as_bytes());
+    let quoted = syntax::go::quote(prefix.as_bytes());
     let text = format!("prefix {quoted} has keys. Delete with {quote}etcdctl del --prefix {prefix}{quote} first");
     Err(Failure::new(Exit::InvalidInput, text))
 }
@@ -66,7 +65,7 @@ pub async fn compact(client: &Client, revision: i64) -> Result<()> {
 /// Defragments each endpoint.
 pub async fn defragment(client: &Client) -> Result<()> {
     for endpoint in client.endpoints() {
-        let quoted = crate::go::quote(endpoint.as_bytes());
+        let quoted = syntax::go::quote(endpoint.as_bytes());
         out::line(&format!("Defragmenting {quoted}"))?;
         client.at(endpoint)?.with_timeout(Some(CLEANUP_TIMEOUT)).defragment().await?;
         out::line(&format!("Defragmented {quoted}"))?;

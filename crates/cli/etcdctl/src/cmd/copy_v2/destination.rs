@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use client::Client;
+use cmdline::fail::{Exit, Failure, Result};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::response_op::Response;
@@ -17,7 +18,6 @@ use tokio::task::JoinSet;
 use v2keys::{OFFSET, Path, Record};
 
 use super::source::{Contents, name};
-use crate::fail::{Exit, Failure, Result};
 
 /// The most puts in flight, and the most bytes of their values.
 const PUTS_MAX: usize = 256;

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cmdline::fail::{Exit, Failure, Result};
 use hyper::Method;
 use jiff::Timestamp;
 use syntax::version::Version;
 use v2keys::{Action, MIXED_CLUSTER, Path, Record};
 
-use crate::fail::{Exit, Failure, Result};
 use crate::v2::cluster::Cluster;
 use crate::v2::error::Error;
 use crate::v2::http::{Request, Response, boolean};
@@ -43,7 +43,7 @@ pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
     let mut contents = Contents::default();
     let mut cluster_id = None;
     for (at, path) in paths.iter().enumerate() {
-        let response = get(source, path, true).await.map_err(|error| failed(&name(path), error))?;
+        let response = get(source, path, Depth::Tree).await.map_err(|error| failed(&name(path), error))?;
         let reply = Reply::of(&response).map_err(|error| failed(&name(path), error))?;
         cluster_id = u64::from_str_radix(response.header("x-etcd-cluster-id"), 16).ok();
         contents.index = if at == 0 { reply.index } else { contents.index };
@@ -61,7 +61,7 @@ pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
     }
     for ancestor in paths.iter().flat_map(|path| std::iter::successors(path.parent(), Path::parent)) {
         if !ancestor.is_root() && !contents.nodes.contains_key(&ancestor) {
-            let reply = get(source, &ancestor, false).await.and_then(|response| Reply::of(&response));
+            let reply = get(source, &ancestor, Depth::Children).await.and_then(|response| Reply::of(&response));
             let mut reply = reply.map_err(|error| failed(&name(&ancestor), error))?;
             contents.nodes.insert(ancestor.clone(), record(reply.nodes.swap_remove(0))?);
             contents.ancestors.insert(ancestor);
@@ -92,12 +92,19 @@ fn failed(what: &str, error: Error) -> Failure {
 /// The current index of the source.
 pub async fn index(source: &mut Cluster) -> std::result::Result<u64, Error> {
     // The error for a missing key has the index too, and is shorter than a listing.
-    let response = get(source, &Path::new(b"/_copy-v2"), false).await?;
+    let response = get(source, &Path::new(b"/_copy-v2"), Depth::Children).await?;
     if response.status == 404 { Ok(response.index()) } else { Reply::of(&response).map(|reply| reply.index) }
 }
 
-async fn get(source: &mut Cluster, path: &Path, is_recursive: bool) -> std::result::Result<Response, Error> {
-    let parameters = [("quorum", boolean(true)), ("recursive", boolean(is_recursive))];
+/// How much of a directory is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Depth {
+    Children,
+    Tree,
+}
+
+async fn get(source: &mut Cluster, path: &Path, depth: Depth) -> std::result::Result<Response, Error> {
+    let parameters = [("quorum", boolean(true)), ("recursive", boolean(depth == Depth::Tree))];
     source.send(&Request::key(Method::GET, if path.is_root() { b"/" } else { path.text() }, &parameters)).await
 }
 

@@ -1,15 +1,15 @@
 //! `member add`
 
 use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 
 use super::peer_urls::split;
-use crate::fail::{Failure, Result};
-use crate::flag::Flag;
 use crate::global::Session;
-use crate::out;
 use crate::print::Answer;
 use crate::print::joining::JoinSettings;
-use crate::spec::{CommandSpec, arguments};
 
 const PEER_URLS: Flag = Flag::text("peer-urls", "", "comma separated peer URLs for the new member.");
 const LEARNER: Flag = Flag::switch("learner", "indicates if the new member is raft learner");

@@ -1,12 +1,12 @@
 //! Finds a member by its id or its name.
 
+use cmdline::fail::{Failure, Result};
+use cmdline::out;
 use inspect::words::list;
 use proto::etcdserverpb::{Member, MemberListRequest};
+use syntax::go::number::parse_uint;
 
-use crate::fail::{Failure, Result};
 use crate::global::Session;
-use crate::go::number::parse_uint;
-use crate::out;
 use crate::print::keys::name;
 
 /// The help of the commands that take a member.

@@ -1,6 +1,6 @@
 //! Peer URLs on the command line.
 
-use crate::fail::{Failure, Result};
+use cmdline::fail::{Failure, Result};
 
 /// Splits comma-separated peer URLs.
 pub fn split(urls: &str) -> Result<Vec<String>> {

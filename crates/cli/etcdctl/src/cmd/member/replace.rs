@@ -14,9 +14,15 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use client::Client;
+use cmdline::cancellation::{Cancellation, Cancelled};
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::{Flag, Kind};
+use cmdline::format::Format;
+use cmdline::out;
+use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::{Member, MemberListRequest};
 use proto::quoratepb::SurveyRequest;
-use syntax::shell_word;
+use syntax::{go, shell_word};
 use tokio::time::sleep;
 
 use self::errors::{already_claimed, ambiguous_name, learner_limit, unknown_learner};
@@ -26,14 +32,9 @@ use self::plan::{Lookup, Step, describe};
 use self::waiting::{WaitReporter, Waiting};
 use super::peer_urls::split;
 use super::promotion::{self, Failed, NEEDS_LEADER, NOT_LEADER};
-use crate::cancellation::{Cancellation, Cancelled};
-use crate::fail::{Exit, Failure, Result};
-use crate::flag::{Flag, Kind};
 use crate::global::Session;
+use crate::print::Answer;
 use crate::print::joining::JoinSettings;
-use crate::print::{Answer, Format};
-use crate::spec::{CommandSpec, arguments};
-use crate::{go, out};
 
 const NAME: Flag = Flag::text("name", "", "name of the new member (default: the old member's name, made unique)");
 const TIMEOUT: Flag =

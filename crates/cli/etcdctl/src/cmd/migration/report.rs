@@ -1,11 +1,12 @@
 //! The output of `migration status`.
 
+use cmdline::format::Format;
+use cmdline::table::{Table, draw};
 use proto::etcdserverpb::Member;
 use serde_json::{Value, json};
 
 use super::survey::{Answers, Survey};
 use super::verdict::Verdict;
-use crate::print::{Format, Table, draw};
 
 /// The columns of the members. They are also fields in JSON.
 const COLUMNS: [&str; 7] = ["name", "id", "role", "program", "version", "lag", "hash"];

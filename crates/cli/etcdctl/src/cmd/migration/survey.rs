@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use client::Client;
+use cmdline::fail::Result;
 use proto::etcdserverpb::{Member, MemberListRequest, StatusResponse};
 use syntax::Version;
 use syntax::member_list::MemberList;
 
 use super::hashes::{self, Hash, on_each};
 use crate::cmd::member::replace::liveness::{Liveness, probe};
-use crate::fail::Result;
 
 /// How long a member may take to apply the entries that were committed when the members were first asked.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);

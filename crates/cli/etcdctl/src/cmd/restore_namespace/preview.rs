@@ -2,11 +2,11 @@
 
 use archive::read::Point;
 use inspect::words::{count, grouped, list};
+use namespace::Plan;
+use past::describe;
 use serde_json::{Value, json};
 
-use super::plan::Plan;
-use crate::archive_flags::describe;
-use crate::cmd::guarded::excerpt;
+use crate::cmd::confirm::excerpt;
 use crate::print::keys::name;
 
 pub fn text(plan: &Plan, namespace: &str, point: &Point, is_dry: bool) -> String {

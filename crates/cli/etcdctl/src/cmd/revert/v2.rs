@@ -7,12 +7,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use client::{Client, Code};
+use cmdline::fail::Result;
+use past::Change;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::KeyValue;
 use v2keys::{Path, Record};
 
-use crate::fail::Result;
-use crate::print::keys::{Change, argument, name};
+use crate::print::keys::{argument, name};
 
 /// Keeps ended TTLs out of changes in the order of their keys, and returns the number of affected nodes. Such a TTL
 /// would delete the node at once, with all nodes below it.

@@ -2,16 +2,10 @@
 //! work as in 3.5 and print a deprecation notice.
 
 use clap::ArgMatches;
+use cmdline::fail::Result;
+use cmdline::spec::CommandSpec;
 
 use crate::cmd::deprecated::{LOCK_TIMEOUT, print_deprecation};
-use crate::fail::Result;
-use crate::flag::Flag;
-use crate::spec::CommandSpec;
-use crate::utl::show::Report;
-use crate::utl::snapshot::{
-    DATA_DIR, INITIAL_CLUSTER, INITIAL_CLUSTER_TOKEN, NAME, PEER_URLS, SKIP_HASH_CHECK, WAL_DIR, restore_with,
-    status_as,
-};
 
 /// `snapshot status`
 pub const STATUS: CommandSpec = CommandSpec {
@@ -31,25 +25,17 @@ pub const RESTORE: CommandSpec = CommandSpec {
         "restore <filename> [options]",
         "[deprecated] Restores an etcd member snapshot to an etcd directory",
     )
-    .flags(&[
-        Flag { help: "Path to the data directory", ..DATA_DIR },
-        WAL_DIR,
-        INITIAL_CLUSTER,
-        INITIAL_CLUSTER_TOKEN,
-        PEER_URLS,
-        NAME,
-        SKIP_HASH_CHECK,
-    ])
+    .flags(etcdutl::LEGACY_RESTORE_FLAGS)
 };
 
 /// Runs `snapshot status`.
 pub fn status(matches: &ArgMatches) -> Result<()> {
     print_deprecation("snapshot status");
-    status_as(matches, LOCK_TIMEOUT, Report::LegacyStatus)
+    etcdutl::legacy_status(matches, LOCK_TIMEOUT)
 }
 
 /// Runs `snapshot restore`.
 pub fn restore(matches: &ArgMatches) -> Result<()> {
     print_deprecation("snapshot restore");
-    restore_with(matches, LOCK_TIMEOUT, |_| Ok(0))
+    etcdutl::legacy_restore(matches, LOCK_TIMEOUT)
 }

@@ -12,17 +12,18 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Instant;
 
 use clap::ArgMatches;
+use cmdline::cancellation::Cancellation;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::progress::Progress;
+use cmdline::spec::{CommandSpec, arguments};
+use cmdline::{log, out};
 use proto::status::CODE_NAMES;
+use syntax::go;
+use syntax::go::size::si;
 
 use self::part::Part;
 use super::checksum::{Checksum, Mismatch};
-use crate::cancellation::Cancellation;
-use crate::fail::{Exit, Failure, Result};
 use crate::global::Session;
-use crate::go::{self, size::si};
-use crate::progress::Progress;
-use crate::spec::{CommandSpec, arguments};
-use crate::{log, out};
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {

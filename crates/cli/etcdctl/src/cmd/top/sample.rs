@@ -3,14 +3,15 @@
 use std::time::SystemTime;
 
 use client::Code;
+use cmdline::format::Format;
+use cmdline::table::{Names, Table, listing};
 use inspect::words::{duration, grouped, list};
 use proto::quoratepb::{ActivityRequest, ActivityResponse, Delay, Diagnosis, Load, MemberSurvey, SlowRequest};
 use serde_json::{Value, json};
+use syntax::go::size::si;
 
-use crate::go::size::si;
-use crate::print::keys::{base64, listing, name};
+use crate::print::keys::{base64, name};
 use crate::print::survey::{self, latency, rate};
-use crate::print::{Format, Table};
 use crate::surveyor::Surveyor;
 
 /// The rows of each table in a printed sample.
@@ -90,10 +91,10 @@ impl Sample {
 
     pub fn text(&self, format: Format) -> String {
         let mut parts =
-            vec![survey::headline(&self.diagnosis) + "\n", listing(format, survey::load(&self.members), true)];
+            vec![survey::headline(&self.diagnosis) + "\n", listing(format, survey::load(&self.members), Names::First)];
         for mut table in self.activity().into_iter().flatten().filter(|table| !table.rows.is_empty()) {
             table.rows.truncate(PRINTED_ROWS_MAX);
-            parts.push(listing(format, table, false));
+            parts.push(listing(format, table, Names::Last));
         }
         parts.extend(Some(self.note()).filter(|note| !note.is_empty()).map(|note| note + "\n"));
         parts.join("\n")

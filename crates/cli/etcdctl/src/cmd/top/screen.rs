@@ -3,6 +3,9 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 
+use cmdline::cancellation::Cancellation;
+use cmdline::fail::Result;
+use cmdline::table::{Names, Table};
 use proto::quoratepb::finding::Severity;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -14,10 +17,8 @@ use tokio::sync::mpsc;
 use tokio::time::Interval;
 
 use super::sample::Sample;
-use crate::cancellation::Cancellation;
-use crate::fail::Result;
 use crate::print::keys::name;
-use crate::print::{Table, survey};
+use crate::print::survey;
 use crate::surveyor::Surveyor;
 
 /// The number of samples in the charts, which no terminal exceeds.
@@ -104,7 +105,7 @@ impl Screen {
                 .fg(color(Some(it.severity())))
         }));
         frame.render_widget(ratatui::text::Text::from(lines), head);
-        draw_table(frame, members, "Members", survey::load(&sample.members), true);
+        draw_table(frame, members, "Members", survey::load(&sample.members), Names::First);
 
         let halves = Layout::horizontal([Constraint::Fill(1); 2]).spacing(2);
         for (at, (title, color)) in [("reads", Color::Cyan), ("writes", Color::Magenta)].into_iter().enumerate() {
@@ -131,10 +132,10 @@ impl Screen {
                         .areas(loads)
                 }
             };
-            draw_table(frame, left, &format!("Busiest prefixes of the last 5 s, depth {depth}"), prefixes, false);
-            draw_table(frame, right, "Busiest clients", clients, false);
-            draw_table(frame, middle, "Delayed clients", delayed, false);
-            draw_table(frame, bottom, "Slow requests", slow, false);
+            draw_table(frame, left, &format!("Busiest prefixes of the last 5 s, depth {depth}"), prefixes, Names::Last);
+            draw_table(frame, right, "Busiest clients", clients, Names::Last);
+            draw_table(frame, middle, "Delayed clients", delayed, Names::Last);
+            draw_table(frame, bottom, "Slow requests", slow, Names::Last);
             frame.render_widget(format!("{KEYS}  {}", sample.note()).dim(), foot);
         } else {
             frame.render_widget(
@@ -158,9 +159,9 @@ fn section(title: &str) -> Block<'static> {
     Block::new().borders(Borders::TOP).border_style(Color::DarkGray).title(format!("{title} ").reset().bold())
 }
 
-/// Draws the columns that fit. Either the first column has the names, or the last.
-fn draw_table(frame: &mut Frame<'_>, area: Rect, title: &str, table: Table, has_names_first: bool) {
-    let names = if has_names_first { 0 } else { table.titles.len() - 1 };
+/// Draws the columns that fit.
+fn draw_table(frame: &mut Frame<'_>, area: Rect, title: &str, table: Table, names: Names) {
+    let names = if names == Names::First { 0 } else { table.titles.len() - 1 };
     let titles: Vec<String> = table.titles.iter().map(|title| title.to_uppercase()).collect();
     let width = |at: usize| table.rows.iter().chain([&titles]).map(|row| row[at].chars().count()).max().unwrap_or(0);
     let mut free = usize::from(area.width) + 1;

@@ -10,9 +10,9 @@
 use client::{Client, Error};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, Member};
 use sha2::{Digest, Sha256};
+use syntax::go::number::parse_uint;
 
 use super::plan::normalize_all;
-use crate::go::number::parse_uint;
 
 /// How long a replacement can be resumed, in seconds.
 const TTL: i64 = 30 * 24 * 60 * 60;

@@ -5,9 +5,8 @@
 //! (`marker`); without one, nothing is changed.
 
 use proto::etcdserverpb::Member;
+use syntax::go::number::parse_uint;
 use syntax::shell_word;
-
-use crate::go::number::parse_uint;
 
 /// The next step.
 #[derive(Debug, PartialEq)]

@@ -5,12 +5,13 @@ use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
 use client::{Code, Error};
+use cmdline::fail::Result;
+use cmdline::out;
 use proto::quoratepb::MemberSurvey;
+use syntax::go::size::si;
 
 use super::link::Link;
-use crate::fail::Result;
-use crate::go::size::si;
-use crate::{advice, out};
+use crate::advice;
 
 /// A reason to wait.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use client::{Client, Code};
 use proto::etcdserverpb::RangeRequest;
+use syntax::go;
 
 use crate::global::Session;
-use crate::go;
 use crate::surveyor::Surveyor;
 
 /// The status request and the confirmation each get half of `--command-timeout`, but at most this long.

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use cmdline::fail::{Exit, Failure, Result};
 use tokio::fs::{File, OpenOptions};
 use tokio::io::{AsyncWriteExt, BufWriter};
 use tokio::task::JoinHandle;
 
-use crate::fail::{Exit, Failure, Result};
 use crate::process::system_error;
 
 /// A snapshot contains all keys, so only the owner may read it.

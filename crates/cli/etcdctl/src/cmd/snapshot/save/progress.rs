@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::go::{self, size::si};
+use syntax::go;
+use syntax::go::size::si;
 
 /// The line for the bytes received and remaining.
 pub fn text(done: u64, remaining: u64, elapsed: Duration) -> String {

@@ -1,0 +1,158 @@
+//! Chooses the revision to return to, and refuses those at which the Namespace was missing or Terminating.
+//!
+//! Kubernetes marks a Namespace as Terminating before it deletes any object in it.
+
+use std::time::Duration;
+
+use archive::read::{Point, Source, Target};
+use client::Client;
+use past::{History, Scope, Warn, describe};
+use proto::mvccpb::KeyValue;
+use syntax::go::quote::escape_controls;
+
+use crate::error::{Error, Result};
+use crate::layout::Layout;
+use crate::stored::{is_terminating, json_of};
+
+/// The number of versions of the Namespace that are searched for its deletion.
+const VERSIONS_MAX: usize = 1000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Active,
+    Terminating,
+    Missing,
+    /// The value cannot be decoded.
+    Unknown,
+}
+
+/// A deletion in a history has the version 0.
+fn phase(namespace: Option<&KeyValue>) -> Phase {
+    match namespace.filter(|kv| kv.version > 0).map(|kv| json_of(&k8s::decode(&kv.value))) {
+        None => Phase::Missing,
+        Some(json) if json.is_null() => Phase::Unknown,
+        Some(json) if is_terminating(&json) => Phase::Terminating,
+        Some(_) => Phase::Active,
+    }
+}
+
+/// The revision before the last deletion began. The versions are the newest first.
+fn before_deletion(versions: &[KeyValue]) -> Option<i64> {
+    let begins = |pair: &&[KeyValue]| {
+        matches!((phase(pair.last()), phase(pair.first())), (Phase::Active, Phase::Terminating | Phase::Missing))
+    };
+    versions.windows(2).find(begins).map(|pair| pair[0].mod_revision - 1)
+}
+
+/// The commands that errors advise, in backticks. Only the caller knows their flags.
+pub struct Advice {
+    /// Lists the versions of the Namespace.
+    pub history: String,
+    /// Saves a snapshot as `history.db`.
+    pub save: String,
+}
+
+/// The history of a Namespace, in the cluster or in an archive.
+pub struct Revisions<'a> {
+    pub client: &'a Client,
+    pub request_timeout: Duration,
+    pub source: Option<Source>,
+    pub layout: &'a Layout,
+    pub advice: &'a Advice,
+    pub warn: Warn<'a>,
+}
+
+impl Revisions<'_> {
+    /// The given state, or the default. `current` is the Namespace now.
+    pub async fn choose(&mut self, current: Option<&KeyValue>, given: Option<Target>) -> Result<Target> {
+        let current = phase(current);
+        if let Some(target) = given.filter(|_| current != Phase::Terminating) {
+            return Ok(target);
+        }
+        let versions = self.versions(Target::Newest).await?;
+        let (namespace, newest) = (&self.layout.namespace, phase(versions.first()));
+        let ends_active = self.source.is_some() && matches!(newest, Phase::Active | Phase::Unknown);
+        let is_backup = ends_active && self.source.as_ref().is_some_and(Source::is_file);
+        let problem = match (current, before_deletion(&versions)) {
+            (Phase::Terminating, _) => {
+                let save = &self.advice.save;
+                let keep = format!(
+                    ". To keep the history from compaction, run {save} now, and later add --archive history.db"
+                );
+                format!(
+                    "the namespace {namespace} is Terminating, so Kubernetes would delete its objects again. Run the \
+                     command when it is gone{}",
+                    if self.source.is_none() { &keep } else { "" }
+                )
+            }
+            // A repeated command must not undo what has happened since the restore.
+            (Phase::Active | Phase::Unknown, _) if !is_backup => {
+                format!(
+                    "the namespace {namespace} exists, so give --rev, or --time with --archive, and try --dry-run first"
+                )
+            }
+            _ if ends_active => return Ok(Target::Newest),
+            (_, Some(revision)) => return Ok(Target::Revision(revision)),
+            _ if versions.iter().any(|kv| phase(Some(kv)) == Phase::Unknown) => format!(
+                "the Namespace {namespace} cannot be decoded, so the start of its deletion is unknown. Give --rev a \
+                 revision before its last few versions"
+            ),
+            _ if self.source.is_some() => {
+                format!(
+                    "the archive does not have the namespace {namespace} before its deletion{}",
+                    self.typo(&versions)
+                )
+            }
+            _ => format!(
+                "the history since the last compaction does not have the namespace {namespace} before its deletion. \
+                 --archive reads it from a backup{}",
+                self.typo(&versions)
+            ),
+        };
+        Err(self.refusal(problem, &versions))
+    }
+
+    /// Fails unless `old`, the Namespace at `point`, can be restored.
+    pub async fn check(&mut self, old: Option<&KeyValue>, point: &Point) -> Result<()> {
+        let state = match phase(old) {
+            Phase::Active | Phase::Unknown => return Ok(()),
+            Phase::Terminating => "was already Terminating",
+            Phase::Missing => "did not exist",
+        };
+        let mut versions = self.versions(Target::Revision(point.revision)).await?;
+        let typo = self.typo(&versions);
+        versions.retain(|kv| kv.mod_revision <= point.revision);
+        let problem = format!("the namespace {} {state} at revision {}{typo}", self.layout.namespace, describe(point));
+        Err(self.refusal(problem, &versions))
+    }
+
+    /// The newest first. Only an archive is read up to `to`.
+    async fn versions(&mut self, to: Target) -> Result<Vec<KeyValue>> {
+        let range = Scope::Key.range(&self.layout.namespace_key());
+        let history = match &mut self.source {
+            Some(source) => History::read_archive(source, &range, to, VERSIONS_MAX, self.warn).await?,
+            None => History::read(self.client, self.request_timeout, range, VERSIONS_MAX).await?,
+        };
+        Ok(history.versions.into())
+    }
+
+    /// A further sentence for a Namespace without any version.
+    fn typo(&self, versions: &[KeyValue]) -> String {
+        match versions {
+            [] => format!(
+                ". The key {} was not found: check the name and --etcd-prefix",
+                escape_controls(&self.layout.namespace_key(), &[])
+            ),
+            _ => String::new(),
+        }
+    }
+
+    fn refusal(&self, problem: String, versions: &[KeyValue]) -> Error {
+        let advice = match before_deletion(versions) {
+            Some(revision) => format!(". The last revision before its deletion is --rev {revision}"),
+            None if versions.is_empty() => String::new(),
+            None => format!(". {} lists its versions", self.advice.history),
+        };
+        Error::Revision { problem, advice }
+    }
+}

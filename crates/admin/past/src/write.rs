@@ -1,0 +1,143 @@
+//! Writes previewed changes.
+//!
+//! Each write is guarded by the revision that the preview has shown, so no concurrent change is overwritten.
+
+use bytes::Bytes;
+use client::{Client, Code};
+use inspect::words::{count, grouped};
+use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use proto::etcdserverpb::request_op::Request;
+use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use proto::mvccpb::KeyValue;
+
+use crate::change::Change;
+
+/// The limits of one txn. They are below the defaults of `--max-txn-ops` and `--max-request-bytes`.
+const TXN_KEYS_MAX: usize = 128;
+const TXN_BYTES_MAX: usize = 1 << 20;
+
+/// Why not all changes were made. `done` is a text such as `3 of 5 keys were reverted`.
+#[derive(Debug, thiserror::Error)]
+pub enum WriteError {
+    /// A key no longer has the version of the preview. A new preview can succeed.
+    #[error("a key has changed since the preview; {done}")]
+    Conflict {
+        /// The changes that were made.
+        done: String,
+    },
+    /// The cluster has refused a txn, which therefore had no effect.
+    #[error("{source}; {done}")]
+    Refused {
+        /// The refusal.
+        source: client::Error,
+        /// The changes that were made.
+        done: String,
+    },
+    /// A txn has failed, and may still have taken effect.
+    #[error("{source}; at least {done}")]
+    Uncertain {
+        /// The failure.
+        source: client::Error,
+        /// The changes before that txn.
+        done: String,
+    },
+}
+
+/// Writes the changes of one preview.
+pub struct Writer {
+    client: Client,
+    /// Further conditions of every txn.
+    guards: Vec<Compare>,
+    applied: usize,
+    /// The end of `3 of 5 keys were reverted`.
+    of_all: String,
+    keys_max: usize,
+}
+
+impl Writer {
+    /// For `keys` changes. Messages say that keys were `done`.
+    pub fn new(client: Client, keys: usize, done: &str) -> Writer {
+        let of_all = format!("of {} were {done}", count(keys as u64, "key"));
+        Writer { client, guards: Vec::new(), applied: 0, of_all, keys_max: TXN_KEYS_MAX }
+    }
+
+    /// The number of changes that were made.
+    pub fn applied(&self) -> usize {
+        self.applied
+    }
+
+    /// Makes every later txn also require that `key` still has the version `seen`, or is still missing.
+    pub fn guard(&mut self, key: &Bytes, seen: Option<&KeyValue>) {
+        self.guards.push(unchanged(key, seen));
+    }
+
+    /// Removes the conditions of [`Writer::guard`].
+    pub fn clear_guards(&mut self) {
+        self.guards.clear();
+    }
+
+    /// Makes changes in their order, in as few txns as possible. `progress` gets a text before each txn.
+    pub async fn write(&mut self, mut changes: &[Change], progress: &dyn Fn(String)) -> Result<(), WriteError> {
+        while !changes.is_empty() {
+            let mut bytes = 0;
+            let fits = |change: &&Change| {
+                bytes += 2 * change.key().len() + change.after.as_ref().map_or(0, |kv| kv.value.len());
+                bytes <= TXN_BYTES_MAX
+            };
+            let keys = changes.iter().take(self.keys_max - self.guards.len()).take_while(fits).count().max(1);
+            let done = format!("{} {}", grouped(self.applied as u64), self.of_all);
+            progress(done.clone());
+            match self.client.txn(txn(&changes[..keys], &self.guards)).await {
+                Ok(response) if response.succeeded => (self.applied, changes) = (self.applied + keys, &changes[keys..]),
+                Ok(_) => return Err(WriteError::Conflict { done }),
+                // The server has lower limits.
+                Err(error) if keys > 1 && is_too_large(&error) => self.keys_max = keys / 2 + self.guards.len(),
+                Err(source) if is_refusal(&source) => return Err(WriteError::Refused { source, done }),
+                Err(source) => return Err(WriteError::Uncertain { source, done }),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_too_large(error: &client::Error) -> bool {
+    ["too many operations", "too large", "larger than max"].iter().any(|text| error.to_string().contains(text))
+}
+
+/// Whether the txn has certainly had no effect.
+fn is_refusal(error: &client::Error) -> bool {
+    matches!(error.code(), Some(Code::PermissionDenied | Code::InvalidArgument | Code::ResourceExhausted))
+}
+
+/// The condition that a key still has this version, or is still missing.
+fn unchanged(key: &Bytes, seen: Option<&KeyValue>) -> Compare {
+    Compare {
+        key: key.clone(),
+        result: CompareResult::Equal.into(),
+        target: CompareTarget::Mod.into(),
+        target_union: Some(TargetUnion::ModRevision(seen.map_or(0, |kv| kv.mod_revision))),
+        ..Compare::default()
+    }
+}
+
+fn txn(changes: &[Change], guards: &[Compare]) -> TxnRequest {
+    let write = |change: &Change| {
+        let key = change.key().clone();
+        let request = match &change.after {
+            Some(old) => Request::RequestPut(PutRequest {
+                key,
+                value: old.value.clone(),
+                lease: old.lease,
+                ..Default::default()
+            }),
+            None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() }),
+        };
+        RequestOp { request: Some(request) }
+    };
+    let compare = changes.iter().map(|change| unchanged(change.key(), change.before.as_ref()));
+    TxnRequest {
+        compare: compare.chain(guards.iter().cloned()).collect(),
+        success: changes.iter().map(write).collect(),
+        failure: Vec::new(),
+    }
+}

@@ -1,0 +1,160 @@
+//! The errors and warnings of this crate.
+
+use std::path::PathBuf;
+use std::{fmt, io};
+
+use client::Trouble;
+use inspect::words::list;
+
+const FOREIGN: &str = "has no certificate and key from the authorities of the admin folder. It belongs to another \
+                       cluster, the admin folder is an outdated copy, or a file is missing or a link. `add-client \
+                       --output` writes a new folder for a client";
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+/// Why an operation has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A name, a host or a location is invalid.
+    #[error("{0}")]
+    Argument(String),
+    /// This folder was given as the admin folder, but is none.
+    #[error("{} is not the folder `admin` from `etcdutl cluster init`", .0.display())]
+    NotAdmin(PathBuf),
+    /// This folder was given for renewal, but its keys are not from the admin folder.
+    #[error("{} {}", .0.display(), FOREIGN)]
+    Foreign(PathBuf),
+    /// A file or a directory cannot be accessed.
+    #[error("cannot {action} {}: {}", path.display(), system_error(source))]
+    File {
+        /// The operation.
+        action: &'static str,
+        /// The file or directory.
+        path: PathBuf,
+        /// The OS error.
+        source: io::Error,
+    },
+    /// This folder was to be created, but has entries.
+    #[error(
+        "{} exists and is not empty; nothing is overwritten. Give another --output, or delete it if an interrupted \
+         command has left it",
+        .0.display()
+    )]
+    NotEmpty(PathBuf),
+    /// Another process has locked this folder.
+    #[error("another command is using {}; wait until it exits", .0.display())]
+    Locked(PathBuf),
+    /// This admin folder has no URL of the cluster.
+    #[error("{}/endpoints is empty; write the members' client URLs into it", .0.display())]
+    NoEndpoints(PathBuf),
+    /// This `common.yaml` would give a member without TLS.
+    #[error("{} has no TLS settings; copy the shared part of a member's etcd.yaml into it", .0.display())]
+    NoTls(PathBuf),
+    /// This admin folder is from before a rotation.
+    #[error(
+        "the members have an authority that {} lacks, so it is probably an outdated copy; nothing was changed. Use \
+         the current admin folder. If the hosts are outdated instead, copy `authority` to them",
+        .0.display()
+    )]
+    Outdated(PathBuf),
+    /// A certificate or a key cannot be read, issued or written.
+    #[error(transparent)]
+    Tls(#[from] tls::SetupError),
+    /// No client can be created from the files of the admin folder.
+    #[error(transparent)]
+    Connection(client::Error),
+    /// A request has failed.
+    #[error(transparent)]
+    Request(#[from] client::Error),
+    /// The cluster does not list its members.
+    #[error("the cluster must run at the URLs in {} ({source})", endpoints.display())]
+    Unreachable {
+        /// The file with the URLs.
+        endpoints: PathBuf,
+        /// The error of the request.
+        source: client::Error,
+    },
+    /// The cluster accepts no further learner.
+    #[error("the learner at {urls} is not promoted yet; start it, or run `etcdctl member remove {id:x}` ({source})")]
+    PendingLearner {
+        /// The id of the existing learner.
+        id: u64,
+        /// Its peer URLs, separated by commas.
+        urls: String,
+        /// The refusal.
+        source: client::Error,
+    },
+    /// The cluster has not added the member, for any other reason.
+    #[error("cannot add the member; `etcdctl doctor` shows the state of the cluster ({0})")]
+    NotAdded(#[source] client::Error),
+    /// A user or a role with this name may do something else than was requested.
+    #[error(
+        "a user or role {0} exists with other permissions; nothing was changed. Give another name, or change them \
+         with `etcdctl role grant-permission` and `etcdctl user grant-role`"
+    )]
+    OtherPermissions(String),
+    /// Only one of the two authorities has a successor.
+    #[error("the first step was interrupted; run `etcdutl cluster rotate` again")]
+    RotationInterrupted,
+    /// The end of the rotation would cut members off.
+    #[error(
+        "the new authority is missing on {}; nothing was changed. Copy the files in {} to the hosts first. --force \
+         goes on without a member, which is then cut off until it has the files",
+        list(members),
+        authority.display()
+    )]
+    AuthorityMissing {
+        /// Their names, each with its reason in parentheses.
+        members: Vec<String>,
+        /// The folder with the files that they lack.
+        authority: PathBuf,
+    },
+}
+
+/// An OS error as Go formats it, like all others in the messages of etcd's tools.
+fn system_error(error: &io::Error) -> String {
+    error.to_string().split(" (os error").next().unwrap_or_default().to_lowercase()
+}
+
+/// The failed endpoints of a deadline error.
+pub(crate) fn troubles(error: &client::Error) -> &[Trouble] {
+    match error {
+        client::Error::Deadline { troubles } => troubles,
+        _ => &[],
+    }
+}
+
+/// What the operator should know, although the operation continues.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Warning {
+    /// This folder is beside the admin folder, but its keys are not from there.
+    Skipped(PathBuf),
+    /// The member with this peer URL has not started, so its authorities cannot be checked.
+    NotStarted(String),
+    /// The cluster does not enforce permissions.
+    AuthDisabled,
+    /// This prefix ends within a word.
+    OpenPrefix(String),
+    /// A prefix contains `*`.
+    Wildcard,
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Warning::Skipped(path) => write!(out, "{} is skipped, because it {FOREIGN}", path.display()),
+            Warning::NotStarted(url) => {
+                write!(out, "the member at {url} has not started; copy its folder again before it does")
+            }
+            Warning::AuthDisabled => out
+                .write_str("authentication is disabled, so every client may do everything; run `etcdctl auth enable`"),
+            Warning::OpenPrefix(prefix) => {
+                write!(out, "the prefix {prefix:?} also covers keys such as \"{}2\"", prefix.escape_debug())
+            }
+            Warning::Wildcard => out.write_str("a prefix has no wildcards; the keys must contain the * itself"),
+        }
+    }
+}
+
+/// Receives each warning when it arises.
+pub type Warn<'a> = &'a dyn Fn(Warning);

@@ -1,0 +1,75 @@
+//! Creates and reads the files of the folders.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use crate::error::{Error, Result};
+
+pub const SECRET: u32 = 0o600;
+pub const PUBLIC: u32 = 0o644;
+
+pub fn failed(action: &'static str, path: &Path) -> impl Fn(io::Error) -> Error {
+    move |source| Error::File { action, path: path.to_owned(), source }
+}
+
+pub fn read(path: &Path) -> Result<String> {
+    let text = fs::read_to_string(path).map_err(failed("read", path))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
+    Ok(tls::replace_files(&[(path, text, mode)])?)
+}
+
+/// Creates a directory and its parents, for their owner only.
+pub fn create_directory(path: &Path) -> Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("create", path))
+}
+
+/// Creates a folder that is new or empty, and fills it. If that fails, nothing is left in it.
+pub fn create_folder<T>(path: &Path, fill: impl FnOnce() -> Result<T>) -> Result<T> {
+    let existed = check_unused(path)?;
+    create_directory(path)?;
+    // Another command may have passed the check too.
+    let _lock = lock(path)?;
+    check_unused(path)?;
+    fill().inspect_err(|_| {
+        for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+            let _ = fs::remove_dir_all(entry.path()).or_else(|_| fs::remove_file(entry.path()));
+        }
+        if !existed {
+            let _ = fs::remove_dir(path);
+        }
+    })
+}
+
+/// Checks that [`create_folder`] will work, before the cluster is changed. Leaves only the parents.
+pub fn check_new_folder(path: &Path) -> Result<()> {
+    let (existed, probe) = (check_unused(path)?, path.join("probe"));
+    create_directory(&probe)?;
+    fs::remove_dir(&probe)
+        .and_then(|()| if existed { Ok(()) } else { fs::remove_dir(path) })
+        .map_err(failed("use", path))
+}
+
+/// Returns whether the folder exists.
+fn check_unused(path: &Path) -> Result<bool> {
+    match fs::read_dir(path).map(|mut entries| entries.next()) {
+        Ok(None) => Ok(true),
+        Ok(Some(_)) => Err(Error::NotEmpty(path.to_owned())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(failed("use", path)(error)),
+    }
+}
+
+/// Keeps other commands out of a folder until the file is dropped.
+pub fn lock(folder: &Path) -> Result<fs::File> {
+    let file = fs::File::open(folder).map_err(failed("open", folder))?;
+    match file.try_lock() {
+        Err(fs::TryLockError::WouldBlock) => Err(Error::Locked(folder.to_owned())),
+        // Some network file systems cannot lock a directory.
+        Ok(()) | Err(fs::TryLockError::Error(_)) => Ok(file),
+    }
+}

@@ -1,0 +1,46 @@
+//! The folders of a new cluster.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::admin::{Admin, LIFETIME_DEFAULT};
+use crate::error::{Error, Result};
+use crate::host::Host;
+use crate::{files, texts};
+
+/// Writes the folder `admin` and one for each host into `output`, which must be new or empty. Contacts no host.
+/// Returns the folders of the hosts, in their order.
+///
+/// `lifetime` is that of the members' certificates, a year by default. `archive` is from [`archive_location`].
+pub fn init(output: &Path, hosts: &[Host], lifetime: Option<Duration>, archive: Option<&str>) -> Result<Vec<PathBuf>> {
+    let token = format!("cluster-{:016x}", fastrand::u64(..));
+    let common = texts::common(&token, lifetime.unwrap_or(LIFETIME_DEFAULT), archive);
+    let initial: Vec<String> = hosts.iter().map(|host| format!("{}={}", host.name, host.peer_url())).collect();
+    let folders: Vec<PathBuf> = hosts.iter().map(|host| output.join(&host.name)).collect();
+    files::create_folder(output, || {
+        let endpoints: Vec<String> = hosts.iter().map(Host::client_url).collect();
+        let admin = Admin::create(output.join("admin"), &common, &endpoints)?;
+        hosts.iter().zip(&folders).try_for_each(|(host, folder)| {
+            admin.write_member(folder, host, &texts::configuration(host, &initial.join(","), "new", &common))
+        })
+    })?;
+    Ok(folders)
+}
+
+/// The location of the archive for the members. Only they can check it, and it must not hold a secret.
+pub fn archive_location(text: &str) -> Result<String> {
+    match text.strip_prefix("s3://") {
+        Some(rest) if rest.split('/').next().is_some_and(|it| !it.is_empty() && !it.contains(['@', ':'])) => {
+            Ok(text.to_owned())
+        }
+        _ if text.contains("://") || text.starts_with("s3:") => Err(Error::Argument(
+            "--archive must be a directory or s3://bucket/prefix. The server and the keys of S3 go into \
+             AWS_* variables"
+                .to_owned(),
+        )),
+        None if text.contains('=') && !text.contains('/') => {
+            Err(Error::Argument(format!("--archive has no location: {text:?} looks like a member")))
+        }
+        _ => Ok(std::path::absolute(text).map_err(files::failed("use", Path::new(text)))?.display().to_string()),
+    }
+}

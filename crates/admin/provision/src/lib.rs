@@ -1,0 +1,30 @@
+//! Sets up a secure cluster as folders of ordinary files, and maintains them.
+//!
+//! ```text
+//!   admin ── authority/, common.yaml ──▶ a folder for each member
+//!         ── a certificate ────────────▶ a folder for each application
+//! ```
+//!
+//! [`init()`] writes the first folders. All other operations take the [`Admin`] folder. Only [`renew`] and [`rotate()`]
+//! replace keys. They and [`add_member`] also update the lists of members.
+//!
+//! This crate must never print, or put a key into a message. Warnings go to a callback.
+
+mod add;
+mod admin;
+mod error;
+mod files;
+mod host;
+mod init;
+mod rotate;
+mod texts;
+mod update;
+
+pub use add::{Access, AddedClient, AddedMember, Application, add_client, add_member};
+pub use admin::Admin;
+pub use error::{Error, Warn, Warning};
+pub use host::{Address, Host, check_name};
+pub use init::{archive_location, init};
+pub use rotate::{Checks, Rotation, Step, rotate};
+pub use texts::STATE_DIRECTORY;
+pub use update::{Renewal, Renewed, renew};

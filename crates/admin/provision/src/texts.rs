@@ -1,0 +1,188 @@
+//! The configuration files and scripts in the folders.
+
+use std::time::Duration;
+
+use proto::etcdserverpb::Member;
+use serde_json::Value;
+use syntax::hex;
+
+use crate::host::Host;
+
+/// The package's unit can write only here.
+pub const STATE_DIRECTORY: &str = "/var/lib/etcd";
+
+/// The part of `etcd.yaml` that is the same for all members.
+pub fn common(token: &str, lifetime: Duration, archive: Option<&str>) -> String {
+    let lifetime = match lifetime.as_secs() {
+        seconds if seconds % 3600 == 0 => format!("{}h", seconds / 3600),
+        seconds => format!("{seconds}s"),
+    };
+    let archive = match archive {
+        Some(location) => format!("archive-location: {}", Value::from(location)),
+        None => "#archive-location: /mnt/backup/etcd".to_owned(),
+    };
+    format!(
+        "\
+# Keep the following settings the same on all members, and in admin/common.yaml for new ones.
+initial-cluster-token: {token}
+# The cluster begins only when all initial members run. One that has data then prevents a second, empty cluster.
+strict-first-start: true
+
+# Relative paths start at the folder of this file.
+paths-relative-to-file: true
+data-dir: data
+
+# The member writes the files in tls/, and renews them after half of their lifetime.
+issued-cert-lifetime: {lifetime}
+client-transport-security:
+  issuer-file: authority/client-issuer.pem
+  trusted-ca-file: authority/client-ca.pem
+  cert-file: tls/server.pem
+  key-file: tls/server-key.pem
+  client-cert-auth: true
+peer-transport-security:
+  issuer-file: authority/peer-issuer.pem
+  trusted-ca-file: authority/peer-ca.pem
+  cert-file: tls/peer.pem
+  key-file: tls/peer-key.pem
+  client-cert-auth: true
+  # Only members have certificates of this authority, so a peer may connect from any of its addresses.
+  skip-client-san-verification: true
+
+# Creates the user root and enables authentication, before the first client is served.
+initial-auth: true
+# Keeps one hour of history.
+auto-compaction-retention: 1h
+# A member that has lost its data joins again, and a new one gets its vote when it has caught up.
+auto-rejoin: true
+auto-promote-learners: true
+
+# Continuous backup, by one member at a time.
+{archive}
+#archive-args: [--retain=30d]
+
+#audit-log: audit.log
+#enable-log-rotation: true
+"
+    )
+}
+
+/// `etcd.yaml`. `state` is `new` or `existing`.
+pub fn configuration(host: &Host, initial_cluster: &str, state: &str, common: &str) -> String {
+    let (name, listening) = (Value::from(host.name.as_str()), host.listening());
+    format!(
+        "\
+# Start this member with: etcd --config-file etcd.yaml
+name: {name}
+listen-client-urls: {}
+advertise-client-urls: {}
+listen-peer-urls: {}
+initial-advertise-peer-urls: {}
+# Serves /metrics and /health without a certificate.
+#listen-metrics-urls: http://127.0.0.1:2381
+
+# Once the cluster runs, set the state to existing. A member without data then never begins an empty cluster.
+initial-cluster: {}
+initial-cluster-state: {state}
+
+{common}",
+        listening.client_url(),
+        host.client_url(),
+        listening.peer_url(),
+        host.peer_url(),
+        Value::from(initial_cluster),
+    )
+}
+
+/// `etcd.default`
+pub fn unit_settings(name: &str) -> String {
+    format!(
+        "\
+# For etcd.service: copy this file to /etc/default/etcd, and its folder to {STATE_DIRECTORY}/{name}.
+ETCD_CONFIG_FILE={STATE_DIRECTORY}/{name}/etcd.yaml
+# These clear the defaults of the unit, which the file replaces.
+ETCD_NAME=
+ETCD_DATA_DIR=
+
+# For an archive at s3://.
+#AWS_ENDPOINT_URL=https://s3.example.com
+#AWS_REGION=us-east-1
+#AWS_ACCESS_KEY_ID=
+#AWS_SECRET_ACCESS_KEY=
+"
+    )
+}
+
+/// The value of `initial-cluster`. A member that has not started has its id in place of a name.
+pub fn initial_cluster(members: &[Member]) -> String {
+    let entries = members.iter().flat_map(|member| {
+        let name = if member.name.is_empty() { hex(member.id) } else { member.name.clone() };
+        member.peer_urls.iter().map(move |url| format!("{name}={url}"))
+    });
+    let mut entries: Vec<String> = entries.collect();
+    entries.sort();
+    entries.join(",")
+}
+
+/// Whether a `configuration` is that of the member with this name.
+pub fn is_for(configuration: &str, name: &str) -> bool {
+    let mut names = configuration.lines().filter_map(|line| line.strip_prefix("name:"));
+    names.any(|value| value.trim().trim_matches(['"', '\'']) == name)
+}
+
+/// The `configuration` for a member that joins this cluster. All other lines stay as they are.
+pub fn joining(configuration: &str, initial_cluster: &str) -> String {
+    let mut lines = configuration.split_inclusive('\n').peekable();
+    let mut changed = String::new();
+    while let Some(line) = lines.next() {
+        let setting = match line.split(':').next() {
+            Some("initial-cluster") => format!("initial-cluster: {}\n", Value::from(initial_cluster)),
+            Some("initial-cluster-state") => "initial-cluster-state: existing\n".to_owned(),
+            _ => {
+                changed += line;
+                continue;
+            }
+        };
+        // A value may continue on indented lines.
+        while lines.next_if(|next| next.starts_with(' ')).is_some() {}
+        changed += &setting;
+    }
+    changed
+}
+
+/// Who uses a folder with a client certificate.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Holder {
+    Operator,
+    Application,
+}
+
+/// `env`. It finds its own folder by searching for `id`, so that the folder can be moved.
+pub fn env(user: &str, id: u64, holder: Holder) -> String {
+    let marker = format!("folder-{id:016x}");
+    let admin = if holder == Holder::Operator { "\n    export ETCDUTL_ADMIN=\"$etcd_folder\"" } else { "" };
+    format!(
+        r#"# Sets up etcdctl for the user {user}. Load it into a shell with: . ./env
+
+# bash and zsh know the path of this file. Other shells have it open.
+etcd_folder= etcd_pid=
+read -r etcd_pid etcd_file 2>/dev/null </proc/self/stat || true
+for etcd_file in "${{BASH_SOURCE:-$0}}" /proc/$etcd_pid/fd/12 /proc/$etcd_pid/fd/11 /proc/$etcd_pid/fd/10 ./env; do
+    if [ -f "$etcd_file" ] && grep -qs -- {marker} "$etcd_file"; then
+        etcd_folder=$(dirname -- "$(readlink -f -- "$etcd_file")")
+        break
+    fi
+done
+if [ -n "$etcd_folder" ]; then
+    export ETCDCTL_ENDPOINTS="$(tr -d '[:space:]' <"$etcd_folder/endpoints")"
+    export ETCDCTL_CACERT="$etcd_folder/ca.pem"
+    export ETCDCTL_CERT="$etcd_folder/cert.pem"
+    export ETCDCTL_KEY="$etcd_folder/key.pem"{admin}
+    unset etcd_file etcd_folder etcd_pid
+else
+    echo "env: this shell cannot find the file's folder; change to it, and run: . ./env" >&2
+    false
+fi
+"#
+    )
+}

@@ -1,0 +1,86 @@
+//! The flags of the commands that use an archive, in etcdctl and in etcdutl.
+
+use std::path::PathBuf;
+use std::sync::OnceLock;
+
+use archive::read::Options;
+use archive::{Credentials, Identities};
+use clap::ArgMatches;
+use syntax::shell_word;
+
+use crate::fail::{Failure, Result};
+use crate::flag::{Flag, Kind};
+use crate::progress::Progress;
+use crate::spec::arguments;
+
+/// The archive or snapshot file to read in place of the cluster.
+pub const ARCHIVE: Flag =
+    Flag::text("archive", "", "Read from this archive (a directory or s3://bucket/prefix) or snapshot file");
+/// The keys that decrypt an archive.
+pub const IDENTITY: Flag =
+    Flag::new("identity", Kind::Texts, "", "The files with the secret age keys of an encrypted archive");
+/// Selects one of several histories.
+pub const TIMELINE: Flag = Flag::text("timeline", "", "Use only the timeline or the cluster whose id begins with this");
+/// See [`temp_dir`].
+pub const TEMP_DIR: Flag =
+    Flag::text("temp-dir", "", "The directory for a temporary copy of a snapshot (default: $TMPDIR, or /var/tmp)");
+/// See [`credentials`].
+pub const CLOUD_CREDENTIALS: Flag =
+    Flag::switch("cloud-credentials", "Get keys for S3 from the instance, the container or a web identity");
+
+/// The flags of all commands that read an archive.
+pub const READING: [Flag; 4] = [IDENTITY, TIMELINE, TEMP_DIR, CLOUD_CREDENTIALS];
+
+/// See [`recorded`].
+static RECORDED: OnceLock<String> = OnceLock::new();
+
+/// The only argument of a command.
+pub fn location(command: &str, matches: &ArgMatches) -> Result<String> {
+    let only = <[Vec<u8>; 1]>::try_from(arguments(matches)).ok().and_then(|[text]| String::from_utf8(text).ok());
+    only.filter(|text| !text.is_empty()).ok_or_else(|| {
+        Failure::arguments(format!(
+            "archive {command} needs 1 argument: a directory, or s3://bucket/prefix. Quote a value that has spaces"
+        ))
+    })
+}
+
+/// Where the keys for S3 come from.
+pub fn credentials(matches: &ArgMatches) -> Credentials {
+    if CLOUD_CREDENTIALS.is_on(matches) { Credentials::Cloud } else { Credentials::Environment }
+}
+
+/// The directory for temporary copies of snapshots.
+pub fn temp_dir(matches: &ArgMatches) -> PathBuf {
+    given(&TEMP_DIR, matches).map_or_else(archive::default_temp_dir, PathBuf::from)
+}
+
+/// The options for reading an archive. This reads the files of [`IDENTITY`].
+pub fn options(matches: &ArgMatches, progress: &Progress) -> Result<Options> {
+    let add = |all: Identities, file: &String| Identities::read(file.as_ref()).map(|keys| all.and(keys));
+    Ok(Options {
+        identities: IDENTITY.list(matches).iter().try_fold(Identities::default(), add)?,
+        timeline: given(&TIMELINE, matches),
+        temp_dir: temp_dir(matches),
+        progress: progress.setter(),
+    })
+}
+
+/// The value of a text flag, if it is on the command line.
+pub fn given(flag: &Flag, matches: &ArgMatches) -> Option<String> {
+    flag.is_given(matches).then(|| flag.value(matches))
+}
+
+/// Sets [`recorded`].
+pub fn record(matches: &ArgMatches) {
+    let word = |flag: &Flag| match flag.kind {
+        Kind::Bool => format!(" --{}={}", flag.name, flag.is_on(matches)),
+        Kind::Texts => format!(" --{}={}", flag.name, shell_word(&flag.list(matches).join(","))),
+        _ => format!(" --{}={}", flag.name, shell_word(&flag.value(matches))),
+    };
+    RECORDED.get_or_init(|| [ARCHIVE].iter().chain(&READING).filter(|flag| flag.is_given(matches)).map(word).collect());
+}
+
+/// The flags with which an advised command reads the same archive.
+pub fn recorded() -> &'static str {
+    RECORDED.get().map_or("", String::as_str)
+}

@@ -1,0 +1,140 @@
+//! Command failures and exit codes.
+
+use std::fmt::Display;
+
+use client::Trouble;
+
+/// etcdctl's exit codes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// Anything that has no code of its own.
+    Error,
+    /// The client could not be created, or a lease request failed.
+    BadConnection,
+    /// Invalid interactive input.
+    InvalidInput,
+    /// A value, or an output format, that is not supported.
+    BadFeature,
+    /// A watch or download was interrupted.
+    Interrupted,
+    /// A local I/O error.
+    Io,
+    /// Invalid arguments.
+    BadArguments,
+    /// Standard output was closed. The code is what a shell reports for SIGPIPE.
+    BrokenPipe,
+    /// Stopped by this signal. The code is what a shell reports for it.
+    Stopped(u8),
+    /// The exit code of the child process.
+    Program(u8),
+}
+
+impl Exit {
+    /// The numeric exit code.
+    pub fn code(self) -> u8 {
+        match self {
+            Exit::Error => 1,
+            Exit::BadConnection => 2,
+            Exit::InvalidInput => 3,
+            Exit::BadFeature => 4,
+            Exit::Interrupted => 5,
+            Exit::Io => 6,
+            Exit::BadArguments => 128,
+            Exit::BrokenPipe => 128 + 13,
+            Exit::Stopped(signal) => 128 + signal,
+            Exit::Program(code) => code,
+        }
+    }
+}
+
+/// The exit code and message of a failed command.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// The exit code.
+    pub exit: Exit,
+    /// Printed after `Error: `. `None` if there is nothing more to print.
+    pub text: Option<String>,
+    /// The endpoints that failed, for the log.
+    pub troubles: Vec<Trouble>,
+}
+
+/// The result of a command.
+pub type Result<T> = std::result::Result<T, Failure>;
+
+impl Failure {
+    /// A failure that prints `Error: text`.
+    pub fn new(exit: Exit, text: impl Display) -> Self {
+        Self { exit, text: Some(text.to_string()), troubles: Vec::new() }
+    }
+
+    /// A failure for invalid arguments.
+    pub fn arguments(text: impl Display) -> Self {
+        Self::new(Exit::BadArguments, text)
+    }
+
+    /// A failure that prints no message.
+    pub fn silent(exit: Exit) -> Self {
+        Self { exit, text: None, troubles: Vec::new() }
+    }
+
+    /// Sets the exit code.
+    pub fn exiting(mut self, exit: Exit) -> Self {
+        self.exit = exit;
+        self
+    }
+
+    /// Attaches the failed endpoints of the error.
+    pub fn with_troubles(mut self, error: &client::Error) -> Self {
+        self.troubles = troubles(error).to_vec();
+        self
+    }
+
+    /// Changes the message to `what (text)`.
+    pub fn because(mut self, what: &str) -> Self {
+        self.text = self.text.map(|text| format!("{what} ({text})"));
+        self
+    }
+}
+
+/// The failed endpoints of a deadline error.
+pub fn troubles(error: &client::Error) -> &[Trouble] {
+    match error {
+        client::Error::Deadline { troubles } => troubles,
+        _ => &[],
+    }
+}
+
+impl From<client::Error> for Failure {
+    fn from(error: client::Error) -> Self {
+        Failure::new(Exit::Error, &error).with_troubles(&error)
+    }
+}
+
+impl From<std::io::Error> for Failure {
+    fn from(error: std::io::Error) -> Self {
+        Failure::new(Exit::Io, error)
+    }
+}
+
+impl From<archive::Error> for Failure {
+    fn from(error: archive::Error) -> Failure {
+        Failure::new(if matches!(error, archive::Error::Argument(_)) { Exit::BadArguments } else { Exit::Error }, error)
+    }
+}
+
+impl From<offline::Error> for Failure {
+    fn from(error: offline::Error) -> Failure {
+        Failure::new(Exit::Error, error)
+    }
+}
+
+impl From<past::Error> for Failure {
+    fn from(error: past::Error) -> Failure {
+        match error {
+            past::Error::Client(error) => error.into(),
+            past::Error::Archive(error) => error.into(),
+            past::Error::WatchEnded => Failure::new(Exit::Interrupted, error),
+            _ => Failure::new(Exit::Error, error),
+        }
+    }
+}

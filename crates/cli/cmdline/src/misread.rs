@@ -1,0 +1,66 @@
+//! Warnings about input that etcd's tools silently read differently than it was probably meant.
+//!
+//! Scripts may depend on that reading, so it is kept. A warning must never repeat a value or a password.
+
+use clap::ArgMatches;
+
+use crate::cli::is_switch;
+use crate::flag::Flag;
+use crate::spec::{CommandSpec, arguments};
+
+/// The byte order mark with which some editors begin a file in UTF-8.
+pub const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// The warnings for a command line. `matches` is the result of parsing `words` with these global flags.
+pub fn command(global: &[Flag], path: &[&'static CommandSpec], words: &[Vec<u8>], matches: &ArgMatches) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let given = arguments(matches).len();
+    // In `get --prefix true`, the word is the key.
+    let is_key = given == 1 && path.last().is_some_and(|spec| ["get", "del", "watch"].contains(&spec.name()));
+    for pair in words.windows(2).take_while(|pair| pair[0] != b"--" && !is_key) {
+        if is_switch(global, path, &pair[0]) && matches!(&pair[1][..], b"true" | b"false") {
+            let [flag, value] = [&pair[0], &pair[1]].map(|word| String::from_utf8_lossy(word));
+            warnings.push(format!(
+                "`{flag} {value}` turns the flag on, and `{value}` is a separate argument. To set the flag, write \
+                 `{flag}={value}`"
+            ));
+        }
+    }
+    if let Some((count, advice)) = path.last().and_then(|spec| spec.reads)
+        && given > count
+    {
+        let name = path.iter().map(|spec| spec.name()).collect::<Vec<_>>().join(" ");
+        warnings.push(match count {
+            0 => format!("`{name}` ignores all arguments. {advice}"),
+            _ => format!("`{name}` has {given} arguments, and ignores those after the first {count}. {advice}"),
+        });
+    }
+    warnings
+}
+
+/// The warning for a password with invisible characters from the file that it was read from.
+pub fn password(password: &str) -> Option<&'static str> {
+    if password.starts_with(BYTE_ORDER_MARK) {
+        return Some("the password begins with a byte order mark, which is part of it. Save its file without one");
+    }
+    let line_end = "the password ends with a line break, which is part of it. Save its file with Unix line endings, \
+                    or remove the break";
+    password.ends_with(['\r', '\n']).then_some(line_end)
+}
+
+/// The warning for the first line of an input in UTF-16.
+pub fn encoding(line: &[u8]) -> Option<&'static str> {
+    matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]).then_some("the input is in UTF-16. Save it as UTF-8")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invisible_characters_in_a_password_have_a_warning() {
+        assert!(password("\u{feff}secret").unwrap().contains("byte order mark"));
+        assert!(password("secret\r").unwrap().contains("line break"));
+        assert_eq!(password(" sec ret "), None);
+    }
+}

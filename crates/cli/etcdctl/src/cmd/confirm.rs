@@ -1,0 +1,62 @@
+//! The confirmation of previewed changes, and the advice after an interruption, for `revert` and `restore-namespace`.
+
+use std::io::IsTerminal;
+
+use clap::ArgMatches;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use inspect::words::{count, grouped};
+use past::WriteError;
+
+use super::past_flags::TIME;
+
+pub const DRY_RUN: Flag = Flag::switch("dry-run", "Show all changes, and make none");
+pub const YES: Flag = Flag::switch("yes", "Do not ask for confirmation").short('y');
+
+/// The number of entries in a list of the preview, except in a dry run.
+const PREVIEW_MAX: usize = 20;
+
+/// A list of the preview. Each entry ends with a line break.
+pub fn excerpt(entries: impl ExactSizeIterator<Item = String>, is_dry: bool) -> String {
+    let (all, shown) = (entries.len(), if is_dry { usize::MAX } else { PREVIEW_MAX });
+    let mut text: String = entries.take(shown).collect();
+    if all > shown {
+        text += &format!("Not shown: {} more. --dry-run shows all.\n", grouped((all - shown) as u64));
+    }
+    text
+}
+
+/// Succeeds with `--yes`, or if the user at a terminal agrees.
+pub fn confirm(matches: &ArgMatches, is_json: bool, keys: usize) -> Result<()> {
+    if YES.is_on(matches) {
+        return Ok(());
+    }
+    if is_json || !std::io::stdin().is_terminal() || !out::is_terminal() {
+        return Err(Failure::new(Exit::Error, "nothing was changed; add --yes to make these changes"));
+    }
+    out::write(format!("Change {}? [y/N] ", count(keys as u64, "key")).as_bytes())?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::new(Exit::Error, "nothing was changed")),
+    }
+}
+
+/// How to complete the changes that lead to `revision`.
+pub fn again(matches: &ArgMatches, revision: i64) -> String {
+    let instead = if TIME.is_given(matches) { " in place of --time" } else { "" };
+    format!("Run the command again with --rev {revision}{instead}, and check the new preview")
+}
+
+/// Converts the error. It gets the advice `again` unless a repetition would be refused too.
+pub fn interrupted(error: &WriteError, again: &str) -> Failure {
+    match error {
+        WriteError::Conflict { .. } => Failure::new(Exit::Error, format!("{error}. {again}")),
+        WriteError::Refused { .. } => Failure::new(Exit::Error, error),
+        WriteError::Uncertain { source, .. } => {
+            Failure::new(Exit::Error, format!("{error}. {again}")).with_troubles(source)
+        }
+    }
+}

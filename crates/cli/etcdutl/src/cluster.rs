@@ -1,0 +1,166 @@
+//! `cluster`: sets up a secure cluster as folders of ordinary files, and maintains them. etcd has no such commands.
+//!
+//! The crate `provision` does the work. Results are printed only after all folders are written, because a closed pipe
+//! ends the command.
+
+mod flags;
+mod report;
+
+use std::path::PathBuf;
+
+use clap::ArgMatches;
+use cmdline::dispatch::block_on;
+use cmdline::fail::{Exit, Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::out;
+use cmdline::spec::CommandSpec;
+use cmdline::text::names;
+use provision::{Access, Admin, Application, Checks, Error, Host, Step, Warning};
+
+use self::flags::{ADMIN, ARCHIVE, FINISH, FORCE, LIFETIME, OUTPUT, PREFIX, READ_ONLY, ROOT, non_empty};
+use crate::args::paths;
+
+const INIT: CommandSpec = CommandSpec {
+    long: "\
+Writes a folder for each member, and the folder `admin` for the operator. The cluster has mutual TLS, authentication,
+compaction and automatic rejoin. Members issue and renew their own certificates. No host is contacted.
+
+A host is a name or an IP address. Its port is the client port, 2379 by default, and the peer port is the next one.
+
+Examples:
+  etcdutl cluster init --output prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3 --archive /mnt/backup/etcd
+  etcdutl cluster init --output trial m1=localhost:2379 m2=localhost:2389 m3=localhost:2399
+",
+    ..CommandSpec::new("init --output <dir> <name>=<host>[:port]... [options]", "Writes the files of a new cluster")
+        .flags(&[
+            Flag { help: "Required. The directory for the folders. It must be new or empty.", ..OUTPUT },
+            ARCHIVE,
+            Flag { help: "The lifetime of the members' certificates (default: 365d)", ..LIFETIME },
+        ])
+};
+const ADD_MEMBER: CommandSpec = CommandSpec {
+    long: "Adds a learner to the running cluster, and writes its folder. The leader promotes it when it has \
+           caught up.\n",
+    ..CommandSpec::new("add-member <name>=<host>[:port] [options]", "Adds a host to the cluster")
+        .flags(&[ADMIN, OUTPUT])
+};
+const ADD_CLIENT: CommandSpec = CommandSpec {
+    long: "\
+Creates a user and a role with this name in the running cluster, and writes a folder with the user's certificate.
+
+Examples:
+  etcdutl cluster add-client app --prefix /app/
+  etcdutl cluster add-client kube-apiserver --root
+",
+    ..CommandSpec::new("add-client <name> --prefix <prefix> [options]", "Gives an application a user and a certificate")
+        .flags(&[ADMIN, OUTPUT, PREFIX, READ_ONLY, ROOT, LIFETIME])
+};
+const RENEW: CommandSpec = CommandSpec {
+    long: "Gives a client's folder a new certificate, and a member's folder the current authorities. If the cluster \
+           runs, they also get its current members. Without arguments, it renews the admin folder and all folders of \
+           the cluster beside it.\n",
+    ..CommandSpec::new("renew [folder]... [options]", "Brings folders up to date, with new certificates for clients")
+        .flags(&[ADMIN, Flag { help: "The lifetime of the certificates (default: as before)", ..LIFETIME }])
+};
+const ROTATE: CommandSpec = CommandSpec {
+    long: "Replaces both authorities in two steps, without downtime. The first adds new ones. The second, --finish, \
+           retires the old ones. Each step prints what to copy, and can be repeated.\n",
+    ..CommandSpec::new("rotate [options]", "Replaces the certificate authorities").flags(&[ADMIN, FINISH, FORCE])
+};
+
+/// The commands.
+pub const COMMAND: CommandSpec = CommandSpec::new("cluster <subcommand>", "Sets up a secure cluster, and maintains it")
+    .subcommands(&[INIT, ADD_MEMBER, ADD_CLIENT, RENEW, ROTATE]);
+
+/// Runs one of the commands.
+pub fn run(command: &str, matches: &ArgMatches) -> Result<()> {
+    match command {
+        "init" => init(matches),
+        "add-member" => block_on(add_member(matches)),
+        "add-client" => block_on(add_client(matches)),
+        "renew" => block_on(renew(matches)),
+        _ => block_on(rotate(matches)),
+    }
+}
+
+fn init(matches: &ArgMatches) -> Result<()> {
+    let output = output(matches)?;
+    let output =
+        output.ok_or_else(|| Failure::arguments("give the directory for the new folders with --output DIR"))?;
+    let hosts = Host::parse_all(&flags::words(matches)?).map_err(failure)?;
+    let archive = non_empty(&ARCHIVE, matches)?;
+    let archive = archive.as_deref().map(provision::archive_location).transpose().map_err(failure)?;
+    let folders = provision::init(&output, &hosts, flags::lifetime(matches)?, archive.as_deref()).map_err(failure)?;
+    report::init(&output, &hosts, &folders, archive.as_deref())
+}
+
+async fn add_member(matches: &ArgMatches) -> Result<()> {
+    let [text] = names(matches, "give one new member, such as m4=10.0.0.4")?;
+    let host = Host::parse(&text).map_err(failure)?;
+    let admin = admin(matches)?;
+    let added = provision::add_member(&admin, &host, output(matches)?, &warn).await.map_err(failure)?;
+    report::added_member(&admin, &host, &added)
+}
+
+async fn add_client(matches: &ArgMatches) -> Result<()> {
+    let [user] = names(matches, "give the name of one application, such as: add-client app --prefix /app/")?;
+    provision::check_name(&user).map_err(failure)?;
+    let (prefix, is_read_only, lifetime) =
+        (non_empty(&PREFIX, matches)?, READ_ONLY.is_on(matches), flags::lifetime(matches)?);
+    let access = match (prefix, ROOT.is_on(matches)) {
+        (Some(prefix), false) if is_read_only => Access::Read(prefix),
+        (Some(prefix), false) => Access::ReadWrite(prefix),
+        (None, true) if !is_read_only => Access::Root,
+        _ => return Err(Failure::arguments("give either --prefix PREFIX, optionally with --read-only, or --root")),
+    };
+    let application = Application::new(&user, access.clone()).map_err(failure)?;
+    let admin = admin(matches)?;
+    let added = provision::add_client(&admin, &application, output(matches)?, lifetime, &warn).await;
+    report::added_client(&user, &access, &added.map_err(failure)?)
+}
+
+async fn renew(matches: &ArgMatches) -> Result<()> {
+    let (lifetime, admin) = (flags::lifetime(matches)?, admin(matches)?);
+    report::renewed(&provision::renew(&admin, &paths(matches), lifetime, &warn).await.map_err(failure)?)
+}
+
+async fn rotate(matches: &ArgMatches) -> Result<()> {
+    let step = if FINISH.is_on(matches) { Step::Finish } else { Step::Begin };
+    let checks = if FORCE.is_on(matches) { Checks::Skipped } else { Checks::Required };
+    if !flags::words(matches)?.is_empty() {
+        return Err(Failure::arguments("rotate takes no arguments; give the admin folder with --admin"));
+    }
+    let admin = admin(matches)?;
+    let (rotation, renewed) = provision::rotate(&admin, step, checks, &warn).await.map_err(failure)?;
+    report::rotated(&admin, step, rotation, &renewed)
+}
+
+/// Opens and locks the folder that `--admin` or the environment names.
+fn admin(matches: &ArgMatches) -> Result<Admin> {
+    let variable = || std::env::var_os("ETCDUTL_ADMIN").filter(|path| !path.is_empty()).map(PathBuf::from);
+    let path = non_empty(&ADMIN, matches)?.map(PathBuf::from).or_else(variable);
+    let path = path.ok_or_else(|| Failure::arguments("give the admin folder with --admin, or load its file env"))?;
+    Admin::open(&path).map_err(failure)
+}
+
+fn output(matches: &ArgMatches) -> Result<Option<PathBuf>> {
+    Ok(non_empty(&OUTPUT, matches)?.map(PathBuf::from))
+}
+
+fn warn(warning: Warning) {
+    out::warning(&warning.to_string());
+}
+
+/// Chooses the exit code, and keeps the failed endpoints for the log.
+fn failure(error: Error) -> Failure {
+    let failure = Failure::new(Exit::Error, &error);
+    match error {
+        Error::Argument(_) | Error::NotAdmin(_) | Error::Foreign(_) => failure.exiting(Exit::BadArguments),
+        Error::Connection(source) => failure.with_troubles(&source).exiting(Exit::BadConnection),
+        Error::Request(source)
+        | Error::NotAdded(source)
+        | Error::Unreachable { source, .. }
+        | Error::PendingLearner { source, .. } => failure.with_troubles(&source),
+        _ => failure,
+    }
+}

@@ -1,0 +1,45 @@
+//! The flags and arguments of the commands.
+
+use std::time::Duration;
+
+use archive::time::parse_period;
+use clap::ArgMatches;
+use cmdline::fail::{Failure, Result};
+use cmdline::flag::Flag;
+use cmdline::spec::arguments;
+use cmdline::text::utf8;
+
+pub const OUTPUT: Flag = Flag::text("output", "", "The new folder (default: beside the admin folder)");
+pub const ADMIN: Flag = Flag::text("admin", "", "The admin folder (default: $ETCDUTL_ADMIN, which its file env sets)");
+pub const ARCHIVE: Flag = Flag::text("archive", "", "Back up continuously to this directory or s3://bucket/prefix");
+pub const LIFETIME: Flag = Flag::text("cert-lifetime", "", "The lifetime of the certificate (default: 365d)");
+pub const PREFIX: Flag = Flag::text("prefix", "", "Allow the keys that begin with this");
+pub const READ_ONLY: Flag = Flag::switch("read-only", "Allow only reading them");
+pub const ROOT: Flag = Flag::switch("root", "Allow everything, as Kubernetes needs");
+pub const FINISH: Flag = Flag::switch("finish", "Retire the old authorities");
+pub const FORCE: Flag = Flag::switch("force", "Do not check the members' authorities");
+
+/// `--cert-lifetime` in whole seconds, if it is given.
+pub fn lifetime(matches: &ArgMatches) -> Result<Option<Duration>> {
+    let Some(text) = non_empty(&LIFETIME, matches)? else { return Ok(None) };
+    let period = parse_period(&text).filter(|period| tls::ISSUED_LIFETIMES.contains(period));
+    let invalid =
+        || Failure::arguments(format!("--cert-lifetime {text:?} is not a period from 2s to 3650d, such as 90d"));
+    Ok(Some(Duration::from_secs(period.ok_or_else(invalid)?.as_secs())))
+}
+
+/// The value of a flag, if it is given. An empty one may come from an unset variable, and is refused.
+pub fn non_empty(flag: &Flag, matches: &ArgMatches) -> Result<Option<String>> {
+    match flag.is_given(matches).then(|| flag.value(matches)) {
+        Some(text) if text.is_empty() => Err(Failure::arguments(format!("--{} is empty; give a value", flag.name))),
+        Some(text) if text.starts_with("~/") && flag.name != PREFIX.name => Err(Failure::arguments(format!(
+            "--{} begins with ~, which the shell has not expanded; write $HOME",
+            flag.name
+        ))),
+        value => Ok(value),
+    }
+}
+
+pub fn words(matches: &ArgMatches) -> Result<Vec<String>> {
+    arguments(matches).into_iter().map(utf8).collect()
+}

@@ -1,0 +1,173 @@
+//! What the commands print: what was written, and the next steps of the operator.
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use archive::Time;
+use cmdline::fail::Result;
+use cmdline::out;
+use inspect::words::{count, list};
+use provision::{Access, AddedClient, AddedMember, Admin, Host, Renewal, Renewed, Rotation, STATE_DIRECTORY, Step};
+use syntax::shell_word;
+
+pub fn init(output: &Path, hosts: &[Host], folders: &[PathBuf], archive: Option<&str>) -> Result<()> {
+    if let Some(advice) = size_advice(hosts.len() as u64) {
+        out::warning(&advice);
+    }
+    let members: Vec<(&Host, &Path)> = hosts.iter().zip(folders.iter().map(PathBuf::as_path)).collect();
+    let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+    let backup = match archive {
+        None => "There is no backup yet. Set archive-location in each etcd.yaml, or use --archive.".to_owned(),
+        Some(bucket) if bucket.starts_with("s3://") => {
+            format!("For the backup to {bucket}, each member needs the AWS_* variables; see its etcd.default.")
+        }
+        Some(directory) => format!(
+            "The backup goes to {directory}. Mount that from another machine on every host, writable for the \
+ members, which need the same uid."
+        ),
+    };
+    out::line(&format!(
+        "Wrote {}, with folders for {}, and admin for you.\n\
+         Each folder has the keys of the authorities, and so gives full access. Keep them private.\n\
+         {backup}\n\n{}\n2. The cluster begins when all members run. Check it:\n\n     . {}\n     etcdctl doctor --production",
+        output.display(),
+        list(&names),
+        start_steps(&members),
+        word(&output.join("admin/env")),
+    ))
+}
+
+/// The advice of the quorum table in `docs/guides/availability.md`.
+fn size_advice(members: u64) -> Option<String> {
+    let (quorum, failures) = (members / 2 + 1, count((members - 1) / 2, "failure"));
+    match members {
+        1 => Some("a single member tolerates no failure. Use 3, 5 or 7, except for development".to_owned()),
+        _ if members.is_multiple_of(2) => Some(format!(
+            "{members} members need a quorum of {quorum} and tolerate {failures}, no more than {}. An even number can \
+             also split into halves without a quorum. Use 3, 5 or 7",
+            members - 1
+        )),
+        _ => None,
+    }
+}
+
+pub fn added_member(admin: &Admin, host: &Host, AddedMember { folder, members }: &AddedMember) -> Result<()> {
+    let even =
+        if members.is_multiple_of(2) { "\n\nThe number of members is even. Add or remove one more." } else { "" };
+    out::line(&format!(
+        "Added {} as a learner, and wrote {}. It gets its vote when it has caught up.\n\n{}\n\
+         2. Load the new endpoints, and check the cluster:\n\n     . {}\n     etcdctl doctor --production{even}",
+        host.name,
+        folder.display(),
+        start_steps(&[(host, folder.as_path())]),
+        word(&admin.path().join("env")),
+    ))
+}
+
+pub fn added_client(user: &str, access: &Access, AddedClient { folder, expiry }: &AddedClient) -> Result<()> {
+    let allowed = match access {
+        Access::Read(prefix) => format!("read the keys that begin with {prefix:?}"),
+        Access::ReadWrite(prefix) => format!("read and write the keys that begin with {prefix:?}"),
+        Access::Root => "do everything".to_owned(),
+    };
+    let expiry = time(*expiry);
+    out::line(&format!(
+        "The user {user} may {allowed}.\nGive the folder {} to the application: ca.pem, cert.pem, key.pem and the \
+         endpoints. For etcdctl:\n\n     . {}\n\nThe certificate expires at {expiry}. \
+         `etcdutl cluster renew` issues another.",
+        folder.display(),
+        word(&folder.join("env")),
+    ))
+}
+
+pub fn renewed(renewed: &Renewed) -> Result<()> {
+    out::line(&format!("{}\nGive each client its new files. Members renew their own certificates.", folders(renewed)))
+}
+
+pub fn rotated(admin: &Admin, step: Step, rotation: Rotation, renewed: &Renewed) -> Result<()> {
+    let summary = match rotation {
+        Rotation::Begun => "Created new authorities. The old ones are still trusted.",
+        Rotation::InProgress => "A rotation is in progress. The old authorities are still trusted.",
+        Rotation::Finished => "Retired the old authorities.",
+        Rotation::NotInProgress => "No rotation is in progress.",
+    };
+    out::write(format!("{summary}\n{}", folders(renewed)).as_bytes())?;
+    let copy = format!(
+        "1. Copy the files in {} over those in the folder `authority` on each host, and keep\n   their owner. \
+         No restart is needed.",
+        word(&admin.path().join("authority"))
+    );
+    out::line(&match step {
+        Step::Begin => format!(
+            "\n{copy}\n2. Give each client its new ca.pem, cert.pem and key.pem. For a folder that is not listed \
+             above, run\n   `etcdutl cluster renew FOLDER`. Restart clients that read these files only once.\n3. Run \
+             `etcdutl cluster rotate --finish`."
+        ),
+        Step::Finish => format!(
+            "\n{copy}\n2. Give each client its new ca.pem, so that it no longer trusts the old authority.\n3. Open \
+             connections continue. If a key was stolen, restart the members one at a time.\n4. Check the hosts \
+             with `etcdctl doctor --production`, and replace your backup of these folders."
+        ),
+    })
+}
+
+/// A line for each folder, and one about the lists of members.
+fn folders(renewed: &Renewed) -> String {
+    let mut lines = String::new();
+    for (path, renewal) in &renewed.folders {
+        let what = match renewal {
+            Renewal::Authorities => "the current authorities".to_owned(),
+            Renewal::Certificate { user, expiry } => {
+                format!("a new certificate for the user {user}, until {}", time(*expiry))
+            }
+        };
+        lines += &format!("{}: {what}\n", path.display());
+    }
+    lines
+        + match renewed.has_current_members {
+            true => "Lists of members in these folders are now those of the running cluster.\n",
+            false => "The cluster does not answer, so the lists of members in these folders are unchanged.\n",
+        }
+}
+
+/// The numbered steps that start members from their folders.
+fn start_steps(members: &[(&Host, &Path)]) -> String {
+    let (first, folder) = members[0];
+    if first.address.is_loopback() {
+        let start =
+            |(_, folder): &(&Host, &Path)| format!("     etcd --config-file {}\n", word(&folder.join("etcd.yaml")));
+        return format!("1. Start each member:\n\n{}", members.iter().map(start).collect::<String>());
+    }
+    let copy = |(host, folder): &(&Host, &Path)| {
+        format!("     scp -rp {} {}\n", word(folder), shell_word(&format!("{}:", host.address)))
+    };
+    let (copies, name) = (members.iter().map(copy).collect::<String>(), &first.name);
+    let copied = word(folder.file_name().map_or(folder, Path::new));
+    let others = if members.len() > 1 { format!(" On the other hosts, replace {name}.") } else { String::new() };
+    format!(
+        "\
+1. Copy each folder to its host, and start the member there:
+
+{copies}
+   With the package's unit, as root.{others}
+
+     mkdir -p {STATE_DIRECTORY} && mv -T {copied} {STATE_DIRECTORY}/{name} && chown -R etcd: {STATE_DIRECTORY}
+     install -b -m 600 {STATE_DIRECTORY}/{name}/etcd.default /etc/default/etcd
+     systemctl enable --now --no-block etcd
+
+   Or without it:
+
+     etcd --config-file {copied}/etcd.yaml
+"
+    )
+}
+
+/// A path for a printed command.
+fn word(path: &Path) -> String {
+    shell_word(&path.to_string_lossy())
+}
+
+/// A time for a message.
+fn time(time: SystemTime) -> Time {
+    Time((inspect::seconds(time) * 1000.0) as i64)
+}
