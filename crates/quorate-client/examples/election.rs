@@ -10,7 +10,7 @@ use quorate_client::{Client, Config, Kv, Leadership, Op, Session};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, endpoints, name] = &arguments[..] else { return Err("usage: election ENDPOINT[,ENDPOINT...] NAME".into()) };
-    let config = Config { timeout: Some(Duration::from_secs(5)), ..Config::to(endpoints.split(',')) };
+    let config = Config::to(endpoints.split(',')).with_timeout(Duration::from_secs(5));
     let client = Client::new(config)?;
     let session = client.session(Duration::from_secs(10)).await?;
     let result = tokio::select! {

@@ -24,7 +24,7 @@ pub(crate) enum Location {
 impl Address {
     /// Parses an endpoint. Scheme and path are optional.
     pub(crate) fn of(endpoint: &str) -> Result<Address> {
-        let bad = |why: &str| Error::Config(format!("bad endpoint {endpoint:?}: {why}"));
+        let bad = |why: &str| Error::bad_endpoint(endpoint, why);
         if endpoint.is_empty() {
             return Err(bad("it is empty"));
         }

@@ -26,7 +26,8 @@ use tonic::{Code, Request};
 use crate::API_VERSION;
 use crate::attempt::{Failed, is_past, send_unary};
 use crate::backoff::{back_off, back_off_after_loss};
-use crate::config::{Config, Credentials, Tls};
+use crate::cause::Cause;
+use crate::config::Config;
 use crate::encoded::Encoded;
 use crate::endpoints::{ConnectionRef, Endpoints};
 use crate::error::{Error, Result, Status, Trouble, connection_error};
@@ -49,13 +50,29 @@ pub(crate) enum Retry {
 pub(crate) type Pending<'a> = Option<ConnectionRef<'a>>;
 
 /// A handle to a cluster. Clones share the connections and the auth token.
+///
+/// It connects at its first call, balances calls over the endpoints that respond, and skips the others. Nothing is
+/// cached.
+///
+/// Most programs need only [`Client::kv`] and [`Client::session`]. Beside them, each RPC has one method, which takes
+/// and returns the messages of [`etcdserverpb`](crate::etcdserverpb) unchanged.
+///
+/// # Retries
+///
+/// A read-only or idempotent call is repeated while the cluster is unavailable. A call that changes keys or members is
+/// repeated only if no member can have processed it, so it is never applied twice.
+///
+/// A client with a name and a password logs in at its first call. It logs in again and repeats the call, a limited
+/// number of times, if the token has expired, if it predates a change of permissions, or if authentication was enabled
+/// since. This includes streams. A client whose certificate names its user repeats a call that a change of permissions
+/// has overtaken.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
     timeout: Option<Duration>,
     require_leader: bool,
-    allows_batches: bool,
-    resumes_watches: bool,
+    pub(crate) allows_batches: bool,
+    pub(crate) resumes_watches: bool,
 }
 
 #[derive(Debug)]
@@ -114,30 +131,13 @@ impl Client {
         Self::with_login(self.config_for(endpoints), Some(self.shared.login.clone()))
     }
 
-    fn config_for(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Config {
+    pub(crate) fn config_for(&self, endpoints: impl IntoIterator<Item: Into<String>>) -> Config {
         Config {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
             timeout: self.timeout,
             require_leader: self.require_leader,
             ..self.shared.config.clone()
         }
-    }
-
-    /// A client with the same settings for another cluster, with different TLS settings and credentials.
-    pub fn elsewhere(&self, endpoints: Vec<String>, tls: Option<Tls>, user: Option<Credentials>) -> Result<Self> {
-        Self::new(Config {
-            endpoints,
-            tls,
-            credentials: user,
-            timeout: self.timeout,
-            require_leader: self.require_leader,
-            ..self.shared.config.clone()
-        })
-    }
-
-    /// A client with the same settings and its own connections, which sends no password and no token.
-    pub fn without_credentials(&self) -> Result<Self> {
-        self.elsewhere(self.endpoints().to_vec(), self.config().tls.clone(), None)
     }
 
     /// Sets the timeout of each call. Connections stay shared.
@@ -152,28 +152,9 @@ impl Client {
         self
     }
 
-    /// Lets members of Quorate delay events by up to 25 ms, and send several revisions in one response. That costs them
-    /// less for a busy watch. etcd ignores it.
-    pub fn with_watch_batches(mut self) -> Self {
-        self.allows_batches = true;
-        self
-    }
-
-    /// Tells members of Quorate that the program reopens a [`WatchStream`](crate::WatchStream) that fails. A member that
-    /// falls behind then ends it, so that it can continue at another one. [`Client::watch`] always does this.
-    pub fn with_resumed_watches(mut self) -> Self {
-        self.resumes_watches = true;
-        self
-    }
-
     /// The endpoints whose last attempt failed, with the reasons.
     pub fn troubles(&self) -> Vec<Trouble> {
         self.shared.endpoints.troubles()
-    }
-
-    /// The number of connections established so far. It grows before a restarted server gets a call.
-    pub fn connections_made(&self) -> usize {
-        self.shared.endpoints.connections_made()
     }
 
     /// Whether any endpoint has an established connection.
@@ -214,7 +195,9 @@ impl Client {
     {
         self.check_size(&message)?;
         let Encoded(response) = self.unary_encoded(path, retry, Encoded(message.encode_to_vec().into())).await?;
-        R::decode(response).map_err(|error| Error::Status(Status::new(Code::Internal, error.to_string())))
+        R::decode(response).map_err(|error| {
+            Error::Status(Status { code: Code::Internal, message: error.to_string(), source: Cause::new(error) })
+        })
     }
 
     /// It is not generic, so it is compiled once for all RPCs.

@@ -4,10 +4,18 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tls::Pair;
-
 /// Endpoints and settings of a client. The defaults are those of etcd's own tools.
+///
+/// Begin with [`Config::to`]. The common settings have methods, and all of them are fields.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// let mut config = quorate_client::Config::to(["127.0.0.1:2379"]).with_timeout(Duration::from_secs(5));
+/// config.require_leader = true;
+/// ```
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Config {
     /// The client URLs of the members, at least one. `https://host:port` and `unixs:path` use TLS, `http://host:port`
     /// does not, and `host:port` and `unix:path` leave it unspecified.
@@ -40,7 +48,16 @@ pub struct Config {
 ///
 /// The files are read when the client is created, and reloaded before a new connection if they have changed. A
 /// certificate can therefore be replaced at any time.
+///
+/// The TLS library spends about 50 ms in each process to collect random numbers. With this in `.cargo/config.toml`, it
+/// takes them from the kernel, as Quorate's programs do:
+///
+/// ```toml
+/// [env]
+/// AWS_LC_SYS_NO_JITTER_ENTROPY = "1"
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Tls {
     /// PEM file with the CAs for server certificates, or `None` for the system's trust store.
     pub authorities: Option<PathBuf>,
@@ -52,10 +69,43 @@ pub struct Tls {
     pub skip_verification: bool,
 }
 
+impl Tls {
+    /// Verifies servers against the CAs in this PEM file.
+    #[must_use]
+    pub fn with_authorities(self, file: impl Into<PathBuf>) -> Self {
+        Self { authorities: Some(file.into()), ..self }
+    }
+
+    /// Sends the client certificate in these PEM files.
+    #[must_use]
+    pub fn with_pair(self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        Self { pair: Some(Pair::new(certificate, key)), ..self }
+    }
+}
+
+/// The PEM files of a certificate and its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Pair {
+    /// The leaf certificate, followed by any intermediates.
+    pub certificate: PathBuf,
+    /// The unencrypted private key.
+    pub key: PathBuf,
+}
+
+impl Pair {
+    /// A pair of these files.
+    pub fn new(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        Self { certificate: certificate.into(), key: key.into() }
+    }
+}
+
 /// The identity of the caller.
 #[derive(Clone)]
+#[non_exhaustive]
 pub enum Credentials {
-    /// A name and a password, exchanged for a token at the first call.
+    /// A name and a password, exchanged for a token at the first call. See [`Credentials::user`].
+    #[non_exhaustive]
     User {
         /// Name of the user.
         name: String,
@@ -64,6 +114,13 @@ pub enum Credentials {
     },
     /// An externally issued token, sent unchanged.
     Token(String),
+}
+
+impl Credentials {
+    /// A name and a password.
+    pub fn user(name: impl Into<String>, password: impl Into<String>) -> Self {
+        Credentials::User { name: name.into(), password: password.into() }
+    }
 }
 
 impl fmt::Debug for Credentials {
@@ -100,6 +157,24 @@ impl Config {
             response_bytes_max: i32::MAX as usize,
             credentials: None,
         }
+    }
+
+    /// Limits each call, including its retries, to this time.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
+    }
+
+    /// Sets the TLS settings.
+    #[must_use]
+    pub fn with_tls(self, tls: Tls) -> Self {
+        Self { tls: Some(tls), ..self }
+    }
+
+    /// Sets the identity of the caller.
+    #[must_use]
+    pub fn with_credentials(self, credentials: Credentials) -> Self {
+        Self { credentials: Some(credentials), ..self }
     }
 }
 

@@ -28,8 +28,9 @@ use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::address::{Address, Location};
+use crate::cause::Reason;
 use crate::config::{Config, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Tls};
-use crate::error::{Error, Result, innermost};
+use crate::error::{Error, Result};
 use crate::liveness::{HEADER_BYTES, Liveness};
 use crate::resolver::Resolver;
 
@@ -72,7 +73,7 @@ impl Dialer {
         address: Address,
         tls: Option<Arc<tls::Client>>,
     ) -> Result<Self> {
-        let bad = |error: &dyn std::fmt::Display| Error::Config(format!("bad endpoint {endpoint:?}: {error}"));
+        let bad = |error: &dyn std::fmt::Display| Error::bad_endpoint(endpoint, error);
         let scheme = if tls.is_some() { "https" } else { "http" };
         let origin = format!("{scheme}://{}", address.authority()).parse::<Uri>();
         let (uri, origin) = match &address.location {
@@ -106,38 +107,38 @@ impl Dialer {
     /// Connects and completes the HTTP/2 handshake. Also returns the server's initial limit on streams.
     ///
     /// The channel does not reconnect. When its connection is lost, calls fail with [`tonic::ConnectError`].
-    pub(crate) async fn dial(&self) -> std::result::Result<(Channel, usize), String> {
+    pub(crate) async fn dial(&self) -> std::result::Result<(Channel, usize), Reason> {
         self.handshake(&self.transport).await
     }
 
     /// Like [`Dialer::dial`], with this window for each stream.
-    pub(crate) async fn dial_pooled(&self, window_bytes: usize) -> std::result::Result<(Channel, usize), String> {
+    pub(crate) async fn dial_pooled(&self, window_bytes: usize) -> std::result::Result<(Channel, usize), Reason> {
         let transport = self.transport.clone().initial_stream_window_size(window_bytes as u32);
         self.handshake(&transport.initial_connection_window_size(POOLED_WINDOW_BYTES)).await
     }
 
     /// Connects and performs the TLS handshake, if any. Sends no application data.
-    pub(crate) async fn connect(&self, deadline: Instant) -> std::result::Result<Stream, String> {
+    pub(crate) async fn connect(&self, deadline: Instant) -> std::result::Result<Stream, Reason> {
         self.secure(self.open(deadline).await?, deadline).await
     }
 
     /// Opens the socket.
-    pub(crate) async fn open(&self, deadline: Instant) -> std::result::Result<Socket, String> {
-        timeout_at(deadline, self.socket()).await.map_err(|_| "no connection within the dial timeout".to_owned())?
+    pub(crate) async fn open(&self, deadline: Instant) -> std::result::Result<Socket, Reason> {
+        timeout_at(deadline, self.socket()).await.map_err(|_| Reason::new("no connection within the dial timeout"))?
     }
 
     /// Performs the TLS handshake, if any.
-    pub(crate) async fn secure(&self, socket: Socket, deadline: Instant) -> std::result::Result<Stream, String> {
+    pub(crate) async fn secure(&self, socket: Socket, deadline: Instant) -> std::result::Result<Stream, Reason> {
         match &self.tls {
             None => Ok(Stream::Plain(socket)),
             Some(tls) => {
                 let timeout = deadline.saturating_duration_since(Instant::now());
-                tls.connect(socket, &self.address.host(), timeout).await.map_err(|error| handshake_error(&error))
+                tls.connect(socket, &self.address.host(), timeout).await.map_err(handshake_error)
             }
         }
     }
 
-    async fn socket(&self) -> std::result::Result<Socket, String> {
+    async fn socket(&self) -> std::result::Result<Socket, Reason> {
         match &self.address.location {
             Location::Tcp(host) => {
                 let mut connector = HttpConnector::new_with_resolver(Resolver);
@@ -152,18 +153,16 @@ impl Dialer {
                 {
                     connected = connector.call(uri).await;
                 }
-                connected.map(|io| Socket::Tcp(io.into_inner())).map_err(|error| innermost(&error))
+                connected.map(|io| Socket::Tcp(io.into_inner())).map_err(Reason::of_root)
             }
-            Location::Unix(path) => {
-                UnixStream::connect(path).await.map(Socket::Unix).map_err(|error| error.to_string())
-            }
+            Location::Unix(path) => UnixStream::connect(path).await.map(Socket::Unix).map_err(Reason::of),
         }
     }
 
     fn handshake<'a>(
         &'a self,
         transport: &'a Endpoint,
-    ) -> BoxFuture<'a, std::result::Result<(Channel, usize), String>> {
+    ) -> BoxFuture<'a, std::result::Result<(Channel, usize), Reason>> {
         Box::pin(async move {
             let deadline = Instant::now() + self.timeout;
             let io = self.connect(deadline).await?;
@@ -172,11 +171,11 @@ impl Dialer {
             let io = Liveness::new(io, self.ping_interval, self.ping_timeout);
             let io = TokioIo::new(PrefaceCheck::new(io, Some(report), hint));
             let channel = transport.connect_with_connector(Once(Some(io))).await;
-            let channel = channel.map_err(|error| innermost(&error))?;
+            let channel = channel.map_err(Reason::of_root)?;
             match timeout_at(deadline, verdict).await {
-                Err(_) => Err(HANDSHAKE_TIMED_OUT.to_owned()),
-                Ok(Err(_)) => Err(format!("the connection was lost during the handshake{hint}")),
-                Ok(Ok(Err(reason))) => Err(reason),
+                Err(_) => Err(Reason::new(HANDSHAKE_TIMED_OUT)),
+                Ok(Err(_)) => Err(Reason::new(format!("the connection was lost during the handshake{hint}"))),
+                Ok(Ok(Err(reason))) => Err(Reason::new(reason)),
                 Ok(Ok(Ok(streams_max))) => {
                     self.connections_made.fetch_add(1, Ordering::Relaxed);
                     Ok((channel, streams_max))
@@ -191,20 +190,21 @@ pub(crate) fn tls(settings: &Tls, alpn: &[&'static str]) -> Result<Arc<tls::Clie
     let Tls { authorities, pair, server_name, skip_verification } = settings.clone();
     let trust = tls::Trust { authorities, ..tls::Trust::default() };
     let settings = tls::ClientSettings {
-        pair,
+        pair: pair.map(|pair| tls::Pair { certificate: pair.certificate, key: pair.key }),
         servers: Some(trust).filter(|_| !skip_verification),
         server_name,
         alpn_protocols: alpn.to_vec(),
         ..tls::ClientSettings::default()
     };
-    tls::Client::new(settings).map(Arc::new).map_err(|error| Error::Tls(error.to_string()))
+    tls::Client::new(settings).map(Arc::new).map_err(Error::Tls)
 }
 
 /// Describes a failed TLS handshake.
-fn handshake_error(error: &HandshakeError) -> String {
+fn handshake_error(error: HandshakeError) -> Reason {
     match error {
-        HandshakeError::TimedOut(_) => HANDSHAKE_TIMED_OUT.to_owned(),
-        error => error.to_string(),
+        HandshakeError::TimedOut(_) => Reason::new(HANDSHAKE_TIMED_OUT),
+        HandshakeError::Failed(error) => Reason::of(error),
+        error => Reason::of(error),
     }
 }
 

@@ -1,7 +1,11 @@
 //! Leader election. The first entry of a queue leads, and its value is public.
 
 use std::collections::VecDeque;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
+use futures_util::Stream;
+use futures_util::future::BoxFuture;
 use proto::etcdserverpb::ResponseHeader;
 use proto::etcdserverpb::range_request::SortOrder;
 use proto::mvccpb::KeyValue;
@@ -10,8 +14,10 @@ use proto::mvccpb::event::EventType;
 use crate::Client;
 use crate::error::{Code, Error, Result, Status};
 use crate::error_kind::LEADERSHIP_LOST;
-use crate::events::Events;
+use crate::events::Changes;
 use crate::queue::{Waiter, by_age, pause_after, prefix_of};
+use crate::range::range_of;
+use crate::reader::{Reader, Source, Step};
 use crate::session::Session;
 use crate::txn::{Compare, Op};
 
@@ -89,7 +95,8 @@ impl Election {
 
     /// Follows the leaders and their values.
     pub fn observe(&self) -> Observer {
-        Observer { election: self.clone(), state: State::Unknown, unread: VecDeque::new(), header: Default::default() }
+        let leaders = Leaders { election: self.clone(), state: State::Unknown, unread: VecDeque::new() };
+        Observer { header: ResponseHeader::default(), reader: Reader::new(leaders) }
     }
 
     async fn read(&self) -> Result<(ResponseHeader, Option<KeyValue>)> {
@@ -98,42 +105,22 @@ impl Election {
     }
 }
 
-/// The leaders of an election and their values, in order.
+/// The leaders of an election and their values, in order: the current leader first, then each new leader or value.
+///
+/// As in Go, a time without a leader is not reported, and a leader that has already resigned may be skipped. After a
+/// compaction or a refused watch, it continues with the current leader. As a [stream](crate#streams), it always ends
+/// with an error.
 #[derive(Debug)]
 pub struct Observer {
-    election: Election,
-    state: State,
-    /// Values from one response.
-    unread: VecDeque<KeyValue>,
     header: ResponseHeader,
-}
-
-#[derive(Debug)]
-enum State {
-    Unknown,
-    /// Watches the queue for the first candidate.
-    Vacant(Events),
-    /// Watches the leader's key, whose values up to this revision are known.
-    Led(Events, i64),
+    reader: Reader<Leaders>,
 }
 
 impl Observer {
-    /// Returns the current leader first, then waits for each new leader or value. Cancel safe.
-    ///
-    /// As in Go, a time without a leader is not reported, and a leader that has already resigned may be skipped. After
-    /// an error, a compaction or a refused watch, it continues with the current leader.
-    pub async fn next(&mut self) -> Result<KeyValue> {
-        loop {
-            if let Some(leader) = self.unread.pop_front() {
-                return Ok(leader);
-            }
-            if let Err(error) = self.advance().await {
-                match std::mem::replace(&mut self.state, State::Unknown) {
-                    State::Vacant(events) | State::Led(events, _) if events.is_cancelled() => pause_after(&error).await,
-                    _ => return Err(error),
-                }
-            }
-        }
+    /// Waits for the next leader or value. Cancel safe. After an error, it continues with the current leader.
+    pub async fn recv(&mut self) -> Result<KeyValue> {
+        let found = self.reader.recv().await?.expect("leaders have no end");
+        Ok(self.deliver(found))
     }
 
     /// The header of the response that contained the last value.
@@ -141,33 +128,84 @@ impl Observer {
         self.header
     }
 
+    fn deliver(&mut self, (header, leader): (ResponseHeader, KeyValue)) -> KeyValue {
+        self.header = header;
+        leader
+    }
+}
+
+impl Stream for Observer {
+    type Item = Result<KeyValue>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.reader.poll_next(context).map_ok(|found| self.deliver(found))
+    }
+}
+
+#[derive(Debug)]
+struct Leaders {
+    election: Election,
+    state: State,
+    /// Values from one response, each with its header.
+    unread: VecDeque<(ResponseHeader, KeyValue)>,
+}
+
+#[derive(Debug)]
+enum State {
+    Unknown,
+    /// Watches the queue for the first candidate.
+    Vacant(Changes),
+    /// Watches the leader's key, whose values up to this revision are known.
+    Led(Changes, i64),
+}
+
+impl Source for Leaders {
+    type Item = (ResponseHeader, KeyValue);
+
+    fn step(&mut self) -> BoxFuture<'_, Step<Self::Item>> {
+        Box::pin(async {
+            while self.unread.is_empty() {
+                if let Err(error) = self.advance().await {
+                    match std::mem::replace(&mut self.state, State::Unknown) {
+                        State::Vacant(changes) | State::Led(changes, _) if changes.is_cancelled() => {
+                            pause_after(&error).await;
+                        }
+                        _ => return Err(error),
+                    }
+                }
+            }
+            Ok(self.unread.pop_front())
+        })
+    }
+}
+
+impl Leaders {
     async fn advance(&mut self) -> Result<()> {
         match &mut self.state {
             State::Unknown => match self.election.read().await? {
                 (header, Some(leader)) => self.follow(header, leader),
                 (header, None) => {
                     let Election { client, prefix } = &self.election;
-                    self.state = State::Vacant(client.kv().watch_prefix(prefix, header.revision));
+                    self.state = State::Vacant(Changes::new(client, range_of(prefix, true), header.revision));
                 }
             },
-            State::Vacant(events) => {
-                let response = events.next_response().await?;
+            State::Vacant(changes) => {
+                let response = changes.receive().await?;
                 let put = response.events.into_iter().find(|event| event.r#type() == EventType::Put);
                 if let Some(leader) = put.and_then(|event| event.kv) {
                     let revision = leader.mod_revision;
                     self.follow(ResponseHeader { revision, ..response.header.unwrap_or_default() }, leader);
                 }
             }
-            State::Led(events, known) => {
-                let (response, known) = (events.next_response().await?, *known);
+            State::Led(changes, known) => {
+                let (response, known) = (changes.receive().await?, *known);
                 for event in response.events {
                     if event.r#type() == EventType::Delete {
                         self.state = State::Unknown;
                         break;
                     }
                     if let Some(leader) = event.kv.filter(|kv| kv.mod_revision > known) {
-                        self.header = response.header.unwrap_or_default();
-                        self.unread.push_back(leader);
+                        self.unread.push_back((response.header.unwrap_or_default(), leader));
                     }
                 }
             }
@@ -177,8 +215,8 @@ impl Observer {
 
     fn follow(&mut self, header: ResponseHeader, leader: KeyValue) {
         // The watch includes the known revision, for the same reason as that of a waiter.
-        self.state = State::Led(self.election.client.kv().watch(&leader.key, header.revision), header.revision);
-        self.header = header;
-        self.unread.push_back(leader);
+        let changes = Changes::new(&self.election.client, range_of(&leader.key, false), header.revision);
+        self.state = State::Led(changes, header.revision);
+        self.unread.push_back((header, leader));
     }
 }

@@ -26,9 +26,10 @@ use tonic::transport::Channel;
 
 use crate::address::Address;
 use crate::backoff::pause;
+use crate::cause::{Cause, Reason};
 use crate::config::{Config, Tls};
 use crate::dial::{self, Dialer};
-use crate::error::{Error, Result, Status, Trouble, connection_error, is_stream_refused, not_ready};
+use crate::error::{ConfigError, Error, Result, Status, Trouble, connection_error, is_stream_refused, not_ready};
 use crate::pool::Pool;
 
 /// The ALPN names of HTTP/2, and of a client that a member without a quorum answers.
@@ -95,11 +96,10 @@ pub(crate) struct ConnectionHandle {
 impl Endpoints {
     pub(crate) fn new(config: &Config) -> Result<Self> {
         if config.endpoints.is_empty() {
-            return Err(Error::Config("etcdclient: no available endpoints".to_owned()));
+            return Err(Error::Config(ConfigError::NoEndpoints));
         }
         if tokio::runtime::Handle::try_current().is_err() {
-            let message = "a client must be created inside a tokio runtime";
-            return Err(Error::Config(message.to_owned()));
+            return Err(Error::Config(ConfigError::NoRuntime));
         }
         let addresses = config.endpoints.iter().map(|endpoint| Address::of(endpoint));
         let addresses = addresses.collect::<Result<Vec<Address>>>()?;
@@ -197,9 +197,9 @@ impl Endpoints {
             let before = failed_before.get_or_insert_with(|| failed.clone());
             if are_all_failing && failed.iter().zip(before).all(|(now, before)| *now - *before >= dials_max) {
                 let last = candidates().find_map(|target| target.trouble().clone());
-                return Err(
-                    last.map_or_else(Error::deadline, |trouble| unreachable(&trouble.endpoint, &trouble.reason))
-                );
+                return Err(last.map_or_else(Error::deadline, |trouble| {
+                    unreachable(&trouble.endpoint, &trouble.reason, trouble.source)
+                }));
             }
             match soonest {
                 None => dial_done.await,
@@ -241,8 +241,9 @@ async fn dial(target: Arc<Target>, dial_done: Arc<Notify>) {
 }
 
 /// The error of a call that could not connect or lost its connection.
-pub(crate) fn unreachable(endpoint: &str, reason: &str) -> Error {
-    Error::Status(Status::new(Code::Unavailable, format!("connection error: {endpoint}: {reason}")))
+pub(crate) fn unreachable(endpoint: &str, reason: &str, source: Cause) -> Error {
+    let message = format!("connection error: {endpoint}: {reason}");
+    Error::Status(Status { code: Code::Unavailable, message, source })
 }
 
 impl Target {
@@ -259,9 +260,9 @@ impl Target {
         }
     }
 
-    fn on_dial_failed(&self, reason: String) {
+    fn on_dial_failed(&self, reason: Reason) {
         // Record the reason first, because waiters read it as soon as they see the failure.
-        *self.trouble() = Some(self.new_trouble(false, reason));
+        self.record_failure(reason);
         let mut link = self.link();
         link.failed += 1;
         link.failed_in_a_row += 1;
@@ -288,9 +289,14 @@ impl Target {
         }
     }
 
+    /// Records a failure of the socket or the connection.
+    fn record_failure(&self, reason: Reason) {
+        *self.trouble() = Some(Trouble { source: reason.cause, ..self.new_trouble(false, reason.text) });
+    }
+
     fn new_trouble(&self, answered: bool, reason: String) -> Trouble {
         self.has_trouble.store(true, Ordering::Relaxed);
-        Trouble { endpoint: self.endpoint.clone(), answered, reason }
+        Trouble::new(&self.endpoint, answered, reason)
     }
 
     fn trouble(&self) -> MutexGuard<'_, Option<Trouble>> {
@@ -333,8 +339,9 @@ impl ConnectionRef<'_> {
         } else {
             self.target.disconnect(self.generation);
         }
-        *self.target.trouble() = Some(self.target.new_trouble(false, reason));
-        Error::Status(Status { code, message })
+        let source = Cause::of_status(status);
+        self.target.record_failure(Reason { text: reason, cause: source.clone() });
+        Error::Status(Status { code, message, source })
     }
 
     /// Records a temporary error response. It is kept until the member recovers, so that deadline errors can report it.

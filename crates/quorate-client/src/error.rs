@@ -6,32 +6,101 @@
 use std::fmt;
 
 use proto::status::{CODE_NAMES, LEADERLESS, NO_CONNECTION, STALLED, STARTING};
+pub use tls::SetupError as TlsError;
 use tokio::time::Instant;
 pub use tonic::Code;
 
+use crate::cause::{Cause, innermost};
 use crate::error_kind::{ErrorKind, LEADERSHIP_LOST, SESSION_LOST, known};
 
 /// A result of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// An error from a call or from creating a client.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+///
+/// Match on [`Error::kind`], and ask [`Error::is_outcome_unknown`] before you repeat a write. The variants have the
+/// details. [`source`](std::error::Error::source) leads to the underlying error of a file, a socket or a connection, if
+/// there is one. Comparisons ignore it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
 pub enum Error {
     /// The configuration or an argument is invalid.
-    #[error("{0}")]
-    Config(String),
+    Config(ConfigError),
     /// The TLS files cannot be used.
-    #[error("{0}")]
-    Tls(String),
+    Tls(TlsError),
     /// The call timed out.
-    #[error("context deadline exceeded")]
+    #[non_exhaustive]
     Deadline {
         /// The endpoints that failed.
         troubles: Vec<Trouble>,
     },
     /// An error from a member or from the transport.
-    #[error("{0}")]
     Status(Status),
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Error::Config(error) => write!(out, "{error}"),
+            Error::Tls(error) => write!(out, "{error}"),
+            Error::Deadline { .. } => out.write_str("context deadline exceeded"),
+            Error::Status(status) => write!(out, "{status}"),
+        }
+    }
+}
+
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Error::Config(error) => error.source(),
+            // Without the `Arc`, a caller can downcast it to `io::Error`.
+            Error::Tls(TlsError::Io { source, .. }) => Some(&**source),
+            Error::Tls(error) => error.source(),
+            Error::Deadline { troubles } => troubles.iter().find_map(Trouble::source),
+            Error::Status(status) => status.source.get(),
+        }
+    }
+}
+
+impl PartialEq for Error {
+    fn eq(&self, other: &Error) -> bool {
+        match (self, other) {
+            (Error::Config(one), Error::Config(other)) => one == other,
+            (Error::Tls(one), Error::Tls(other)) => one.to_string() == other.to_string(),
+            (Error::Deadline { troubles: one }, Error::Deadline { troubles: other }) => one == other,
+            (Error::Status(one), Error::Status(other)) => one == other,
+            (Error::Config(_) | Error::Tls(_) | Error::Deadline { .. } | Error::Status(_), _) => false,
+        }
+    }
+}
+
+impl Eq for Error {}
+
+/// Why the client has refused a setting or an argument.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConfigError {
+    /// The list of endpoints is empty.
+    #[error("etcdclient: no available endpoints")]
+    NoEndpoints,
+    /// An endpoint is malformed.
+    #[error("bad endpoint {endpoint:?}: {reason}")]
+    #[non_exhaustive]
+    Endpoint {
+        /// The endpoint as given.
+        endpoint: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The client was created outside a tokio runtime.
+    #[error("a client must be created inside a tokio runtime")]
+    NoRuntime,
+    /// The token cannot be sent in a header.
+    #[error("the auth token is not printable ASCII")]
+    Token,
+    /// An argument of a call is invalid, such as a peer URL. The text says why.
+    #[error("{0}")]
+    Argument(String),
 }
 
 /// The last failure of an endpoint.
@@ -43,6 +112,19 @@ pub struct Trouble {
     pub answered: bool,
     /// Why the last attempt failed.
     pub reason: String,
+    pub(crate) source: Cause,
+}
+
+impl Trouble {
+    /// Creates a failure without an underlying error.
+    pub fn new(endpoint: impl Into<String>, answered: bool, reason: impl Into<String>) -> Self {
+        Self { endpoint: endpoint.into(), answered, reason: reason.into(), source: Cause::default() }
+    }
+
+    /// The underlying error of the socket or the connection, if there is one.
+    pub fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        self.source.get()
+    }
 }
 
 /// A gRPC code with a message.
@@ -52,12 +134,13 @@ pub struct Status {
     pub code: Code,
     /// The message as received.
     pub message: String,
+    pub(crate) source: Cause,
 }
 
 impl Status {
     /// Creates a status with this code and message.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), source: Cause::default() }
     }
 
     /// Whether the message is one that etcd's client has a typed error for.
@@ -77,6 +160,12 @@ impl fmt::Display for Status {
 }
 
 impl Error {
+    /// The error of a timeout, for a program that sets its own. [`Client::troubles`](crate::Client::troubles) has the
+    /// endpoints that failed.
+    pub fn timed_out(troubles: Vec<Trouble>) -> Self {
+        Error::Deadline { troubles }
+    }
+
     /// The cause, for matching without text.
     pub fn kind(&self) -> ErrorKind {
         match self {
@@ -112,10 +201,12 @@ impl Error {
         matches!(self, Error::Status(status) if status.message == message)
     }
 
-    /// An alias of [`Error::has_message`].
-    #[deprecated(note = "use `has_message`")]
-    pub fn says(&self, message: &str) -> bool {
-        self.has_message(message)
+    pub(crate) fn bad_endpoint(endpoint: &str, reason: impl fmt::Display) -> Self {
+        Error::Config(ConfigError::Endpoint { endpoint: endpoint.to_owned(), reason: reason.to_string() })
+    }
+
+    pub(crate) fn bad_argument(message: impl Into<String>) -> Self {
+        Error::Config(ConfigError::Argument(message.into()))
     }
 
     pub(crate) fn session_lost() -> Self {
@@ -140,7 +231,8 @@ impl Error {
             let message = format!("grpc: received message larger than max ({size} vs. {max})");
             return Error::Status(Status::new(Code::ResourceExhausted, message));
         }
-        Error::Status(Status { code: corrected_code(status), message: status.message().to_owned() })
+        let (code, message) = (corrected_code(status), status.message().to_owned());
+        Error::Status(Status { code, message, source: Cause::of_status(status) })
     }
 }
 
@@ -189,20 +281,6 @@ pub(crate) fn connection_error(status: &tonic::Status) -> Option<String> {
     let is_shutdown = http2_error(status)
         .is_some_and(|error| error.is_remote() && error.is_go_away() && error.reason() == Some(h2::Reason::NO_ERROR));
     Some(if is_shutdown { "it is shutting down".to_owned() } else { innermost(source) })
-}
-
-/// The message of the innermost error, which is the root cause.
-pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
-    let mut inner = error;
-    while let Some(next) = inner.source() {
-        inner = next;
-    }
-    let message = inner.to_string();
-    match message.as_str() {
-        // This is tokio's message for the connect timeout.
-        "deadline has elapsed" => "no connection within the dial timeout".to_owned(),
-        _ => message,
-    }
 }
 
 /// Extracts size and limit from tonic's error for an oversized response, which differs from Go's.

@@ -1,10 +1,7 @@
 //! The service Inspect, which only Quorate has. etcd returns `Unimplemented`.
 
 use proto::methods::path;
-use proto::quoratepb::{
-    ActivityRequest, ActivityResponse, ReportBackupRequest, ReportBackupResponse, SurveyRequest, SurveyResponse,
-    UsageRequest, UsageResponse,
-};
+use proto::quoratepb::{ActivityRequest, ActivityResponse, SurveyRequest, SurveyResponse, UsageRequest, UsageResponse};
 
 use crate::Client;
 use crate::call::Retry;
@@ -24,10 +21,5 @@ impl Client {
     /// The busiest prefixes and clients of the cluster, and its slow requests.
     pub async fn activity(&self, request: ActivityRequest) -> Result<ActivityResponse> {
         self.unary(path::ACTIVITY, Retry::Safe, request).await
-    }
-
-    /// Tells a member how recent a continuous backup is, for `etcdctl doctor --production`.
-    pub async fn report_backup(&self, request: ReportBackupRequest) -> Result<ReportBackupResponse> {
-        self.unary(path::REPORT_BACKUP, Retry::Safe, request).await
     }
 }

@@ -1,7 +1,11 @@
 //! Keeping a lease alive.
 
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::Stream;
+use futures_util::future::BoxFuture;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use proto::methods::path;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -12,6 +16,7 @@ use crate::backoff::back_off;
 use crate::call::{Pending, refused_by_learner};
 use crate::error::{Error, Result, Status};
 use crate::error_kind::LEASE_NOT_FOUND;
+use crate::reader::{Reader, Source, Step};
 use crate::streams::Bidi;
 use crate::transport::HTTP_ERROR;
 use crate::watch::is_transient;
@@ -30,9 +35,7 @@ impl Client {
         let mut refreshes = self.refreshes();
         loop {
             match self.renew(id).await {
-                Ok(response) if response.ttl <= 0 => {
-                    return Err(Error::Status(Status::new(Code::NotFound, LEASE_NOT_FOUND)));
-                }
+                Ok(response) if response.ttl <= 0 => return Err(lease_not_found()),
                 Err(error) if is_transient(&error) && failures < crate::call::ATTEMPTS_MAX => {
                     failures += 1;
                     back_off(failures - 1).await;
@@ -43,18 +46,9 @@ impl Client {
         }
     }
 
-    /// Keeps a lease alive for as long as [`KeepAlive::next`] is called.
+    /// Keeps a lease alive for as long as the result is read. A [session](Client::session) does that in the background.
     pub fn lease_keep_alive(&self, id: i64) -> KeepAlive {
-        KeepAlive {
-            client: self.clone(),
-            id,
-            stream: None,
-            send_at: Instant::now(),
-            sent_at: Instant::now(),
-            expires_at: None,
-            failures: 0,
-            is_renewed: false,
-        }
+        KeepAlive { reader: Reader::new(Renewer::new(self, id, None)) }
     }
 
     async fn renew(&self, id: i64) -> Result<LeaseKeepAliveResponse> {
@@ -67,8 +61,36 @@ impl Client {
 type Renewals = Bidi<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
 /// Renews one lease at intervals of a third of its TTL.
+///
+/// As a [stream](crate#streams), it yields the response to each renewal. It always ends with an error, which is
+/// [`LeaseNotFound`](crate::ErrorKind::LeaseNotFound) if the lease has expired or was revoked, and
+/// [`Timeout`](crate::ErrorKind::Timeout) if it could not be renewed within its TTL. A poll that is abandoned still
+/// leads to one renewal, unless the stream is dropped.
 #[derive(Debug)]
 pub struct KeepAlive {
+    reader: Reader<Renewer>,
+}
+
+impl KeepAlive {
+    /// Waits until the next renewal is due, and renews. Returns `None` if the lease has expired, was revoked, or could
+    /// not be renewed within its TTL.
+    ///
+    /// Fails on errors that cannot be retried, and with the last HTTP error if no renewal has ever succeeded.
+    pub async fn recv(&mut self) -> Result<Option<LeaseKeepAliveResponse>> {
+        self.reader.recv().await
+    }
+}
+
+impl Stream for KeepAlive {
+    type Item = Result<LeaseKeepAliveResponse>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.reader.poll_next(context)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Renewer {
     client: Client,
     id: i64,
     stream: Option<Renewals>,
@@ -82,14 +104,39 @@ pub struct KeepAlive {
     failures: usize,
     /// Whether any renewal has succeeded.
     is_renewed: bool,
+    /// Whether a member has reported that the lease does not exist.
+    is_unknown: bool,
 }
 
-impl KeepAlive {
-    /// Waits until the next renewal is due, and renews. Returns `None` if the lease has expired, was revoked, or could
-    /// not be renewed within its TTL.
-    ///
-    /// Fails on errors that cannot be retried, and with the last HTTP error if no renewal has ever succeeded.
-    pub async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>> {
+impl Source for Renewer {
+    type Item = LeaseKeepAliveResponse;
+
+    fn step(&mut self) -> BoxFuture<'_, Step<LeaseKeepAliveResponse>> {
+        Box::pin(self.renew_when_due())
+    }
+
+    fn end_error(&self) -> Option<Error> {
+        Some(if self.is_unknown { lease_not_found() } else { Error::timed_out(self.client.troubles()) })
+    }
+}
+
+impl Renewer {
+    /// The first renewal may take the `ttl` of the lease, if that is known.
+    pub(crate) fn new(client: &Client, id: i64, ttl: Option<Duration>) -> Renewer {
+        Renewer {
+            client: client.clone(),
+            id,
+            stream: None,
+            send_at: Instant::now(),
+            sent_at: Instant::now(),
+            expires_at: ttl.map(|ttl| Instant::now() + ttl),
+            failures: 0,
+            is_renewed: false,
+            is_unknown: false,
+        }
+    }
+
+    async fn renew_when_due(&mut self) -> Step<LeaseKeepAliveResponse> {
         sleep_until(self.send_at).await;
         let first_timeout = self.client.config().connect_timeout + FIRST_RESPONSE_GRACE;
         let expires_at = *self.expires_at.get_or_insert_with(|| Instant::now() + first_timeout);
@@ -116,7 +163,10 @@ impl KeepAlive {
                 Ok(result) => result,
             };
             match result {
-                Ok(response) if response.ttl <= 0 => return Ok(None),
+                Ok(response) if response.ttl <= 0 => {
+                    self.is_unknown = true;
+                    return Ok(None);
+                }
                 Ok(response) => {
                     (self.failures, self.is_renewed, self.sent_at) = (0, true, now);
                     let left = Duration::from_secs(response.ttl.unsigned_abs());
@@ -134,11 +184,6 @@ impl KeepAlive {
                 Err(error) => return Err(error),
             }
         }
-    }
-
-    /// Allows the first renewal this much time, for a lease whose TTL is known.
-    pub(crate) fn expiring_in(self, ttl: Duration) -> KeepAlive {
-        KeepAlive { expires_at: Some(Instant::now() + ttl), ..self }
     }
 
     pub(crate) fn sent_at(&self) -> Instant {
@@ -177,6 +222,10 @@ async fn renew<'a>(
         none => none.insert(client.bidi(path::LEASE_KEEP_ALIVE, request, pending).await?),
     };
     stream.receive().await?.ok_or_else(ended_early)
+}
+
+fn lease_not_found() -> Error {
+    Error::Status(Status::new(Code::NotFound, LEASE_NOT_FOUND))
 }
 
 /// The error for a stream that the server closed without a response.

@@ -1,46 +1,156 @@
-//! A client for etcd's gRPC API, version 3.7.
+//! An asynchronous client for Quorate and etcd, on tokio. It fails over between members, resumes watches, and never
+//! applies a write twice.
 //!
-//! [`Client`] presents several endpoints as one server. It connects lazily, balances calls over the endpoints that
-//! respond, and skips the others. Each RPC has one method, which takes and returns the protobuf messages unchanged.
-//! They are in [`etcdserverpb`]. Nothing is cached.
-//!
-//! Most programs need only [`Client::kv`] for keys, transactions and watches, [`Client::session`] for locks and
-//! elections, and [`Error::kind`]. `docs/guides/rust.md` introduces them.
-//!
-//! Module `call` implements retries. A read-only or idempotent call is retried while the response is `Unavailable`.
-//! A call that changes keys or members is retried only if no server can have processed it: it was never sent, or the
-//! server reported it as unprocessed. A write is therefore never applied twice.
-//!
-//! A client with a name and a password logs in at its first call. It logs in again and repeats the call, a limited
-//! number of times, if the token has expired, if it predates a change of permissions, or if authentication was enabled
-//! since. This includes streams. A client without credentials, whose certificate names its user, repeats a call that
-//! a change of permissions has overtaken.
-//!
-//! [`Watcher`] survives broken connections without losing or repeating an event, and [`KeepAlive`] keeps a lease from
-//! expiring.
-//!
-//! This crate must never print, log, read the environment or exit the process.
-//! It needs a tokio runtime and starts no thread of its own.
+//! # Connect
 //!
 //! ```no_run
-//! # async fn example() -> Result<(), quorate_client::Error> {
-//! use quorate_client::{Client, Config};
+//! # async fn example() -> quorate_client::Result<()> {
+//! use quorate_client::{Client, Config, Credentials, Tls};
+//! use std::time::Duration;
 //!
-//! let kv = Client::new(Config::to(["127.0.0.1:2379"]))?.kv();
-//! kv.put("greeting", "hello").await?;
-//! assert!(kv.get("greeting").await?.is_some_and(|found| found.value == "hello"));
+//! let client = Client::new(Config::to(["127.0.0.1:2379"]))?;
+//!
+//! // A cluster with TLS and users.
+//! let config = Config::to(["https://m1:2379", "https://m2:2379", "https://m3:2379"])
+//!     .with_tls(Tls::default().with_authorities("ca.crt"))
+//!     .with_credentials(Credentials::user("app", "secret"))
+//!     .with_timeout(Duration::from_secs(5));
+//! let client = Client::new(config)?;
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! A [`Client`] connects and logs in at its first call. Clones share the connections. Set a timeout: by default, a call
+//! waits for as long as a member takes.
+//!
+//! # Read and write keys
+//!
+//! [`Kv`] takes keys and values as strings or bytes. Each write gets the next *revision* of the cluster.
+//!
+//! ```no_run
+//! # async fn example(client: quorate_client::Client) -> quorate_client::Result<()> {
+//! let kv = client.kv();
+//! kv.put("greeting", "hello").await?;
+//! if let Some(found) = kv.get("greeting").await? {
+//!     println!("{:?} since revision {}", found.value, found.mod_revision);
+//! }
+//! kv.delete("greeting").await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Change keys atomically
+//!
+//! A [`Txn`] checks its conditions and runs one of two branches, in one step.
+//!
+//! ```no_run
+//! # async fn example(kv: quorate_client::Kv) -> quorate_client::Result<()> {
+//! use quorate_client::{Compare, Op};
+//!
+//! let claim = kv.txn().when(Compare::missing("owner")).then(Op::put("owner", "me")).otherwise(Op::get("owner"));
+//! match claim.commit().await?.get("owner") {
+//!     Some(owner) => println!("taken by {:?}", owner.value),
+//!     None => println!("claimed"),
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # List, then watch
+//!
+//! To keep a local copy of a prefix, read a [`Listing`] and follow it with [`Listing::watch`]. No change is lost
+//! between the two. If either fails with [`ErrorKind::Compacted`], list again.
+//!
+//! ```no_run
+//! # async fn example(kv: quorate_client::Kv) -> quorate_client::Result<()> {
+//! use futures_util::TryStreamExt;
+//! use quorate_client::EventType;
+//! use std::collections::BTreeMap;
+//!
+//! let listing = kv.list("config/").await?;
+//! let mut changes = listing.watch();
+//! let mut copy: BTreeMap<_, _> = listing.map_ok(|found| (found.key, found.value)).try_collect().await?;
+//!
+//! while let Some(events) = changes.try_next().await? {
+//!     for event in events {
+//!         match (event.r#type(), event.kv.unwrap_or_default()) {
+//!             (EventType::Put, changed) => copy.insert(changed.key, changed.value),
+//!             (EventType::Delete, changed) => copy.remove(&changed.key),
+//!         };
+//!     }
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Take a lock
+//!
+//! A [`Session`] is a lease that is renewed in the background. Its locks and [elections](Session::campaign) end with
+//! it, so **a lock can be lost at any time**. Make each write depend on [`MutexGuard::is_owner`], or send
+//! [`MutexGuard::revision`] to the system that stores the data. [`MutexGuard::lost`] tells you when to stop working.
+//!
+//! ```no_run
+//! # async fn example(client: quorate_client::Client) -> quorate_client::Result<()> {
+//! use quorate_client::Op;
+//! use std::time::Duration;
+//!
+//! let session = client.session(Duration::from_secs(10)).await?;
+//! let guard = session.lock("printer").await?;
+//! let outcome = client.kv().txn().when(guard.is_owner()).then(Op::put("jobs/next", "7")).commit().await?;
+//! if !outcome.succeeded() {
+//!     println!("the lock was lost, and nothing was written");
+//! }
+//! guard.unlock().await?;
+//! session.close().await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Handle errors
+//!
+//! The client repeats whatever is safe to repeat. [`Error::kind`] names the cause of an error that remains. After a
+//! timeout or a lost connection, **a write may still take effect**:
+//!
+//! ```no_run
+//! # async fn example(kv: quorate_client::Kv, lease: i64) {
+//! use quorate_client::ErrorKind;
+//!
+//! match kv.put_with_lease("workers/1", "idle", lease).await {
+//!     Ok(revision) => println!("written at {revision}"),
+//!     Err(error) if error.kind() == ErrorKind::LeaseNotFound => println!("the lease has ended"),
+//!     Err(error) if error.is_outcome_unknown() => println!("may be written, now or later: {error}"),
+//!     Err(error) => println!("not written: {error}"),
+//! }
+//! # }
+//! ```
+//!
+//! # Streams
+//!
+//! [`Listing`], [`Events`], [`Watcher`], [`WatchStream`], [`Observer`], [`KeepAlive`] and [`Snapshot`] are each a
+//! [`Stream`] of results, for use with the crate `futures-util` or `tokio-stream`. They share these rules:
+//!
+//! - An error is the last item. `None` follows it.
+//! - Only a listing or a snapshot that is complete ends without an error.
+//! - Dropping a pending `next()`, as `select!` does, loses nothing. The stream keeps that item for the next call.
+//!
+//! Each also has a method `recv`, which needs no other crate. With it, a listing or an observer can continue after an
+//! error.
+//!
+//! # Everything else
+//!
+//! [`Client`] has one method for each call of etcd's API, such as those for members, users and leases. They take and
+//! return the messages in [`etcdserverpb`].
+//!
+//! The crate never prints, logs, reads the environment or exits the process, and starts no thread of its own.
 
 mod address;
 mod attempt;
 mod auth;
 mod backoff;
 mod call;
+mod cause;
 mod cluster;
 mod config;
-mod connector;
 mod dial;
 mod election;
 mod encoded;
@@ -49,6 +159,8 @@ mod error;
 mod error_kind;
 mod events;
 mod inspect;
+#[doc(hidden)]
+pub mod internal;
 mod keep_alive;
 mod kv;
 mod lease;
@@ -56,14 +168,13 @@ mod listing;
 mod liveness;
 mod login;
 mod maintenance;
-mod metrics;
 mod mutex;
 mod peer_urls;
 mod plain;
 mod pool;
 mod queue;
 pub mod range;
-pub mod relay;
+mod reader;
 mod resolver;
 mod session;
 mod snapshot;
@@ -72,30 +183,31 @@ mod token;
 mod transport;
 mod txn;
 mod watch;
+mod watch_stream;
 
 pub use bytes::Bytes;
 pub use call::Client;
-pub use config::{Config, Credentials, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Tls};
-pub use connector::{ConnectError, Connector};
+pub use config::{Config, Credentials, KEEP_ALIVE_NEVER, KEEP_ALIVE_TIME_MIN, Pair, Tls};
 pub use election::{Election, Leadership, Observer};
-pub use error::{Code, Error, Result, Status, Trouble};
+pub use error::{Code, ConfigError, Error, Result, Status, TlsError, Trouble};
 pub use error_kind::{COMPACTED, ErrorKind, FUTURE_REVISION};
 pub use events::Events;
+pub use futures_util::Stream;
 pub use keep_alive::KeepAlive;
 pub use listing::Listing;
-pub use metrics::Page;
 pub use mutex::MutexGuard;
 pub use plain::Kv;
+pub use prost;
 pub use proto::etcdserverpb::compare::CompareResult;
 pub use proto::mvccpb::event::EventType;
 pub use proto::mvccpb::{Event, KeyValue};
-pub use proto::{authpb, etcdserverpb, mvccpb, quoratepb};
+pub use proto::{authpb, etcdserverpb, membershippb, mvccpb, quoratepb};
 pub use queue::{Turn, Waiter};
 pub use session::Session;
 pub use snapshot::Snapshot;
-pub use tls::{Pair, Stream};
 pub use txn::{Compare, Op, Txn, TxnOutcome};
-pub use watch::{WatchStream, Watcher};
+pub use watch::Watcher;
+pub use watch_stream::WatchStream;
 
 /// The API version of this client. Every call carries it, for the server's count of requests by version.
 pub const API_VERSION: &str = "3.7";

@@ -1,16 +1,21 @@
 //! Reads a range of any size at one revision, in pages.
 
 use std::collections::VecDeque;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use futures_util::Stream;
+use futures_util::future::BoxFuture;
 use prost::Message;
-use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::KeyValue;
 
 use crate::Client;
 use crate::error::{Code, Error, Result};
-use crate::events::Events;
+use crate::events::{Changes, Events};
+use crate::reader::{Reader, Source, Step};
 
 /// The number of keys in a page grows from the first to the largest, as long as a page has about this many bytes. etcd
 /// counts the rest of the range for each page, so small pages take quadratic time.
@@ -24,69 +29,102 @@ impl Client {
     /// Fails if the request has a limit, or another order than ascending keys.
     pub async fn list(&self, request: RangeRequest) -> Result<Listing> {
         if request.limit > 0 || request.sort_target() != SortTarget::Key || request.sort_order() == SortOrder::Descend {
-            return Err(Error::Config("a listing has no limit and is in key order; use `range` instead".to_owned()));
+            return Err(Error::bad_argument("a listing has no limit and is in key order; use `range` instead"));
         }
-        let mut listing = Listing {
+        let range = (request.key.clone(), request.range_end.clone());
+        let request = RangeRequest { limit: KEYS_FIRST, ..request };
+        let mut pages = Pages { client: self.clone(), request, has_more: true, has_keys: false };
+        let first = pages.read().await?;
+        Ok(Listing {
             client: self.clone(),
-            first: request.key.clone(),
-            request: RangeRequest { limit: KEYS_FIRST, ..request },
-            has_more: true,
-            page: VecDeque::new(),
-            count: 0,
-        };
-        listing.read_page().await?;
-        Ok(listing)
+            range,
+            revision: pages.request.revision,
+            key_count: first.count.unsigned_abs(),
+            page: first.kvs.into(),
+            reader: Reader::new(pages),
+        })
     }
 }
 
 /// The keys of a range at one revision, in order. It holds one page at a time.
+///
+/// As a [stream](crate#streams), it ends after the last key or after an error. The error is
+/// [`Compacted`](crate::ErrorKind::Compacted) if the revision has been compacted meanwhile.
 #[derive(Debug)]
 pub struct Listing {
     client: Client,
-    /// The start of the range.
-    first: Bytes,
-    /// The request for the next page.
-    request: RangeRequest,
-    has_more: bool,
+    range: (Bytes, Bytes),
+    revision: i64,
+    key_count: u64,
     page: VecDeque<KeyValue>,
-    count: u64,
+    reader: Reader<Pages>,
 }
 
 impl Listing {
     /// The revision that is read.
     pub fn revision(&self) -> i64 {
-        self.request.revision
+        self.revision
     }
 
     /// The number of keys in the whole range.
-    pub fn count(&self) -> u64 {
-        self.count
+    pub fn key_count(&self) -> u64 {
+        self.key_count
     }
 
-    /// The next key. Cancel safe. After an error, the next call reads the same page again.
-    ///
-    /// Fails with [`Compacted`](crate::ErrorKind::Compacted) if the revision has been compacted meanwhile.
-    pub async fn next(&mut self) -> Result<Option<KeyValue>> {
+    /// The next key, or `None` after the last. Cancel safe. After an error, the next call reads the same page again.
+    pub async fn recv(&mut self) -> Result<Option<KeyValue>> {
         self.peek().await?;
         Ok(self.page.pop_front())
     }
 
-    /// Like [`Listing::next`], but does not advance.
+    /// Like [`Listing::recv`], but does not advance.
     pub async fn peek(&mut self) -> Result<Option<&KeyValue>> {
-        if self.page.is_empty() && self.has_more {
-            self.read_page().await?;
+        if self.page.is_empty() {
+            self.page = self.reader.recv().await?.unwrap_or_default().into();
         }
         Ok(self.page.front())
     }
 
-    /// Watches the range for all changes after the listed revision.
+    /// Watches the range for all changes after the listed revision. It can be called before the keys are read.
     ///
     /// The member also sends the events of the listed revision. They are dropped, but must fit `response_bytes_max`.
     pub fn watch(&self) -> Events {
-        Events::after(&self.client, (self.first.clone(), self.request.range_end.clone()), self.revision())
+        Events::new(Changes::after(&self.client, self.range.clone(), self.revision))
     }
+}
 
-    async fn read_page(&mut self) -> Result<()> {
+impl Stream for Listing {
+    type Item = Result<KeyValue>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.page.is_empty() {
+            self.page = ready!(self.reader.poll_next(context)?).unwrap_or_default().into();
+        }
+        Poll::Ready(self.page.pop_front().map(Ok))
+    }
+}
+
+#[derive(Debug)]
+struct Pages {
+    client: Client,
+    /// The request for the next page.
+    request: RangeRequest,
+    has_more: bool,
+    /// Whether an earlier page has counted any key.
+    has_keys: bool,
+}
+
+impl Source for Pages {
+    type Item = Vec<KeyValue>;
+
+    fn step(&mut self) -> BoxFuture<'_, Step<Vec<KeyValue>>> {
+        Box::pin(async { Ok(if self.has_more { Some(self.read().await?.kvs) } else { None }) })
+    }
+}
+
+impl Pages {
+    /// Only the last page can be empty.
+    async fn read(&mut self) -> Result<RangeResponse> {
         let request = &mut self.request;
         let mut serializable = request.serializable;
         let response = loop {
@@ -98,7 +136,7 @@ impl Listing {
                     }
                     Some(Code::ResourceExhausted) if request.limit > 1 => request.limit /= 2,
                     // This page may go to a member that lags behind the one that served the first.
-                    _ if serializable && self.count > 0 && error.kind() == crate::ErrorKind::FutureRevision => {
+                    _ if serializable && self.has_keys && error.kind() == crate::ErrorKind::FutureRevision => {
                         serializable = false;
                     }
                     _ => return Err(error),
@@ -115,8 +153,7 @@ impl Listing {
             request.key = [&last.key[..], &[0]].concat().into();
         }
         self.has_more = response.more && !response.kvs.is_empty();
-        self.count = self.count.max(response.count.unsigned_abs());
-        self.page = response.kvs.into();
-        Ok(())
+        self.has_keys |= response.count != 0;
+        Ok(response)
     }
 }

@@ -10,9 +10,9 @@ use crate::error::{Error, Result};
 /// Rejects invalid peer URLs.
 pub(crate) fn check(urls: &[String]) -> Result<()> {
     if urls.is_empty() {
-        return Err(Error::Config("no valid URLs given".to_owned()));
+        return Err(Error::bad_argument("no valid URLs given"));
     }
-    urls.iter().try_for_each(|url| check_one(url.trim()).map_err(Error::Config))
+    urls.iter().try_for_each(|url| check_one(url.trim()).map_err(Error::bad_argument))
 }
 
 fn check_one(url: &str) -> std::result::Result<(), String> {

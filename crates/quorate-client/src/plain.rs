@@ -4,7 +4,7 @@ use proto::mvccpb::KeyValue;
 
 use crate::Client;
 use crate::error::Result;
-use crate::events::Events;
+use crate::events::{Changes, Events};
 use crate::listing::Listing;
 use crate::range::range_of;
 use crate::txn::{Txn, delete_request, put_request, range_request};
@@ -64,15 +64,15 @@ impl Kv {
         Txn::new(&self.client)
     }
 
-    /// Watches a key from a revision on. With 0, the watch starts during the first call of [`Events::next`].
+    /// Watches a key from a revision on. With 0, the watch starts when it is first read.
     ///
     /// Before 3.5.16, etcd omits a delete at `start_revision` if exactly that revision was compacted.
     pub fn watch(&self, key: impl AsRef<[u8]>, start_revision: i64) -> Events {
-        Events::new(&self.client, range_of(key.as_ref(), false), start_revision)
+        Events::new(Changes::new(&self.client, range_of(key.as_ref(), false), start_revision))
     }
 
     /// Like [`Kv::watch`], for all keys with a prefix. [`Listing::watch`] continues a listing without a gap.
     pub fn watch_prefix(&self, prefix: impl AsRef<[u8]>, start_revision: i64) -> Events {
-        Events::new(&self.client, range_of(prefix.as_ref(), true), start_revision)
+        Events::new(Changes::new(&self.client, range_of(prefix.as_ref(), true), start_revision))
     }
 }

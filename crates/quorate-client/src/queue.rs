@@ -22,7 +22,9 @@ use crate::backoff::back_off;
 use crate::call::ATTEMPTS_MAX;
 use crate::error::{Error, Result};
 use crate::error_kind::ErrorKind;
+use crate::events::Changes;
 use crate::plain::Kv;
+use crate::range::range_of;
 use crate::session::{Expiry, Session};
 use crate::txn::{Compare, Op, range_request};
 
@@ -42,13 +44,7 @@ impl Session {
         }
     }
 
-    /// Like [`Session::enqueue`], but this call and [`Waiter::turn`] return the first error of a request unchanged, as
-    /// in Go. The loss of the session does not interrupt this call.
-    pub async fn enqueue_once(&self, name: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<Waiter> {
-        self.join(name.as_ref(), value.as_ref(), false).await
-    }
-
-    async fn join(&self, name: &[u8], value: &[u8], retries: bool) -> Result<Waiter> {
+    pub(crate) async fn join(&self, name: &[u8], value: &[u8], retries: bool) -> Result<Waiter> {
         let prefix = prefix_of(name);
         // Each further round skips an existing key.
         loop {
@@ -243,13 +239,14 @@ impl Waiter {
     async fn wait_for_deletion(&self, found: RangeResponse, retries: bool) -> Result<bool> {
         let Some(kv) = found.kvs.first() else { return Ok(false) };
         // Not the next revision: a compaction at the start revision can hide a delete in older versions of etcd.
-        let mut events = self.session.client().kv().watch(&kv.key, found.header.unwrap_or_default().revision);
+        let revision = found.header.unwrap_or_default().revision;
+        let mut changes = Changes::new(self.session.client(), range_of(&kv.key, false), revision);
         loop {
-            match events.next().await {
-                Ok(events) if events.iter().all(|event| event.r#type() == EventType::Put) => continue,
+            match changes.receive().await {
+                Ok(response) if response.events.iter().all(|event| event.r#type() == EventType::Put) => continue,
                 Ok(_) => {}
                 // The next read reports a lasting refusal.
-                Err(error) if retries || events.is_cancelled() => pause_after(&error).await,
+                Err(error) if retries || changes.is_cancelled() => pause_after(&error).await,
                 Err(error) => return Err(error),
             }
             return Ok(true);

@@ -20,25 +20,13 @@ pub fn prefix_end(prefix: &[u8]) -> Bytes {
     }
 }
 
-/// Turns a key into the range of all keys with that prefix (`prefix`), or of all keys from it on (`from_key`). An empty
-/// key then means the smallest key.
-pub fn widen(key: &mut Bytes, range_end: &mut Bytes, prefix: bool, from_key: bool) {
-    if prefix {
-        *range_end = prefix_end(key);
-    }
-    if from_key {
-        *range_end = FROM_KEY;
-    }
-    if (prefix || from_key) && key.is_empty() {
-        *key = FROM_KEY;
-    }
-}
-
 /// The start and the end of the range of one key, or of all keys with that prefix.
 pub fn range_of(key: &[u8], is_prefix: bool) -> (Bytes, Bytes) {
-    let (mut key, mut range_end) = (Bytes::copy_from_slice(key), Bytes::new());
-    widen(&mut key, &mut range_end, is_prefix, false);
-    (key, range_end)
+    match is_prefix {
+        false => (Bytes::copy_from_slice(key), Bytes::new()),
+        true if key.is_empty() => (FROM_KEY, FROM_KEY),
+        true => (Bytes::copy_from_slice(key), prefix_end(key)),
+    }
 }
 
 #[cfg(test)]

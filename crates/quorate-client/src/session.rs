@@ -15,7 +15,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::Client;
 use crate::error::{Error, Result};
 use crate::error_kind::ErrorKind;
-use crate::keep_alive::KeepAlive;
+use crate::keep_alive::Renewer;
+use crate::reader::Source;
 
 impl Client {
     /// Grants a lease and keeps it alive. `ttl` is rounded up to seconds, and to the cluster's minimum.
@@ -24,10 +25,10 @@ impl Client {
         let mut sent_at = Instant::now();
         let granted = self.lease_grant(LeaseGrantRequest { ttl: seconds, id: 0 }).await?;
         let (lease, ttl) = (granted.id, Duration::from_secs(granted.ttl.unsigned_abs()));
-        let mut renewals = self.lease_keep_alive(lease).expiring_in(ttl);
+        let mut renewals = Renewer::new(self, lease, Some(ttl));
         // The grant may have waited for a connection for longer than the TTL.
         if sent_at.elapsed() > ttl / 3 {
-            renewals.next().await?.ok_or_else(Error::session_lost)?;
+            renewals.step().await?.ok_or_else(Error::session_lost)?;
             sent_at = renewals.sent_at();
         }
         let expiry = Expiry(watch::Sender::new(Some(sent_at + ttl)));
@@ -45,8 +46,8 @@ impl Client {
     }
 }
 
-async fn renew(mut renewals: KeepAlive, expiry: &Expiry) -> Result<()> {
-    while let Some(response) = renewals.next().await? {
+async fn renew(mut renewals: Renewer, expiry: &Expiry) -> Result<()> {
+    while let Some(response) = renewals.step().await? {
         expiry.extend(renewals.sent_at() + Duration::from_secs(response.ttl.unsigned_abs()));
     }
     Ok(())
@@ -83,7 +84,7 @@ impl Session {
         &self.0.client
     }
 
-    /// The id of the lease.
+    /// The id of the lease. Do not give it to another client for the same lock, because both could then hold it.
     pub fn lease(&self) -> i64 {
         self.0.lease
     }

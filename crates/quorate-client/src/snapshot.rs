@@ -1,5 +1,10 @@
 //! Downloading a member's data as an etcd database file.
 
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures_util::Stream;
+use futures_util::future::BoxFuture;
 use proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use proto::methods::path;
 use tonic::Streaming;
@@ -9,28 +14,52 @@ use crate::backoff::back_off;
 use crate::call::{ATTEMPTS_MAX, is_temporary};
 use crate::endpoints::ConnectionHandle;
 use crate::error::Result;
+use crate::reader::{Reader, Source, Step};
 
 /// A snapshot download.
+///
+/// As a [stream](crate#streams), it ends after the last chunk or after an error. The chunks form the database file,
+/// followed by its SHA-256 (32 bytes). `remaining_bytes` excludes the checksum. `version` is empty for servers before
+/// 3.6. An interrupted download cannot be resumed, because a new snapshot may differ.
 ///
 /// The server sends only as much as flow control allows, so a slow reader does not have to buffer the rest.
 #[derive(Debug)]
 pub struct Snapshot {
+    reader: Reader<Chunks>,
+}
+
+impl Snapshot {
+    /// The next chunk, or `None` after the last one. Cancel safe.
+    pub async fn recv(&mut self) -> Result<Option<SnapshotResponse>> {
+        self.reader.recv().await
+    }
+}
+
+impl Stream for Snapshot {
+    type Item = Result<SnapshotResponse>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.reader.poll_next(context)
+    }
+}
+
+#[derive(Debug)]
+struct Chunks {
     first: Option<SnapshotResponse>,
     rest: Streaming<SnapshotResponse>,
     from: ConnectionHandle,
 }
 
-impl Snapshot {
-    /// The next chunk, or `None` after the last one.
-    ///
-    /// The chunks form the database file, followed by its SHA-256 (32 bytes). `remaining_bytes` excludes the checksum.
-    /// `version` is empty for servers before 3.6. An interrupted download cannot be resumed, because a new snapshot may
-    /// differ.
-    pub async fn next(&mut self) -> Result<Option<SnapshotResponse>> {
-        if let Some(first) = self.first.take() {
-            return Ok(Some(first));
-        }
-        self.rest.message().await.map_err(|status| self.from.failed(&status))
+impl Source for Chunks {
+    type Item = SnapshotResponse;
+
+    fn step(&mut self) -> BoxFuture<'_, Step<SnapshotResponse>> {
+        Box::pin(async {
+            if let Some(first) = self.first.take() {
+                return Ok(Some(first));
+            }
+            self.rest.message().await.map_err(|status| self.from.failed(&status))
+        })
     }
 }
 
@@ -52,7 +81,7 @@ impl Client {
                 Ok((mut rest, token)) => {
                     let from = pending.expect("an open stream has a server").to_handle();
                     match rest.message().await {
-                        Ok(first) => return Ok(Snapshot { first, rest, from }),
+                        Ok(first) => return Ok(Snapshot { reader: Reader::new(Chunks { first, rest, from }) }),
                         Err(status) => token.failed(from.failed(&status)),
                     }
                 }

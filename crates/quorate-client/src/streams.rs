@@ -26,7 +26,7 @@ pub(crate) struct Bidi<M, R> {
     connection: ConnectionHandle,
     /// The token that the stream was opened with. It cannot be replaced.
     pub(crate) token: Token,
-    requests: mpsc::Sender<M>,
+    pub(crate) requests: mpsc::Sender<M>,
     responses: Streaming<R>,
 }
 

@@ -8,7 +8,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::backoff::back_off;
 use crate::config::Credentials;
-use crate::error::{Error, Result};
+use crate::error::{ConfigError, Error, Result};
 
 /// How often one call is repeated with a new token. Once is not enough: every change of a user or role outdates all
 /// JWTs.
@@ -40,7 +40,7 @@ struct Issued {
 impl Token {
     /// `text` is `None` if authentication is disabled.
     pub(crate) fn new(text: Option<&str>) -> Result<Token> {
-        let invalid = |_| Error::Config("the auth token is not printable ASCII".to_owned());
+        let invalid = |_| Error::Config(ConfigError::Token);
         let value = text.map(str::parse).transpose().map_err(invalid)?;
         Ok(Token(Some(Arc::new(Issued { value, is_stale: AtomicBool::new(false) }))))
     }

@@ -1,10 +1,8 @@
-//! Watching keys.
-//!
-//! [`WatchStream`] is the raw gRPC stream, with any number of watchers. [`Watcher`] is a single watch that reconnects.
-//! It tracks the next revision to deliver and resumes from there, so no event is lost or duplicated.
+//! A single watch that reconnects. It tracks the next revision to deliver and resumes from there, so no event is lost
+//! or duplicated.
 //!
 //! ```text
-//!              next()             created               events, progress
+//!              recv()             created               events, progress
 //!   (no stream) ────▶ opening ────────────▶ watching ◀──────────────┐
 //!        ▲                                     │ └──────────────────┘
 //!        │        Unavailable, Internal        │ canceled, other error
@@ -13,129 +11,44 @@
 //!                                            ended
 //! ```
 
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use proto::etcdserverpb::watch_request::RequestUnion;
-use proto::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
-use proto::methods::path;
+use futures_util::Stream;
+use futures_util::future::BoxFuture;
+use locks::Mutex;
+use proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use tokio::time::Instant;
 use tonic::Code;
 
 use crate::Client;
 use crate::backoff::back_off;
-use crate::error::{Error, Result, Status};
-use crate::error_kind::{COMPACTED, FUTURE_REVISION, NO_LEADER};
-use crate::streams::Bidi;
+use crate::error::{Error, Result};
+use crate::error_kind::NO_LEADER;
+use crate::reader::{Reader, Source, Step};
+use crate::watch_stream::{Requests, Responses, cancellation};
 
 /// The backoff is reset after this time without a failure. Longer than any backoff pause.
 const BACKOFF_RESET: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Opens a stream with one watcher, for programs that manage watchers themselves. See [`Client::watch`] for a watch
-    /// that reconnects.
-    ///
-    /// If the first watcher is refused because the auth token is stale, the stream is opened again with a new token. A
-    /// stream keeps its token, so a later watcher that is refused for this reason needs a new stream.
-    pub async fn watch_stream(&self, first: WatchCreateRequest) -> Result<WatchStream> {
-        let first = request(RequestUnion::CreateRequest(first));
-        let mut refreshes = self.refreshes();
-        loop {
-            let opened = self.open_watch_stream(first.clone()).await;
-            let refusal = match &opened {
-                Ok(stream) => stream.unread.as_ref().and_then(Watcher::cancellation),
-                Err(error) => Some(error.clone()),
-            };
-            match refusal {
-                Some(error) if refreshes.should_retry(&error).await => {}
-                _ => return opened,
-            }
-        }
-    }
-
-    async fn open_watch_stream(&self, first: WatchRequest) -> Result<WatchStream> {
-        let mut stream = WatchStream { bidi: self.bidi(path::WATCH, first, &mut None).await?, unread: None };
-        let has_certificate = self.config().tls.as_ref().is_some_and(|tls| tls.pair.is_some());
-        if self.has_password() || has_certificate {
-            stream.unread = stream.next().await?;
-        }
-        Ok(stream)
-    }
-
-    /// Creates a watch that reconnects. Nothing is sent before [`Watcher::next`] is called.
+    /// Creates a watch that reconnects. Nothing is sent before it is first read.
     pub fn watch(&self, create: WatchCreateRequest) -> Watcher {
-        Watcher {
-            client: self.clone().with_resumed_watches(),
-            create,
-            overlap_from: None,
-            stream: None,
-            partial: None,
-            progress_wanted: false,
-            failures: 0,
-            broken_at: None,
-            ends_without_leader: false,
-            ended: false,
-        }
+        let watch = Watch::new(self.clone(), create, None);
+        Watcher { controls: watch.controls.clone(), reader: Reader::new(watch) }
     }
 }
 
-/// A raw watch stream. Dropping it closes the stream.
-#[derive(Debug)]
-pub struct WatchStream {
-    bidi: Bidi<WatchRequest, WatchResponse>,
-    /// The first response, if it was read to check the identity.
-    unread: Option<WatchResponse>,
-}
-
-impl WatchStream {
-    /// Creates another watcher. The server responds with `created`.
-    pub async fn create(&self, create: WatchCreateRequest) {
-        self.bidi.send(request(RequestUnion::CreateRequest(create))).await;
-    }
-
-    /// Cancels a watcher. The server responds with `canceled`.
-    pub async fn cancel(&self, watch_id: i64) {
-        let cancel = WatchCancelRequest { watch_id };
-        self.bidi.send(request(RequestUnion::CancelRequest(cancel))).await;
-    }
-
-    /// Requests a progress notification, which is a response without events.
-    pub async fn request_progress(&self) {
-        let progress = WatchProgressRequest {};
-        self.bidi.send(request(RequestUnion::ProgressRequest(progress))).await;
-    }
-
-    /// The next response, or `None` if the server has closed the stream. Cancel safe.
-    pub async fn next(&mut self) -> Result<Option<WatchResponse>> {
-        if self.unread.is_some() {
-            return Ok(self.unread.take());
-        }
-        let response = self.bidi.receive().await?;
-        if let Some(reason) = response.as_ref().and_then(Watcher::cancellation) {
-            self.bidi.token.failed(reason);
-        }
-        Ok(response)
-    }
-}
-
-/// A single watch that survives reconnects.
+/// A single watch that survives reconnects, without losing or repeating an event.
+///
+/// As a [stream](crate#streams), it yields the same responses as [`Watcher::recv`]. It always ends with an error: a
+/// response with `canceled` is followed by its [reason](Watcher::cancellation).
 #[derive(Debug)]
 pub struct Watcher {
-    client: Client,
-    /// The original request, with `start_revision` advanced to the next revision to deliver.
-    create: WatchCreateRequest,
-    /// See [`Watcher::overlapping_from`].
-    overlap_from: Option<i64>,
-    stream: Option<WatchStream>,
-    /// The fragments of an incomplete response.
-    partial: Option<WatchResponse>,
-    /// Progress was requested while no stream was open.
-    progress_wanted: bool,
-    /// Consecutive streams that broke without delivering more than `created`.
-    failures: usize,
-    /// When the last stream broke.
-    broken_at: Option<Instant>,
-    ends_without_leader: bool,
-    ended: bool,
+    controls: Arc<Mutex<Controls>>,
+    reader: Reader<Watch>,
 }
 
 impl Watcher {
@@ -143,26 +56,104 @@ impl Watcher {
     /// until there is a leader.
     ///
     /// Members report this only to clients that require a leader ([`Client::with_require_leader`]).
-    pub fn ending_without_leader(mut self) -> Self {
-        self.ends_without_leader = true;
+    pub fn ending_without_leader(self) -> Self {
+        self.controls.lock().ends_without_leader = true;
         self
-    }
-
-    /// Opens each stream one revision early, but not before `revision`, and drops the repeated events. Before 3.5.16,
-    /// etcd silently omits a delete if the start revision is exactly the compacted one.
-    pub(crate) fn overlapping_from(self, revision: i64) -> Self {
-        Self { overlap_from: Some(revision), ..self }
     }
 
     /// The next response: events, a progress notification (no events), or `canceled`, which is followed by `None`.
     /// Fragments are merged, and `created` responses are skipped. Cancel safe.
     ///
-    /// Fails on errors that cannot be retried.
-    pub async fn next(&mut self) -> Result<Option<WatchResponse>> {
-        loop {
-            if self.ended {
-                return Ok(None);
-            }
+    /// Fails on errors that cannot be retried, and returns `None` afterwards.
+    pub async fn recv(&mut self) -> Result<Option<WatchResponse>> {
+        self.reader.recv().await
+    }
+
+    /// Requests a progress notification. Without an open stream, the request is sent on the next one.
+    pub async fn request_progress(&mut self) {
+        let requests = {
+            let mut controls = self.controls.lock();
+            controls.progress_wanted |= controls.requests.is_none();
+            controls.requests.clone()
+        };
+        if let Some(requests) = requests {
+            requests.request_progress().await;
+        }
+    }
+
+    /// The cancellation reason, if the response cancels the watch.
+    pub fn cancellation(response: &WatchResponse) -> Option<Error> {
+        cancellation(response)
+    }
+}
+
+impl Stream for Watcher {
+    type Item = Result<WatchResponse>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.reader.poll_next(context)
+    }
+}
+
+/// What a [`Watcher`] uses while its [`Watch`] waits in a task.
+#[derive(Debug, Default)]
+struct Controls {
+    /// The sending side of the open stream.
+    requests: Option<Requests>,
+    /// Progress was requested while no stream was open.
+    progress_wanted: bool,
+    ends_without_leader: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Watch {
+    client: Client,
+    /// The original request, with `start_revision` advanced to the next revision to deliver.
+    create: WatchCreateRequest,
+    /// Each stream is opened one revision early, but not before this one, and the repeated events are dropped. Before
+    /// 3.5.16, etcd silently omits a delete if the start revision is exactly the compacted one.
+    overlap_from: Option<i64>,
+    controls: Arc<Mutex<Controls>>,
+    stream: Option<Responses>,
+    /// The fragments of an incomplete response.
+    partial: Option<WatchResponse>,
+    /// Consecutive streams that broke without delivering more than `created`.
+    failures: usize,
+    /// When the last stream broke.
+    broken_at: Option<Instant>,
+    /// Why the watch has ended.
+    ended: Option<Error>,
+}
+
+impl Source for Watch {
+    type Item = WatchResponse;
+
+    fn step(&mut self) -> BoxFuture<'_, Step<WatchResponse>> {
+        Box::pin(self.next_response())
+    }
+
+    fn end_error(&self) -> Option<Error> {
+        self.ended.clone()
+    }
+}
+
+impl Watch {
+    pub(crate) fn new(client: Client, create: WatchCreateRequest, overlap_from: Option<i64>) -> Watch {
+        Watch {
+            client: client.with_resumed_watches(),
+            create,
+            overlap_from,
+            controls: Arc::default(),
+            stream: None,
+            partial: None,
+            failures: 0,
+            broken_at: None,
+            ended: None,
+        }
+    }
+
+    pub(crate) async fn next_response(&mut self) -> Step<WatchResponse> {
+        while self.ended.is_none() {
             match self.receive().await {
                 Ok(Some(response)) => {
                     if let Some(response) = self.take(response) {
@@ -173,22 +164,15 @@ impl Watcher {
                 Ok(None) => self.reset_stream().await,
                 Err(error) if is_transient(&error) && !self.is_final(&error) => self.reset_stream().await,
                 Err(error) => {
-                    self.ended = true;
+                    self.ended = Some(error.clone());
                     return Err(error);
                 }
             }
         }
+        Ok(None)
     }
 
-    /// Requests a progress notification. Without an open stream, the request is sent on the next one.
-    pub async fn request_progress(&mut self) {
-        match &self.stream {
-            Some(stream) => stream.request_progress().await,
-            None => self.progress_wanted = true,
-        }
-    }
-
-    async fn receive(&mut self) -> Result<Option<WatchResponse>> {
+    async fn receive(&mut self) -> Step<WatchResponse> {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             none => {
@@ -196,21 +180,25 @@ impl Watcher {
                 if self.overlap_from.is_some_and(|first| first < create.start_revision) {
                     create.start_revision -= 1;
                 }
-                none.insert(self.client.watch_stream(create).await?)
+                let stream = none.insert(self.client.open_watch(create).await?);
+                self.controls.lock().requests = Some(stream.requests());
+                stream
             }
         };
-        if std::mem::take(&mut self.progress_wanted) {
-            stream.request_progress().await;
+        let progress_wanted = std::mem::take(&mut self.controls.lock().progress_wanted);
+        if progress_wanted {
+            stream.requests().request_progress().await;
         }
-        stream.next().await
+        stream.receive().await
     }
 
     fn is_final(&self, error: &Error) -> bool {
-        self.ends_without_leader && error.has_message(NO_LEADER)
+        self.controls.lock().ends_without_leader && error.has_message(NO_LEADER)
     }
 
     /// Drops the stream. The first reconnect is immediate; further ones back off.
     async fn reset_stream(&mut self) {
+        self.controls.lock().requests = None;
         self.stream = None;
         self.partial = None;
         if self.broken_at.is_some_and(|at| at.elapsed() > BACKOFF_RESET) {
@@ -232,7 +220,7 @@ impl Watcher {
             None => response,
         };
         if response.canceled {
-            self.ended = true;
+            self.ended = cancellation(&response);
             return Some(response);
         }
         if response.fragment {
@@ -267,23 +255,6 @@ impl Watcher {
     }
 }
 
-impl Watcher {
-    /// The cancellation reason, if the response cancels the watch.
-    pub fn cancellation(response: &WatchResponse) -> Option<Error> {
-        let (code, reason) = match response.cancel_reason.as_str() {
-            _ if response.compact_revision != 0 => (Code::OutOfRange, COMPACTED),
-            _ if !response.canceled => return None,
-            "" => (Code::OutOfRange, FUTURE_REVISION),
-            reason => (Code::FailedPrecondition, reason),
-        };
-        Some(Error::Status(Status::new(code, reason)))
-    }
-}
-
-fn request(union: RequestUnion) -> WatchRequest {
-    WatchRequest { request_union: Some(union) }
-}
-
 /// Whether a new stream may succeed.
 pub(crate) fn is_transient(error: &Error) -> bool {
     matches!(error.code(), Some(Code::Unavailable | Code::Internal))
@@ -295,10 +266,11 @@ mod tests {
     use proto::mvccpb::{Event, KeyValue};
 
     use super::*;
+    use crate::error_kind::{COMPACTED, FUTURE_REVISION};
 
-    fn watcher() -> Watcher {
+    fn watcher() -> Watch {
         let client = Client::new(crate::Config::to(["127.0.0.1:1"])).unwrap();
-        client.watch(WatchCreateRequest::default())
+        Watch::new(client, WatchCreateRequest::default(), None)
     }
 
     fn response(revision: i64, events: &[i64]) -> WatchResponse {
@@ -343,7 +315,7 @@ mod tests {
         let mut watcher = watcher();
         let canceled = WatchResponse { canceled: true, compact_revision: 5, ..response(9, &[]) };
         assert!(watcher.take(canceled.clone()).is_some());
-        assert_eq!(watcher.next().await, Ok(None));
+        assert_eq!(watcher.step().await, Ok(None));
         let error = Watcher::cancellation(&canceled).unwrap();
         assert_eq!(error.to_string(), COMPACTED);
     }

@@ -81,7 +81,7 @@ async fn dial(endpoint: ConnectionHandle, route: Route, dial_done: Arc<Notify>) 
     let dialled = target.dialer.dial_pooled(route.kind.window_bytes()).await;
     match &dialled {
         Ok(_) => target.clear_trouble(),
-        Err(reason) => *target.trouble() = Some(target.new_trouble(false, reason.clone())),
+        Err(reason) => target.record_failure(reason.clone()),
     }
     endpoint.with_pool(|pool| {
         pool.dialling.retain(|other| *other != route);

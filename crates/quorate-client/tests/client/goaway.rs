@@ -143,7 +143,7 @@ async fn refused_streams_are_retried_until_the_deadline() {
         put = put => put,
         () = refuse => unreachable!("the loop does not end"),
     };
-    let Err(Error::Deadline { troubles }) = put.unwrap() else { panic!("expected a deadline error") };
+    let Err(Error::Deadline { troubles, .. }) = put.unwrap() else { panic!("expected a deadline error") };
     assert_eq!(troubles[0].endpoint, server.endpoint);
     assert!(troubles[0].reason.contains("refused stream"), "{troubles:?}");
     // The pauses double from 25 ms to 400 ms, with ±50% jitter.
@@ -230,7 +230,7 @@ async fn unprocessed_reads_grants_streams_and_logins_are_retried() {
     assert_eq!(grant.await.unwrap().unwrap(), granted);
 
     let create = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
-    let watch = tokio::spawn(async move { plain.watch_stream(create).await.unwrap().next().await });
+    let watch = tokio::spawn(async move { plain.watch_stream(create).await.unwrap().recv().await });
     let first = connection.request().await;
     connection.go_away(first.stream - 2, NO_ERROR).await;
     let mut connection = server.connection().await;
@@ -298,7 +298,7 @@ async fn a_watch_that_made_progress_reconnects_immediately() {
             connection.send_message(stream, &progress(revision)).await;
             (connection, took)
         };
-        let ((connection, took), next) = tokio::join!(serve, watcher.next());
+        let ((connection, took), next) = tokio::join!(serve, watcher.recv());
         assert_eq!(next, Ok(Some(progress(revision))));
         assert!(took.is_none_or(|took| took < PAUSE), "the new stream came after {took:?}");
         drop(connection);

@@ -76,7 +76,7 @@ async fn a_watch_resumes() {
     for end in ENDS.into_iter().chain([End::Http(500)]) {
         let server = RawServer::new().await;
         let mut watcher = client(&[&server.endpoint]).watch(WatchCreateRequest::default());
-        let watch = async { assert_eq!(watcher.next().await, Ok(Some(progress.clone())), "{end:?}") };
+        let watch = async { assert_eq!(watcher.recv().await, Ok(Some(progress.clone())), "{end:?}") };
         let ((request, _), ()) = tokio::join!(interrupt(&server, end, &created, &progress), watch);
         let start_revision = if matches!(end, End::Http(_)) { 0 } else { 8 };
         let expected = RequestUnion::CreateRequest(WatchCreateRequest { start_revision, ..Default::default() });
@@ -93,9 +93,9 @@ async fn renewals_continue() {
         let mut renewals = client(&[&server.endpoint]).lease_keep_alive(1);
         let renew = async {
             if !matches!(end, End::Http(_)) {
-                assert_eq!(renewals.next().await, Ok(Some(first)), "{end:?}");
+                assert_eq!(renewals.recv().await, Ok(Some(first)), "{end:?}");
             }
-            assert_eq!(renewals.next().await, Ok(Some(second)), "{end:?}");
+            assert_eq!(renewals.recv().await, Ok(Some(second)), "{end:?}");
         };
         tokio::join!(interrupt(&server, end, &first, &second), renew);
     }
@@ -124,7 +124,7 @@ async fn a_refusal_by_http_ends_a_watch() {
     clock::start();
     let server = RawServer::new().await;
     let mut watcher = client(&[&server.endpoint]).watch(WatchCreateRequest::default());
-    let watch = tokio::spawn(async move { watcher.next().await });
+    let watch = tokio::spawn(async move { watcher.recv().await });
     let mut connection = server.connection().await;
     let stream = connection.request().await.stream;
     connection.error_page(stream, 403).await;
@@ -139,8 +139,8 @@ async fn a_refusal_by_http_is_reported_unless_the_lease_was_renewed() {
         let server = RawServer::new().await;
         let mut renewals = client(&[&server.endpoint]).lease_keep_alive(1);
         let outcome = tokio::spawn(async move {
-            renewals.next().await?;
-            renewals.next().await
+            renewals.recv().await?;
+            renewals.recv().await
         });
         let mut connection = server.connection().await;
         if is_renewed {

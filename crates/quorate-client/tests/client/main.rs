@@ -8,6 +8,8 @@ mod relayed;
 mod retries;
 mod sessions;
 mod silent;
+mod sources;
+mod streams;
 mod support;
 mod tls;
 mod tokens;

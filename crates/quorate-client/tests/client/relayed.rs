@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::methods::path;
 use quorate_client::Code;
-use quorate_client::relay::{Call, Kind, Route};
+use quorate_client::internal::relay::{Call, Kind, Route};
 use tokio::task::JoinHandle;
 use tokio::time::{advance, sleep, timeout};
 
@@ -20,10 +20,8 @@ static CALL: Call = Call { path: path::TXN, metadata: Vec::new(), deadline: None
 async fn the_first_attempt_outlasts_all_hedges() {
     clock::start();
     let server = RawServer::new().await;
-    let config = quorate_client::Config {
-        keep_alive_time: quorate_client::KEEP_ALIVE_NEVER,
-        ..quorate_client::Config::to([&server.endpoint])
-    };
+    let mut config = quorate_client::Config::to([&server.endpoint]);
+    config.keep_alive_time = quorate_client::KEEP_ALIVE_NEVER;
     let client = quorate_client::Client::new(config).unwrap();
     let call = tokio::spawn(async move { client.relay_hedged(ROUTE, &CALL, Bytes::new()).await });
     let (_own, mut slow) = (server.connection().await, server.connection().await);

@@ -36,7 +36,7 @@ async fn a_serializable_listing_waits_for_a_member_that_lags() {
     let request = RangeRequest { serializable: true, ..RangeRequest::default() };
     let mut listing = client(&[&server.endpoint]).list(request).await.unwrap();
     for has_key in [true, true, false] {
-        assert_eq!(listing.next().await.unwrap().is_some(), has_key);
+        assert_eq!(listing.recv().await.unwrap().is_some(), has_key);
     }
 }
 
@@ -49,7 +49,7 @@ async fn past_its_deadline_a_call_sends_nothing() {
     client.put(PutRequest::default()).await.unwrap();
     let late = client.clone().with_timeout(Some(Duration::ZERO));
     for _ in 0..50 {
-        let over = Error::Deadline { troubles: Vec::new() };
+        let over = Error::timed_out(Vec::new());
         assert_eq!(late.put(PutRequest::default()).await.unwrap_err(), over);
         assert_eq!(late.range_stream(RangeRequest::default()).await.unwrap_err(), over);
     }
@@ -65,7 +65,7 @@ async fn a_deadline_reports_the_last_error_response() {
     let client = client(&[&server.endpoint]).with_timeout(Some(SHORT_TIMEOUT));
     let error = client.range(RangeRequest::default()).await.unwrap_err();
     assert!(server.requests() > 1, "the call was retried");
-    assert_eq!(error, Error::Deadline { troubles: vec![trouble(&server.endpoint, true, "etcdserver: no leader")] });
+    assert_eq!(error, Error::timed_out(vec![trouble(&server.endpoint, true, "etcdserver: no leader")]));
 }
 
 #[tokio::test]
@@ -76,7 +76,7 @@ async fn a_deadline_names_the_pending_endpoint_for_every_kind_of_call() {
         _ => Answer::Silence,
     })
     .await;
-    let timeout_at = |endpoint: &str| Error::Deadline { troubles: vec![trouble(endpoint, false, "no answer in time")] };
+    let timeout_at = |endpoint: &str| Error::timed_out(vec![trouble(endpoint, false, "no answer in time")]);
     let error = user(&[&silent.endpoint]).put(PutRequest::default()).await.unwrap_err();
     assert_eq!((error, silent.requests()), (timeout_at(&silent.endpoint), 2));
     let streamed =
@@ -93,7 +93,7 @@ async fn a_deadline_names_every_endpoint_that_did_not_answer() {
     let client = client(&[&dead, &silent]).with_timeout(Some(SHORT_TIMEOUT));
     let error = client.put(PutRequest::default()).await.unwrap_err();
     assert_eq!(error.to_string(), "context deadline exceeded");
-    let Error::Deadline { troubles } = error else { panic!("another error: {error:?}") };
+    let Error::Deadline { troubles, .. } = error else { panic!("another error: {error:?}") };
     let [first, second] = troubles.as_slice() else { panic!("not two: {troubles:?}") };
     assert_eq!((&first.endpoint, &second.endpoint), (&dead, &silent));
     assert!(first.reason.contains("refused"), "{first:?}");
@@ -105,7 +105,7 @@ async fn a_login_retries_until_its_deadline() {
     clock::start();
     let dead = dead().await;
     let error = user(&[&dead]).log_in().await.unwrap_err();
-    let Error::Deadline { troubles } = error else { panic!("another error: {error:?}") };
+    let Error::Deadline { troubles, .. } = error else { panic!("another error: {error:?}") };
     assert_eq!(troubles[0].endpoint, dead);
 }
 
@@ -204,7 +204,7 @@ async fn a_stale_token_is_renewed_once() {
     })
     .await;
     let mut config = Config::to([server.endpoint.clone()]);
-    config.credentials = Some(Credentials::User { name: "root".into(), password: "secret".into() });
+    config.credentials = Some(Credentials::user("root", "secret"));
     let client = Client::new(config).unwrap();
     client.put(PutRequest::default()).await.unwrap();
     client.put(PutRequest::default()).await.unwrap();
@@ -233,10 +233,10 @@ async fn a_lease_that_cannot_be_renewed_is_lost_after_its_ttl() {
     })
     .await;
     let mut renewals = client(&[&server.endpoint]).lease_keep_alive(1);
-    assert!(renewals.next().await.unwrap().is_some());
-    assert_eq!(renewals.next().await, Ok(None));
+    assert!(renewals.recv().await.unwrap().is_some());
+    assert_eq!(renewals.recv().await, Ok(None));
     let requests = server.requests();
-    assert_eq!((renewals.next().await, server.requests()), (Ok(None), requests), "no further renewal is sent");
+    assert_eq!((renewals.recv().await, server.requests()), (Ok(None), requests), "no further renewal is sent");
 }
 
 #[tokio::test]
@@ -245,10 +245,10 @@ async fn a_watch_may_end_without_a_leader() {
     let server = Server::new(|_, _, _| NO_LEADER).await;
     let client = client(&[&server.endpoint]).with_require_leader();
     let mut watcher = client.watch(WatchCreateRequest::default()).ending_without_leader();
-    assert_eq!(watcher.next().await.unwrap_err().to_string(), "etcdserver: no leader");
-    assert_eq!((watcher.next().await, server.requests()), (Ok(None), 1));
+    assert_eq!(watcher.recv().await.unwrap_err().to_string(), "etcdserver: no leader");
+    assert_eq!((watcher.recv().await, server.requests()), (Ok(None), 1));
     let mut retrying = client.watch(WatchCreateRequest::default());
-    assert!(tokio::time::timeout(SHORT_TIMEOUT, retrying.next()).await.is_err(), "it waits for a leader");
+    assert!(tokio::time::timeout(SHORT_TIMEOUT, retrying.recv()).await.is_err(), "it waits for a leader");
     assert!(server.requests() > 2, "the watch was retried");
 }
 

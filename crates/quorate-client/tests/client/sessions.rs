@@ -173,6 +173,6 @@ async fn the_queue_is_read_again_after_a_failed_watch() {
     assert_eq!(READS.load(Ordering::SeqCst), 8);
     let mut observer = session.client().election("name").observe();
     for _ in 0..2 {
-        timeout(TTL, observer.next()).await.unwrap().unwrap();
+        timeout(TTL, observer.recv()).await.unwrap().unwrap();
     }
 }

@@ -61,7 +61,7 @@ async fn an_endpoint_that_stops_responding_gets_only_one_call() {
             break error;
         }
     };
-    assert_eq!(error, Error::Deadline { troubles: vec![trouble(&stopped.endpoint, false, "no answer in time")] });
+    assert_eq!(error, Error::timed_out(vec![trouble(&stopped.endpoint, false, "no answer in time")]));
     for _ in 0..4 {
         client.put(PutRequest::default()).await.unwrap();
     }
@@ -78,7 +78,7 @@ async fn the_dial_timeout_covers_the_handshake() {
         let client = Client::new(config).unwrap().with_timeout(Some(SHORT_TIMEOUT));
         let error = client.put(PutRequest::default()).await.unwrap_err();
         let reason = "it accepts connections but does not respond; is it stopped, or not ready yet?";
-        assert_eq!(error, Error::Deadline { troubles: vec![trouble(&endpoint, false, reason)] });
+        assert_eq!(error, Error::timed_out(vec![trouble(&endpoint, false, reason)]));
     }
 }
 
@@ -103,7 +103,7 @@ async fn an_endpoint_without_http2_is_skipped() {
     let alone = client(&[&other]).with_timeout(Some(SHORT_TIMEOUT));
     let error = alone.put(PutRequest::default()).await.unwrap_err();
     let reason = "it does not speak HTTP/2; is it etcd, or does it expect TLS (https://)?";
-    assert_eq!(error, Error::Deadline { troubles: vec![trouble(&other, false, reason)] });
+    assert_eq!(error, Error::timed_out(vec![trouble(&other, false, reason)]));
 }
 
 /// The timeout covers a whole streamed response, not only its first chunk.
@@ -115,7 +115,7 @@ async fn a_timeout_within_a_response_names_the_endpoint() {
     let client = client(&[&server.endpoint]).with_timeout(Some(SHORT_TIMEOUT));
     let error = client.range_stream(RangeRequest::default()).await.unwrap_err();
     let expected = vec![trouble(&server.endpoint, false, "no answer in time")];
-    assert_eq!((error, server.requests()), (Error::Deadline { troubles: expected }, 1));
+    assert_eq!((error, server.requests()), (Error::timed_out(expected), 1));
 }
 
 /// A lease outlives the member that renews it.
@@ -128,11 +128,11 @@ async fn lease_renewal_skips_an_endpoint_that_stops_responding() {
     let client = client(&[&stopped.endpoint, &server.endpoint]);
     // Repeat until the unresponsive server has received a request.
     while stopped.requests() == 0 {
-        let kept = client.lease_keep_alive(1).next().await.unwrap();
+        let kept = client.lease_keep_alive(1).recv().await.unwrap();
         assert_eq!(kept.expect("the lease is renewed").ttl, TTL);
     }
     for _ in 0..4 {
-        assert!(client.lease_keep_alive(1).next().await.unwrap().is_some());
+        assert!(client.lease_keep_alive(1).recv().await.unwrap().is_some());
     }
     assert_eq!(stopped.requests(), 1, "the unresponsive server gets no further request");
 }

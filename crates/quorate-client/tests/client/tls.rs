@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::support::certificates::Certificates;
 use crate::support::{Script, Server, body, clock, unresponsive};
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
-use quorate_client::{Client, Config, Error, Pair, Tls};
-use tls::{Protocol, ServerSettings, Trust, Version};
+use quorate_client::{Client, Config, Error, Tls};
+use tls::{Pair, Protocol, ServerSettings, Trust, Version};
 
 const SUCCESS: Script = |_, _, _| body(&RangeResponse::default());
 
@@ -39,10 +39,12 @@ async fn the_scheme_selects_tls() {
     let secure = Server::with_tls(settings(known.server()), SUCCESS).await;
     let plain = Server::new(SUCCESS).await;
     let trusted = || Some(known.trusted());
+    let mut unverified = Tls::default();
+    unverified.skip_verification = true;
     for (server, scheme, tls) in [
         (&secure, "https://", trusted()),
         (&secure, "", trusted()),
-        (&secure, "https://", Some(Tls { skip_verification: true, ..Tls::default() })),
+        (&secure, "https://", Some(unverified)),
         (&plain, "http://", trusted()),
         (&plain, "", None),
     ] {
@@ -51,8 +53,7 @@ async fn the_scheme_selects_tls() {
         assert_eq!(server.last_uri(), format!("{used_scheme}://{}/etcdserverpb.KV/Range", server.endpoint));
     }
     // An endpoint without a scheme follows the first endpoint.
-    let config =
-        Config { tls: trusted(), ..Config::to([format!("http://{}", plain.endpoint), plain.endpoint.clone()]) };
+    let config = Config::to([format!("http://{}", plain.endpoint), plain.endpoint.clone()]).with_tls(known.trusted());
     let both = Client::new(config).unwrap();
     for _ in 0..4 {
         assert!(succeeds(&both).await);
@@ -81,7 +82,7 @@ async fn replaced_files_apply_to_the_next_connection() {
     let (before, after) = (Certificates::new(), Certificates::new());
     let (server_pair, client_pair) = (before.server(), before.pair("client"));
     let server = Server::with_tls(requiring(server_pair.clone(), &before.authority()), SUCCESS).await;
-    let tls = Tls { pair: Some(client_pair.clone()), ..before.trusted() };
+    let tls = before.trusted().with_pair(&client_pair.certificate, &client_pair.key);
     let client = client(&format!("https://{}", server.endpoint), Some(tls));
     assert!(succeeds(&client).await);
 
@@ -128,21 +129,15 @@ async fn refusals_name_the_cause() {
     let strict = || requiring(known.server(), &known.authority());
     let older = || ServerSettings { protocol: Protocol::new(Version::Tls12, Version::Tls12), ..strict() };
     let trusting = || known.trusted();
-    let with_pair = |pair: &Pair| Tls { pair: Some(pair.clone()), ..known.trusted() };
+    let with_pair = |pair: &Pair| known.trusted().with_pair(&pair.certificate, &pair.key);
+    let mut elsewhere = known.trusted();
+    elsewhere.server_name = Some("elsewhere.example".into());
     for (server, tls, expected) in [
         (good(), other.trusted(), "is signed by an unknown authority"),
         (good(), Tls::default(), "is signed by an unknown authority"),
-        (
-            settings(expired.clone()),
-            Tls { authorities: Some(expired.certificate.clone()), ..Tls::default() },
-            "expired on 2021-01-01",
-        ),
+        (settings(expired.clone()), Tls::default().with_authorities(&expired.certificate), "expired on 2021-01-01"),
         (settings(known.pair("elsewhere.example")), trusting(), "is valid for elsewhere.example, not for 127.0.0.1"),
-        (
-            good(),
-            Tls { server_name: Some("elsewhere.example".into()), ..trusting() },
-            "is valid for 127.0.0.1, not for elsewhere.example",
-        ),
+        (good(), elsewhere, "is valid for 127.0.0.1, not for elsewhere.example"),
         (strict(), trusting(), "it requires a certificate, and none was sent"),
         (older(), trusting(), "it requires a certificate, and none was sent"),
         (strict(), with_pair(&other.pair("client")), "does not trust the authority that signed the local certificate"),
@@ -187,8 +182,8 @@ async fn files_that_cannot_be_used_are_refused_at_once() {
     let empty = file("empty", "");
     let locked = file("locked", "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n");
     let missing = known.directory.path().join("missing");
-    let with_key = |key: &Path| Tls { pair: Some(Pair { key: key.to_owned(), ..pair.clone() }), ..Tls::default() };
-    let with_authorities = |path: &Path| Tls { authorities: Some(path.to_owned()), ..Tls::default() };
+    let with_key = |key: &Path| Tls::default().with_pair(&pair.certificate, key);
+    let with_authorities = |path: &Path| Tls::default().with_authorities(path);
     for (tls, named, expected) in [
         (with_authorities(&missing), &missing, "cannot read "),
         (with_authorities(&empty), &empty, "certificate"),
@@ -199,8 +194,9 @@ async fn files_that_cannot_be_used_are_refused_at_once() {
     ] {
         // The files are checked even if no endpoint needs them.
         for endpoint in ["https://127.0.0.1:1", "http://127.0.0.1:1"] {
-            let config = Config { tls: Some(tls.clone()), ..Config::to([endpoint]) };
-            let Err(Error::Tls(text)) = Client::new(config) else { panic!("not refused: {tls:?}") };
+            let config = Config::to([endpoint]).with_tls(tls.clone());
+            let Err(error @ Error::Tls(_)) = Client::new(config) else { panic!("not refused: {tls:?}") };
+            let text = error.to_string();
             assert!(text.contains(expected) && text.contains(&named.display().to_string()), "{text}");
         }
     }

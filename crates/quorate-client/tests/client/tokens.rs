@@ -13,11 +13,11 @@ const CALLS: [&str; 6] = [path::PUT, path::RANGE_STREAM, path::SNAPSHOT, path::W
 const RENEWALS: &str = "repeated renewals";
 
 fn client_with(server: &Server, credentials: Credentials) -> Client {
-    Client::new(Config { credentials: Some(credentials), ..Config::to([&server.endpoint]) }).unwrap()
+    Client::new(Config::to([&server.endpoint]).with_credentials(credentials)).unwrap()
 }
 
 fn root(server: &Server) -> Client {
-    client_with(server, Credentials::User { name: "root".into(), password: "secret".into() })
+    client_with(server, Credentials::user("root", "secret"))
 }
 
 async fn call(client: &Client, kind: &str) -> quorate_client::Result<()> {
@@ -26,9 +26,9 @@ async fn call(client: &Client, kind: &str) -> quorate_client::Result<()> {
         path::RANGE_STREAM => client.range_stream(RangeRequest::default()).await.map(drop),
         path::SNAPSHOT => client.snapshot().await.map(drop),
         path::LEASE_KEEP_ALIVE => client.lease_keep_alive_once(1).await.map(drop),
-        RENEWALS => client.lease_keep_alive(1).next().await.map(|renewal| assert!(renewal.is_some())),
+        RENEWALS => client.lease_keep_alive(1).recv().await.map(|renewal| assert!(renewal.is_some())),
         _ => {
-            let response = client.watch(WatchCreateRequest::default()).next().await?.unwrap();
+            let response = client.watch(WatchCreateRequest::default()).recv().await?.unwrap();
             Watcher::cancellation(&response).map_or(Ok(()), Err)
         }
     }
@@ -155,7 +155,7 @@ async fn debug_output_has_no_password_and_no_token() {
     let server = Server::new(|count, path, _| if count == 0 { token(count) } else { success(path) }).await;
     let client = root(&server);
     let mut watcher = client.watch(WatchCreateRequest::default());
-    watcher.next().await.unwrap();
+    watcher.recv().await.unwrap();
     let shown = format!("{client:?} {watcher:?}");
     assert!(shown.contains("root") && !shown.contains("secret"), "{shown}");
 }

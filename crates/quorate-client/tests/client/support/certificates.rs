@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate_client::{Pair, Tls};
+use quorate_client::Tls;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use tempfile::TempDir;
+use tls::Pair;
 
 /// A CA and the certificates that it has signed.
 pub struct Certificates {
@@ -37,7 +38,7 @@ impl Certificates {
 
     /// Client settings that trust the CA.
     pub fn trusted(&self) -> Tls {
-        Tls { authorities: Some(self.authority()), ..Tls::default() }
+        Tls::default().with_authorities(self.authority())
     }
 
     /// An expired self-signed certificate.

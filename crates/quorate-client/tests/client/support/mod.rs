@@ -215,13 +215,13 @@ pub fn client(endpoints: &[&str]) -> Client {
 /// A client with credentials and a short timeout.
 pub fn user(endpoints: &[&str]) -> Client {
     let mut config = Config::to(endpoints.iter().copied());
-    config.credentials = Some(Credentials::User { name: "root".into(), password: "secret".into() });
+    config.credentials = Some(Credentials::user("root", "secret"));
     config.timeout = Some(SHORT_TIMEOUT);
     Client::new(config).unwrap()
 }
 
 pub fn trouble(endpoint: &str, answered: bool, reason: &str) -> Trouble {
-    Trouble { endpoint: endpoint.to_owned(), answered, reason: reason.to_owned() }
+    Trouble::new(endpoint, answered, reason)
 }
 
 /// A listener that accepts connections and sends nothing.

@@ -5,7 +5,7 @@
 use super::registry::{self, Registration, Registry, Step};
 use config::{Config, DiscoveryService, InitialCluster, Login};
 use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
-use quorate_client::{Client, Code, Credentials, Error, Tls};
+use quorate_client::{Client, Code, Credentials, Error, Pair, Tls};
 use std::time::Duration;
 use syntax::url;
 
@@ -85,7 +85,7 @@ async fn round(
             tracing::info!(clusterSize = size, found_peers = known.len(), "waiting for peers from discovery service");
             let start_revision = members.header.map_or(0, |header| header.revision.saturating_add(1));
             let changes = WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() };
-            if let Ok(response) = tokio::time::timeout(READ_INTERVAL, client.watch(changes).next()).await
+            if let Ok(response) = tokio::time::timeout(READ_INTERVAL, client.watch(changes).recv()).await
                 && let Some(error) =
                     response.map_err(Failure::Request)?.as_ref().and_then(quorate_client::Watcher::cancellation)
             {
@@ -110,24 +110,24 @@ fn is_refusal(error: &Error) -> bool {
 }
 
 fn client_config(settings: &DiscoveryService) -> quorate_client::Config {
-    let defaults = quorate_client::Config::to(&settings.endpoints);
-    quorate_client::Config {
-        tls: settings.uses_tls.then(|| Tls {
-            authorities: settings.authorities.clone(),
-            pair: settings.pair.clone(),
-            server_name: settings.server_name.clone(),
-            skip_verification: settings.skips_verification,
-        }),
-        connect_timeout: settings.dial_timeout.unwrap_or(defaults.connect_timeout),
-        keep_alive_time: settings.keepalive_time.unwrap_or(defaults.keep_alive_time),
-        keep_alive_timeout: settings.keepalive_timeout.unwrap_or(defaults.keep_alive_timeout),
-        timeout: settings.request_timeout,
-        request_bytes_max: settings.request_bytes_max.unwrap_or(defaults.request_bytes_max),
-        response_bytes_max: settings.response_bytes_max.unwrap_or(defaults.response_bytes_max),
-        credentials: settings.login.clone().map(|login| match login {
-            Login::User(name, password) => Credentials::User { name, password },
-            Login::Token(token) => Credentials::Token(token),
-        }),
-        ..defaults
-    }
+    let mut config = quorate_client::Config::to(&settings.endpoints);
+    config.tls = settings.uses_tls.then(|| {
+        let mut tls = Tls::default();
+        tls.authorities = settings.authorities.clone();
+        tls.pair = settings.pair.as_ref().map(|pair| Pair::new(&pair.certificate, &pair.key));
+        tls.server_name = settings.server_name.clone();
+        tls.skip_verification = settings.skips_verification;
+        tls
+    });
+    config.connect_timeout = settings.dial_timeout.unwrap_or(config.connect_timeout);
+    config.keep_alive_time = settings.keepalive_time.unwrap_or(config.keep_alive_time);
+    config.keep_alive_timeout = settings.keepalive_timeout.unwrap_or(config.keep_alive_timeout);
+    config.timeout = settings.request_timeout;
+    config.request_bytes_max = settings.request_bytes_max.unwrap_or(config.request_bytes_max);
+    config.response_bytes_max = settings.response_bytes_max.unwrap_or(config.response_bytes_max);
+    config.credentials = settings.login.clone().map(|login| match login {
+        Login::User(name, password) => Credentials::user(name, password),
+        Login::Token(token) => Credentials::Token(token),
+    });
+    config
 }

@@ -1,11 +1,13 @@
 //! Connections to an endpoint for requests other than gRPC. They are dialled like those of a [`Client`](crate::Client).
 
+use std::fmt;
 use std::time::Duration;
 
 use tls::Stream;
 use tokio::time::Instant;
 
 use crate::address::Address;
+use crate::cause::Reason;
 use crate::config::{Config, Tls};
 use crate::dial::{self, Dialer};
 use crate::error::Result;
@@ -18,14 +20,29 @@ pub struct Connector {
 }
 
 /// Why no connection was established. No request was sent.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ConnectError {
-    /// The socket could not be opened.
-    #[error("{0}")]
-    Socket(String),
-    /// The TLS handshake failed.
-    #[error("{0}")]
-    Tls(String),
+#[derive(Clone, Debug)]
+pub struct ConnectError {
+    reason: Reason,
+    is_tls: bool,
+}
+
+impl ConnectError {
+    /// Whether the TLS handshake failed. Otherwise the socket could not be opened.
+    pub fn is_tls(&self) -> bool {
+        self.is_tls
+    }
+}
+
+impl fmt::Display for ConnectError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&self.reason.text)
+    }
+}
+
+impl std::error::Error for ConnectError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        self.reason.cause.get()
+    }
 }
 
 impl Connector {
@@ -44,7 +61,7 @@ impl Connector {
     /// Connects and performs the TLS handshake, if any.
     pub async fn connect(&self) -> std::result::Result<Stream, ConnectError> {
         let deadline = Instant::now() + self.timeout;
-        let socket = self.dialer.open(deadline).await.map_err(ConnectError::Socket)?;
-        self.dialer.secure(socket, deadline).await.map_err(ConnectError::Tls)
+        let socket = self.dialer.open(deadline).await.map_err(|reason| ConnectError { reason, is_tls: false })?;
+        self.dialer.secure(socket, deadline).await.map_err(|reason| ConnectError { reason, is_tls: true })
     }
 }

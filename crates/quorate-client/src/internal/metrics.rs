@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::Client;
 use crate::address::Address;
 use crate::call::with_deadline;
+use crate::cause::Reason;
 use crate::dial::{self, Dialer};
 use crate::endpoints::unreachable;
 use crate::error::Result;
@@ -22,6 +23,7 @@ const METRICS_BYTES_MAX: usize = 16 << 20;
 
 /// A page, and what its response tells about the member.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Page {
     /// The body.
     pub text: String,
@@ -32,23 +34,7 @@ pub struct Page {
 }
 
 impl Client {
-    /// Fetches `/metrics` from the first endpoint, in Prometheus' text format. Uses a separate connection and does not
-    /// retry.
-    pub async fn metrics(&self) -> Result<String> {
-        Ok(self.metrics_page().await?.text)
-    }
-
-    /// Like [`Client::metrics`], with the member's clock and certificate.
-    pub async fn metrics_page(&self) -> Result<Page> {
-        self.page("/metrics").await
-    }
-
-    /// Fetches `/version` in the same way: JSON with the versions of the server and of the cluster.
-    pub async fn version_page(&self) -> Result<String> {
-        Ok(self.page("/version").await?.text)
-    }
-
-    async fn page(&self, path: &str) -> Result<Page> {
+    pub(super) async fn page(&self, path: &str) -> Result<Page> {
         let config = self.config();
         let endpoint = config.endpoints.first().map_or("", String::as_str);
         let address = Address::of(endpoint)?;
@@ -60,27 +46,27 @@ impl Client {
         let dialer = Dialer::new(config, endpoint, address, tls)?;
         let connect_deadline = Instant::now() + config.connect_timeout;
         let fetch = async {
-            get(&dialer, &host, path, connect_deadline).await.map_err(|reason| unreachable(endpoint, &reason))
+            get(&dialer, &host, path, connect_deadline)
+                .await
+                .map_err(|reason| unreachable(endpoint, &reason.text, reason.cause))
         };
         with_deadline(self.deadline(), fetch).await
     }
 }
 
-async fn get(dialer: &Dialer, host: &str, path: &str, connect_deadline: Instant) -> std::result::Result<Page, String> {
+async fn get(dialer: &Dialer, host: &str, path: &str, connect_deadline: Instant) -> std::result::Result<Page, Reason> {
     let stream = dialer.connect(connect_deadline).await?;
     let certificate = stream.peer_certificate().and_then(|certificate| CertificateInfo::of(certificate).ok());
-    let broken = |error: hyper::Error| error.to_string();
-    let (mut requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
+    let (mut requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(Reason::of)?;
     // The task exits after the last request. Connection errors are reported by the request.
     tokio::spawn(connection);
     let request = Request::get(path).header(HOST, host).body(Empty::<&[u8]>::new());
-    let response = requests.send_request(request.map_err(|error| error.to_string())?).await.map_err(broken)?;
+    let response = requests.send_request(request.map_err(Reason::of)?).await.map_err(Reason::of)?;
     if response.status() != StatusCode::OK {
-        return Err(format!("{path} returned {}", response.status()));
+        return Err(Reason::new(format!("{path} returned {}", response.status())));
     }
     let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
-    let body =
-        Limited::new(response.into_body(), METRICS_BYTES_MAX).collect().await.map_err(|error| error.to_string())?;
+    let body = Limited::new(response.into_body(), METRICS_BYTES_MAX).collect().await.map_err(Reason::of)?;
     let text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
     Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)) })
 }

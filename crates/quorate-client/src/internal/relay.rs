@@ -178,6 +178,7 @@ impl Attempts {
     }
 }
 
+#[doc(hidden)]
 impl Client {
     /// Makes a unary call with an encoded message.
     pub async fn relay(&self, call: &Call, message: Bytes) -> Result<Bytes> {
