@@ -4,7 +4,6 @@ use super::common::{self, DISCOVERY_SRV, DISCOVERY_SRV_NAME, ENDPOINTS, INSECURE
 use super::security;
 use crate::signals::Signals;
 use clap::ArgMatches;
-use client::{Client, Config};
 use cmdline::flag::{Flag, Kind};
 use cmdline::spec::CommandSpec;
 use grpc::Limits;
@@ -12,6 +11,7 @@ use net::{Edge, Endpoint, TlsAcceptor, TlsMode, descriptors, shutdown_signal};
 use proxy::{Profiles, Proxy, Registration, Settings};
 use quorate::program::bind;
 use quorate::program::notify;
+use quorate_client::{Client, Config};
 use socket::Listener;
 use std::sync::Arc;
 use std::time::Duration;
@@ -192,16 +192,15 @@ fn positive(flag: Flag, matches: &ArgMatches) -> Option<Duration> {
 
 fn client_config(matches: &ArgMatches, endpoints: &[srv::Endpoint]) -> Result<Config, String> {
     let bytes = |flag: Flag| usize::try_from(flag.number(matches)).ok().filter(|bytes| *bytes > 0);
-    let defaults = Config::to(endpoints.iter().map(|endpoint| &endpoint.url));
-    Ok(Config {
-        tls: security::to_members(matches)?,
-        connect_timeout: DIAL_TIMEOUT,
-        keep_alive_time: positive(DIAL_KEEPALIVE_TIME, matches).unwrap_or(client::KEEP_ALIVE_NEVER),
-        keep_alive_timeout: positive(DIAL_KEEPALIVE_TIMEOUT, matches).unwrap_or(Limits::default().keepalive_timeout),
-        request_bytes_max: bytes(MAX_SEND_BYTES).unwrap_or(defaults.request_bytes_max),
-        response_bytes_max: bytes(MAX_RECV_BYTES).unwrap_or(defaults.response_bytes_max),
-        ..defaults
-    })
+    let mut config = Config::to(endpoints.iter().map(|endpoint| &endpoint.url));
+    config.tls = security::to_members(matches)?;
+    config.connect_timeout = DIAL_TIMEOUT;
+    config.keep_alive_time = positive(DIAL_KEEPALIVE_TIME, matches).unwrap_or(quorate_client::KEEP_ALIVE_NEVER);
+    config.keep_alive_timeout =
+        positive(DIAL_KEEPALIVE_TIMEOUT, matches).unwrap_or(Limits::default().keepalive_timeout);
+    config.request_bytes_max = bytes(MAX_SEND_BYTES).unwrap_or(config.request_bytes_max);
+    config.response_bytes_max = bytes(MAX_RECV_BYTES).unwrap_or(config.response_bytes_max);
+    Ok(config)
 }
 
 fn settings(matches: &ArgMatches, registration: Registration, request_bytes_max: usize) -> Settings {

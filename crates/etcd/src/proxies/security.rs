@@ -95,7 +95,7 @@ fn generate(matches: &ArgMatches) -> Result<Pair, String> {
 }
 
 /// TLS for the members, if a flag asks for it.
-pub fn to_members(matches: &ArgMatches) -> Result<Option<client::Tls>, String> {
+pub fn to_members(matches: &ArgMatches) -> Result<Option<quorate_client::Tls>, String> {
     let (pair, skip_verification) = (pair_of(CERT, KEY, matches)?, SKIP_VERIFY.is_on(matches));
     if skip_verification {
         tracing::warn!("--insecure-skip-tls-verify: the members' certificates are not verified; use it only for tests");
@@ -103,8 +103,11 @@ pub fn to_members(matches: &ArgMatches) -> Result<Option<client::Tls>, String> {
     if let Some(pair) = &pair {
         refuse_common_name(pair)?;
     }
-    let settings = client::Tls { authorities: path(CACERT, matches), pair, server_name: None, skip_verification };
-    Ok(Some(settings).filter(|settings| *settings != client::Tls::default()))
+    let mut settings = quorate_client::Tls::default();
+    settings.authorities = path(CACERT, matches);
+    settings.pair = pair.map(|pair| quorate_client::Pair::new(pair.certificate, pair.key));
+    settings.skip_verification = skip_verification;
+    Ok(Some(settings).filter(|settings| *settings != quorate_client::Tls::default()))
 }
 
 /// A member takes the user from the common name if a call has no token.

@@ -11,7 +11,6 @@ mod flights;
 use crate::metrics::METRICS;
 use crate::upstream::{Upstream, decode};
 use bytes::Bytes;
-use client::relay::Route;
 use entries::{Entries, Entry, Keys, STALE_MAX};
 use flights::Flights;
 use grpc::{Metadata, Status};
@@ -20,6 +19,7 @@ use prost::Message;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, ResponseHeader, TxnRequest};
 use proto::methods::path;
+use quorate_client::internal::relay::Route;
 use std::time::Instant;
 
 #[derive(Default)]

@@ -2,9 +2,9 @@
 
 use crate::upstream::{Upstream, status};
 use bytes::Bytes;
-use client::relay::{Call, Requests, Responses, Route};
 use futures_util::future::{BoxFuture, OptionFuture};
 use grpc::{Code, Status};
+use quorate_client::internal::relay::{Call, Requests, Responses, Route};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ type Opened = (Requests, Responses, Bytes);
 #[derive(Default)]
 pub(crate) struct Link {
     stream: Option<Box<(Requests, Responses)>>,
-    opening: Option<BoxFuture<'static, client::Result<Opened>>>,
+    opening: Option<BoxFuture<'static, quorate_client::Result<Opened>>>,
 }
 
 pub(crate) enum Event {

@@ -4,7 +4,6 @@
 
 use crate::upstream::{decode, encode};
 use bytes::Bytes;
-use client::range::{FROM_KEY, prefix_end};
 use grpc::Status;
 use prost::Message;
 use proto::etcdserverpb::request_op::Request;
@@ -12,6 +11,7 @@ use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{self as pb};
 use proto::methods::path;
 use proto::mvccpb::KeyValue;
+use quorate_client::range::{FROM_KEY, prefix_end};
 
 #[derive(Clone)]
 pub(crate) struct Namespace(Bytes);

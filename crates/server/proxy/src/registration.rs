@@ -4,8 +4,8 @@
 
 use crate::namespace::Namespace;
 use crate::upstream::Upstream;
-use client::range::prefix_end;
 use proto::etcdserverpb::{LeaseGrantRequest, Member, MemberListResponse, PutRequest, RangeRequest};
+use quorate_client::range::prefix_end;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ impl Registration {
         namespace: &Namespace,
         (prefix, ttl): (&str, i64),
         granted: &mut Option<i64>,
-    ) -> client::Result<()> {
+    ) -> quorate_client::Result<()> {
         let client = upstream.own_client();
         let lease = *granted.insert(client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?.id);
         let key = namespace.key(format!("{prefix}/{}", self.address).as_bytes());
@@ -69,7 +69,7 @@ impl Registration {
         tracing::info!(addr = self.address, "lease-ttl" = ttl, "registered session with lease");
         let mut renewals = client.lease_keep_alive(lease);
         let mut endpoints = client.endpoints().to_vec();
-        while renewals.next().await?.is_some() {
+        while renewals.recv().await?.is_some() {
             let current = upstream.own_client();
             if current.endpoints() != endpoints {
                 (renewals, endpoints) = (current.lease_keep_alive(lease), current.endpoints().to_vec());

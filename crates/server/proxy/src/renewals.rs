@@ -3,10 +3,10 @@
 use crate::link::{Event, Link};
 use crate::streams::Messages;
 use crate::upstream::{NO_LEADER, Upstream, call, decode, encode, is_transient};
-use client::relay::{HEDGE_DELAY, Kind, Route};
 use grpc::{Metadata, Status};
 use proto::etcdserverpb::LeaseKeepAliveRequest;
 use proto::methods::path;
+use quorate_client::internal::relay::{HEDGE_DELAY, Kind, Route};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,9 +3,9 @@
 //! A member serves the requests of one connection in order. A client therefore has only a few calls on shared
 //! connections. Its other calls use its own, where they wait only for each other.
 
-use client::relay::{Kind, Route};
 use grpc::{Code, Metadata, Status};
 use locks::{Mutex, MutexGuard};
+use quorate_client::internal::relay::{Kind, Route};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;

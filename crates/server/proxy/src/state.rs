@@ -38,7 +38,7 @@ pub struct Proxy {
 
 impl Proxy {
     /// A proxy for the endpoints of `client`, which must have no credentials.
-    pub fn new(client: client::Client, settings: Settings) -> Proxy {
+    pub fn new(client: quorate_client::Client, settings: Settings) -> Proxy {
         crate::metrics::register();
         let (namespace, upstream) = (Namespace::new(settings.namespace.clone()), Arc::new(Upstream::new(client)));
         let watches = Watches::new(upstream.clone(), namespace.clone());

@@ -8,10 +8,10 @@ use crate::namespace::Namespace;
 use crate::unread::{Budget, DOWNLOAD_BYTES, SHORT_BYTES_MAX};
 use crate::upstream::{Upstream, call, status};
 use bytes::Bytes;
-use client::relay::{Kind, Route};
 use fair::Flow;
 use grpc::{Code, Inbound, Limits, Metadata, Outbound, Status};
 use proto::methods::Method;
+use quorate_client::internal::relay::{Kind, Route};
 use telemetry::calls::CallMetrics;
 
 /// The unread responses at which another stream ends.

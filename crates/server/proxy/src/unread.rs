@@ -6,9 +6,9 @@
 
 use crate::upstream::status;
 use bytes::Bytes;
-use client::relay::{Kind, Reply};
 use fair::{Flow, Grant, Limits, Scheduler};
 use grpc::{Answer, LongMessage, Piece};
+use quorate_client::internal::relay::{Kind, Reply};
 use std::sync::{Arc, LazyLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

@@ -2,13 +2,13 @@
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use client::relay::{Call, Kind, Route};
-use client::{Client, Error, Trouble};
 use grpc::{Code, Metadata, Status};
 use prost::Message;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{MemberListRequest, RangeRequest, RequestOp, TxnRequest};
 use proto::methods::path;
+use quorate_client::internal::relay::{Call, Kind, Route};
+use quorate_client::{Client, Error, Trouble};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -128,7 +128,7 @@ pub(crate) fn call(path: &'static str, metadata: &Metadata) -> Call {
 /// The status that the caller receives for a failed call.
 pub(crate) fn status(error: Error) -> Status {
     match error {
-        Error::Status(status) if status.code != client::Code::Ok => {
+        Error::Status(status) if status.code != quorate_client::Code::Ok => {
             Status::new(Code::from_number(status.code as u8), status.message)
         }
         Error::Deadline { .. } => Status::deadline_exceeded(),

@@ -20,13 +20,13 @@ use crate::namespace::Namespace;
 use crate::streams::{Messages, Responses};
 use crate::upstream::{Upstream, decode, encode, is_transient};
 use bytes::Bytes;
-use client::relay::Route;
 use grpc::{Code, Metadata, Status};
 use locks::Mutex;
 use lru::LruCache;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, WatchRequest};
 use queue::{Item, Queue};
+use quorate_client::internal::relay::Route;
 use session::{Command, Session, UNREACHABLE_TIMEOUT, unreachable};
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
@@ -183,7 +183,7 @@ impl Watches {
 
     /// A member cannot end parked watchers. Their user may have been deleted, and the name given to another.
     async fn check_token(&self, route: Route, metadata: &Metadata) -> Result<(), Status> {
-        match self.check_read(route, metadata, client::range::FROM_KEY, Bytes::new()).await {
+        match self.check_read(route, metadata, quorate_client::range::FROM_KEY, Bytes::new()).await {
             Err(status) if is_transient(&status) => Err(status),
             Err(status) if status.code() != Code::PermissionDenied => Err(expired_token()),
             _ => Ok(()),
@@ -206,7 +206,7 @@ impl Watches {
             return Ok(Err("etcdserver: request is too large".to_owned()));
         }
         if shares_token && create.start_revision >= 0 {
-            let key = if create.key.is_empty() { client::range::FROM_KEY } else { create.key.clone() };
+            let key = if create.key.is_empty() { quorate_client::range::FROM_KEY } else { create.key.clone() };
             match self.check_read(route, metadata, key, create.range_end.clone()).await {
                 Ok(()) => {}
                 Err(status) if is_transient(&status) => return Err(status),

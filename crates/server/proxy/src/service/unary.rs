@@ -8,12 +8,12 @@ use super::{Connection, IN_FLIGHT_MAX};
 use crate::unread::{DOWNLOAD_BYTES, Reservation, SHORT_BYTES_MAX, deliver};
 use crate::upstream::{call, decode, status};
 use bytes::Bytes;
-use client::relay::{Kind, Reply, Route, Unread};
 use fair::{Flow, Limits, Scheduler};
 use grpc::{Answer, Code, Metadata, Status};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, TxnRequest};
 use proto::methods::path;
+use quorate_client::internal::relay::{Kind, Reply, Route, Unread};
 use std::sync::LazyLock;
 use tokio::sync::SemaphorePermit;
 
@@ -221,7 +221,7 @@ impl<'a> Unary<'a> {
 }
 
 /// The status of a write whose response has begun. Clients may repeat a call after `Unavailable`.
-fn interrupted_write(error: client::Error) -> Status {
+fn interrupted_write(error: quorate_client::Error) -> Status {
     match status(error) {
         lost if lost.code() == Code::Unavailable => {
             let message = format!("grpc-proxy: the write was applied, but its response was lost: {}", lost.message());
