@@ -257,7 +257,8 @@ fn bucket(path: &str, credentials: Credentials) -> Result<Arc<dyn ObjectStore>, 
             return Err(Error::Argument("AWS_ENDPOINT_URL must be a URL that begins with https:// or http://".into()));
         }
     }
-    let tls = client::Tls { authorities: variable("AWS_CA_BUNDLE").map(PathBuf::from), ..client::Tls::default() };
+    let mut tls = quorate_client::Tls::default();
+    tls.authorities = variable("AWS_CA_BUNDLE").map(PathBuf::from);
     let retry = RetryConfig { max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
     let bucket = builder.with_bucket_name(bucket).with_retry(retry).with_http_connector(Http::new(tls)).build();
     let bucket = bucket.map_err(|error| Error::Argument(format!("the variables AWS_* are invalid: {error}")))?;

@@ -24,7 +24,7 @@ mod upload;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::Client;
+use quorate_client::Client;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep};
@@ -58,7 +58,8 @@ pub async fn run(
     scratch::file(&settings.temp_dir)?;
     let pinned =
         client.endpoints().iter().map(|endpoint| Ok(client.at(endpoint)?.with_require_leader().with_watch_batches()));
-    let members = pinned.collect::<client::Result<Vec<_>>>().map_err(|error| Error::Argument(error.to_string()))?;
+    let members =
+        pinned.collect::<quorate_client::Result<Vec<_>>>().map_err(|error| Error::Argument(error.to_string()))?;
     let context = Arc::new(Context::new(location, settings, Box::new(report)));
     let mut members = Members { errors: vec![Some(String::new()); members.len()], members, current: 0 };
     let stopped = async {

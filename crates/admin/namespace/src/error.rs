@@ -36,8 +36,8 @@ pub enum Error {
     Read(#[from] past::Error),
 }
 
-impl From<client::Error> for Error {
-    fn from(error: client::Error) -> Error {
+impl From<quorate_client::Error> for Error {
+    fn from(error: quorate_client::Error) -> Error {
         Error::Read(error.into())
     }
 }

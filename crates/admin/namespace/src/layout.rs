@@ -4,11 +4,11 @@
 //! two segments if it begins with an API group, which has a dot, or with `services`. No name has a slash.
 
 use bytes::Bytes;
-use client::Client;
-use client::range::prefix_end;
 use past::{Keys, Scope};
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
+use quorate_client::Client;
+use quorate_client::range::prefix_end;
 
 use crate::error::{Error, NAME_BYTES_MAX, Result};
 

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use client::Client;
 use past::{Keys, Scope};
+use quorate_client::Client;
 use serde_json::Value;
 
 use crate::error::Result;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
-use client::Client;
 use past::{Scope, Warn, Warning, WriteError, Writer};
 use proto::mvccpb::KeyValue;
+use quorate_client::Client;
 use tokio::time::sleep;
 
 use crate::error::{Error, Result};

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use archive::read::{Point, Source, Target};
-use client::Client;
 use past::{History, Scope, Warn, describe};
 use proto::mvccpb::KeyValue;
+use quorate_client::Client;
 use syntax::go::quote::escape_controls;
 
 use crate::error::{Error, Result};

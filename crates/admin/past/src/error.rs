@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use client::ErrorKind;
+use quorate_client::ErrorKind;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
@@ -11,7 +11,7 @@ pub(crate) type Result<T> = std::result::Result<T, Error>;
 pub enum Error {
     /// A request has failed.
     #[error(transparent)]
-    Client(#[from] client::Error),
+    Client(#[from] quorate_client::Error),
     /// The archive cannot be read.
     #[error(transparent)]
     Archive(#[from] archive::Error),
@@ -42,7 +42,7 @@ pub enum Error {
 
 impl Error {
     /// For `map_err`: converts the errors of a listing at this revision.
-    pub fn while_listing(revision: i64) -> impl Fn(client::Error) -> Error + Copy {
+    pub fn while_listing(revision: i64) -> impl Fn(quorate_client::Error) -> Error + Copy {
         move |error| match error.kind() {
             ErrorKind::Compacted => Error::CompactedMeanwhile { revision },
             _ => error.into(),

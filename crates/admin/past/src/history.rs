@@ -6,9 +6,9 @@ use std::time::Duration;
 use archive::Time;
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
-use client::{Client, Watcher};
 use proto::etcdserverpb::{RangeRequest, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
+use quorate_client::{Client, Watcher};
 use syntax::Version;
 use tokio::time::timeout;
 
@@ -87,15 +87,15 @@ impl History {
             };
             timeout(request_timeout, client.watch_stream(create))
                 .await
-                .unwrap_or_else(|_| Err(client::Error::Deadline { troubles: client.troubles() }))
+                .unwrap_or_else(|_| Err(quorate_client::Error::timed_out(client.troubles())))
         };
         let mut watcher = watch(1).await?;
         let mut silent = Duration::ZERO;
         while history.versions.front().map_or(0, |kv| kv.mod_revision).max(history.compacted) < last {
-            let Ok(response) = timeout(silence, watcher.next()).await else {
+            let Ok(response) = timeout(silence, watcher.recv()).await else {
                 silent += silence;
                 if silent > SILENCE_MAX.max(request_timeout) {
-                    return Err(client::Error::Deadline { troubles: client.troubles() }.into());
+                    return Err(quorate_client::Error::timed_out(client.troubles()).into());
                 }
                 if current.kvs.is_empty() {
                     watcher.request_progress().await;

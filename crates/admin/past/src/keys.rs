@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use archive::read::{Point, Source, Target};
 use bytes::Bytes;
-use client::range::range_of;
-use client::{COMPACTED, Client, FUTURE_REVISION, Listing};
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
+use quorate_client::range::range_of;
+use quorate_client::{COMPACTED, Client, FUTURE_REVISION, Listing};
 
 use crate::error::{Error, Result, Warn, Warning};
 
@@ -71,7 +71,7 @@ impl Keys {
     /// Takes the key that was peeked at.
     pub async fn next(&mut self) -> Result<Option<KeyValue>> {
         match self {
-            Keys::Cluster(listing) => Ok(listing.next().await?),
+            Keys::Cluster(listing) => Ok(listing.recv().await?),
             Keys::Archive(keys, _) => Ok(keys.pop_front()),
         }
     }

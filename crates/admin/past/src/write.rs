@@ -3,12 +3,12 @@
 //! Each write is guarded by the revision that the preview has shown, so no concurrent change is overwritten.
 
 use bytes::Bytes;
-use client::{Client, Code};
 use inspect::words::{count, grouped};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use proto::mvccpb::KeyValue;
+use quorate_client::{Client, Code};
 
 use crate::change::Change;
 
@@ -29,7 +29,7 @@ pub enum WriteError {
     #[error("{source}; {done}")]
     Refused {
         /// The refusal.
-        source: client::Error,
+        source: quorate_client::Error,
         /// The changes that were made.
         done: String,
     },
@@ -37,7 +37,7 @@ pub enum WriteError {
     #[error("{source}; at least {done}")]
     Uncertain {
         /// The failure.
-        source: client::Error,
+        source: quorate_client::Error,
         /// The changes before that txn.
         done: String,
     },
@@ -100,12 +100,12 @@ impl Writer {
     }
 }
 
-fn is_too_large(error: &client::Error) -> bool {
+fn is_too_large(error: &quorate_client::Error) -> bool {
     ["too many operations", "too large", "larger than max"].iter().any(|text| error.to_string().contains(text))
 }
 
 /// Whether the txn has certainly had no effect.
-fn is_refusal(error: &client::Error) -> bool {
+fn is_refusal(error: &quorate_client::Error) -> bool {
     matches!(error.code(), Some(Code::PermissionDenied | Code::InvalidArgument | Code::ResourceExhausted))
 }
 

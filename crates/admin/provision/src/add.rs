@@ -4,10 +4,10 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use client::{Client, ErrorKind};
 use proto::authpb::Permission;
 use proto::authpb::permission::Type;
 use proto::etcdserverpb::Member;
+use quorate_client::{Client, ErrorKind};
 use syntax::hex;
 
 use crate::admin::{Admin, ROOT_USER};
@@ -53,7 +53,7 @@ pub async fn add_member(admin: &Admin, host: &Host, output: Option<PathBuf>, war
 async fn add_learner(client: &Client, host: &Host, members: &[Member]) -> Result<Vec<Member>> {
     let mut added = client.member_add_as_learner(vec![host.peer_url()]).await;
     for _ in 1..ADD_ATTEMPTS_MAX {
-        let is_early = |error: &client::Error| {
+        let is_early = |error: &quorate_client::Error| {
             error.has_message("etcdserver: unhealthy cluster") || error.kind() == ErrorKind::MemberNotFound
         };
         if !added.as_ref().is_err_and(is_early) {
@@ -125,7 +125,7 @@ pub async fn add_client(
         Access::Root => None,
     };
     let permission = limit.map(|(prefix, kind)| {
-        let (key, range_end) = client::range::range_of(prefix.as_bytes(), true);
+        let (key, range_end) = quorate_client::range::range_of(prefix.as_bytes(), true);
         Permission { perm_type: kind.into(), key, range_end }
     });
     grant(&client, user, permission).await?;
@@ -168,7 +168,7 @@ async fn grant(client: &Client, user: &str, permission: Option<Permission>) -> R
     Ok(())
 }
 
-fn found<T>(response: client::Result<T>, missing: ErrorKind) -> Result<Option<T>> {
+fn found<T>(response: quorate_client::Result<T>, missing: ErrorKind) -> Result<Option<T>> {
     match response {
         Err(error) if error.kind() == missing => Ok(None),
         response => Ok(Some(response?)),

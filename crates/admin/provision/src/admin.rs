@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use client::{Client, Config, Tls, Trouble};
 use futures_util::future::select_ok;
 use proto::etcdserverpb::{Member, MemberListRequest};
+use quorate_client::{Client, Config, Tls, Trouble};
 use tls::{Issued, Issuer, Pair, Subject};
 
 use crate::error::{Error, Result, troubles};
@@ -173,7 +173,7 @@ impl Admin {
     pub(crate) async fn members_if_running(&self) -> Result<Option<Vec<Member>>> {
         let client = self.root_client()?.with_timeout(Some(SHORT_TIMEOUT));
         // All endpoints are asked at once. A member that was just removed has an outdated list, and no quorum.
-        let each = client.endpoints().iter().map(|url| client.at(url)).collect::<client::Result<Vec<_>>>()?;
+        let each = client.endpoints().iter().map(|url| client.at(url)).collect::<quorate_client::Result<Vec<_>>>()?;
         let asked = each.iter().map(|one| Box::pin(one.member_list(MemberListRequest { linearizable: true })));
         let (current, local) = tokio::join!(select_ok(asked), client.member_list(MemberListRequest::default()));
         let is_unknown = |trouble: &Trouble| trouble.reason.contains("unknown authority");
@@ -186,10 +186,9 @@ impl Admin {
 
     /// A client as root that trusts the `authorities` in a file.
     pub(crate) fn client(&self, endpoints: Vec<String>, authorities: PathBuf) -> Result<Client> {
-        let mut config = Config::to(endpoints);
-        config.tls = Some(Tls { authorities: Some(authorities), pair: Some(pair(&self.path)), ..Tls::default() });
-        config.timeout = Some(TIMEOUT);
-        Client::new(config).map_err(Error::Connection)
+        let Pair { certificate, key } = pair(&self.path);
+        let tls = Tls::default().with_authorities(authorities).with_pair(certificate, key);
+        Client::new(Config::to(endpoints).with_tls(tls).with_timeout(TIMEOUT)).map_err(Error::Connection)
     }
 }
 

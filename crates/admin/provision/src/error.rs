@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::{fmt, io};
 
-use client::Trouble;
 use inspect::words::list;
+use quorate_client::Trouble;
 
 const FOREIGN: &str = "has no certificate and key from the authorities of the admin folder. It belongs to another \
                        cluster, the admin folder is an outdated copy, or a file is missing or a link. `add-client \
@@ -62,17 +62,17 @@ pub enum Error {
     Tls(#[from] tls::SetupError),
     /// No client can be created from the files of the admin folder.
     #[error(transparent)]
-    Connection(client::Error),
+    Connection(quorate_client::Error),
     /// A request has failed.
     #[error(transparent)]
-    Request(#[from] client::Error),
+    Request(#[from] quorate_client::Error),
     /// The cluster does not list its members.
     #[error("the cluster must run at the URLs in {} ({source})", endpoints.display())]
     Unreachable {
         /// The file with the URLs.
         endpoints: PathBuf,
         /// The error of the request.
-        source: client::Error,
+        source: quorate_client::Error,
     },
     /// The cluster accepts no further learner.
     #[error("the learner at {urls} is not promoted yet; start it, or run `etcdctl member remove {id:x}` ({source})")]
@@ -82,11 +82,11 @@ pub enum Error {
         /// Its peer URLs, separated by commas.
         urls: String,
         /// The refusal.
-        source: client::Error,
+        source: quorate_client::Error,
     },
     /// The cluster has not added the member, for any other reason.
     #[error("cannot add the member; `etcdctl doctor` shows the state of the cluster ({0})")]
-    NotAdded(#[source] client::Error),
+    NotAdded(#[source] quorate_client::Error),
     /// A user or a role with this name may do something else than was requested.
     #[error(
         "a user or role {0} exists with other permissions; nothing was changed. Give another name, or change them \
@@ -117,9 +117,9 @@ fn system_error(error: &io::Error) -> String {
 }
 
 /// The failed endpoints of a deadline error.
-pub(crate) fn troubles(error: &client::Error) -> &[Trouble] {
+pub(crate) fn troubles(error: &quorate_client::Error) -> &[Trouble] {
     match error {
-        client::Error::Deadline { troubles } => troubles,
+        quorate_client::Error::Deadline { troubles, .. } => troubles,
         _ => &[],
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use client::Trouble;
+use quorate_client::Trouble;
 
 /// etcdctl's exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl Failure {
     }
 
     /// Attaches the failed endpoints of the error.
-    pub fn with_troubles(mut self, error: &client::Error) -> Self {
+    pub fn with_troubles(mut self, error: &quorate_client::Error) -> Self {
         self.troubles = troubles(error).to_vec();
         self
     }
@@ -97,15 +97,15 @@ impl Failure {
 }
 
 /// The failed endpoints of a deadline error.
-pub fn troubles(error: &client::Error) -> &[Trouble] {
+pub fn troubles(error: &quorate_client::Error) -> &[Trouble] {
     match error {
-        client::Error::Deadline { troubles } => troubles,
+        quorate_client::Error::Deadline { troubles, .. } => troubles,
         _ => &[],
     }
 }
 
-impl From<client::Error> for Failure {
-    fn from(error: client::Error) -> Self {
+impl From<quorate_client::Error> for Failure {
+    fn from(error: quorate_client::Error) -> Self {
         Failure::new(Exit::Error, &error).with_troubles(&error)
     }
 }

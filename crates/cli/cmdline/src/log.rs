@@ -4,14 +4,14 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use client::Trouble;
+use quorate_client::Trouble;
 use serde_json::Value;
 
 use crate::out;
 
 /// Logs each failed endpoint with its reason.
 pub fn troubles(all: &[Trouble]) {
-    for Trouble { endpoint, answered, reason } in all {
+    for Trouble { endpoint, answered, reason, .. } in all {
         let message = if *answered { "an endpoint returned an error" } else { "an endpoint did not answer" };
         match (out::is_decorated(), answered) {
             (false, _) => line("warn", message, &[("target", endpoint), ("error", reason)]),

@@ -32,10 +32,12 @@ impl DiscoveryFlags {
     }
 
     /// Makes the certificates of servers prove that they belong to the domain, because DNS is not authenticated.
-    pub fn secure(&self, tls: Option<client::Tls>) -> Option<client::Tls> {
+    pub fn secure(&self, tls: Option<quorate_client::Tls>) -> Option<quorate_client::Tls> {
         if self.domain.is_empty() || self.is_insecure {
             return tls;
         }
-        Some(client::Tls { server_name: Some(self.domain.clone()), ..tls.unwrap_or_default() })
+        let mut tls = tls.unwrap_or_default();
+        tls.server_name = Some(self.domain.clone());
+        Some(tls)
     }
 }

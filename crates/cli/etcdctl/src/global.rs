@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use client::{Client, Config, Credentials};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind, trimmed};
 use cmdline::format::Format;
 use cmdline::{log, out};
+use quorate_client::{Client, Config, Credentials};
 use syntax::go;
 
 use crate::discovery::DiscoveryFlags;
@@ -183,7 +183,7 @@ impl Session {
         let command_timeout = values.duration(&COMMAND_TIMEOUT)?;
         config.tls = discovery.secure(secure.tls()?);
         let bad_connection = |error| match error {
-            client::Error::Tls(text) => Failure::arguments(text),
+            quorate_client::Error::Tls(error) => Failure::arguments(error.to_string()),
             error => Failure::from(error).exiting(Exit::BadConnection),
         };
         let credentials = config.credentials.clone();

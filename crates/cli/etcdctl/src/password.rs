@@ -6,10 +6,10 @@
 use std::io::{BufRead, IsTerminal, Read};
 use std::process::{Command, Stdio};
 
-use client::Credentials;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::text::utf8;
 use cmdline::{misread, out};
+use quorate_client::Credentials;
 
 /// The byte that Ctrl-C sends.
 const INTERRUPT: u8 = 3;
@@ -33,7 +33,7 @@ pub fn credentials(user: &str, password: String, prompt: &str) -> Result<Option<
         out::warning("the user is ignored, because the password is empty. Give a password to log in");
     }
     let is_complete = !name.is_empty() && !password.is_empty();
-    Ok(is_complete.then(|| Credentials::User { name: name.to_owned(), password }))
+    Ok(is_complete.then(|| Credentials::user(name, password)))
 }
 
 /// Warns about invisible characters in a password.

@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::relay::Call;
-use client::{Client, Trouble};
 use cmdline::log;
 use futures_util::future::join_all;
 use prost::Message;
 use proto::health::HealthCheckResponse;
 use proto::health::health_check_response::ServingStatus;
 use proto::methods::path;
+use quorate_client::internal::relay::Call;
+use quorate_client::{Client, Trouble};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
@@ -84,9 +84,5 @@ async fn bad_health(member: &Client) -> Option<Trouble> {
     let call = Call { path: path::HEALTH_CHECK, metadata: Vec::new(), deadline, is_repeatable: false };
     let health = HealthCheckResponse::decode(member.relay(&call, Bytes::new()).await.ok()?).ok()?;
     let endpoint = member.endpoints().first()?.clone();
-    (health.status() == ServingStatus::NotServing).then(|| Trouble {
-        endpoint,
-        answered: true,
-        reason: NOT_SERVING.into(),
-    })
+    (health.status() == ServingStatus::NotServing).then(|| Trouble::new(endpoint, true, NOT_SERVING))
 }

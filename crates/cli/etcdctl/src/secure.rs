@@ -5,8 +5,8 @@
 use std::fs::File;
 use std::io;
 
-use client::{Pair, Tls};
 use cmdline::fail::{Failure, Result};
+use quorate_client::{Pair, Tls};
 
 /// The TLS flags. Paths are empty if unset.
 #[derive(Clone, Debug, Default)]
@@ -34,14 +34,11 @@ impl TlsFlags {
         let given = [&cert, &key, &cacert].into_iter().filter(|path| !path.is_empty());
         let is_enabled = given.clone().count() > 0 || skip_verification || !insecure_transport;
         given.into_iter().try_for_each(|path| readable(path))?;
-        Ok(is_enabled.then(|| Tls {
-            authorities: Some(cacert).filter(|path| !path.is_empty()).map(Into::into),
-            pair: Some(cert)
-                .filter(|path| !path.is_empty())
-                .map(|cert| Pair { certificate: cert.into(), key: key.into() }),
-            server_name: None,
-            skip_verification,
-        }))
+        let mut tls = Tls::default();
+        tls.authorities = Some(cacert).filter(|path| !path.is_empty()).map(Into::into);
+        tls.pair = Some(cert).filter(|path| !path.is_empty()).map(|cert| Pair::new(cert, key));
+        tls.skip_verification = skip_verification;
+        Ok(is_enabled.then_some(tls))
     }
 }
 
@@ -68,11 +65,12 @@ mod tests {
         assert_eq!(secure("", "", "").tls(), Ok(None));
         assert_eq!(TlsFlags { insecure_transport: false, ..secure("", "", "") }.tls(), Ok(Some(Tls::default())));
         let unverified = TlsFlags { skip_verification: true, ..secure("", "", "") }.tls();
-        assert_eq!(unverified, Ok(Some(Tls { skip_verification: true, ..Tls::default() })));
+        let mut expected = Tls::default();
+        expected.skip_verification = true;
+        assert_eq!(unverified, Ok(Some(expected)));
         let trusting = secure("", "", file).tls();
-        assert_eq!(trusting, Ok(Some(Tls { authorities: Some(file.into()), ..Tls::default() })));
-        let pair = Some(Pair { certificate: file.into(), key: file.into() });
-        assert_eq!(secure(file, file, "").tls(), Ok(Some(Tls { pair, ..Tls::default() })));
+        assert_eq!(trusting, Ok(Some(Tls::default().with_authorities(file))));
+        assert_eq!(secure(file, file, "").tls(), Ok(Some(Tls::default().with_pair(file, file))));
     }
 
     #[test]

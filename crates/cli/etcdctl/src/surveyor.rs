@@ -9,12 +9,12 @@ mod probe;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Client, Credentials, Trouble};
 use cmdline::fail::{Exit, Failure, Result};
 use futures_util::future::{join_all, select_ok};
 use inspect::words::list;
 use proto::etcdserverpb::Member;
 use proto::quoratepb::{Diagnosis, Finding, MemberSurvey, SurveyRequest};
+use quorate_client::{Client, Credentials, Trouble};
 use syntax::shell_word;
 
 use self::probe::{Answer, probe};
@@ -51,7 +51,7 @@ impl Surveyor {
         let mut request = SurveyRequest { local: true, ..SurveyRequest::default() };
         let mut client = session.client.clone().with_timeout(Some(timeout)).to(session.client.endpoints())?;
         let mut with_password = None;
-        if let Some(Credentials::User { name, password }) = session.credentials.clone() {
+        if let Some(Credentials::User { name, password, .. }) = session.credentials.clone() {
             (request.name, request.password) = (name, password);
             with_password = Some(client.clone());
             client = client.without_credentials()?;
@@ -114,11 +114,7 @@ impl Surveyor {
                     return Err(Failure::from(error).exiting(Exit::BadConnection));
                 }
                 Err(error) => {
-                    troubles.push(Trouble {
-                        endpoint: endpoint.clone(),
-                        answered: false,
-                        reason: probe::reason(&error),
-                    });
+                    troubles.push(Trouble::new(endpoint.clone(), false, probe::reason(&error)));
                 }
             }
         }
@@ -225,12 +221,12 @@ impl Surveyor {
         Ok(select_ok(urls.into_iter().map(|url| Box::pin(ask_at(url)))).await?.0)
     }
 
-    async fn ask_at(&self, url: &str) -> client::Result<(Client, Answer)> {
+    async fn ask_at(&self, url: &str) -> quorate_client::Result<(Client, Answer)> {
         let client = if self.is_trusted(url) { &self.client } else { &self.client.without_credentials()? };
         self.probe(client.to_members([url])?).await
     }
 
-    async fn probe(&self, client: Client) -> client::Result<(Client, Answer)> {
+    async fn probe(&self, client: Client) -> quorate_client::Result<(Client, Answer)> {
         let anonymous = SurveyRequest { local: true, ..SurveyRequest::default() };
         let request = if self.is_trusted(&client.endpoints()[0]) { &self.request } else { &anonymous };
         let answer = probe(&client, request, self.timeout).await?;

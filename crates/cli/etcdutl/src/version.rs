@@ -10,5 +10,5 @@ pub const COMMAND: CommandSpec = CommandSpec::new("version", "Prints the version
 
 /// Runs the command.
 pub fn run() -> Result<()> {
-    out::line(&format!("etcdutl version: {SERVER}\nAPI version: {}", client::API_VERSION))
+    out::line(&format!("etcdutl version: {SERVER}\nAPI version: {}", quorate_client::API_VERSION))
 }

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::Client;
 use offline::Backup;
+use quorate_client::Client;
 use store::reply::key_value::KeyValueRef;
 use store::snapshot::Reader;
 use tokio::time::timeout;
@@ -37,7 +37,7 @@ pub struct Image {
 
 /// Why a download has failed.
 pub enum Failed {
-    Cluster(client::Error),
+    Cluster(quorate_client::Error),
     Local(Error),
 }
 
@@ -62,7 +62,7 @@ pub async fn download(context: &Context, client: &Client) -> Result<Image, Faile
     let mut snapshot = in_time(client.snapshot()).await?;
     let (time, mut buffer, mut bytes) = (Time::now(), Vec::new(), 0);
     loop {
-        let piece = in_time(snapshot.next()).await?;
+        let piece = in_time(snapshot.recv()).await?;
         if let Some(piece) = &piece {
             if bytes == 0 {
                 check_space(&file, piece.remaining_bytes + piece.blob.len() as u64, dir)?;
@@ -84,8 +84,8 @@ pub async fn download(context: &Context, client: &Client) -> Result<Image, Faile
     }
 }
 
-async fn in_time<T>(call: impl Future<Output = client::Result<T>>) -> Result<T, Failed> {
-    let result = timeout(SILENCE_MAX, call).await.unwrap_or(Err(client::Error::Deadline { troubles: Vec::new() }));
+async fn in_time<T>(call: impl Future<Output = quorate_client::Result<T>>) -> Result<T, Failed> {
+    let result = timeout(SILENCE_MAX, call).await.unwrap_or(Err(quorate_client::Error::timed_out(Vec::new())));
     result.map_err(Failed::Cluster)
 }
 

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Client, ErrorKind, Watcher};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use proto::etcdserverpb::{HashKvResponse, LeaseTimeToLiveRequest, RangeRequest, WatchCreateRequest, WatchResponse};
+use quorate_client::{Client, ErrorKind, Watcher};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -48,10 +48,10 @@ pub enum End {
     Broken(Broken),
 }
 
-impl From<client::Error> for End {
-    fn from(error: client::Error) -> End {
+impl From<quorate_client::Error> for End {
+    fn from(error: quorate_client::Error) -> End {
         match (&error, error.kind()) {
-            (client::Error::Deadline { troubles }, _) => End::Lost(match troubles.first() {
+            (quorate_client::Error::Deadline { troubles, .. }, _) => End::Lost(match troubles.first() {
                 Some(trouble) => trouble.reason.clone(),
                 None => "it did not respond in time, so it may be cut off or without a quorum".to_owned(),
             }),
@@ -73,10 +73,10 @@ pub struct Member<'a> {
 /// The result of a request.
 enum Done {
     /// With the number of watch responses when it was sent.
-    Probe(u64, client::Result<Probe>),
-    Auth(client::Result<AuthState>),
-    Lease(i64, client::Result<i64>),
-    Hash(Instant, client::Result<HashKvResponse>),
+    Probe(u64, quorate_client::Result<Probe>),
+    Auth(quorate_client::Result<AuthState>),
+    Lease(i64, quorate_client::Result<i64>),
+    Hash(Instant, quorate_client::Result<HashKvResponse>),
     Snapshot(Request, i64, Result<Image, Failed>),
 }
 
@@ -144,14 +144,15 @@ pub async fn follow(
             none => none.insert(Recording::begin(context, jobs, first, reason)),
         };
         recording.leases.ask_again();
-        let ((key, range_end), start_revision) = (client::range::range_of(b"", true), recording.recorder.watch_from());
+        let ((key, range_end), start_revision) =
+            (quorate_client::range::range_of(b"", true), recording.recorder.watch_from());
         // etcd takes quadratic time to cut a response into fragments: a minute for a deletion of 100,000 keys.
         recording.is_etcd = !client.is_quorate().await.unwrap_or(false);
         let fragment = recording.needs_fragments || !recording.is_etcd;
         let create = WatchCreateRequest { key, range_end, start_revision, fragment, ..Default::default() };
         let resuming = client.clone().with_resumed_watches();
         let stream = timeout(context.settings.request_timeout, resuming.watch_stream(create)).await;
-        Ok((stream.map_err(|_| client::Error::Deadline { troubles: client.troubles() })??, recording))
+        Ok((stream.map_err(|_| quorate_client::Error::timed_out(client.troubles()))??, recording))
     });
     let (mut stream, recording) = match opened.await.unwrap_or(Err(End::Stopped(behind_at))) {
         Ok(opened) => opened,
@@ -180,7 +181,7 @@ pub async fn follow(
     let mut stopping = std::pin::pin!(context.stopping());
     loop {
         let handled = tokio::select! {
-            response = stream.next() => follower.receive(response),
+            response = stream.recv() => follower.receive(response),
             Some(done) = follower.calls.next() => follower.finish(done),
             _ = ticks.tick() => follower.tick(),
             _ = cuts.tick() => follower.recording.cut().map_err(End::Broken),
@@ -196,7 +197,7 @@ pub async fn follow(
 }
 
 impl<'a> Follower<'a> {
-    fn receive(&mut self, response: client::Result<Option<WatchResponse>>) -> Result<(), End> {
+    fn receive(&mut self, response: quorate_client::Result<Option<WatchResponse>>) -> Result<(), End> {
         self.recording.needs_fragments |= response.as_ref().is_err_and(|it| it.kind() == ErrorKind::MessageTooLarge);
         let response = response?.ok_or_else(|| End::Lost("it has closed the watch".to_owned()))?;
         if response.compact_revision > 0 {
@@ -396,7 +397,7 @@ impl<'a> Follower<'a> {
     }
 }
 
-async fn probe(client: Client) -> client::Result<Probe> {
+async fn probe(client: Client) -> quorate_client::Result<Probe> {
     let sent = Time::now();
     let request = RangeRequest { key: "health".into(), count_only: true, ..RangeRequest::default() };
     let header = client.range(request).await?.header.unwrap_or_default();

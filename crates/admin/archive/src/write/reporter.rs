@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use client::Client;
 use proto::quoratepb::ReportBackupRequest;
+use quorate_client::Client;
 use tokio::time::{Instant, sleep};
 
 use super::context::Context;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
-use client::range::widen;
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::DeleteRangeRequest;
+use quorate_client::internal::widen;
 use syntax::go::quote;
 
 use crate::global::Session;

@@ -1,8 +1,6 @@
 //! `du`: sizes by prefix. Quorate adds them up itself. From etcd, all values are read, and no history.
 
 use clap::ArgMatches;
-use client::range::range_of;
-use client::{Client, Code};
 use cmdline::fail::Result;
 use cmdline::flag::Flag;
 use cmdline::out;
@@ -14,6 +12,8 @@ use inspect::words::grouped;
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use proto::quoratepb::{UsageRequest, UsageResponse};
+use quorate_client::range::range_of;
+use quorate_client::{Client, Code};
 
 use super::get::serializable;
 use crate::global::Session;
@@ -55,7 +55,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 }
 
 /// `None` if the server does not report it.
-async fn history(client: &Client, request: UsageRequest) -> client::Result<Option<UsageResponse>> {
+async fn history(client: &Client, request: UsageRequest) -> quorate_client::Result<Option<UsageResponse>> {
     let request = UsageRequest { history: true, ..request };
     // Older builds would add up the current keys again. A prefix that is unlikely to have keys detects them.
     let prefix = [&request.prefix[..], b"\0probe"].concat().into();
@@ -71,11 +71,11 @@ async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress)
     let range = RangeRequest { key, range_end, serializable: request.serializable, ..RangeRequest::default() };
     let mut listing = client.list(range).await?;
     let (mut usage, mut done) = (Usage::new(request), 0);
-    while let Some(kv) = listing.next().await.map_err(past::Error::while_listing(listing.revision()))? {
+    while let Some(kv) = listing.recv().await.map_err(past::Error::while_listing(listing.revision()))? {
         usage.add(&kv.key, kv.encoded_len() as u64, kv.version);
         done += 1;
         if done % PROGRESS_KEYS == 1 {
-            progress.set(format!("{} of {} keys are read", grouped(done), grouped(listing.count())));
+            progress.set(format!("{} of {} keys are read", grouped(done), grouped(listing.key_count())));
         }
     }
     Ok(UsageResponse {

@@ -1,12 +1,12 @@
 //! `elect`: campaigns in an election, or observes its leader.
 
 use clap::ArgMatches;
-use client::{ErrorKind, Waiter};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::log;
 use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::RangeResponse;
+use quorate_client::{ErrorKind, Waiter};
 
 use super::waiter::{Signals, enqueue, leave, lost, or_expired};
 use crate::global::Session;
@@ -64,14 +64,14 @@ async fn observe(session: &Session, name: &[u8]) -> Result<()> {
 async fn follow(session: &Session, name: &[u8]) -> Result<()> {
     let mut observer = session.client.election(name).observe();
     loop {
-        let kvs = vec![observer.next().await.map_err(unreadable)?];
+        let kvs = vec![observer.recv().await.map_err(unreadable)?];
         let leader = RangeResponse { header: Some(observer.header()), kvs, ..RangeResponse::default() };
         session.style.show(&Answer::Get(leader))?;
     }
 }
 
 /// As in etcd's etcdctl, a missing permission appears only in the log.
-fn unreadable(error: client::Error) -> Failure {
+fn unreadable(error: quorate_client::Error) -> Failure {
     if error.kind() != ErrorKind::PermissionDenied {
         return error.into();
     }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use clap::ArgMatches;
-use client::{Client, Trouble};
 use cmdline::fail::{Exit, Failure, Result, troubles};
 use cmdline::flag::Flag;
 use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
 use cmdline::{log, out};
 use proto::etcdserverpb::{AlarmType, MemberListRequest, RangeRequest};
+use quorate_client::{Client, Trouble};
 use syntax::go;
 
 use super::no_leader::{explain, is_unavailable};

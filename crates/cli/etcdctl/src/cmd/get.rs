@@ -1,13 +1,13 @@
 //! `get`: reads a key or a range of keys.
 
 use clap::ArgMatches;
-use client::range::widen;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::format::Format;
 use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use quorate_client::internal::widen;
 use syntax::go::quote;
 
 use super::decoding::{self, SHOW_MANAGED_FIELDS, SHOW_SECRETS};
@@ -190,8 +190,8 @@ fn sort_target(text: &str) -> Result<SortTarget> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::range::FROM_KEY;
     use cmdline::cli::parse_alone;
+    use quorate_client::range::FROM_KEY;
 
     fn of(line: &str) -> Result<RangeRequest> {
         let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.into()).collect();

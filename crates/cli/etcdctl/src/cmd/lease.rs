@@ -77,7 +77,7 @@ pub async fn keep_alive(matches: &ArgMatches) -> Result<()> {
         return session.style.show(&Answer::KeepAlive(response));
     }
     let mut renewals = session.client.lease_keep_alive(id);
-    while let Some(renewal) = renewals.next().await.map_err(bad_connection)? {
+    while let Some(renewal) = renewals.recv().await.map_err(bad_connection)? {
         session.style.show(&Answer::KeepAlive(renewal))?;
     }
     if session.style.format == Format::Simple {
@@ -86,7 +86,7 @@ pub async fn keep_alive(matches: &ArgMatches) -> Result<()> {
     Ok(())
 }
 
-fn bad_connection(error: client::Error) -> Failure {
+fn bad_connection(error: quorate_client::Error) -> Failure {
     Failure::from(error).exiting(Exit::BadConnection)
 }
 

@@ -6,10 +6,10 @@ use std::pin::pin;
 use std::process::Stdio;
 
 use clap::ArgMatches;
-use client::Waiter;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::spec::{CommandSpec, arguments};
+use quorate_client::Waiter;
 use tokio::process::Command;
 
 use super::waiter::{Signals, enqueue, leave, lost, or_expired};

@@ -5,8 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use client::Client;
-use client::range::{FROM_KEY, prefix_end};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
 use cmdline::out;
@@ -14,6 +12,8 @@ use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchResponse};
 use proto::mvccpb::event::EventType;
+use quorate_client::Client;
+use quorate_client::range::{FROM_KEY, prefix_end};
 use tokio::task::JoinSet;
 
 use crate::global::Session;
@@ -161,7 +161,7 @@ impl Mirror {
     async fn copy_all(&self) -> Result<i64> {
         let mut listing = self.source.kv().list(&self.keys.prefix).await?;
         let mut puts = JoinSet::new();
-        while let Some(pair) = listing.next().await? {
+        while let Some(pair) = listing.recv().await? {
             if puts.len() >= PUTS_MAX {
                 self.record_put(puts.join_next().await)?;
             }
@@ -174,7 +174,10 @@ impl Mirror {
         Ok(listing.revision())
     }
 
-    fn record_put(&self, put: Option<std::result::Result<client::Result<()>, tokio::task::JoinError>>) -> Result<()> {
+    fn record_put(
+        &self,
+        put: Option<std::result::Result<quorate_client::Result<()>, tokio::task::JoinError>>,
+    ) -> Result<()> {
         let lost = |error| Failure::new(Exit::Error, error);
         put.transpose().map_err(lost)?.transpose()?;
         self.copied.fetch_add(1, Ordering::Relaxed);
@@ -191,8 +194,8 @@ impl Mirror {
             ..WatchCreateRequest::default()
         };
         let mut watcher = self.source.watch(create);
-        while let Some(response) = watcher.next().await? {
-            if let Some(error) = client::Watcher::cancellation(&response) {
+        while let Some(response) = watcher.recv().await? {
+            if let Some(error) = quorate_client::Watcher::cancellation(&response) {
                 return Err(error.into());
             }
             for ops in transactions(&response, &self.keys, self.ops_max) {

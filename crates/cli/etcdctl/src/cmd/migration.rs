@@ -62,7 +62,7 @@ pub async fn finish(matches: &ArgMatches) -> Result<()> {
                         Name a Quorate member with --endpoints; `etcdctl migration status` lists the members";
             return Err(Failure::new(Exit::Error, text));
         }
-        Err(client::Error::Status(status)) => return Err(Failure::new(Exit::Error, status.message)),
+        Err(quorate_client::Error::Status(status)) => return Err(Failure::new(Exit::Error, status.message)),
         Err(error) => return Err(error.into()),
     };
     match session.style.format {

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use client::Trouble;
 use cmdline::log;
+use quorate_client::Trouble;
 
 use crate::advice;
 use crate::global::Session;

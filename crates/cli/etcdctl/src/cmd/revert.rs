@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use archive::read::{Point, Source, Target};
 use clap::ArgMatches;
-use client::Client;
 use cmdline::archive_flags::{ARCHIVE, CLOUD_CREDENTIALS, IDENTITY, TEMP_DIR, TIMELINE};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
@@ -16,6 +15,7 @@ use cmdline::spec::{CommandSpec, arguments};
 use inspect::words::count;
 use past::{Change, Changes, History, Keys, Scope, Writer, describe};
 use proto::etcdserverpb::LeaseTimeToLiveRequest;
+use quorate_client::Client;
 use serde_json::{Value, json};
 
 use super::confirm::{DRY_RUN, YES, again, confirm, excerpt, interrupted};

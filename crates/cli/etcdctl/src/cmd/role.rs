@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use clap::ArgMatches;
-use client::range::{FROM_KEY as SMALLEST_KEY, widen};
 use cmdline::fail::{Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
 use cmdline::text::{names, utf8};
 use proto::authpb::{Permission, permission};
+use quorate_client::internal::widen;
+use quorate_client::range::FROM_KEY as SMALLEST_KEY;
 
 use crate::global::Session;
 use crate::print::{Answer, AuthChange};

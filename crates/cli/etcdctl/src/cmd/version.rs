@@ -10,5 +10,5 @@ pub const COMMAND: CommandSpec = CommandSpec::new("version", "Prints the version
 
 /// Runs the command. Environment variables are ignored.
 pub fn run() -> Result<()> {
-    out::write(format!("etcdctl version: {SERVER}\nAPI version: {}\n", client::API_VERSION).as_bytes())
+    out::write(format!("etcdctl version: {SERVER}\nAPI version: {}\n", quorate_client::API_VERSION).as_bytes())
 }

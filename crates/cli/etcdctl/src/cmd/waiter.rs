@@ -5,21 +5,21 @@
 use std::sync::Once;
 use std::time::Duration;
 
-use client::{Client, ErrorKind, Op, Waiter};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::log;
+use quorate_client::{Client, ErrorKind, Op, Waiter};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// The timeout for leaving the queue after a signal, so that the user need not wait for the whole TTL.
 const LEAVE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
 
 /// Grants a lease of `ttl` seconds and joins the end of the queue.
-pub async fn enqueue(client: &Client, name: &[u8], ttl: i64, value: &[u8]) -> client::Result<Waiter> {
+pub async fn enqueue(client: &Client, name: &[u8], ttl: i64, value: &[u8]) -> quorate_client::Result<Waiter> {
     client.session(Duration::from_secs(ttl.unsigned_abs())).await?.enqueue_once(name, value).await
 }
 
 /// Runs `work`. If the session is lost, fails with the message `expired`.
-pub async fn or_expired<T>(expired: &str, work: impl Future<Output = client::Result<T>>) -> Result<T> {
+pub async fn or_expired<T>(expired: &str, work: impl Future<Output = quorate_client::Result<T>>) -> Result<T> {
     work.await.map_err(|error| match error.kind() {
         ErrorKind::SessionLost => Failure::new(Exit::Error, expired),
         _ => error.into(),

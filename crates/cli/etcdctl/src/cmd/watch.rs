@@ -8,8 +8,6 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::process::Command;
 
 use clap::ArgMatches;
-use client::range::{FROM_KEY, prefix_end};
-use client::{Client, Watcher};
 use cmdline::cli::parse_alone;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
@@ -17,6 +15,8 @@ use cmdline::misread::{self, BYTE_ORDER_MARK};
 use cmdline::out;
 use cmdline::spec::{CommandSpec, Rest, arguments, program};
 use proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use quorate_client::range::{FROM_KEY, prefix_end};
+use quorate_client::{Client, Watcher};
 use syntax::go::quote;
 use tokio::sync::{broadcast, mpsc};
 
@@ -75,7 +75,7 @@ type Update = (WatchResponse, Option<String>);
 
 /// The next update, or `None` after the watch has ended.
 async fn next(watcher: &mut Watcher) -> Option<Update> {
-    match watcher.next().await {
+    match watcher.recv().await {
         Ok(response) => response.map(explained),
         Err(error) => Some(ended(error.to_string())),
     }
@@ -384,7 +384,7 @@ mod tests {
         let events = WatchResponse::default();
         assert_eq!(explained(events.clone()), (events, None));
         let compacted = WatchResponse { canceled: true, compact_revision: 5, ..WatchResponse::default() };
-        let why = client::COMPACTED.to_owned();
+        let why = quorate_client::COMPACTED.to_owned();
         assert_eq!(explained(compacted.clone()), (compacted, Some(why)));
         let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied".to_owned();
         let refused = WatchResponse { created: true, canceled: true, cancel_reason: reason.clone(), ..events_at(7) };

@@ -1,9 +1,9 @@
 //! Users, roles and permissions in plain text. Keys are written verbatim, also with `--hex`.
 
 use bytes::Bytes;
-use client::range::{FROM_KEY, prefix_end};
 use proto::authpb::Permission;
 use proto::authpb::permission::Type;
+use quorate_client::range::{FROM_KEY, prefix_end};
 
 /// A change of a user or a role.
 #[derive(Clone, Debug)]

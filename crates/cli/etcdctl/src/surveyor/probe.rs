@@ -2,11 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use client::{Client, Code, Error};
 use cmdline::fail::troubles;
 use inspect::{measure_clock, members_of, observe, seconds};
 use proto::etcdserverpb::{MemberListRequest, MemberListResponse, StatusResponse};
 use proto::quoratepb::{Certificate, MemberSurvey, Observation, SurveyRequest};
+use quorate_client::{Client, Code, Error};
 use tokio::time::Instant;
 
 /// The client redials until its deadline, and has no event for a failed connection. It is polled at this interval.
@@ -24,12 +24,12 @@ pub struct Answer {
 }
 
 /// Asks the only endpoint of `client`. Fails at once if there is no connection.
-pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) -> client::Result<Answer> {
+pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) -> quorate_client::Result<Answer> {
     let refused = async {
         while client.troubles().iter().all(|trouble| trouble.answered) {
             tokio::time::sleep(REFUSAL_POLL_INTERVAL).await;
         }
-        Error::Deadline { troubles: client.troubles() }
+        Error::timed_out(client.troubles())
     };
     let deadline = Instant::now() + timeout;
     let until = |deadline: Instant| client.clone().with_timeout(Some(deadline - Instant::now()));
@@ -60,7 +60,7 @@ pub async fn probe(client: &Client, request: &SurveyRequest, timeout: Duration) 
     }
 }
 
-async fn status_and_list(client: &Client) -> client::Result<(StatusResponse, Option<MemberListResponse>)> {
+async fn status_and_list(client: &Client) -> quorate_client::Result<(StatusResponse, Option<MemberListResponse>)> {
     let status = client.status().await?;
     // A learner refuses the list, and the client would retry.
     let list = if status.is_learner { None } else { client.member_list(MemberListRequest::default()).await.ok() };
@@ -69,8 +69,8 @@ async fn status_and_list(client: &Client) -> client::Result<(StatusResponse, Opt
 
 async fn with_etcds_api(
     client: &Client,
-    status_and_list: impl Future<Output = client::Result<(StatusResponse, Option<MemberListResponse>)>>,
-) -> client::Result<Answer> {
+    status_and_list: impl Future<Output = quorate_client::Result<(StatusResponse, Option<MemberListResponse>)>>,
+) -> quorate_client::Result<Answer> {
     let sent = now();
     let page = async { (client.metrics_page().await, now()) };
     let ((page, received), status) = tokio::join!(page, status_and_list);

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use client::{Credentials, Tls};
 use cmdline::out;
 use hyper::StatusCode;
+use quorate_client::{Credentials, Tls};
 use serde_json::Value;
 use syntax::go;
 

@@ -5,11 +5,12 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use client::{ConnectError, Connector, Credentials, Tls};
 use http_body_util::{BodyExt, Full};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{HeaderMap, Method};
 use hyper_util::rt::TokioIo;
+use quorate_client::internal::{ConnectError, Connector};
+use quorate_client::{Credentials, Tls};
 use serde_json::Value;
 use syntax::go::{path, query};
 use tokio::task::JoinSet;
@@ -155,7 +156,7 @@ impl Endpoint {
             .method(request.method.clone())
             .uri(format!("{}{}", self.prefix, request.target))
             .header(HOST, if self.is_unix() { "localhost" } else { &self.authority });
-        if let Some(Credentials::User { name, password }) = login {
+        if let Some(Credentials::User { name, password, .. }) = login {
             message = message.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(format!("{name}:{password}"))));
         }
         if let Some((kind, _)) = &request.body {
@@ -168,12 +169,11 @@ impl Endpoint {
     /// Errors of the operating system have Go's form.
     fn not_dialled(&self, error: ConnectError) -> Error {
         let dial = format!("dial {} {}", if self.is_unix() { "unix" } else { "tcp" }, self.authority);
-        match error {
-            ConnectError::Tls(why) => Error::Tls(format!("{dial}: {why}")),
-            ConnectError::Socket(why) => Error::Unreachable(match why.split_once(" (os error") {
-                Some((why, _)) => format!("{dial}: connect: {}", why.to_lowercase()),
-                None => format!("{dial}: {why}"),
-            }),
+        let why = error.to_string();
+        match why.split_once(" (os error") {
+            _ if error.is_tls() => Error::Tls(format!("{dial}: {why}")),
+            Some((why, _)) => Error::Unreachable(format!("{dial}: connect: {}", why.to_lowercase())),
+            None => Error::Unreachable(format!("{dial}: {why}")),
         }
     }
 

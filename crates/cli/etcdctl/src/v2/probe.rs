@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use client::{Client, Config};
 use cmdline::out;
+use quorate_client::{Client, Config};
 use syntax::go;
 use tokio::time::{Instant, sleep};
 use v2keys::MIXED_CLUSTER;
@@ -108,7 +108,8 @@ async fn ask(line: &Line, cluster: &Cluster, endpoint: &Endpoint) -> Support {
 }
 
 async fn speaks_grpc(cluster: &Cluster, endpoint: &Endpoint) -> bool {
-    let config = Config { tls: cluster.tls.clone(), timeout: Some(GRPC_TIMEOUT), ..Config::to([&endpoint.url]) };
+    let mut config = Config::to([&endpoint.url]).with_timeout(GRPC_TIMEOUT);
+    config.tls = cluster.tls.clone();
     let Ok(client) = Client::new(config) else { return false };
     // An error from the server, such as a missing login, is a response too.
     client.status().await.is_ok() || client.is_connected()

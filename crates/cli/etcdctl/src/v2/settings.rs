@@ -155,7 +155,7 @@ async fn sync(cluster: &mut Cluster) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use client::Credentials;
+    use quorate_client::Credentials;
 
     use super::*;
     use crate::v2::line::{Parsed, parse};

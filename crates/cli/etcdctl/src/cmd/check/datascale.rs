@@ -1,13 +1,13 @@
 //! `check datascale`: measures the memory that a member needs for a number of keys.
 
 use clap::ArgMatches;
-use client::Client;
 use cmdline::cancellation::Cancellation;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
+use quorate_client::Client;
 use tokio::sync::mpsc;
 
 use super::load::{self, random_put};
@@ -50,7 +50,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     must_be_empty(&session.client, &prefix, "").await?;
     let client = |_| session.client.to_members(session.client.endpoints());
-    let clients: Vec<Client> = (0..count).map(client).collect::<client::Result<_>>()?;
+    let clients: Vec<Client> = (0..count).map(client).collect::<quorate_client::Result<_>>()?;
     let before = memory(&session.client, "before").await?;
     let bytes = KEY_BYTES + VALUE_BYTES;
     out::line(&format!(

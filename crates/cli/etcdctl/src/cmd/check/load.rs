@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::Client;
 use proto::etcdserverpb::PutRequest;
+use quorate_client::Client;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 

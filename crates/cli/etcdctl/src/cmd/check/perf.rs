@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
-use client::Client;
 use cmdline::cancellation::Cancellation;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
@@ -11,6 +10,7 @@ use cmdline::out;
 use cmdline::progress::Progress;
 use cmdline::spec::CommandSpec;
 use proto::etcdserverpb::PutRequest;
+use quorate_client::Client;
 use tokio::sync::mpsc;
 use tokio::time::interval;
 
@@ -52,7 +52,7 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
     let session = Session::open(matches).await?;
     must_be_empty(&session.client.clone().with_timeout(Some(DURATION)), &prefix, "'").await?;
     let client = |_| session.client.to_members(session.client.endpoints());
-    let clients: Vec<Client> = (0..count).map(client).collect::<client::Result<_>>()?;
+    let clients: Vec<Client> = (0..count).map(client).collect::<quorate_client::Result<_>>()?;
 
     let mut cancellation = Cancellation::new(Some(DURATION))?;
     let (sender, puts) = mpsc::channel(count);

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use client::Client;
-use client::range::prefix_end;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::Flag;
 use cmdline::out;
 use proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest};
+use quorate_client::Client;
+use quorate_client::range::prefix_end;
 
 pub const AUTO_COMPACT: Flag =
     Flag::switch("auto-compact", "Compact storage with last revision after test is finished.");
@@ -45,7 +45,7 @@ pub async fn must_be_empty(client: &Client, prefix: &str, quote: &str) -> Result
 }
 
 /// Deletes the keys of the check. Returns the revision of the deletion.
-pub async fn delete(client: &Client, prefix: &str) -> client::Result<i64> {
+pub async fn delete(client: &Client, prefix: &str) -> quorate_client::Result<i64> {
     let all = DeleteRangeRequest {
         key: prefix.to_owned().into(),
         range_end: prefix_end(prefix.as_bytes()),

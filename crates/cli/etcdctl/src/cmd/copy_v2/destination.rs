@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use client::Client;
 use cmdline::fail::{Exit, Failure, Result};
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
@@ -14,6 +13,7 @@ use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
+use quorate_client::Client;
 use tokio::task::JoinSet;
 use v2keys::{OFFSET, Path, Record};
 

@@ -24,7 +24,7 @@ pub async fn id_of(session: &Session, typed: &[u8], invalid: impl FnOnce(String)
     let members = match (session.timed().member_list(MemberListRequest { linearizable: true }).await, &id) {
         (Ok(response), _) => response.members,
         // The request for the id reports the refusal in its own words.
-        (Err(client::Error::Status(_)), Ok(id)) => return Ok(*id),
+        (Err(quorate_client::Error::Status(_)), Ok(id)) => return Ok(*id),
         (Err(error), _) => return Err(error.into()),
     };
     let named: Vec<u64> =

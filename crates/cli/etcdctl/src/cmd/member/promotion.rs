@@ -3,9 +3,9 @@
 //! Only the leader promotes. A follower forwards the request with the caller's token, but cannot forward a certificate:
 //! Quorate then refuses, and etcd times out.
 
-use client::{Client, Code, Error};
 use futures_util::future::select_ok;
 use proto::etcdserverpb::{MemberListRequest, MemberPromoteResponse};
+use quorate_client::{Client, Code, Error};
 
 use crate::global::{Session, is_tls_url};
 
@@ -35,7 +35,7 @@ pub async fn promote(session: &Session, client: &Client, id: u64) -> Result<Memb
     })
 }
 
-async fn has_users(client: &Client) -> client::Result<bool> {
+async fn has_users(client: &Client) -> quorate_client::Result<bool> {
     match client.auth_status().await {
         // The promotion reports a refusal in its own words.
         Err(Error::Status(_)) => Ok(false),

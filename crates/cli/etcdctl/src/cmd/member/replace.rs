@@ -13,7 +13,6 @@ mod waiting;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use client::Client;
 use cmdline::cancellation::{Cancellation, Cancelled};
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::flag::{Flag, Kind};
@@ -22,6 +21,7 @@ use cmdline::out;
 use cmdline::spec::{CommandSpec, arguments};
 use proto::etcdserverpb::{Member, MemberListRequest};
 use proto::quoratepb::SurveyRequest;
+use quorate_client::Client;
 use syntax::{go, shell_word};
 use tokio::time::sleep;
 
@@ -167,7 +167,7 @@ impl Replacement {
         }
     }
 
-    async fn is_begun(&self, old: &str) -> client::Result<bool> {
+    async fn is_begun(&self, old: &str) -> quorate_client::Result<bool> {
         marker::has_begun(&self.client, old, &self.urls).await
     }
 
@@ -208,7 +208,7 @@ impl Replacement {
         !member.is_learner && matches!(liveness::probe(&self.client, member).await, Liveness::Unreachable(_))
     }
 
-    async fn members(&self) -> client::Result<Vec<Member>> {
+    async fn members(&self) -> quorate_client::Result<Vec<Member>> {
         Ok(self.client.member_list(MemberListRequest { linearizable: true }).await?.members)
     }
 
@@ -457,8 +457,8 @@ impl From<Failure> for StepError {
     }
 }
 
-impl From<client::Error> for StepError {
-    fn from(error: client::Error) -> Self {
+impl From<quorate_client::Error> for StepError {
+    fn from(error: quorate_client::Error) -> Self {
         Waiting::of(&error).map_or_else(|| StepError::Failure(error.into()), StepError::Waiting)
     }
 }

@@ -1,6 +1,6 @@
 //! Fetches hashes that can be compared, while the cluster is written to and compacted.
 
-use client::{COMPACTED, Client, Result};
+use quorate_client::{COMPACTED, Client, Result};
 use tokio::task::JoinSet;
 
 /// The hash of a member's history.

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use client::Client;
 use cmdline::fail::Result;
 use proto::etcdserverpb::{Member, MemberListRequest, StatusResponse};
+use quorate_client::Client;
 use syntax::Version;
 use syntax::member_list::MemberList;
 
@@ -39,9 +39,9 @@ pub struct Answers {
     /// The committed entries that it has not applied within [`CATCH_UP_TIMEOUT`].
     pub lag: u64,
     /// Its member list. `None` for a learner, which refuses the request, and for a member that lags.
-    pub list: Option<client::Result<MemberList>>,
+    pub list: Option<quorate_client::Result<MemberList>>,
     /// Its hash. `None` in the same cases.
-    pub hash: Option<client::Result<Hash>>,
+    pub hash: Option<quorate_client::Result<Hash>>,
     client: Client,
 }
 
@@ -113,17 +113,22 @@ async fn catch_up(mut answers: Answers, committed: u64) -> Answers {
     Answers { lag: committed.saturating_sub(answers.status.raft_applied_index), ..answers }
 }
 
-async fn member_list(client: Client) -> client::Result<MemberList> {
+async fn member_list(client: Client) -> quorate_client::Result<MemberList> {
     let members = client.member_list(MemberListRequest { linearizable: false }).await?.members;
     Ok(members.into_iter().map(|member| (member.id, member.peer_urls, member.is_learner)).collect())
 }
 
 /// Repeats `fetch` until all members give the same answer, one times out, or [`ROUNDS_MAX`] is reached.
-async fn until_equal<T: PartialEq>(fetch: impl AsyncFn() -> Vec<client::Result<T>>) -> Vec<client::Result<T>> {
+async fn until_equal<T: PartialEq>(
+    fetch: impl AsyncFn() -> Vec<quorate_client::Result<T>>,
+) -> Vec<quorate_client::Result<T>> {
     for _ in 1..ROUNDS_MAX {
         let all = fetch().await;
-        let is_like_first = |one: &client::Result<T>| matches!((one, &all[0]), (Ok(one), Ok(first)) if one == first);
-        if all.iter().all(is_like_first) || all.iter().any(|one| matches!(one, Err(client::Error::Deadline { .. }))) {
+        let is_like_first =
+            |one: &quorate_client::Result<T>| matches!((one, &all[0]), (Ok(one), Ok(first)) if one == first);
+        if all.iter().all(is_like_first)
+            || all.iter().any(|one| matches!(one, Err(quorate_client::Error::Deadline { .. })))
+        {
             return all;
         }
         tokio::time::sleep(ROUND_PAUSE).await;

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use client::{Client, Code};
 use cmdline::fail::Result;
 use past::Change;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use proto::mvccpb::KeyValue;
+use quorate_client::{Client, Code};
 use v2keys::{Path, Record};
 
 use crate::print::keys::{argument, name};

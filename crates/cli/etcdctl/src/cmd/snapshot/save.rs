@@ -85,9 +85,9 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 }
 
 /// Unlike other commands of etcd's etcdctl, this one prints the code of every refusal.
-fn refused(error: client::Error) -> Failure {
+fn refused(error: quorate_client::Error) -> Failure {
     match error {
-        client::Error::Status(client::Status { code, message }) => {
+        quorate_client::Error::Status(quorate_client::Status { code, message, .. }) => {
             failed(format!("rpc error: code = {} desc = {message}", CODE_NAMES[code as usize]))
         }
         error => failed(error),
@@ -113,7 +113,7 @@ async fn download(
     let mut checksum = Checksum::default();
     let line = Progress::new("waiting for the snapshot");
     let copied = async {
-        while let Some(chunk) = snapshot.next().await.map_err(not_written)? {
+        while let Some(chunk) = snapshot.recv().await.map_err(not_written)? {
             part.write(&chunk.blob).await.map_err(not_written)?;
             checksum.update(&chunk.blob);
             line.set(progress::text(checksum.size(), chunk.remaining_bytes, started.elapsed()));

@@ -2,11 +2,11 @@
 
 use std::time::SystemTime;
 
-use client::Code;
 use cmdline::format::Format;
 use cmdline::table::{Names, Table, listing};
 use inspect::words::{duration, grouped, list};
 use proto::quoratepb::{ActivityRequest, ActivityResponse, Delay, Diagnosis, Load, MemberSurvey, SlowRequest};
+use quorate_client::Code;
 use serde_json::{Value, json};
 use syntax::go::size::si;
 

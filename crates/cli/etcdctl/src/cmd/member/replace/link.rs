@@ -3,8 +3,8 @@
 //! The member list does not show it. A member publishes its name and client URLs only after it has joined, and serves
 //! clients only after it has caught up.
 
-use client::Client;
 use proto::etcdserverpb::Member;
+use quorate_client::Client;
 
 /// The state of the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Probing whether a member is reachable.
 
-use client::Client;
 use cmdline::fail::troubles;
 use proto::etcdserverpb::{Member, StatusResponse};
+use quorate_client::Client;
 
 /// The result of a probe.
 #[derive(Debug)]

@@ -7,8 +7,8 @@
 //! A marker is a lease without keys, so reads and watches do not see it, and it expires automatically. Its id is a hash
 //! of its content, so the same command finds it from any machine.
 
-use client::{Client, Error};
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseTimeToLiveRequest, Member};
+use quorate_client::{Client, Error};
 use sha2::{Digest, Sha256};
 use syntax::go::number::parse_uint;
 
@@ -20,34 +20,34 @@ const TTL: i64 = 30 * 24 * 60 * 60;
 const CORRUPT: &str = "etcdserver: corrupt cluster";
 
 /// Whether the replacement of this member has begun. `old` is its id or name.
-pub async fn has_begun(client: &Client, old: &str, urls: &[String]) -> client::Result<bool> {
+pub async fn has_begun(client: &Client, old: &str, urls: &[String]) -> quorate_client::Result<bool> {
     exists(client, begun(old, urls)).await
 }
 
 /// Marks the replacement as begun, under both the id and the name of the old member. Returns false if an alarm prevents
 /// it.
-pub async fn write_begun(client: &Client, old: &Member, urls: &[String]) -> client::Result<bool> {
+pub async fn write_begun(client: &Client, old: &Member, urls: &[String]) -> quorate_client::Result<bool> {
     Ok(grant(client, begun(&format!("{:x}", old.id), urls)).await? && grant(client, begun(&old.name, urls)).await?)
 }
 
 /// Whether `new` was added to replace `old`. Member ids are never reused.
-pub async fn is_pair(client: &Client, old: u64, new: u64) -> client::Result<bool> {
+pub async fn is_pair(client: &Client, old: u64, new: u64) -> quorate_client::Result<bool> {
     exists(client, pair(old, new)).await
 }
 
 /// Records that `new` replaces `old`. Returns false if an alarm prevents it.
-pub async fn write_pair(client: &Client, old: u64, new: u64) -> client::Result<bool> {
+pub async fn write_pair(client: &Client, old: u64, new: u64) -> quorate_client::Result<bool> {
     grant(client, pair(old, new)).await
 }
 
-async fn exists(client: &Client, id: i64) -> client::Result<bool> {
+async fn exists(client: &Client, id: i64) -> quorate_client::Result<bool> {
     match client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await {
         Err(error) if error.has_message(CORRUPT) => Ok(false),
         answer => Ok(answer?.ttl > 0),
     }
 }
 
-async fn grant(client: &Client, id: i64) -> client::Result<bool> {
+async fn grant(client: &Client, id: i64) -> quorate_client::Result<bool> {
     match client.lease_grant(LeaseGrantRequest { id, ttl: TTL }).await {
         Err(error) if error.has_message("etcdserver: lease already exists") => Ok(true),
         Err(error) if is_alarm(&error) => Ok(false),

@@ -4,10 +4,10 @@ use std::fmt;
 use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
-use client::{Code, Error};
 use cmdline::fail::Result;
 use cmdline::out;
 use proto::quoratepb::MemberSurvey;
+use quorate_client::{Code, Error};
 use syntax::go::size::si;
 
 use super::link::Link;
@@ -160,7 +160,7 @@ impl WaitReporter {
 
 #[cfg(test)]
 mod tests {
-    use client::Status;
+    use quorate_client::Status;
 
     use super::*;
 
@@ -169,7 +169,7 @@ mod tests {
         let status = |code, text: &str| Error::Status(Status::new(code, text));
         let few = "etcdserver: re-configuration failed due to not enough started members";
         assert_eq!(Waiting::of(&status(Code::FailedPrecondition, few)), Some(Waiting::TooFewVoters));
-        assert_eq!(Waiting::of(&Error::Deadline { troubles: Vec::new() }).unwrap().to_string(), {
+        assert_eq!(Waiting::of(&Error::timed_out(Vec::new())).unwrap().to_string(), {
             "the cluster cannot do it now: context deadline exceeded"
         });
         assert_eq!(Waiting::of(&status(Code::PermissionDenied, "etcdserver: permission denied")), None);

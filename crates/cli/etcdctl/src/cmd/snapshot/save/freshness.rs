@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use client::{Client, Code};
 use proto::etcdserverpb::RangeRequest;
+use quorate_client::{Client, Code};
 use syntax::go;
 
 use crate::global::Session;
