@@ -104,6 +104,8 @@ async fn the_next_server_is_asked_if_one_is_silent_or_sends_an_empty_referral() 
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     // This server has the name, but no address. Its responses claim neither authority nor recursion.
     let mut servers = serve(&[("node1.example", "other")]).await;
+    // The silent server takes this whole time.
+    servers.options.timeout = std::time::Duration::from_secs(3);
     servers.servers.push(ServerConf::new(silent.local_addr().unwrap(), Transport::UdpTcp));
     servers.servers.extend(serve(&[("node1.example", "10.0.0.7")]).await.servers);
     assert_eq!(check_address(&Names { hosts: Vec::new(), servers }, "10.0.0.7", &["node1.example"]).await, Ok(()));

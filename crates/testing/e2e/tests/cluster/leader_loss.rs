@@ -53,7 +53,10 @@ async fn killing_the_leader_loses_no_acknowledged_write() {
 /// Kills member 0 as the leader of followers whose election timeout is 50 s.
 async fn kill_before_long_timeout(title: &str, flags: &[&str]) -> (Cluster, u64) {
     let mut cluster = Cluster::plan(title, 3, flags);
-    cluster.members[1..].iter_mut().for_each(|member| member.flags(&["--election-timeout", "50000"]));
+    // Only member 0 campaigns at the start. Without pre-vote, it could otherwise depose a rival whose log is longer,
+    // and nobody would win before the long timeout.
+    let follower = ["--election-timeout", "50000", "--initial-election-tick-advance=false"];
+    cluster.members[1..].iter_mut().for_each(|member| member.flags(&follower));
     cluster.start_all();
     cluster.make_leader(0).await;
     let leader = cluster.id(0).await;
