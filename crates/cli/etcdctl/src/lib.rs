@@ -58,12 +58,11 @@ pub fn main() -> ExitCode {
 }
 
 /// The program with all its commands, for man pages.
-pub fn manual() -> clap::Command {
-    cmdline::manual::program(&ETCDCTL, "command line client for Quorate and etcd").long_about(
-        "Reads and changes the keys of a cluster, and administers it. Each of the options below can also be given as \
-         an environment variable: ETCDCTL_ and its name in capitals, with _ for -. ETCDCTL_API=2 selects the commands \
-         of API version 2; with it, --help lists them.",
-    )
+pub fn manual() -> serde_json::Value {
+    let description = "Reads and changes the keys of a cluster, and administers it. Each of the options below can also \
+                       be given as an environment variable: ETCDCTL_ and its name in capitals, with _ for -. \
+                       ETCDCTL_API=2 selects the commands of API version 2; with it, --help lists them.";
+    cmdline::manual::program(&ETCDCTL, "command line client for Quorate and etcd", Some(description))
 }
 
 fn run_v3() -> Result<()> {

@@ -86,8 +86,8 @@ pub fn main() -> ExitCode {
 }
 
 /// The program with all its commands, for man pages.
-pub fn manual() -> clap::Command {
-    cmdline::manual::program(&ETCDUTL, "works on backups and data directories of Quorate and etcd")
+pub fn manual() -> serde_json::Value {
+    cmdline::manual::program(&ETCDUTL, "works on backups and data directories of Quorate and etcd", None)
 }
 
 fn run(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Runs `etcdctl` without a server. The program `tools` of the crate `e2e` compares it with etcd's.
 
+mod commands;
 mod output_errors;
 mod terminal;
 mod unreachable;

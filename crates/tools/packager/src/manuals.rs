@@ -1,34 +1,49 @@
-//! Generates man pages from the programs' own tables of commands and flags.
+//! Generates man pages from `deploy/commands.json`, which a test keeps equal to the programs' own tables.
+//!
+//! Linking those tables would compile the programs a second time, and a program for another architecture cannot be asked.
 
 use crate::release::{Release, VERSION};
 use anyhow::Result;
-use clap::{Arg, Command};
+use clap::{Arg, ArgAction, Command};
 use clap_mangen::Man;
+use serde_json::Value;
+use std::sync::LazyLock;
 
-const SERVER: &str = "\
-Runs one member of a cluster of Quorate, a distributed key-value store with the API and the flags of etcd.
-
-Each flag can also be given as an environment variable: ETCD_ and its name in capitals, with _ for -. The systemd unit \
-reads these from /etc/default/etcd. With --config-file, the environment and the other flags are ignored.
-
-At its first start with a data directory of etcd 3.5 to 3.7, a member imports the data. etcdutl-export(1) converts it \
-back.
-
-etcd --version prints the version, and etcd playground runs a whole cluster on this machine.";
+static PROGRAMS: LazyLock<Value> = LazyLock::new(|| {
+    serde_json::from_str(include_str!("../../../../deploy/commands.json")).expect("the file is generated")
+});
 
 /// `etcd`, `etcdctl` and `etcdutl`.
 pub fn programs() -> impl Iterator<Item = Command> {
-    [server(), etcdctl::manual(), etcdutl::manual()].into_iter()
+    items(&PROGRAMS).map(|program| command(program).disable_help_subcommand(true))
 }
 
-fn server() -> Command {
-    let flags = config::flag_help().map(|flag| {
-        let argument = Arg::new(flag.name).long(flag.name).help(flag.text).help_heading(flag.section);
-        let default = Some(flag.default).filter(|default| !default.is_empty());
-        argument.value_name("value").require_equals(true).default_value(default)
-    });
-    let command = Command::new("etcd").about("distributed key-value store").long_about(SERVER);
-    command.override_usage("etcd [flags]").args(flags)
+fn items(list: &'static Value) -> impl Iterator<Item = &'static Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn command(described: &'static Value) -> Command {
+    let text = |field: &str| described[field].as_str();
+    Command::new(text("name").unwrap_or_default())
+        .about(text("about"))
+        .long_about(text("description"))
+        .override_usage(text("usage"))
+        .args(items(&described["flags"]).map(flag))
+        .args(items(&described["inherited_flags"]).map(|described| flag(described).global(true)))
+        .subcommands(items(&described["commands"]).map(command))
+}
+
+fn flag(described: &'static Value) -> Arg {
+    let text = |field: &str| described[field].as_str();
+    let name = text("name").unwrap_or_default();
+    let short = text("short").and_then(|short| short.chars().next());
+    let flag = Arg::new(name).long(name).short(short).help(text("help")).help_heading(text("section"));
+    match text("value") {
+        None => flag.action(ArgAction::SetTrue),
+        Some(value) => {
+            flag.value_name(value).require_equals(described["needs_equals"] == true).default_value(text("default"))
+        }
+    }
 }
 
 /// The name and the content of a page for the program, and of one for each of its commands.

@@ -1,6 +1,6 @@
 //! Builds the files that users install, and checks their dependencies and scripts.
 
-use crate::{build, shell, tools};
+use crate::{shell, tools};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use std::path::PathBuf;
@@ -42,9 +42,10 @@ pub fn run(architecture: Option<Architecture>) -> Result<()> {
     let directory = build_static(architecture, &target)?;
     let bytes = std::fs::metadata(directory.join("etcd")).context("the build has made no program")?.len();
     println!("The program has {bytes} bytes.");
-    let mut packager = Command::new(build::programs(&["packager"])?.join("packager"));
+    // With `--workspace`, cargo would build the examples, and with them the whole product.
+    let mut packager = shell::cargo(&["run", "-q", "--locked", "--package", "packager", "--"]);
     packager.args(["--target", &target, "--build"]).arg(directory).arg("--output").arg(shell::target().join("dist"));
-    packager.env("PATH", tools::path_with(tools::CARGO_DEB)?).current_dir(shell::root());
+    packager.env("PATH", tools::path_with(tools::CARGO_DEB)?);
     shell::run(packager)
 }
 
