@@ -12,9 +12,12 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 pub enum Task {
-    /// Checks format, structure, lints and documentation, and runs the tests that need only Rust
+    /// Checks format, structure and lints, and runs the tests that need only Rust
     Check {
-        /// Also compare with etcd, run foreign clients, and test scale, small disks, time bounds and injected faults
+        /// Only the crates in core/ and the simulator
+        #[arg(long, conflicts_with_all = ["all", "only"])]
+        quick: bool,
+        /// Also build the documentation and the packages, compare with etcd, run foreign clients, and test scale, small disks, time bounds and injected faults
         #[arg(long)]
         all: bool,
         /// Run only the step with this name, or else those whose name contains it

@@ -1,9 +1,10 @@
 //! The steps of `cargo x check`, which must pass before a change is done.
 
-use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, real_etcd, shell, tidy, workflows};
+use crate::schedule::{self, Step};
+use crate::{build, chaos, clients, compat, console, dist, e2e, migrate, packages, real_etcd, shell, tidy, workflows};
 use anyhow::{Context, Result, bail};
+use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
 
 /// Simulated clusters in each check.
 const CHECK_SEEDS: u64 = 2_000;
@@ -51,27 +52,49 @@ const REQUIRED_FAULTS: [&str; 22] = [
     "two members updated at once",
 ];
 
-type Step = (&'static str, fn() -> Result<()>);
+/// The packages of `--quick`. They need no async runtime and no C compiler, so they build quickly.
+const CORE: [&str; 7] =
+    ["quorate-bolt", "quorate-disk", "quorate-member", "quorate-proto", "quorate-raft", "quorate-store", "sim"];
 
-/// The steps that need only Rust and a C compiler. Cheap ones come first.
-const BASIC: [Step; 8] = [
-    ("format", || shell::run(shell::cargo(&["fmt", "--all", "--check"])).context("`cargo x fix` formats")),
-    ("tidy", tidy::tidy),
-    ("lints", || clippy(&["--", "-D", "warnings"])),
-    ("documentation", documentation),
-    ("build", || for_all_targets(&["build", "-q", "--workspace"], &[])),
-    ("tests", || shell::run(shell::cargo(&["test", "-q", "--workspace", "--no-fail-fast"]))),
-    ("sim", simulate),
-    ("e2e", e2e::basic),
+const FORMAT: Step =
+    ("format", || shell::run(shell::cargo(&["fmt", "--all", "--check"])).context("`cargo x fix` formats"));
+const TIDY: Step = ("tidy", tidy::tidy);
+
+/// The steps of `--quick`.
+const QUICK: [Step; 5] = [
+    FORMAT,
+    TIDY,
+    ("core-lints", || on_core("clippy", &["--all-targets", "--", "-D", "warnings"])),
+    ("core-tests", || on_core("test", &["--no-fail-fast"])),
+    ("core-sim", || simulate(&shell::target().join("debug"))),
 ];
 
+/// The steps that need only Rust and a C compiler.
+const BASIC: [Step; 7] = [
+    FORMAT,
+    TIDY,
+    ("build", || {
+        shell::run(shell::cargo(&["test", "-q", "--workspace", "--no-run"])).and_then(|()| e2e::build_basic())
+    }),
+    ("tests", || shell::run(shell::cargo(&["test", "-q", "--workspace", "--no-fail-fast"]))),
+    ("e2e", e2e::basic),
+    ("sim", || simulate(&build::programs(&["sim"])?)),
+    ("lints", || clippy(&["--", "-D", "warnings"])),
+];
+
+/// The tests of `e2e` mostly wait, so these steps run beside them. `sim` comes first, because `lints` holds cargo's lock,
+/// which `e2e` needs for a moment at its start.
+const BESIDE_E2E: [&str; 2] = ["sim", "lints"];
+
 /// The steps that `--all` adds. docs/internals/testing.md lists their prerequisites.
-const FURTHER: [Step; 20] = [
+const FURTHER: [Step; 22] = [
+    ("documentation", documentation),
     ("client-lints", clients::lint),
     ("shell-lints", dist::lint_scripts),
     ("console-lints", console::lint),
     ("workflow-lints", workflows::lint),
     ("dependencies", dist::check_dependencies),
+    ("packages", packages::check),
     ("with-tools", e2e::with_tools),
     ("privileged", e2e::privileged),
     ("with-etcd", e2e::with_etcd),
@@ -107,14 +130,28 @@ fn choose(all: bool, only: Option<&str>) -> Result<Vec<Step>> {
 
 /// Runs the chosen steps. Stops at the first failure.
 pub fn check(all: bool, only: Option<&str>) -> Result<()> {
-    for (name, step) in choose(all, only)? {
-        println!("── {name}");
-        let started = Instant::now();
-        step().with_context(|| format!("step \"{name}\" failed; `cargo x check --only {name}` repeats it"))?;
-        println!("── {name}: {:.0} s", started.elapsed().as_secs_f64());
+    build::for_one_run();
+    let (beside, steps): (Vec<Step>, _) =
+        choose(all, only)?.into_iter().partition(|(name, _)| only.is_none() && BESIDE_E2E.contains(name));
+    for step in steps {
+        schedule::run_with(step, if step.0 == "e2e" { &beside } else { &[] })?;
     }
     println!("all checks passed");
     Ok(())
+}
+
+/// Checks the crates in `core/`, and runs the simulator.
+pub fn quick() -> Result<()> {
+    build::for_one_run();
+    QUICK.into_iter().try_for_each(|step| schedule::run_with(step, &[]))?;
+    println!("the quick checks passed");
+    Ok(())
+}
+
+fn on_core(command: &str, arguments: &[&str]) -> Result<()> {
+    let mut cargo = shell::cargo(&[command, "-q"]);
+    cargo.args(CORE.iter().flat_map(|package| ["--package", package])).args(arguments);
+    shell::run(cargo)
 }
 
 /// Formats the code and applies clippy's fixes.
@@ -170,9 +207,12 @@ pub fn bench(rest: &[String]) -> Result<()> {
 }
 
 /// Runs the simulator on many seeds. Scenarios and mutants run with the tests instead.
-fn simulate() -> Result<()> {
-    sim(None, Some(CHECK_SEEDS), None, None)?;
-    sim_unlimited_faults(None, Some(CHECK_SEEDS_UNLIMITED_FAULTS))
+fn simulate(programs: &Path) -> Result<()> {
+    [("seeds", CHECK_SEEDS), ("unlimited-faults", CHECK_SEEDS_UNLIMITED_FAULTS)].iter().try_for_each(|(kind, seeds)| {
+        let mut command = Command::new(programs.join("sim"));
+        command.current_dir(shell::root()).args([*kind, &seeds.to_string()]);
+        shell::run(command)
+    })
 }
 
 /// Runs every order of four mistakes of an operator, and longer random ones.
@@ -200,12 +240,13 @@ fn compare_clients() -> Result<()> {
     chaos::clients(&chaos::ClientOptions { columns, tls: true, ..Default::default() })
 }
 
+/// Two selections together cover all targets. `--tests` omits those with `test = false`, and makes cargo ignore `--test`.
 fn clippy(arguments: &[&str]) -> Result<()> {
-    for_all_targets(&["clippy", "-q", "--workspace", "--lib", "--benches"], arguments)
-}
-
-fn for_all_targets(before: &[&str], after: &[&str]) -> Result<()> {
-    build::ALL_TARGETS.iter().try_for_each(|targets| shell::run(shell::cargo(&[before, targets, after].concat())))
+    [&["--bins", "--examples", "--tests"][..], &["--test", "*"]].iter().try_for_each(|targets| {
+        shell::run(shell::cargo(
+            &[&["clippy", "-q", "--workspace", "--lib", "--benches"], *targets, arguments].concat(),
+        ))
+    })
 }
 
 fn documentation() -> Result<()> {
@@ -224,7 +265,7 @@ mod tests {
 
     #[test]
     fn further_steps_run_only_on_request() {
-        assert_eq!(names(false, None).last(), Some(&"e2e"));
+        assert_eq!(names(false, None).last(), Some(&"lints"));
         assert_eq!(names(true, None).len(), BASIC.len() + FURTHER.len());
         assert_eq!(names(false, Some("chaos")), ["chaos"]);
     }

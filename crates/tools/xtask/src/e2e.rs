@@ -27,6 +27,13 @@ pub fn basic() -> Result<()> {
     run(command, concurrent_tests())
 }
 
+/// Compiles what [`basic`] runs.
+pub fn build_basic() -> Result<()> {
+    let mut build = shell::cargo(&["test", "-q", "--workspace", "--no-run"]);
+    build.args(programs_except(&[TOOLS, SCALE, INSTALL])?.iter().flat_map(|name| ["--test", name]));
+    shell::run(build)
+}
+
 /// Comparisons and mixed clusters with the real etcd.
 pub fn with_etcd() -> Result<()> {
     real_etcd::both()?;

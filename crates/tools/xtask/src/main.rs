@@ -18,9 +18,11 @@ mod imports;
 mod kubernetes_schema;
 mod migrate;
 mod outcome;
+mod packages;
 mod pages;
 mod real_etcd;
 mod rules;
+mod schedule;
 mod shell;
 mod soak;
 mod tidy;
@@ -33,7 +35,8 @@ use clap::Parser;
 
 fn main() -> Result<()> {
     match Arguments::parse().task {
-        Task::Check { all, only } => check::check(all, only.as_deref()),
+        Task::Check { quick: true, .. } => check::quick(),
+        Task::Check { all, only, .. } => check::check(all, only.as_deref()),
         Task::Fix => check::fix(),
         Task::Tidy => tidy::tidy(),
         Task::Sim { seed, seeds, unlimited_faults: true, .. } => check::sim_unlimited_faults(seed, seeds),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
+use std::sync::OnceLock;
 
 /// The root of the project.
 pub fn root() -> PathBuf {
@@ -33,11 +34,24 @@ pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), Into::into)
 }
 
+static CARGO_VARIABLES: OnceLock<&[(&str, &str)]> = OnceLock::new();
+
+/// Gives these variables to each later [`cargo`]. Only the first call has an effect.
+pub fn set_for_cargo(variables: &'static [(&str, &str)]) {
+    CARGO_VARIABLES.get_or_init(|| variables);
+}
+
 /// `cargo` with these arguments, run in the project root.
 pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(arguments).current_dir(root());
+    command.args(arguments).current_dir(root()).envs(CARGO_VARIABLES.get().into_iter().copied().flatten().copied());
     command
+}
+
+/// Cargo's description of the workspace's own packages.
+pub fn metadata() -> Result<serde_json::Value> {
+    let output = cargo(&["metadata", "--format-version", "1", "--no-deps"]).output()?;
+    serde_json::from_slice(&output.stdout).context("cannot parse the output of cargo metadata")
 }
 
 /// Runs a command to completion. A non-zero exit code is an error that includes the command line.
@@ -48,6 +62,16 @@ pub fn run(mut command: Command) -> Result<()> {
         bail!("{command_line} exited with {status}");
     }
     Ok(())
+}
+
+/// Runs a command and returns its stdout.
+pub fn stdout(mut command: Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
+    if !output.status.success() {
+        let message = [output.stdout, output.stderr].concat();
+        bail!("{command:?} exited with {}: {}", output.status, String::from_utf8_lossy(&message));
+    }
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// The output and exit status of a command.

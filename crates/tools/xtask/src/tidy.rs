@@ -2,7 +2,7 @@
 
 use crate::arguments::Arguments;
 use crate::{imports, pages, rules, shell};
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use clap::CommandFactory;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("soak", "client proto testkit"),
     ("migrate", "client proto testkit"),
     ("fuzz", "archive etcd config peer gateway auth fair net member store raft disk bolt proto testkit"),
-    ("packager", "config etcdctl etcdutl"),
+    ("packager", ""),
     ("xtask", ""),
 ];
 
@@ -128,9 +128,7 @@ impl Place<'_> {
 }
 
 fn dependencies(problems: &mut Vec<String>) -> Result<()> {
-    let output = shell::cargo(&["metadata", "--format-version", "1", "--no-deps"]).output()?;
-    let metadata: Value =
-        serde_json::from_slice(&output.stdout).context("cannot parse the output of cargo metadata")?;
+    let metadata = shell::metadata()?;
     let packages = || metadata["packages"].as_array().into_iter().flatten();
     let places: BTreeMap<&str, Place> =
         packages().filter_map(|package| Some((package["name"].as_str()?, Place::of(package)?))).collect();
@@ -144,6 +142,9 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
         for target in package["targets"].as_array().into_iter().flatten() {
             if name == "e2e" && target["test"] == true {
                 problems.push(format!("crate e2e: {} starts servers, so it needs `test = false`", target["name"]));
+            }
+            if target["kind"][0] == "lib" {
+                doctests(name, target, problems)?;
             }
         }
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
@@ -164,6 +165,27 @@ fn dependencies(problems: &mut Vec<String>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Looking for doctests takes a second for each crate, but a crate that does not look would skip a new one silently.
+fn doctests(name: &str, library: &Value, problems: &mut Vec<String>) -> Result<()> {
+    let (mut files, mut has_doctest) = (Vec::new(), false);
+    rust_files(&Path::new(library["src_path"].as_str().unwrap_or_default()).with_file_name(""), &mut files)?;
+    for file in files {
+        has_doctest |= has_rust_block(&fs::read_to_string(file)?);
+    }
+    if library["doctest"] != has_doctest {
+        problems.push(format!("crate {name} needs `doctest = {has_doctest}` under [lib]"));
+    }
+    Ok(())
+}
+
+/// Whether the documentation in a source file has a block of Rust code, or includes a page that may have one.
+fn has_rust_block(source: &str) -> bool {
+    let comments =
+        source.lines().map(str::trim).filter_map(|line| line.strip_prefix("//!").or(line.strip_prefix("///")));
+    let mut languages = comments.filter_map(|line| line.trim().strip_prefix("```")).step_by(2);
+    source.contains("#[cfg(doctest)]") || languages.any(|language| !matches!(language, "text" | "sh" | "json" | "yaml"))
 }
 
 /// Each pure crate needs a `clippy.toml` with its forbidden functions, in its own folder or in that of its group.
@@ -218,4 +240,17 @@ fn rust_files(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_text_block_is_no_doctest() {
+        let text = "//! ```text\n//! a diagram\n//! ```\n";
+        assert!(!has_rust_block(text));
+        assert!(has_rust_block(&format!("{text}    /// ```no_run\n    /// run();\n    /// ```\n")));
+        assert!(has_rust_block("/// ```\n/// run();\n/// ```\n"));
+    }
 }

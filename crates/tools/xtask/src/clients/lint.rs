@@ -37,7 +37,7 @@ fn lint_node(folder: &Path) -> Result<()> {
 fn lint_go(folder: &Path) -> Result<()> {
     let mut format = Command::new("gofmt");
     format.arg("-l").arg(folder);
-    let unformatted = prepare::stdout_of(format)?;
+    let unformatted = shell::stdout(format)?;
     ensure!(unformatted.is_empty(), "these files need `gofmt -w`:\n{unformatted}");
     let mut vet = go::command(folder, "vet");
     // etcd 3.7 is built with this setting, so both share the compiled standard library.

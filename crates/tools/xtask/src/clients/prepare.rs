@@ -2,7 +2,7 @@
 //! dependencies.
 
 use crate::{go, shell};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -71,7 +71,7 @@ pub fn interpreter(cache: &Path, name: &str) -> Result<Command> {
     let (wheels, sources) = (source(name).join("requirements.txt"), source(name).join("sources.txt"));
     let mut version = Command::new("python3");
     version.args(["-c", "import sys; print(sys.version, sys.base_prefix)"]);
-    let mut from = vec![stdout_of(version)?, read(&wheels)?];
+    let mut from = vec![shell::stdout(version)?, read(&wheels)?];
     if sources.exists() {
         from.push(read(&sources)?);
     }
@@ -138,7 +138,7 @@ pub fn java_class(cache: &Path, sources: &[PathBuf], main: &str, flags: &[&str])
         fetch.args(["--quiet", "--batch-mode", "--file"]).arg(&model);
         fetch.arg(format!("-Dmaven.repo.local={}", folder.join("repository").display()));
         fetch.arg("dependency:build-classpath").arg(format!("-Dmdep.outputFile={}", libraries.display()));
-        stdout_of(fetch).map(drop)
+        shell::stdout(fetch).map(drop)
     })?;
     let libraries = read(&libraries)?;
     let mut from = vec![wanted];
@@ -175,14 +175,4 @@ fn once(folder: &Path, from: &[String], make: impl FnOnce() -> Result<()>) -> Re
 
 fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
-}
-
-/// Runs a command and returns its stdout.
-pub fn stdout_of(mut command: Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
-    if !output.status.success() {
-        let message = [output.stdout, output.stderr].concat();
-        bail!("{command:?} exited with {}: {}", output.status, String::from_utf8_lossy(&message));
-    }
-    Ok(String::from_utf8(output.stdout)?)
 }
