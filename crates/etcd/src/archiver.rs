@@ -5,6 +5,7 @@
 
 use config::Config;
 use futures_util::future::BoxFuture;
+use member::ids::MemberId;
 use node::Handle;
 use quorate::program::{Archiver, archiver_pair};
 use rustix::process::{Pid, Signal, kill_process};
@@ -86,7 +87,7 @@ async fn supervise(mut command: Command, handle: &Handle, ready: BoxFuture<'stat
 }
 
 /// Whether this member comes first among the voters that have started and are present.
-fn is_first(handle: &Handle, is_present: impl Fn(u64) -> bool) -> bool {
+fn is_first(handle: &Handle, is_present: impl Fn(MemberId) -> bool) -> bool {
     let (view, me) = (handle.view(), handle.settings().member_id);
     let voters = view.roster().members().filter(|it| !it.is_learner && !it.name.is_empty());
     let first = voters.filter(|it| it.id == me || is_present(it.id)).min_by_key(|it| (&it.name, it.id));

@@ -43,6 +43,7 @@ use errors::{refused, unwritable};
 use learners::warn_of_many_learners;
 use member::boot::{Opened, Start};
 use member::first_start;
+use member::ids::MemberId;
 use node::Settings;
 use refusals::resolve;
 use store::Hindsight;
@@ -83,12 +84,12 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
     let lock = Locks { _directories: data_dir::lock_all(config, &disk)? };
     let settings = crate::options::settings(config, plan.identity.member_id, plan.identity.cluster_id);
     import::import(config, &disk, store_settings(config, plan.identity))?;
-    let is_founder = matches!(plan.start, Start::New(_));
+    let role = if matches!(plan.start, Start::New(_)) { first_start::Role::Founder } else { first_start::Role::Joiner };
     // A refused start must not leave the marker of a first one.
     let joins = matches!(plan.start, member::boot::Start::Join);
     member::boot::progress::check_logs_exist(&disk, plan.identity, joins)
         .map_err(|fault| errors::lost_logs(config, fault))?;
-    let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk, is_founder) };
+    let marked = if plan.is_initialized { Ok(()) } else { first_start::begin(&disk, role) };
     let first_start =
         marked.and_then(|()| first_start::check(&disk, plan.identity.member_id, config.strict_first_start));
     let first_start = first_start.map_err(|fault| unwritable(config, fault))?;
@@ -140,7 +141,7 @@ pub fn boot(config: &Config, plan: Plan, hindsight: Hindsight, seed: u64) -> Res
 }
 
 /// Logs the flags that are ignored because they contradict the stored membership.
-pub fn log_ignored_flags(config: &Config, me: u64, known: &store::roster::Roster) {
+pub fn log_ignored_flags(config: &Config, me: MemberId, known: &store::roster::Roster) {
     let members: Vec<&Member> = known.members().collect();
     ignored::records(config, me, &members, &resolve).iter().for_each(telemetry::logging::emit);
 }

@@ -57,7 +57,7 @@ impl Server {
 
     /// The id of this member.
     pub fn member_id(&self) -> u64 {
-        self.started.member_id
+        self.started.member_id.0
     }
 
     /// The bound `--listen-client-urls`. Port 0 is replaced by the assigned port.

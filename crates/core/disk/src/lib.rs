@@ -163,9 +163,16 @@ pub fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(dir, _)| dir)
 }
 
+/// Whether an operation accepts the empty path, which is the root directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Root {
+    Allowed,
+    Refused,
+}
+
 /// Refuses a path that could leave the root or has more than one spelling.
-fn check_path(path: &str, root_allowed: bool) -> io::Result<()> {
-    if path.is_empty() && root_allowed {
+fn check_path(path: &str, root: Root) -> io::Result<()> {
+    if path.is_empty() && root == Root::Allowed {
         return Ok(());
     }
     let odd = |part: &str| part.is_empty() || part == "." || part == ".." || part.contains('\0');

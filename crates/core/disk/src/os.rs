@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::fs::{AtFlags, OFlags};
 
 use crate::error_path::named;
-use crate::{Disk, DiskFile, OpenMode, check_path, parent};
+use crate::{Disk, DiskFile, OpenMode, Root, check_path, parent};
 use background::Background;
 use changes::{KnownFiles, Sampled, directory_change};
 use directory::{At, not_synced};
@@ -122,7 +122,7 @@ impl OsDisk {
 
     /// Keeps the existing directory `dir` open, and addresses its files relative to it from now on.
     pub fn hold(&self, dir: &str) -> io::Result<()> {
-        let at = self.locate(dir, true)?;
+        let at = self.locate(dir, Root::Allowed)?;
         let base = Some(at.directory().map_err(self.with_path(dir))?);
         self.places.lock().insert(dir.to_owned(), At { base, base_path: at.shown(), below: PathBuf::new() });
         Ok(())
@@ -132,8 +132,8 @@ impl OsDisk {
     /// found without the mapping. Replaces another link or an empty directory. Does nothing if both paths are already
     /// the same directory, as with a bind mount. Durable when this returns.
     pub fn link_directory(&self, dir: &str) -> io::Result<()> {
-        let place = self.locate(dir, false)?.shown();
-        let above = self.locate(parent(dir), true)?;
+        let place = self.locate(dir, Root::Refused)?.shown();
+        let above = self.locate(parent(dir), Root::Allowed)?;
         let link = above.with(above.below.join(dir.rsplit('/').next().unwrap_or(dir)));
         let target = link.link();
         let is_same = target.is_none() && is_same_directory(&link.shown(), &place);
@@ -169,24 +169,24 @@ impl OsDisk {
     pub fn lock_directory(&self, dir: &str) -> io::Result<DirectoryLock> {
         self.create_dir(dir)?;
         self.hold(dir)?;
-        self.locate(dir, true)?.directory().and_then(DirectoryLock::take).map_err(self.with_path(dir))
+        self.locate(dir, Root::Allowed)?.directory().and_then(DirectoryLock::take).map_err(self.with_path(dir))
     }
 
     /// Looks for changes by other programs: to the held directories among `dirs`, and to the files that this disk has
     /// opened and for whose path `matters` is true. Returns the most serious one. Opens no descriptor, and does not
     /// make writers wait for the file system.
     pub fn find_change(&self, dirs: &[&str], matters: impl Fn(&str) -> bool) -> Option<Change> {
-        let of_file = self.files.find_change(|path| self.locate(path, false).ok().filter(|_| matters(path)));
+        let of_file = self.files.find_change(|path| self.locate(path, Root::Refused).ok().filter(|_| matters(path)));
         of_file.or_else(|| {
-            let held = dirs.iter().filter_map(|dir| self.locate(dir, true).ok().filter(At::is_base));
+            let held = dirs.iter().filter_map(|dir| self.locate(dir, Root::Allowed).ok().filter(At::is_base));
             let changes = held.filter_map(|at| directory_change(&at.base_path, at.base.as_ref()?));
             changes.min_by_key(|change| matches!(change, Change::DirectoryMoved { .. }))
         })
     }
 
     /// Resolves a path relative to the nearest directory above it that is held or mapped.
-    fn locate(&self, path: &str, root_allowed: bool) -> io::Result<At> {
-        check_path(path, root_allowed)?;
+    fn locate(&self, path: &str, root: Root) -> io::Result<At> {
+        check_path(path, root)?;
         let places = self.places.lock();
         let mut dir = path;
         // The root is always present.
@@ -259,7 +259,7 @@ impl Disk for OsDisk {
     type File = OsFile;
 
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<OsFile> {
-        let at = self.locate(path, false)?;
+        let at = self.locate(path, Root::Refused)?;
         let writes = mode != OpenMode::Read;
         if writes {
             self.frozen.check().map_err(self.with_path(path))?;
@@ -282,7 +282,7 @@ impl Disk for OsDisk {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.frozen.check().map_err(self.with_path(from))?;
-        let (source, target) = (self.locate(from, false)?, self.locate(to, false)?);
+        let (source, target) = (self.locate(from, Root::Refused)?, self.locate(to, Root::Refused)?);
         if source.is_dir() && source.link().is_none() {
             return Err(self.with_path(from)(io::ErrorKind::IsADirectory.into()));
         }
@@ -298,14 +298,14 @@ impl Disk for OsDisk {
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        let at = self.locate(path, false)?;
+        let at = self.locate(path, Root::Refused)?;
         let _names = self.names.read();
         self.files.take(path);
         self.background.unlink(&at, parent(path), || at.remove()).map_err(self.with_path(path))
     }
 
     fn free_bytes(&self, dir: &str) -> io::Result<Option<u64>> {
-        let stats = self.locate(dir, true)?.directory().and_then(|dir| Ok(rustix::fs::fstatvfs(&dir)?));
+        let stats = self.locate(dir, Root::Allowed)?.directory().and_then(|dir| Ok(rustix::fs::fstatvfs(&dir)?));
         let stats = stats.map_err(self.with_path(dir))?;
         // Callers expect that a removal frees space at once.
         let free = stats.f_bavail.saturating_mul(stats.f_frsize).saturating_add(self.background.held_bytes(dir));
@@ -314,7 +314,7 @@ impl Disk for OsDisk {
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        let at = self.locate(dir, true)?;
+        let at = self.locate(dir, Root::Allowed)?;
         let read = || {
             let mut names = Vec::new();
             for entry in rustix::fs::Dir::new(at.open(OFlags::DIRECTORY)?)? {
@@ -332,14 +332,16 @@ impl Disk for OsDisk {
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
         self.frozen.check().map_err(self.with_path(dir))?;
-        self.locate(dir, true)?.make_directories().map_err(|(path, error)| match path.strip_prefix(&*self.root) {
-            Ok(below) => named(Some(&self.root), &below.to_string_lossy(), error),
-            Err(_) => named(None, &path.to_string_lossy(), error),
+        self.locate(dir, Root::Allowed)?.make_directories().map_err(|(path, error)| {
+            match path.strip_prefix(&*self.root) {
+                Ok(below) => named(Some(&self.root), &below.to_string_lossy(), error),
+                Err(_) => named(None, &path.to_string_lossy(), error),
+            }
         })
     }
 
     fn remove_dir(&self, dir: &str) -> io::Result<()> {
-        let at = self.locate(parent(dir), true)?;
+        let at = self.locate(parent(dir), Root::Allowed)?;
         let at = at.with(at.below.join(dir.rsplit('/').next().unwrap_or(dir)));
         rustix::fs::unlinkat(at.fd(), at.name(), AtFlags::REMOVEDIR)
             .map_err(|error| self.with_path(dir)(error.into()))?;
@@ -348,7 +350,7 @@ impl Disk for OsDisk {
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
         self.frozen.check().map_err(self.with_path(dir))?;
-        let at = self.locate(dir, true)?;
+        let at = self.locate(dir, Root::Allowed)?;
         let sync = || if self.syncs { at.sync_directory() } else { Ok(()) };
         self.background.sync_dir(dir, sync).map_err(self.with_path(dir))
     }
@@ -358,7 +360,7 @@ impl Disk for OsDisk {
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
-        match self.locate(path, true)?.stat() {
+        match self.locate(path, Root::Allowed)?.stat() {
             Ok(_) => Ok(true),
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(false),
             Err(error) => Err(self.with_path(path)(error)),

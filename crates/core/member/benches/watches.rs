@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use disk::{SimDisk, SimFaults};
 use member::hub::{Hub, Settings};
+use member::ids::{Index, MemberId, Term};
 use prost::Message;
 use proto::etcdserverpb as pb;
 use std::time::Instant;
@@ -25,7 +26,7 @@ fn watch(number: usize) -> pb::WatchCreateRequest {
 }
 
 fn run(watches: usize) {
-    let settings = store::Settings { member_id: 1, cluster_id: 2, ..Default::default() };
+    let settings = store::Settings { member_id: MemberId(1), cluster_id: 2, ..Default::default() };
     let disk = SimDisk::new(1, SimFaults::default());
     let mut store = Store::create(disk, "store", settings).expect("the store is created");
     let mut hub = Hub::new(Settings::new(1 << 40, 1 << 20), store.view());
@@ -48,7 +49,7 @@ fn run(watches: usize) {
                 Some(pb::PutRequest { key: key.into(), value: Bytes::from_static(&[7; 256]), ..Default::default() });
             let data = pb::InternalRaftRequest { put, ..Default::default() }.encode_to_vec().into();
             let index = number as u64 + 1;
-            let entry = Entry { index, term: 1, kind: EntryKind::Normal, data };
+            let entry = Entry { index: Index(index), term: Term(1), kind: EntryKind::Normal, data };
             let applied = store.apply(&[entry], &|_| false).expect("the disk is healthy");
             (store.view(), applied.events)
         })

@@ -17,7 +17,7 @@ pub mod rollback;
 pub mod tail;
 
 use crate::core::{self, Core};
-use crate::ids::Index;
+use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Log, Recovered, Unopened};
 use crate::{Fault, files, history, limits};
 use bytes::Bytes;
@@ -158,7 +158,7 @@ pub fn open_sized<D: Disk>(
     if !is_forced {
         rollback::check(&disk, &unopened.recovered)?;
         repair::check_stop(&disk, &unopened.recovered)?;
-        tail::check(&disk, &unopened.recovered, false)?;
+        tail::check(&disk, &unopened.recovered, tail::OnlyVoter::IfRecorded)?;
     }
     let mut store = Store::open(disk.clone(), dirs::STORE, store)?;
     check(&disk, &store, &unopened.recovered)?;
@@ -256,7 +256,7 @@ fn create_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fau
     }
     // An empty store means that the process exited between creating the store and the log.
     match Store::open(disk.clone(), dirs::STORE, settings.clone())?.applied() {
-        (0, _) => Ok(()),
+        (Index(0), _) => Ok(()),
         (applied, _) => Err(Fault::incomplete(
             dirs::LOG,
             format!(
@@ -271,7 +271,9 @@ fn create_store<D: Disk>(disk: &D, settings: &store::Settings) -> Result<(), Fau
 
 /// Whether the log is still empty, because it is new or the process exited before writing the first entries.
 fn is_blank(recovered: &Recovered) -> bool {
-    recovered.entries.is_empty() && recovered.base == (0, 0) && recovered.hard_state == HardState::default()
+    recovered.entries.is_empty()
+        && recovered.base == (Index(0), Term(0))
+        && recovered.hard_state == HardState::default()
 }
 
 /// Writes the first entries of a new cluster. They are committed in term 1 without an election, because all initial
@@ -280,9 +282,9 @@ fn bootstrap<D: Disk>(log: &mut Log<D>, recovered: &mut Recovered, changes: Vec<
     let entries: Vec<Entry> = changes
         .into_iter()
         .zip(1..)
-        .map(|(data, index)| Entry { kind: EntryKind::ConfChange, term: 1, index, data })
+        .map(|(data, index)| Entry { kind: EntryKind::ConfChange, term: Term(1), index: Index(index), data })
         .collect();
-    let hard_state = HardState { term: 1, vote: 0, commit: entries.len() as u64 };
+    let hard_state = HardState { term: Term(1), vote: MemberId::NONE, commit: Index(entries.len() as u64) };
     let append = Append {
         mark: AppendMark::default(),
         entries: entries.clone(),
@@ -376,22 +378,24 @@ fn restored<D: Disk>(store: &Store<D>, recovered: &Recovered) -> Restored {
 
 /// Converts raft's configuration to Store's type.
 pub fn store_conf_state(from: &ConfState) -> proto::raftpb::ConfState {
+    let numbers = |ids: &[MemberId]| ids.iter().map(|id| id.0).collect();
     proto::raftpb::ConfState {
-        voters: from.voters.clone(),
-        learners: from.learners.clone(),
-        voters_outgoing: from.voters_outgoing.clone(),
-        learners_next: from.learners_next.clone(),
+        voters: numbers(&from.voters),
+        learners: numbers(&from.learners),
+        voters_outgoing: numbers(&from.voters_outgoing),
+        learners_next: numbers(&from.learners_next),
         auto_leave: from.auto_leave,
     }
 }
 
 /// Converts Store's configuration to raft's type.
 pub fn raft_conf_state(from: &proto::raftpb::ConfState) -> ConfState {
+    let ids = |numbers: &[u64]| numbers.iter().copied().map(MemberId).collect();
     ConfState {
-        voters: from.voters.clone(),
-        learners: from.learners.clone(),
-        voters_outgoing: from.voters_outgoing.clone(),
-        learners_next: from.learners_next.clone(),
+        voters: ids(&from.voters),
+        learners: ids(&from.learners),
+        voters_outgoing: ids(&from.voters_outgoing),
+        learners_next: ids(&from.learners_next),
         auto_leave: from.auto_leave,
     }
 }

@@ -92,7 +92,8 @@ impl ChainDriver {
 
 /// The request that raises the alarm CORRUPT for this member.
 pub fn alarm_request(member_id: MemberId) -> Box<InternalRaftRequest> {
-    let alarm = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: AlarmKind::CORRUPT.0 };
+    let alarm =
+        AlarmRequest { action: AlarmAction::Activate.into(), member_id: member_id.0, alarm: AlarmKind::CORRUPT.0 };
     Box::new(InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() })
 }
 
@@ -100,6 +101,7 @@ pub fn alarm_request(member_id: MemberId) -> Box<InternalRaftRequest> {
 mod tests {
     use super::*;
     use crate::corruption::UNDECIDED_COMPARISONS_MAX;
+    use crate::ids::Term;
     use disk::{SimDisk, SimFaults};
     use prost::Message;
     use store::chain::Link;
@@ -111,34 +113,37 @@ mod tests {
 
     /// Compares the `hashes` of members 1, 2, … at index 9, in a cluster of three that member 1 leads.
     fn effects(driver: &mut ChainDriver, store: &Store<SimDisk>, hashes: &[u64]) -> Vec<Effect> {
-        let report = |&keys| Report { base: 0, links: vec![(9, Link { keys, rest: 1 })] };
-        driver.decide(1, 3, &(1..).zip(hashes.iter().map(report)).collect());
+        let report = |&keys| Report { base: 0, links: vec![(Index(9), Link { keys, rest: 1 })] };
+        driver.decide(MemberId(1), 3, &(1..).map(MemberId).zip(hashes.iter().map(report)).collect());
         std::iter::from_fn(|| driver.next_effect(store.view().alarms())).collect()
     }
 
     #[test]
     fn the_leader_proposes_the_alarm_until_it_is_active() {
-        let (mut store, mut leader) = (store(), ChainDriver::new(1));
-        let corrupt = |alarm| [Effect::Corrupt { member: 2, index: 9, alarm }];
-        assert_eq!(effects(&mut ChainDriver::new(3), &store, &[5, 6, 5]), corrupt(None));
+        let (mut store, mut leader) = (store(), ChainDriver::new(MemberId(1)));
+        let corrupt = |alarm| [Effect::Corrupt { member: MemberId(2), index: Index(9), alarm }];
+        assert_eq!(effects(&mut ChainDriver::new(MemberId(3)), &store, &[5, 6, 5]), corrupt(None));
         for _ in 0..2 {
-            assert_eq!(effects(&mut leader, &store, &[5, 6, 5]), corrupt(Some(alarm_request(2))));
+            assert_eq!(effects(&mut leader, &store, &[5, 6, 5]), corrupt(Some(alarm_request(MemberId(2)))));
         }
-        let data = alarm_request(2).encode_to_vec().into();
-        store.apply(&[Entry { index: 1, term: 1, kind: EntryKind::Normal, data }], &|_| false).unwrap();
+        let data = alarm_request(MemberId(2)).encode_to_vec().into();
+        store.apply(&[Entry { index: Index(1), term: Term(1), kind: EntryKind::Normal, data }], &|_| false).unwrap();
         assert_eq!(effects(&mut leader, &store, &[5, 6, 5]), []);
     }
 
     #[test]
     fn an_undecided_mismatch_warns_once_and_raises_the_alarm_later() {
-        let (store, mut driver) = (store(), ChainDriver::new(1));
-        assert_eq!(effects(&mut driver, &store, &[5, 6]), [Effect::Undecided(9)]);
+        let (store, mut driver) = (store(), ChainDriver::new(MemberId(1)));
+        assert_eq!(effects(&mut driver, &store, &[5, 6]), [Effect::Undecided(Index(9))]);
         for _ in 1..UNDECIDED_COMPARISONS_MAX {
             // A round without responses neither counts nor resets the count.
-            driver.compare(&store.view(), 1, BTreeMap::new());
+            driver.compare(&store.view(), MemberId(1), BTreeMap::new());
             assert_eq!(effects(&mut driver, &store, &[5, 6]), []);
         }
-        let alarm = Some(alarm_request(0));
-        assert_eq!(effects(&mut driver, &store, &[5, 6]), [Effect::Corrupt { member: 0, index: 9, alarm }]);
+        let alarm = Some(alarm_request(MemberId::NONE));
+        assert_eq!(
+            effects(&mut driver, &store, &[5, 6]),
+            [Effect::Corrupt { member: MemberId::NONE, index: Index(9), alarm }]
+        );
     }
 }

@@ -29,13 +29,17 @@ use crate::log::Release;
 use bytes::Bytes;
 use changes::{Change, Changes, VoterChange};
 use compaction::Compaction;
-use raft::{AppendMark, ConfChange, ConfState, Message, MessageKind, Raft, Refused, Restored, Role, SnapshotMeta};
+use raft::{
+    AppendMark, ConfChange, ConfState, Message, MessageKind, Raft, Refused, Restored, Role, SnapshotMeta,
+    SnapshotOutcome,
+};
 use std::collections::VecDeque;
 
 pub use bounds::Bounds;
 pub use config::{Config, Timing};
 pub use dispatch::Executor;
 pub use entry::check_supported;
+pub use exits::Process;
 pub use proposals::Proposal;
 pub use rejection::Rejection;
 pub use rollback::Rollback;
@@ -78,14 +82,24 @@ pub enum Input {
     Unreachable(MemberId),
     /// This member's process seems to have exited. The report may be false.
     Down(MemberId),
-    /// A stream from this member is open, and whether it comes from the same process as the previous one.
-    Up(MemberId, bool),
+    /// A stream from a peer is open.
+    Up {
+        /// The peer.
+        from: MemberId,
+        /// Its process, compared with that of the previous stream.
+        process: Process,
+    },
     /// A part of an append has arrived.
     Receiving,
     /// Lease requests that were forwarded to this member get no response.
     CannotForward(MemberId),
-    /// A snapshot to this member has been sent, or has failed.
-    SnapshotSent(MemberId, bool),
+    /// The transfer of a snapshot has ended.
+    SnapshotSent {
+        /// The receiver.
+        to: MemberId,
+        /// Whether it has arrived.
+        outcome: SnapshotOutcome,
+    },
     /// Transfer leadership to this member.
     Transfer(MemberId),
     /// The member is about to shut down. A leader hands over.
@@ -261,8 +275,8 @@ impl Core {
             forwarded: forwarded::ForwardedQueue::default(),
             changes: Changes::default(),
             conf_state,
-            leader: 0,
-            led_since: (0, 0),
+            leader: MemberId::NONE,
+            led_since: (Term(0), 0),
             leader_changes: 0,
             is_replacing: false,
             applied,
@@ -297,7 +311,7 @@ impl Core {
 
     /// Processes one input. [`Core::take`] returns the resulting work.
     pub fn step(&mut self, input: Input) {
-        if let Input::Down(id) | Input::Up(id, false) = input {
+        if let Input::Down(id) | Input::Up { from: id, process: Process::Other } = input {
             self.second_leader.forget(id);
         }
         match input {
@@ -328,14 +342,14 @@ impl Core {
             }
             Input::Unreachable(id) => self.raft.report_unreachable(id),
             Input::Down(id) => self.exits.down(&mut self.raft, id, &self.conf_state.voters, self.ticks, &self.config),
-            Input::Up(id, is_same) => self.exits.up(&self.raft, id, is_same, self.ticks, &self.config),
+            Input::Up { from, process } => self.exits.up(&self.raft, from, process, self.ticks, &self.config),
             Input::Receiving => self.health.receiving(),
             Input::CannotForward(id) if id == self.leader => self.health.cannot_forward(),
             Input::CannotForward(_) => {}
-            Input::SnapshotSent(id, ok) => self.raft.report_snapshot(id, ok),
+            Input::SnapshotSent { to, outcome } => self.raft.report_snapshot(to, outcome),
             Input::Transfer(to) => self.health.start_transfer(&mut self.raft, to, TransferReason::Requested),
             Input::Resign => self.health.resign(&mut self.raft, |id| self.exits.is_down(id)),
-            Input::Campaign if self.raft.leader_id() == 0 => self.raft.campaign(),
+            Input::Campaign if self.raft.leader_id() == MemberId::NONE => self.raft.campaign(),
             Input::Campaign => {}
             Input::SendCommits => self.raft.flush_commits(),
         }
@@ -525,7 +539,7 @@ impl Core {
             return Err(Rejection::NotLeader);
         }
         let learner = status.peers.get(&promotion.member).ok_or(Rejection::NoSuchMember)?;
-        if learner.matched.saturating_mul(10) < status.durable.saturating_mul(9) {
+        if learner.matched.0.saturating_mul(10) < status.durable.0.saturating_mul(9) {
             return Err(Rejection::LearnerNotReady);
         }
         let data = promotion.change.ok_or(Rejection::TooFewStarted)?;
@@ -595,7 +609,7 @@ impl Core {
 
     /// Proposes the queued proposals, or rejects them.
     fn propose_waiting(&mut self, outputs: &mut Outputs) {
-        while self.raft.leader_id() != 0
+        while self.raft.leader_id() != MemberId::NONE
             && !self.raft.is_transferring()
             && let Some(message) = self.forwarded.next()
         {
@@ -605,7 +619,7 @@ impl Core {
         if self.proposals.is_empty() {
             return;
         }
-        if self.raft.commit().saturating_sub(self.applied) > limits::APPLY_BACKLOG_MAX || self.is_behind() {
+        if self.raft.commit().saturating_since(self.applied) > limits::APPLY_BACKLOG_MAX || self.is_behind() {
             self.proposals.reject_all(Rejection::TooMany);
             return;
         }
@@ -640,14 +654,14 @@ impl Core {
         }
         let leader = self.raft.leader_id();
         if leader != self.leader {
-            if leader != 0 {
+            if leader != MemberId::NONE {
                 // A leader that was falsely reported down has not changed.
                 self.leader_changes += u64::from(!self.is_replacing || self.led_since.0 != self.raft.term());
                 self.reads.leader_changed();
             }
             self.leader = leader;
         }
-        if leader != 0 && self.led_since.0 != self.raft.term() {
+        if leader != MemberId::NONE && self.led_since.0 != self.raft.term() {
             self.led_since = (self.raft.term(), self.ticks);
             self.health.begin_term(self.raft.term());
         }
@@ -661,7 +675,7 @@ impl Core {
     fn may_propose(&self) -> bool {
         let is_new = self.ticks - self.led_since.1 < TERM_BINDING_TICKS;
         let awaits_binding = is_new && self.raft.binding_term().is_none();
-        self.raft.leader_id() != 0 && !self.raft.is_transferring() && !awaits_binding
+        self.raft.leader_id() != MemberId::NONE && !self.raft.is_transferring() && !awaits_binding
     }
 
     fn dispatch_entries(&mut self, entries: Vec<raft::Entry>, outputs: &mut Outputs) {

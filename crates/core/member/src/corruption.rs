@@ -21,7 +21,7 @@ use store::chain::{Link, Report};
 use store::{AlarmKind, Alarms};
 
 /// The member id in an alarm that does not identify the corrupt member, as in etcd.
-pub const UNKNOWN_MEMBER: MemberId = 0;
+pub const UNKNOWN_MEMBER: MemberId = MemberId::NONE;
 
 /// The number of consecutive comparisons that wait for missing reports which could complete a quorum. Waiting is
 /// worthwhile, because an alarm for member 0 stops all members.
@@ -38,7 +38,7 @@ pub fn is_marked_corrupt(alarms: &Alarms, me: MemberId) -> bool {
 pub struct Comparison<'a> {
     /// This member.
     pub me: MemberId,
-    /// The leader, or 0 if none is known.
+    /// The leader, or [`MemberId::NONE`] if none is known.
     pub leader: MemberId,
     /// The number of members, including learners and members without a chain.
     pub members: usize,
@@ -143,18 +143,18 @@ fn lower_base(mine: &Report, reports: &BTreeMap<MemberId, Report>) -> Option<Ado
 mod tests {
     use super::*;
 
-    fn report(base: u64, links: &[(Index, u64)]) -> Report {
-        Report { base, links: links.iter().map(|&(index, keys)| (index, Link { keys, rest: 1 })).collect() }
+    fn report(base: u64, links: &[(u64, u64)]) -> Report {
+        Report { base, links: links.iter().map(|&(index, keys)| (Index(index), Link { keys, rest: 1 })).collect() }
     }
 
-    fn verdict(me: MemberId, leader: MemberId, members: usize, reports: &[(MemberId, Report)]) -> Verdict {
+    fn verdict(me: u64, leader: u64, members: usize, reports: &[(u64, Report)]) -> Verdict {
         evaluate(Comparison {
-            me,
-            leader,
+            me: MemberId(me),
+            leader: MemberId(leader),
             members,
-            reports: &reports.iter().cloned().collect(),
+            reports: &reports.iter().map(|(id, report)| (MemberId(*id), report.clone())).collect(),
             undecided: 0,
-            rest_from: 0,
+            rest_from: Index(0),
         })
     }
 
@@ -162,7 +162,7 @@ mod tests {
     fn equal_chains_raise_no_alarm() {
         let reports = [(1, report(0, &[(9, 5), (8, 4)])), (2, report(0, &[(8, 4)])), (3, report(0, &[(9, 5), (8, 4)]))];
         let verdict = verdict(1, 1, 3, &reports);
-        assert_eq!((verdict.corrupt, verdict.index, verdict.adopt), (vec![], 8, None));
+        assert_eq!((verdict.corrupt, verdict.index, verdict.adopt), ([].map(MemberId).to_vec(), Index(8), None));
     }
 
     #[test]
@@ -170,12 +170,12 @@ mod tests {
         let reports = [(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)])), (3, report(0, &[(9, 5)]))];
         for me in 1..=3 {
             let verdict = verdict(me, 3, 3, &reports);
-            assert_eq!((verdict.corrupt, verdict.raises_alarm), (vec![2], me == 3));
+            assert_eq!((verdict.corrupt, verdict.raises_alarm), (vec![MemberId(2)], me == 3));
         }
         // A corrupt leader does not raise the alarm.
         for me in 1..=3 {
             let verdict = verdict(me, 2, 3, &reports);
-            assert_eq!((verdict.corrupt, verdict.raises_alarm), (vec![2], me == 1));
+            assert_eq!((verdict.corrupt, verdict.raises_alarm), (vec![MemberId(2)], me == 1));
         }
     }
 
@@ -191,9 +191,16 @@ mod tests {
 
     #[test]
     fn missing_reports_that_could_complete_a_quorum_delay_the_alarm() {
-        let reports = BTreeMap::from([(1, report(0, &[(9, 5)])), (2, report(0, &[(9, 6)]))]);
+        let reports = BTreeMap::from([(MemberId(1), report(0, &[(9, 5)])), (MemberId(2), report(0, &[(9, 6)]))]);
         let evaluated = |members, undecided| {
-            evaluate(Comparison { me: 2, leader: 2, members, reports: &reports, undecided, rest_from: 0 })
+            evaluate(Comparison {
+                me: MemberId(2),
+                leader: MemberId(2),
+                members,
+                reports: &reports,
+                undecided,
+                rest_from: Index(0),
+            })
         };
         let early = evaluated(3, UNDECIDED_COMPARISONS_MAX - 1);
         assert_eq!((early.corrupt, early.undecided), (vec![], true));
@@ -205,11 +212,22 @@ mod tests {
     #[test]
     fn only_keys_are_compared_before_all_names_are_published() {
         let corrupt = |keys, rest_from| {
-            let other = Report { base: 0, links: vec![(9, Link { keys, rest: 2 })] };
-            let reports = BTreeMap::from([(1, report(0, &[(9, 5)])), (2, other)]);
-            evaluate(Comparison { me: 1, leader: 1, members: 2, reports: &reports, undecided: 0, rest_from }).corrupt
+            let other = Report { base: 0, links: vec![(Index(9), Link { keys, rest: 2 })] };
+            let reports = BTreeMap::from([(MemberId(1), report(0, &[(9, 5)])), (MemberId(2), other)]);
+            evaluate(Comparison {
+                me: MemberId(1),
+                leader: MemberId(1),
+                members: 2,
+                reports: &reports,
+                undecided: 0,
+                rest_from,
+            })
+            .corrupt
         };
-        assert_eq!([corrupt(5, 10), corrupt(6, 10), corrupt(5, 9)].map(|members| members.len()), [0, 1, 1]);
+        assert_eq!(
+            [corrupt(5, Index(10)), corrupt(6, Index(10)), corrupt(5, Index(9))].map(|members| members.len()),
+            [0, 1, 1]
+        );
     }
 
     #[test]
@@ -223,7 +241,7 @@ mod tests {
         let mut reports =
             vec![(1, report(0, &[(9, 5), (8, 4)])), (2, report(7, &[(8, 60)])), (3, report(0, &[(8, 4)]))];
         let link = Link { keys: 4, rest: 1 };
-        assert_eq!(verdict(2, 1, 3, &reports).adopt, Some(Adoption { base: 0, index: 8, link }));
+        assert_eq!(verdict(2, 1, 3, &reports).adopt, Some(Adoption { base: 0, index: Index(8), link }));
         assert_eq!(verdict(1, 1, 3, &reports).adopt, None);
         reports[2].1 = report(0, &[(8, 40)]);
         assert_eq!(verdict(2, 1, 3, &reports).adopt, None, "the members of the lower base disagree");

@@ -65,11 +65,12 @@ pub fn remove<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
 
 /// Creates or removes an empty marker.
 pub fn mark<D: Disk>(disk: &D, path: &str, is_set: bool) -> Result<(), Fault> {
-    match is_set {
-        true if exists(disk, path)? => Ok(()),
-        true => write(disk, path, b""),
-        false => remove(disk, path),
-    }
+    if is_set { create_marker(disk, path) } else { remove(disk, path) }
+}
+
+/// Creates an empty marker, unless it exists.
+pub fn create_marker<D: Disk>(disk: &D, path: &str) -> Result<(), Fault> {
+    if exists(disk, path)? { Ok(()) } else { write(disk, path, b"") }
 }
 
 /// Whether file systems, file servers or file managers create an entry with this name by themselves. It is never data.

@@ -23,18 +23,29 @@ use crate::ids::MemberId;
 use crate::{Fault, files};
 use disk::Disk;
 
-pub use check::{Answer, Check};
+pub use check::{Answer, Check, Needs};
 
 const CONTENTS: &str = "This member has not been through its first start yet. It removes this file itself.\n";
 
-/// Creates the marker durably. Call this before writing anything else. `is_founder` says whether the member begins a
-/// cluster, whose history is then [unconfirmed].
+/// How a member enters its cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Role {
+    /// It begins the cluster, whose history is then [unconfirmed].
+    Founder,
+    /// It joins a history that exists.
+    Joiner,
+}
+
+/// Creates the marker durably. Call this before writing anything else.
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn begin<D: Disk>(disk: &D, is_founder: bool) -> Result<(), Fault> {
+pub fn begin<D: Disk>(disk: &D, role: Role) -> Result<(), Fault> {
     files::write(disk, FIRST_START, CONTENTS.as_bytes())?;
-    if is_founder { unconfirmed::record(disk, 0) } else { unconfirmed::confirm(disk) }
+    match role {
+        Role::Founder => unconfirmed::record(disk, 0),
+        Role::Joiner => unconfirmed::confirm(disk),
+    }
 }
 
 /// Records durably that a peer has reported that `id` has run. That peer may be unreachable at the next start.
@@ -59,11 +70,12 @@ pub fn check<D: Disk>(disk: &D, id: MemberId, is_strict: bool) -> Result<Option<
     }
     Ok(Some(match unconfirmed::minutes(disk)? {
         // The record of any member shows that a cluster has existed, also in a directory that was copied.
-        Some(_) => Check::of_founder(is_strict || files::exists(disk, HAS_RUN)?),
+        Some(_) if is_strict || files::exists(disk, HAS_RUN)? => Check::of_founder(Needs::AllPeers),
+        Some(_) => Check::of_founder(Needs::EachPeer),
         // The peer that knew of the earlier run may be down now, and the answer of one that lags must not suffice.
-        None if has_run(disk, id)? => Check::new(true),
+        None if has_run(disk, id)? => Check::new(Needs::AllPeers),
         None if is_strict => Check::of_strict_join(),
-        None => Check::new(false),
+        None => Check::new(Needs::EachPeer),
     }))
 }
 

@@ -44,7 +44,7 @@ pub fn first_request(own: &Card) -> Option<InternalRaftRequest> {
 /// Whether a write-ahead log that begins after `base` is that of a restore without an election. This also recognises
 /// the restore of an empty backup, whose lineage is that of a bootstrap.
 pub(crate) fn begins_with_restore(base: Index, last_term: Term) -> bool {
-    base > 0 && last_term == store::lineage::FOUNDING_TERM
+    base > Index(0) && last_term == store::lineage::FOUNDING_TERM
 }
 
 /// Whether one of these entries is a request, committed or not.
@@ -59,5 +59,5 @@ pub(crate) fn lacks_first_request(lineage: &Lineage) -> bool {
 /// The lineage that a write-ahead log shows by itself, from the position before `entries` up to `commit`.
 pub(crate) fn of_log((index, term): (Index, Term), entries: &[Entry], commit: Index) -> Lineage {
     // Only a log from the very beginning tells the revision with which its history began.
-    committed(&if index == 0 { Lineage::default() } else { Lineage::unmarked(index, term, 0) }, entries, commit)
+    committed(&if index == Index(0) { Lineage::default() } else { Lineage::unmarked(index, term, 0) }, entries, commit)
 }

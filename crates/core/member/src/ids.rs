@@ -1,11 +1,7 @@
 //! The identifiers that all components share.
 
-/// A position in the log.
-pub type Index = u64;
-/// An election epoch.
-pub type Term = u64;
-/// A member of the cluster.
-pub type MemberId = u64;
+pub use ::ids::{Index, MemberId, Term};
+
 /// Identifies a proposal of one member, and matches the response to its waiter.
 pub type RequestId = u64;
 /// One linearizable read that waits for a read round.
@@ -26,7 +22,7 @@ pub struct IdGenerator {
 impl IdGenerator {
     /// `incarnation` must differ at each start of the member. Only its lower 40 bits are used.
     pub fn new(member: MemberId, incarnation: u64) -> IdGenerator {
-        IdGenerator { prefix: (member & 0xffff) << 48, suffix: (incarnation & ((1 << 40) - 1)) << 8 }
+        IdGenerator { prefix: (member.0 & 0xffff) << 48, suffix: (incarnation & ((1 << 40) - 1)) << 8 }
     }
 
     /// The next id.
@@ -42,9 +38,9 @@ mod tests {
 
     #[test]
     fn ids_differ_between_members_and_restarts() {
-        let mut first = IdGenerator::new(1, 1_000);
-        let mut second = IdGenerator::new(2, 1_000);
-        let mut restarted = IdGenerator::new(1, 2_000);
+        let mut first = IdGenerator::new(MemberId(1), 1_000);
+        let mut second = IdGenerator::new(MemberId(2), 1_000);
+        let mut restarted = IdGenerator::new(MemberId(1), 2_000);
         let made: std::collections::BTreeSet<u64> =
             (0..1_000).flat_map(|_| [first.next_id(), second.next_id(), restarted.next_id()]).collect();
         assert_eq!(made.len(), 3_000);

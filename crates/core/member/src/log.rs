@@ -29,8 +29,8 @@ pub use reader::LogReader;
 pub use recover::Recovered;
 pub(crate) use recover::Unopened;
 pub use retained::Release;
+pub(crate) use scan::{End, intact_end, scan_end};
 pub use scan::{Hidden, Scanned, scan};
-pub(crate) use scan::{intact_end, scan_end};
 
 /// If there is no space for the next segment, the open one may grow to this multiple of its normal size.
 const GROWTH_FACTOR_MAX: u64 = 16;
@@ -90,16 +90,16 @@ impl<D: Disk> Log<D> {
         let at = |source| Fault::Log { path: dir.to_owned(), source };
         disk.create_dir(dir).map_err(at)?;
         let hard_state = HardState::default();
-        let terms = Terms::from(0, 0);
+        let terms = Terms::from(Index(0), Term(0));
         let header = SegmentHeader { kind: LogKind::WAL, sequence: 0, chain_seed: 0 };
-        let mut writer = new_segment(&disk, dir, header, &preamble(identity, hard_state, (0, 0)))?;
+        let mut writer = new_segment(&disk, dir, header, &preamble(identity, hard_state, (Index(0), Term(0))))?;
         writer.allocate(segment_bytes);
         Ok(Log {
             disk,
             dir: dir.to_owned(),
             identity,
             segment_bytes,
-            segments: vec![Segment { sequence: 0, last_index: 0 }],
+            segments: vec![Segment { sequence: 0, last_index: Index(0) }],
             retained: Retained::default(),
             writer,
             hard_state,
@@ -214,7 +214,7 @@ impl<D: Disk> Log<D> {
     pub(crate) fn append_atomically(&mut self, append: &Append) -> Result<(), Fault> {
         let header = self.seal()?;
         let mut frames = preamble(self.identity, self.hard_state, self.terms.end());
-        self.segments.push(Segment { sequence: header.sequence, last_index: 0 });
+        self.segments.push(Segment { sequence: header.sequence, last_index: Index(0) });
         self.gather(append, &mut frames);
         self.writer = new_segment(&self.disk, &self.dir, header, &frames)?;
         self.writer.allocate(self.segment_bytes);
@@ -326,7 +326,7 @@ impl<D: Disk> Log<D> {
         let frames = preamble(self.identity, self.hard_state, self.terms.end());
         self.writer = new_segment(&self.disk, &self.dir, header, &frames)?;
         self.writer.allocate(self.segment_bytes);
-        self.segments.push(Segment { sequence: header.sequence, last_index: 0 });
+        self.segments.push(Segment { sequence: header.sequence, last_index: Index(0) });
         Ok(())
     }
 

@@ -81,7 +81,7 @@ impl<D: Disk> Work<'_, D> {
     /// Adds the snapshots that a member has received and not installed, if they are intact.
     fn add_snapshots(&mut self, source: &Source<D>) -> Result<(), Error> {
         for name in source.disk.list(dirs::SNAPSHOTS).unwrap_or_default() {
-            let index = name.strip_suffix(".snap.db").and_then(|index| Index::from_str_radix(index, 16).ok());
+            let index = name.strip_suffix(".snap.db").and_then(|index| u64::from_str_radix(index, 16).ok().map(Index));
             let Some(index) = index else { continue };
             let (dir, mut store) = self.create()?;
             match boot::received::install_verified(&source.disk, &mut store, index) {
@@ -94,7 +94,7 @@ impl<D: Disk> Work<'_, D> {
     }
 
     fn recover(&mut self) -> Result<(Store<D>, Survey, Vec<Loss>), Error> {
-        let (mut merged, mut reached) = (None::<String>, 0);
+        let (mut merged, mut reached) = (None::<String>, Index(0));
         let mut survey = self.survey(None)?;
         for _ in 0..ROUNDS_MAX {
             let applied = index_of(survey.complete);

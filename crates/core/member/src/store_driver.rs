@@ -14,7 +14,7 @@
 //! The threads of crate `node` and the loop of crate `sim` execute the effects in this order.
 
 use crate::core::Applied;
-use crate::ids::{Index, RequestId};
+use crate::ids::{Index, MemberId, RequestId};
 use crate::{Fault, boot, limits};
 use disk::Disk;
 use std::collections::VecDeque;
@@ -116,9 +116,9 @@ pub struct StoreDriver<D: Disk> {
 
 impl<D: Disk> StoreDriver<D> {
     /// Drives the store of this member.
-    pub fn new(store: Store<D>, member_id: u64, committed_at_start: Index, rule: SyncRule) -> StoreDriver<D> {
+    pub fn new(store: Store<D>, member_id: MemberId, committed_at_start: Index, rule: SyncRule) -> StoreDriver<D> {
         let (sync_requested, _) = store.applied();
-        let own_ids = member_id & 0xffff;
+        let own_ids = member_id.0 & 0xffff;
         StoreDriver {
             store,
             rule,
@@ -272,6 +272,7 @@ fn bytes_of(entries: &[Entry]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::Term;
     use disk::{DiskFile, SimDisk, SimFaults};
     use prost::Message;
     use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, PutRequest, RequestHeader};
@@ -283,15 +284,15 @@ mod tests {
     fn driver() -> StoreDriver<SimDisk> {
         let disk = SimDisk::new(1, SimFaults::default());
         let store = Store::create(disk, boot::dirs::STORE, Settings::default()).unwrap();
-        StoreDriver::new(store, ME, 0, RULE)
+        StoreDriver::new(store, MemberId(ME), Index(0), RULE)
     }
 
     /// Returns an entry with the next index.
     fn entry(driver: &StoreDriver<SimDisk>, request: InternalRaftRequest) -> Entry {
         let (applied, _) = driver.store().applied();
-        let header = Some(RequestHeader { id: ME << 48 | applied, ..Default::default() });
+        let header = Some(RequestHeader { id: ME << 48 | applied.0, ..Default::default() });
         let data = InternalRaftRequest { header, ..request }.encode_to_vec().into();
-        Entry { index: applied + 1, term: 1, kind: EntryKind::Normal, data }
+        Entry { index: applied + 1, term: Term(1), kind: EntryKind::Normal, data }
     }
 
     fn put(driver: &StoreDriver<SimDisk>, bytes: usize) -> Entry {
@@ -326,7 +327,7 @@ mod tests {
         let grant = entry(&driver, InternalRaftRequest { lease_grant: Some(grant), ..Default::default() });
         driver.apply(&[grant], |_| true, |applied, _| assert_eq!(applied.outcomes.len(), 1)).unwrap();
         assert_eq!(names(&effects(&mut driver)), ["publish", "leases", "answer", "applied"]);
-        driver.replaced(1);
+        driver.replaced(Index(1));
         assert_eq!(names(&effects(&mut driver)), ["replace", "replace leases", "applied", "notify"]);
     }
 
@@ -352,11 +353,11 @@ mod tests {
         assert!(!driver.is_cheap(&tenth), "it makes a sync due");
         driver.apply(&tenth, |_| true, |_, _| {}).unwrap();
         let Some(Effect::Sync(sync)) = effects(&mut driver).pop() else { panic!("a sync") };
-        assert_eq!(sync.1, 10);
+        assert_eq!(sync.1, Index(10));
         sync.0.sync().unwrap();
         driver.synced(&sync);
         assert!(
-            matches!(effects(&mut driver)[..], [Effect::Durable(10)]),
+            matches!(effects(&mut driver)[..], [Effect::Durable(Index(10))]),
             "the write-ahead log may release the entries"
         );
 

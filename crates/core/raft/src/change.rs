@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use crate::role::{Leader, State};
-use crate::{ChangeError, ConfChange, ConfState, Entry, EntryKind, Index, MemberId, NO_MEMBER, ProposeError, Raft};
+use crate::{ChangeError, ConfChange, ConfState, Entry, EntryKind, Index, MemberId, ProposeError, Raft};
 
 /// An empty `raftpb.ConfChangeV2` as older members encode it: the transition field is present and zero.
 const EMPTY_CHANGE: &[u8] = &[0x08, 0x00];
@@ -20,7 +20,7 @@ impl Raft {
     /// See [`ProposeError`]. After an error, nothing has been proposed.
     pub fn propose_change(&mut self, kind: EntryKind, data: Bytes) -> Result<(), ProposeError> {
         assert!(kind.is_change(), "a normal entry is proposed by `propose`");
-        self.route_proposal(NO_MEMBER, vec![Entry { kind, data, ..Entry::default() }], None)
+        self.route_proposal(MemberId::NONE, vec![Entry { kind, data, ..Entry::default() }], None)
     }
 
     /// Checks that the change results in a valid configuration. The state machine calls this before it accepts one.
@@ -64,7 +64,7 @@ impl Raft {
             peer.learner = self.voters.is_learner(*id);
         }
         if !self.voters.is_voter(leader.transferee) {
-            leader.transferee = NO_MEMBER;
+            leader.transferee = MemberId::NONE;
         }
         let new: Vec<MemberId> = members.iter().copied().filter(|id| !leader.progress.contains_key(id)).collect();
         for id in new {
@@ -94,7 +94,7 @@ impl Raft {
     /// Replaces changes that are not allowed now with empty entries. Returns the value of [`Leader::pending_change`]
     /// after the entries are appended.
     pub(crate) fn filter_changes(&self, mut pending_change: Index, entries: &mut [Entry]) -> Index {
-        for (entry, index) in entries.iter_mut().zip(self.tail.last_index() + 1..) {
+        for (entry, index) in entries.iter_mut().zip(self.tail.last_index().next().onward()) {
             if !entry.kind.is_change() {
                 continue;
             }

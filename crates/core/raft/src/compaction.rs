@@ -15,7 +15,7 @@ impl Raft {
         if let State::Leader(leader) = &mut self.state
             && needed < index
         {
-            for position in needed.max(self.tail.first() - 1)..=index {
+            for position in needed.max(self.tail.first() - 1).through(index) {
                 let term = self.tail.term(position).expect("applied entries are in the tail until they are compacted");
                 leader.retained.push(position, term);
             }
@@ -37,7 +37,7 @@ impl Raft {
 
     /// Delivers the result of a fetch: its first entries, or none if they cannot be read.
     pub fn fetched(&mut self, fetch: Fetch, entries: Vec<Entry>) {
-        for (entry, index) in entries.iter().zip(fetch.first..) {
+        for (entry, index) in entries.iter().zip(fetch.first.onward()) {
             assert_eq!((entry.index, entry.term), (index, fetch.term), "the Log returns the requested entries");
         }
         if entries.is_empty() {

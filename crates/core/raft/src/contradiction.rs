@@ -9,7 +9,7 @@
 //! could help to elect a leader that lacks committed entries.
 
 use crate::role::State;
-use crate::{Contradiction, Message, MessageKind, NO_MEMBER, Raft};
+use crate::{Contradiction, MemberId, Message, MessageKind, Raft};
 
 impl Raft {
     /// Checks a well-formed message against the local state. Changes nothing but `suspected_loss`.
@@ -32,7 +32,7 @@ impl Raft {
                 if index > last { Err(Contradiction::AckBeyondLog { index, last }) } else { Ok(()) }
             }
             ReadIndexResp if message.term == self.term => match self.leader() {
-                NO_MEMBER => Ok(()),
+                MemberId::NONE => Ok(()),
                 known if known == message.from => Ok(()),
                 known => Err(Contradiction::NotTheLeader { known }),
             },
@@ -51,7 +51,7 @@ impl Raft {
 
     fn has_another_leader(&self, message: &Message) -> Result<(), Contradiction> {
         let known = self.leader();
-        if message.term > self.term || known == NO_MEMBER || known == message.from {
+        if message.term > self.term || known == MemberId::NONE || known == message.from {
             return Ok(());
         }
         Err(Contradiction::TwoLeaders { known, term: message.term })

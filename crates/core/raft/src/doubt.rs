@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 use crate::quorum::Tally;
 use crate::role::{Doubt, Heard, Inquiry, State};
-use crate::{Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
+use crate::{Index, MemberId, Message, MessageKind, Raft, Term};
 
 /// The context of the requests of a member in doubt, and of the responses that carry the end of a log. etcd ignores it.
 pub(crate) const INQUIRY: &[u8] = b"QuorateInquiry";
@@ -60,8 +60,9 @@ impl Raft {
             self.inquiry.contacts.insert(message.from);
         }
         let term = match message.kind {
-            PreVote => Some(message.term - 1),
-            PreVoteResp => (message.context == INQUIRY).then_some(message.commit.min(message.term)),
+            PreVote => Some(message.term.previous()),
+            // The response carries its sender's own term in `commit`. See `describe_log`.
+            PreVoteResp => (message.context == INQUIRY).then_some(Term(message.commit.0).min(message.term)),
             _ => Some(message.term),
         };
         if let Some(term) = term.filter(|_| self.voters.is_voter(message.from)) {
@@ -69,7 +70,7 @@ impl Raft {
             self.inquiry.voters.entry(message.from).or_insert(Heard { first_term: term, end }).end = end;
             if term > self.term && !self.hears_leader() {
                 // This member could otherwise never campaign in a term that is late enough.
-                self.become_follower(term, NO_MEMBER);
+                self.become_follower(term, MemberId::NONE);
             }
         }
         self.abandon_if_due();
@@ -78,7 +79,7 @@ impl Raft {
     /// Adds this member's term and the end of its log to the response to an inquiry.
     pub(crate) fn describe_log(&self, response: &mut Message) {
         (response.log_term, response.index) = self.log_end();
-        (response.commit, response.context) = (self.term, Bytes::from_static(INQUIRY));
+        (response.commit, response.context) = (Index(self.term.0), Bytes::from_static(INQUIRY));
     }
 
     pub(crate) fn tick_doubt(&mut self) {
@@ -86,7 +87,7 @@ impl Raft {
             return;
         }
         if matches!(self.state, State::Follower { .. }) {
-            self.send_vote_requests(MessageKind::PreVote, self.term + 1, Bytes::from_static(INQUIRY));
+            self.send_vote_requests(MessageKind::PreVote, self.term.next(), Bytes::from_static(INQUIRY));
         }
         self.inquiry.ticks_left = self.inquiry.ticks_left.saturating_sub(self.delays_election().into());
         self.abandon_if_due();
@@ -97,7 +98,7 @@ impl Raft {
         let Inquiry { committed, ticks_left, .. } = self.inquiry;
         let is_lost = self.log_end() < committed
             && self.voters.is_voter(self.config.id)
-            && self.all_voters_but(NO_MEMBER, |heard| heard.end < committed);
+            && self.all_voters_but(MemberId::NONE, |heard| heard.end < committed);
         if !self.hears_leader() && (is_lost || ticks_left == 0 && self.delays_election()) {
             self.inquiry.doubt = Doubt::Abandoned(self.inquiry.last);
         }
@@ -135,6 +136,6 @@ impl Raft {
     }
 
     fn hears_leader(&self) -> bool {
-        self.leader() != NO_MEMBER && self.election_elapsed < self.config.election_ticks
+        self.leader() != MemberId::NONE && self.election_elapsed < self.config.election_ticks
     }
 }

@@ -20,8 +20,16 @@ use crate::progress::Progress;
 use crate::quorum::Tally;
 use crate::read::Reads;
 use crate::retained::Retained;
-use crate::role::{Leader, State, Votes};
-use crate::{Entry, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
+use crate::role::{Ballot, Leader, State, Votes};
+use crate::{Entry, Index, MemberId, Message, MessageKind, Raft, Term};
+
+/// Why a member asks for votes.
+#[derive(Clone, Copy)]
+enum Campaign {
+    Election,
+    /// The leader hands over, so voters answer although they have heard from it recently.
+    Transfer,
+}
 
 impl Raft {
     /// Advances the logical clock by one tick. The driver defines the length of a tick.
@@ -53,29 +61,29 @@ impl Raft {
         }
         match self.config.pre_vote {
             true => self.request_pre_votes(),
-            false => self.request_votes(false),
+            false => self.request_votes(Campaign::Election),
         }
     }
 
     /// Makes a follower forget its leader, so that it can vote for another member. No effect in other roles.
     pub fn forget_leader(&mut self) {
         if let State::Follower { leader } = &mut self.state {
-            *leader = NO_MEMBER;
+            *leader = MemberId::NONE;
         }
     }
 
     /// Handles a leadership transfer by campaigning at once.
     pub(crate) fn handle_timeout_now(&mut self) {
         if matches!(self.state, State::Follower { .. }) && self.may_campaign() {
-            self.request_votes(true);
+            self.request_votes(Campaign::Transfer);
         }
     }
 
     fn is_promotable(&self) -> bool {
         self.voters.is_voter(self.config.id)
-            && self.restoring == 0
+            && self.restoring == Index(0)
             && !self.may_have_lost_entries()
-            && self.may_elect(self.config.id, self.term + 1, self.log_end())
+            && self.may_elect(self.config.id, self.term.next(), self.log_end())
     }
 
     /// The term and index of the last entry, in the order in which elections compare them.
@@ -98,21 +106,24 @@ impl Raft {
             State::Follower { .. } | State::Leader(_) => None,
         };
         self.state = State::PreCandidate { votes: Votes::new(), timed_out };
-        self.send_vote_requests(MessageKind::PreVote, self.term + 1, Bytes::new());
+        self.send_vote_requests(MessageKind::PreVote, self.term.next(), Bytes::new());
         // A pre-vote is not binding, so nothing needs to be durable.
-        self.record_vote(self.config.id, true);
+        self.record_vote(self.config.id, Ballot::Granted);
     }
 
-    fn request_votes(&mut self, transfer: bool) {
+    fn request_votes(&mut self, campaign: Campaign) {
         assert!(!matches!(self.state, State::Leader(_)), "a leader does not campaign");
-        self.enter_term(self.term + 1);
+        self.enter_term(self.term.next());
         self.vote = self.config.id;
         self.state = State::Candidate { votes: Votes::new() };
         // The own vote counts only when it is durable. After a crash, this member could otherwise vote for another
         // candidate in a term that it has already led.
         self.writes.held.own_vote = Some(self.term);
         self.delay_fast_election();
-        let context = if transfer { Bytes::from_static(CAMPAIGN_TRANSFER) } else { Bytes::new() };
+        let context = match campaign {
+            Campaign::Transfer => Bytes::from_static(CAMPAIGN_TRANSFER),
+            Campaign::Election => Bytes::new(),
+        };
         self.send_vote_requests(MessageKind::Vote, self.term, context);
     }
 
@@ -141,7 +152,7 @@ impl Raft {
         // A repeated request gets the same answer, because the first response may be lost. Any second vote in a term
         // could elect two leaders. A pre-vote for a later term binds nobody, so the vote of this term is no obstacle.
         let can_vote = self.vote == message.from
-            || (self.vote == NO_MEMBER && self.leader() == NO_MEMBER)
+            || (self.vote == MemberId::NONE && self.leader() == MemberId::NONE)
             || (pre && message.term > self.term);
         // Every committed entry is on a majority, so a winner has it if no voter helps a less recent log (Raft, 5.4.1).
         // A member that may have lost entries cannot judge that by its own log.
@@ -186,7 +197,7 @@ impl Raft {
         // A pre-vote is no promise: its sender may grant any number of them. Counting a late one as a vote could elect
         // two leaders in a term.
         if message.kind == expected {
-            self.record_vote(message.from, !message.reject);
+            self.record_vote(message.from, if message.reject { Ballot::Rejected } else { Ballot::Granted });
         }
     }
 
@@ -195,24 +206,24 @@ impl Raft {
         match &mut self.state {
             // The sync belongs to an earlier campaign, and says nothing about the vote of this term.
             _ if term != self.term => {}
-            State::Candidate { .. } => self.record_vote(self.config.id, true),
-            State::PreCandidate { timed_out: Some(votes), .. } => _ = votes.insert(self.config.id, true),
+            State::Candidate { .. } => self.record_vote(self.config.id, Ballot::Granted),
+            State::PreCandidate { timed_out: Some(votes), .. } => _ = votes.insert(self.config.id, Ballot::Granted),
             _ => {}
         }
     }
 
-    fn record_vote(&mut self, from: MemberId, granted: bool) {
+    fn record_vote(&mut self, from: MemberId, ballot: Ballot) {
         let (votes, pre) = match &mut self.state {
             State::PreCandidate { votes, .. } => (votes, true),
             State::Candidate { votes } => (votes, false),
             State::Follower { .. } | State::Leader(_) => unreachable!("only campaigns count votes"),
         };
         // Votes are kept by voter, so that a duplicated response counts once.
-        votes.entry(from).or_insert(granted);
-        match self.voters.tally(|id| votes.get(&id).copied()) {
+        votes.entry(from).or_insert(ballot);
+        match self.voters.tally(|id| votes.get(&id).map(|ballot| *ballot == Ballot::Granted)) {
             Tally::Pending => {}
-            Tally::Lost => self.become_follower(self.term, NO_MEMBER),
-            Tally::Won if pre => self.request_votes(false),
+            Tally::Lost => self.become_follower(self.term, MemberId::NONE),
+            Tally::Won if pre => self.request_votes(Campaign::Election),
             Tally::Won => self.become_leader(),
         }
     }
@@ -227,7 +238,7 @@ impl Raft {
         assert!(term >= self.term, "terms never decrease: {term} after {}", self.term);
         if term != self.term {
             self.term = term;
-            self.vote = NO_MEMBER;
+            self.vote = MemberId::NONE;
         }
         self.election_elapsed = 0;
         self.draw_election_limit();
@@ -254,7 +265,7 @@ impl Raft {
             progress,
             reads: Reads::default(),
             retained: Retained::default(),
-            transferee: NO_MEMBER,
+            transferee: MemberId::NONE,
             // An earlier leader's entries may include an unapplied change. Waiting for all of them is simple and rare.
             pending_change: last,
             uncommitted_bytes: 0,
@@ -280,11 +291,11 @@ impl Raft {
         if self.election_elapsed >= self.config.election_ticks {
             self.election_elapsed = 0;
             if self.config.check_quorum && !self.is_quorum_active() {
-                self.become_follower(self.term, NO_MEMBER);
+                self.become_follower(self.term, MemberId::NONE);
             }
             if let State::Leader(leader) = &mut self.state {
                 // A transfer has one election timeout to succeed.
-                leader.transferee = NO_MEMBER;
+                leader.transferee = MemberId::NONE;
             }
         }
         let heartbeat_ticks = self.config.heartbeat_ticks;

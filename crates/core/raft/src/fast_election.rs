@@ -15,8 +15,8 @@
 //! - A leader has no fast election.
 //! - A fast election ends within an election timeout. The election timer runs beside it, and remains as the fallback.
 
-use crate::role::{FastElection, State};
-use crate::{MemberId, Message, MessageKind, NO_MEMBER, Raft};
+use crate::role::{Ballot, FastElection, State};
+use crate::{MemberId, Message, MessageKind, Raft};
 
 /// The number of subticks in a tick. See [`Raft::subtick`].
 pub const SUBTICKS_PER_TICK: u32 = 20;
@@ -30,7 +30,7 @@ impl Raft {
     ///
     /// Has no effect without `pre_vote` and `check_quorum`, because a single report could then depose a leader.
     pub fn report_down(&mut self, id: MemberId) {
-        let is_leader = matches!(self.state, State::Follower { leader } if leader == id && leader != NO_MEMBER);
+        let is_leader = matches!(self.state, State::Follower { leader } if leader == id && leader != MemberId::NONE);
         if !is_leader || !self.config.pre_vote || !self.config.check_quorum {
             return;
         }
@@ -51,7 +51,7 @@ impl Raft {
 
     /// Whether this member has no leader, but would still have one without [`Raft::report_down`].
     pub fn is_replacing_leader(&self) -> bool {
-        self.reported_down_ticks > 0 && self.leader_id() == NO_MEMBER
+        self.reported_down_ticks > 0 && self.leader_id() == MemberId::NONE
     }
 
     /// Whether a fast election is in progress, so that the driver must call [`Raft::subtick`].
@@ -64,7 +64,8 @@ impl Raft {
         let Some(FastElection { delay, remaining }) = self.fast_election else { return };
         assert!(delay > 0, "a delay that has run out is drawn again");
         // Votes wait for disks, which may be slow. A candidate starts again only if a rejection suggests a split vote.
-        let awaits_votes = matches!(&self.state, State::Candidate { votes } if votes.values().all(|granted| *granted));
+        let is_granted = |ballot: &Ballot| *ballot == Ballot::Granted;
+        let awaits_votes = matches!(&self.state, State::Candidate { votes } if votes.values().all(is_granted));
         let delay = if awaits_votes { delay } else { delay - 1 };
         // One pre-vote is not enough: a voter that has not noticed the exit yet ignores it.
         let next = if delay == 0 { self.draw_stagger() } else { delay };
@@ -89,7 +90,7 @@ impl Raft {
         // Two members whose requests cross would both win the pre-vote, and split the vote. One of them withdraws.
         let ours = (self.tail.last_term(), self.tail.last_index(), self.config.id);
         if matches!(self.state, State::PreCandidate { .. }) && (request.log_term, request.index, request.from) > ours {
-            self.state = State::Follower { leader: NO_MEMBER };
+            self.state = State::Follower { leader: MemberId::NONE };
         }
     }
 

@@ -3,14 +3,14 @@
 //! Acknowledgements are created here, but sent only when the acknowledged entries are durable.
 
 use crate::role::State;
-use crate::{Message, MessageKind, NO_MEMBER, Raft, Refused, Snapshot};
+use crate::{MemberId, Message, MessageKind, Raft, Refused, Snapshot};
 
 impl Raft {
     /// Handles an `App`, `Heartbeat` or `Snap` of this term. Its sender is the leader.
     pub(crate) fn handle_leader_message(&mut self, message: Message) -> Result<(), Refused> {
         match &mut self.state {
             State::Follower { leader } => {
-                assert!(*leader == NO_MEMBER || *leader == message.from, "a second leader is refused by `step`");
+                assert!(*leader == MemberId::NONE || *leader == message.from, "a second leader is refused by `step`");
                 *leader = message.from;
                 self.election_elapsed = 0;
             }

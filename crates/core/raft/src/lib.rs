@@ -62,12 +62,13 @@ use bytes::Bytes;
 
 pub use error::{Contradiction, DropReason, ProposeError, Refused};
 pub use fast_election::SUBTICKS_PER_TICK;
+pub use ids::{Index, MemberId, Term};
 pub use message::{
-    CAMPAIGN_TRANSFER, ConfState, Entry, EntryKind, HardState, Index, MemberId, Message, MessageKind, NO_MEMBER,
-    Snapshot, SnapshotMeta, Term, UnknownNumber,
+    CAMPAIGN_TRANSFER, ConfState, Entry, EntryKind, HardState, Message, MessageKind, Snapshot, SnapshotMeta,
+    UnknownNumber,
 };
 pub use output::{Append, AppendMark, Output, ReadReady, SoftState};
-pub use progress::Stream;
+pub use progress::{SnapshotOutcome, Stream};
 pub use read::READS_WAITING_MAX;
 pub use retained::Fetch;
 pub use role::{Doubt, Role};
@@ -133,8 +134,8 @@ impl Config {
     }
 
     fn check(&self) {
-        assert!(self.id != NO_MEMBER, "a member's id is not zero");
-        assert!(self.id < MemberId::MAX - 1, "the two highest ids are reserved");
+        assert!(self.id != MemberId::NONE, "a member's id is not zero");
+        assert!(self.id < MemberId(u64::MAX - 1), "the two highest ids are reserved");
         assert!(self.heartbeat_ticks > 0, "heartbeats need at least one tick");
         assert!(self.election_ticks > self.heartbeat_ticks, "an election must take longer than a heartbeat");
         assert!(self.inflight_messages_max > 0, "at least one message must be allowed in flight");
@@ -217,8 +218,8 @@ impl Raft {
             rng: fastrand::Rng::with_seed(config.seed),
             term: hard_state.term.max(tail.last_term()),
             acknowledged_in: hard_state.term.max(tail.last_term()),
-            vote: if lost_term { NO_MEMBER } else { hard_state.vote },
-            state: State::Follower { leader: NO_MEMBER },
+            vote: if lost_term { MemberId::NONE } else { hard_state.vote },
+            state: State::Follower { leader: MemberId::NONE },
             voters: Voters::from_state(&snapshot.conf_state),
             tail,
             writes: Writes::new(hard_state),
@@ -226,12 +227,12 @@ impl Raft {
             emitted: applied,
             applied,
             snapshot: None,
-            restoring: 0,
+            restoring: Index(0),
             unapplied_changes: VecDeque::new(),
             configured_at: applied,
-            suspected_loss: 0,
+            suspected_loss: Index(0),
             inquiry: Inquiry::default(),
-            binding_announced_in: 0,
+            binding_announced_in: Term(0),
             election_elapsed: 0,
             election_limit: 0,
             campaign_delay: 0,
@@ -241,7 +242,7 @@ impl Raft {
             messages: Vec::new(),
             reads: Vec::new(),
             fetches: Vec::new(),
-            reported_soft: SoftState { leader: NO_MEMBER, role: Role::Follower },
+            reported_soft: SoftState { leader: MemberId::NONE, role: Role::Follower },
         };
         raft.draw_election_limit();
         raft
@@ -254,7 +255,7 @@ impl Raft {
     /// See [`ProposeError`]. After an error, nothing has been proposed.
     pub fn propose(&mut self, data: Vec<Bytes>) -> Result<(), ProposeError> {
         let entries = data.into_iter().map(|data| Entry { data, ..Entry::default() }).collect();
-        self.route_proposal(NO_MEMBER, entries, None)
+        self.route_proposal(MemberId::NONE, entries, None)
     }
 
     /// The term to which new proposals are bound: only the leader of that term appends them, and no member forwards
@@ -265,7 +266,7 @@ impl Raft {
     pub fn binding_term(&self) -> Option<Term> {
         let binds = match self.state {
             State::Leader(_) => true,
-            State::Follower { leader } => leader != NO_MEMBER && self.binding_announced_in == self.term,
+            State::Follower { leader } => leader != MemberId::NONE && self.binding_announced_in == self.term,
             State::PreCandidate { .. } | State::Candidate { .. } => false,
         };
         binds.then_some(self.term)
@@ -316,7 +317,7 @@ impl Raft {
         self.free_uncommitted(self.applied, index);
         self.applied = index;
         if self.restoring <= index {
-            self.restoring = 0;
+            self.restoring = Index(0);
         }
         self.leave_joint_if_due();
     }
@@ -456,15 +457,15 @@ impl Raft {
     /// Queues a message. Votes, vote requests and acknowledgements are held until the state they reflect is durable.
     fn send(&mut self, mut message: Message) {
         use MessageKind::*;
-        if message.from == NO_MEMBER {
+        if message.from == MemberId::NONE {
             message.from = self.config.id;
         }
         let carries_own_term = matches!(message.kind, Vote | VoteResp | PreVote | PreVoteResp);
-        assert_eq!(message.term != 0, carries_own_term, "only votes carry a term of their own");
+        assert_eq!(message.term != Term(0), carries_own_term, "only votes carry a term of their own");
         if !carries_own_term && !message.kind.is_termless() {
             message.term = self.term;
         }
-        assert!(message.to != self.config.id && message.to != NO_MEMBER, "messages go to other members");
+        assert!(message.to != self.config.id && message.to != MemberId::NONE, "messages go to other members");
         if message.kind == AppResp && !message.reject {
             self.acknowledged_in = self.term;
         }

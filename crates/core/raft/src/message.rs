@@ -4,16 +4,7 @@
 //! protocol logic and never looks inside an entry's data.
 
 use bytes::Bytes;
-
-/// Identifies a member permanently. Zero is [`NO_MEMBER`].
-pub type MemberId = u64;
-/// A period with at most one leader. Zero is before any election.
-pub type Term = u64;
-/// The position of an entry in the log. The first entry has index 1.
-pub type Index = u64;
-
-/// No vote cast, no leader known, no transfer in progress.
-pub const NO_MEMBER: MemberId = 0;
+use ids::{Index, MemberId, Term};
 
 /// The context of vote requests in a leadership transfer. They override the leader's lease.
 pub const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
@@ -86,7 +77,7 @@ impl Entry {
             0 => 0,
             len => 1 + varint_len(len as u64) + len,
         };
-        2 + 1 + varint_len(self.term) + 1 + varint_len(self.index) + data
+        2 + 1 + varint_len(self.term.0) + 1 + varint_len(self.index.0) + data
     }
 }
 
@@ -100,7 +91,7 @@ fn varint_len(value: u64) -> usize {
 pub struct HardState {
     /// The highest term seen.
     pub term: Term,
-    /// The candidate that this member voted for in `term`, or [`NO_MEMBER`].
+    /// The candidate that this member voted for in `term`, or [`MemberId::NONE`].
     pub vote: MemberId,
     /// The highest index known to be committed. It may lag after a crash; it is never ahead of the entries.
     pub commit: Index,
@@ -308,16 +299,16 @@ impl Message {
         Message {
             kind,
             to,
-            from: NO_MEMBER,
-            term: 0,
-            log_term: 0,
-            index: 0,
+            from: MemberId::NONE,
+            term: Term(0),
+            log_term: Term(0),
+            index: Index(0),
             entries: Vec::new(),
-            commit: 0,
-            vote: NO_MEMBER,
+            commit: Index(0),
+            vote: MemberId::NONE,
             snapshot: None,
             reject: false,
-            reject_hint: 0,
+            reject_hint: Index(0),
             context: Bytes::new(),
         }
     }
@@ -342,12 +333,12 @@ mod tests {
 
     #[test]
     fn entry_length_counts_tags_and_varints() {
-        let mut entry = Entry { kind: EntryKind::Normal, term: 1, index: 1, data: Bytes::new() };
+        let mut entry = Entry { kind: EntryKind::Normal, term: Term(1), index: Index(1), data: Bytes::new() };
         assert_eq!(entry.encoded_len(), 6);
-        entry.index = 128;
+        entry.index = Index(128);
         entry.data = Bytes::from(vec![0; 200]);
         assert_eq!(entry.encoded_len(), 2 + 2 + 3 + (1 + 2 + 200));
-        entry.term = u64::MAX;
+        entry.term = Term(u64::MAX);
         assert_eq!(entry.encoded_len(), 2 + 11 + 3 + (1 + 2 + 200));
     }
 }

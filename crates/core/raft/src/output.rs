@@ -91,7 +91,7 @@ pub struct ReadReady {
 /// Volatile state, which is reported but not stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SoftState {
-    /// The leader of this term, or [`NO_MEMBER`](crate::NO_MEMBER).
+    /// The leader of this term, or [`MemberId::NONE`](MemberId::NONE).
     pub leader: MemberId,
     /// This member's role.
     pub role: Role,

@@ -36,6 +36,15 @@ pub enum Stream {
     },
 }
 
+/// How the transfer of a snapshot has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SnapshotOutcome {
+    /// The peer has received all of it.
+    Delivered,
+    /// The peer has not confirmed it.
+    Failed,
+}
+
 /// Messages sent and not yet acknowledged: the last index of each, and its bytes.
 #[derive(Clone, Debug)]
 struct InFlight {
@@ -104,14 +113,14 @@ pub(crate) struct Progress {
 impl Progress {
     pub(crate) fn new(next: Index, learner: bool, messages_max: usize, bytes_max: usize) -> Progress {
         Progress {
-            matched: 0,
-            next: next.max(1),
+            matched: Index(0),
+            next: next.max(Index(1)),
             stream: Stream::Probe,
             recent_active: false,
             learner,
             paused: false,
-            sent_commit: 0,
-            last_proposed: 0,
+            sent_commit: Index(0),
+            last_proposed: Index(0),
             in_flight: InFlight { sent: VecDeque::new(), bytes: 0, messages_max, bytes_max },
             fetched: VecDeque::new(),
             is_fetching: false,
@@ -157,7 +166,7 @@ impl Progress {
     pub(crate) fn become_probe(&mut self) {
         let past_snapshot = match self.stream {
             Stream::Snapshot { pending } => pending + 1,
-            _ => 0,
+            _ => Index(0),
         };
         self.reset(Stream::Probe);
         self.next = past_snapshot.max(self.matched + 1);
@@ -178,12 +187,12 @@ impl Progress {
     }
 
     /// Sending a snapshot has succeeded or failed. Either way, pause until the member responds.
-    pub(crate) fn snapshot_ended(&mut self, ok: bool) {
-        if !ok {
-            self.stream = Stream::Snapshot { pending: 0 };
+    pub(crate) fn snapshot_ended(&mut self, outcome: SnapshotOutcome) {
+        if outcome == SnapshotOutcome::Failed {
+            self.stream = Stream::Snapshot { pending: Index(0) };
         }
         self.become_probe();
-        self.is_recovering = ok;
+        self.is_recovering = outcome == SnapshotOutcome::Delivered;
         self.paused = true;
     }
 
@@ -301,16 +310,16 @@ mod tests {
     use super::*;
 
     fn progress() -> Progress {
-        Progress::new(5, false, 2, 100)
+        Progress::new(Index(5), false, 2, 100)
     }
 
     #[test]
     fn probe_sends_one_message() {
         let mut peer = progress();
         assert!(!peer.is_paused());
-        peer.sent(1, 10, 0);
+        peer.sent(1, 10, Index(0));
         assert!(peer.is_paused());
-        assert_eq!(peer.next, 5, "a probe is not optimistic");
+        assert_eq!(peer.next, Index(5), "a probe is not optimistic");
         peer.resume();
         assert!(!peer.is_paused());
     }
@@ -318,68 +327,68 @@ mod tests {
     #[test]
     fn replicate_is_bounded_by_count_and_bytes() {
         let mut peer = progress();
-        peer.acknowledge(4);
+        peer.acknowledge(Index(4));
         peer.become_replicate();
-        peer.sent(1, 10, 0);
+        peer.sent(1, 10, Index(0));
         assert!(!peer.is_paused());
-        peer.sent(2, 10, 0);
-        assert_eq!((peer.next, peer.is_paused()), (8, true));
+        peer.sent(2, 10, Index(0));
+        assert_eq!((peer.next, peer.is_paused()), (Index(8), true));
         assert!(!peer.takes_entries());
-        assert!(peer.acknowledge(5));
-        peer.free_in_flight(5);
+        assert!(peer.acknowledge(Index(5)));
+        peer.free_in_flight(Index(5));
         assert!(peer.takes_entries() && !peer.is_paused());
-        peer.sent(1, 95, 0);
+        peer.sent(1, 95, Index(0));
         assert!(peer.is_paused(), "the byte limit is reached");
         assert_eq!((peer.in_flight_messages(), peer.in_flight_bytes()), (2, 105));
         peer.resume();
-        peer.sent(0, 0, 0);
+        peer.sent(0, 0, Index(0));
         assert!(peer.is_paused(), "an empty message does not lift the limit");
     }
 
     #[test]
     fn rejections() {
-        let mut peer = Progress::new(10, false, 2, 100);
-        assert!(!peer.step_back(8, 3), "answers an older probe");
-        assert!(peer.step_back(9, 3));
-        assert_eq!(peer.next, 4);
-        assert!(peer.step_back(3, 7), "never forward");
-        assert_eq!(peer.next, 3);
-        peer.acknowledge(3);
+        let mut peer = Progress::new(Index(10), false, 2, 100);
+        assert!(!peer.step_back(Index(8), Index(3)), "answers an older probe");
+        assert!(peer.step_back(Index(9), Index(3)));
+        assert_eq!(peer.next, Index(4));
+        assert!(peer.step_back(Index(3), Index(7)), "never forward");
+        assert_eq!(peer.next, Index(3));
+        peer.acknowledge(Index(3));
         peer.become_replicate();
-        peer.sent(2, 1, 0);
-        assert!(!peer.step_back(3, 0), "stale");
-        assert!(peer.step_back(5, 0));
-        assert_eq!(peer.next, 4);
+        peer.sent(2, 1, Index(0));
+        assert!(!peer.step_back(Index(3), Index(0)), "stale");
+        assert!(peer.step_back(Index(5), Index(0)));
+        assert_eq!(peer.next, Index(4));
     }
 
     #[test]
     fn snapshot_success_and_failure() {
         let mut peer = progress();
-        peer.become_snapshot(20);
+        peer.become_snapshot(Index(20));
         assert!(peer.is_paused());
-        peer.snapshot_ended(true);
-        assert_eq!((peer.next, peer.stream, peer.is_paused()), (21, Stream::Probe, true));
-        peer.become_snapshot(30);
-        peer.snapshot_ended(false);
-        assert_eq!((peer.next, peer.is_paused()), (1, true));
+        peer.snapshot_ended(SnapshotOutcome::Delivered);
+        assert_eq!((peer.next, peer.stream, peer.is_paused()), (Index(21), Stream::Probe, true));
+        peer.become_snapshot(Index(30));
+        peer.snapshot_ended(SnapshotOutcome::Failed);
+        assert_eq!((peer.next, peer.is_paused()), (Index(1), true));
     }
 
     #[test]
     fn a_rejection_during_a_snapshot_is_stale() {
         let mut peer = progress();
-        peer.become_snapshot(20);
-        assert!(!peer.step_back(20, 3));
-        assert_eq!(peer.next, 21);
+        peer.become_snapshot(Index(20));
+        assert!(!peer.step_back(Index(20), Index(3)));
+        assert_eq!(peer.next, Index(21));
     }
 
     #[test]
     fn a_commit_index_is_sent_once() {
         let mut peer = progress();
-        peer.acknowledge(4);
+        peer.acknowledge(Index(4));
         peer.become_replicate();
-        assert!(peer.can_bump_commit(3));
-        peer.sent(0, 0, 4);
-        assert!(!peer.can_bump_commit(4));
-        assert!(!peer.can_bump_commit(9), "it holds nothing beyond 4 that could be committed");
+        assert!(peer.can_bump_commit(Index(3)));
+        peer.sent(0, 0, Index(4));
+        assert!(!peer.can_bump_commit(Index(4)));
+        assert!(!peer.can_bump_commit(Index(9)), "it holds nothing beyond 4 that could be committed");
     }
 }

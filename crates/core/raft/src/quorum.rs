@@ -1,6 +1,6 @@
 //! Majority computations over member ids, independent of roles and time.
 
-use crate::{Index, MemberId};
+use crate::MemberId;
 
 /// The state of a vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -13,19 +13,20 @@ pub(crate) enum Tally {
     Pending,
 }
 
-/// The highest index that a majority of `voters` holds. `None` without voters, which means no constraint.
-pub(crate) fn majority_index(voters: &[MemberId], held: impl Fn(MemberId) -> Index) -> Option<Index> {
+/// The highest position, in the log or among the reads, that a majority of `voters` holds. `None` without voters,
+/// which means no constraint.
+pub(crate) fn majority_index<T: Copy + Ord + Default>(voters: &[MemberId], held: impl Fn(MemberId) -> T) -> Option<T> {
     const ON_STACK: usize = 9;
     let count = voters.len();
     if count == 0 {
         return None;
     }
-    let mut stack = [0; ON_STACK];
+    let mut stack = [T::default(); ON_STACK];
     let mut heap = Vec::new();
     let found = if count <= ON_STACK {
         &mut stack[..count]
     } else {
-        heap.resize(count, 0);
+        heap.resize(count, T::default());
         &mut heap[..]
     };
     for (slot, id) in found.iter_mut().zip(voters) {
@@ -63,30 +64,34 @@ pub(crate) fn majority_vote(voters: &[MemberId], vote: impl Fn(MemberId) -> Opti
 mod tests {
     use super::*;
 
+    fn voters(ids: &[u64]) -> Vec<MemberId> {
+        ids.iter().copied().map(MemberId).collect()
+    }
+
     #[test]
     fn majority_index_is_the_highest_that_a_majority_holds() {
-        let held = |id| id * 10;
-        assert_eq!(majority_index(&[], held), None);
-        assert_eq!(majority_index(&[4], held), Some(40));
-        assert_eq!(majority_index(&[1, 2], held), Some(10));
-        assert_eq!(majority_index(&[1, 2, 3], held), Some(20));
-        assert_eq!(majority_index(&[1, 2, 3, 4], held), Some(20));
-        assert_eq!(majority_index(&[5, 1, 4, 2, 3], held), Some(30));
+        let held_by = |ids: &[u64]| majority_index(&voters(ids), |MemberId(id)| id * 10);
+        assert_eq!(held_by(&[]), None);
+        assert_eq!(held_by(&[4]), Some(40));
+        assert_eq!(held_by(&[1, 2]), Some(10));
+        assert_eq!(held_by(&[1, 2, 3]), Some(20));
+        assert_eq!(held_by(&[1, 2, 3, 4]), Some(20));
+        assert_eq!(held_by(&[5, 1, 4, 2, 3]), Some(30));
         let many: Vec<u64> = (1..=21).collect();
-        assert_eq!(majority_index(&many, held), Some(110));
+        assert_eq!(held_by(&many), Some(110));
     }
 
     #[test]
     fn votes() {
         let none = |_| None;
-        assert_eq!(majority_vote(&[], none), Tally::Won);
-        assert_eq!(majority_vote(&[1], none), Tally::Pending);
-        let two_yes = |id| (id <= 2).then_some(true);
-        assert_eq!(majority_vote(&[1, 2, 3], two_yes), Tally::Won);
-        assert_eq!(majority_vote(&[1, 2, 3, 4], two_yes), Tally::Pending);
-        let two_no = |id| (id <= 2).then_some(false);
-        assert_eq!(majority_vote(&[1, 2, 3], two_no), Tally::Lost);
-        assert_eq!(majority_vote(&[1, 2, 3, 4], two_no), Tally::Lost);
-        assert_eq!(majority_vote(&[1, 2, 3, 4, 5], two_no), Tally::Pending);
+        assert_eq!(majority_vote(&voters(&[]), none), Tally::Won);
+        assert_eq!(majority_vote(&voters(&[1]), none), Tally::Pending);
+        let two_yes = |MemberId(id)| (id <= 2).then_some(true);
+        assert_eq!(majority_vote(&voters(&[1, 2, 3]), two_yes), Tally::Won);
+        assert_eq!(majority_vote(&voters(&[1, 2, 3, 4]), two_yes), Tally::Pending);
+        let two_no = |MemberId(id)| (id <= 2).then_some(false);
+        assert_eq!(majority_vote(&voters(&[1, 2, 3]), two_no), Tally::Lost);
+        assert_eq!(majority_vote(&voters(&[1, 2, 3, 4]), two_no), Tally::Lost);
+        assert_eq!(majority_vote(&voters(&[1, 2, 3, 4, 5]), two_no), Tally::Pending);
     }
 }

@@ -126,45 +126,45 @@ mod tests {
     use crate::ConfState;
 
     fn voters() -> Voters {
-        Voters::from_state(&ConfState { voters: vec![1, 2, 3], ..ConfState::default() })
+        Voters::from_state(&ConfState { voters: [1, 2, 3].map(MemberId).to_vec(), ..ConfState::default() })
     }
 
     fn request(name: &'static str) -> ReadRequest {
-        ReadRequest { from: 1, context: Bytes::from_static(name.as_bytes()) }
+        ReadRequest { from: MemberId(1), context: Bytes::from_static(name.as_bytes()) }
     }
 
     #[test]
     fn a_response_confirms_reads_requested_before_its_heartbeat() {
         let mut reads = Reads::default();
         assert!(reads.heartbeat_context().is_empty());
-        reads.add(request("a"), 5);
+        reads.add(request("a"), Index(5));
         let early = reads.heartbeat_context();
-        reads.add(request("b"), 6);
+        reads.add(request("b"), Index(6));
         let late = reads.heartbeat_context();
-        reads.answered(2, &early);
-        let done = reads.confirm(1, &voters());
+        reads.answered(MemberId(2), &early);
+        let done = reads.confirm(MemberId(1), &voters());
         assert_eq!(done.len(), 1);
-        assert_eq!((done[0].0.context.as_ref(), done[0].1), (b"a".as_slice(), 5));
-        reads.answered(2, &early);
-        assert!(reads.confirm(1, &voters()).is_empty());
-        reads.answered(3, &late);
-        assert_eq!(reads.confirm(1, &voters()).len(), 1);
+        assert_eq!((done[0].0.context.as_ref(), done[0].1), (b"a".as_slice(), Index(5)));
+        reads.answered(MemberId(2), &early);
+        assert!(reads.confirm(MemberId(1), &voters()).is_empty());
+        reads.answered(MemberId(3), &late);
+        assert_eq!(reads.confirm(MemberId(1), &voters()).len(), 1);
         assert!(reads.heartbeat_context().is_empty());
         // A duplicate response does not confirm a later read.
-        reads.add(request("c"), 7);
-        reads.answered(2, &late);
-        reads.answered(3, &late);
-        assert!(reads.confirm(1, &voters()).is_empty());
+        reads.add(request("c"), Index(7));
+        reads.answered(MemberId(2), &late);
+        reads.answered(MemberId(3), &late);
+        assert!(reads.confirm(MemberId(1), &voters()).is_empty());
     }
 
     #[test]
     fn unknown_contexts_are_ignored() {
         let mut reads = Reads::default();
-        reads.add(request("a"), 5);
-        reads.answered(2, b"");
-        reads.answered(2, b"short");
-        reads.answered(2, &99u64.to_le_bytes());
-        assert!(reads.confirm(1, &voters()).is_empty());
+        reads.add(request("a"), Index(5));
+        reads.answered(MemberId(2), b"");
+        reads.answered(MemberId(2), b"short");
+        reads.answered(MemberId(2), &99u64.to_le_bytes());
+        assert!(reads.confirm(MemberId(1), &voters()).is_empty());
     }
 
     #[test]

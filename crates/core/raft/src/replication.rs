@@ -3,13 +3,18 @@
 //! Sending is deferred until [`Raft::take`], so that many proposals and acknowledgements result in one message per
 //! peer. Rejected probes and heartbeat responses of lagging peers are handled at once, as in etcd.
 
-use crate::progress::{PROBE_BYTES_MAX, Stream};
+use crate::progress::{PROBE_BYTES_MAX, SnapshotOutcome, Stream};
 use crate::read::ReadRequest;
 use crate::role::{Leader, State};
 use crate::step::context_entry;
-use crate::{
-    DropReason, Entry, Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, ReadReady, Snapshot, SnapshotMeta,
-};
+use crate::{DropReason, Entry, Index, MemberId, Message, MessageKind, Raft, ReadReady, Snapshot, SnapshotMeta, Term};
+
+/// What to do with an append that has no entries. It still carries the commit index and probes the peer's log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfEmpty {
+    Send,
+    Skip,
+}
 
 impl Raft {
     /// Appends proposals of any kind to the leader's own log.
@@ -22,7 +27,7 @@ impl Raft {
             // the voters, it could block their election.
             return Err(DropReason::Removed);
         }
-        if leader.transferee != NO_MEMBER {
+        if leader.transferee != MemberId::NONE {
             return Err(DropReason::Transferring);
         }
         let pending_change = self.filter_changes(leader.pending_change, &mut entries);
@@ -34,7 +39,7 @@ impl Raft {
             return Err(DropReason::TooMuchUncommitted);
         }
         let first = self.tail.last_index() + 1;
-        for (entry, index) in entries.iter_mut().zip(first..) {
+        for (entry, index) in entries.iter_mut().zip(first.onward()) {
             entry.term = self.term;
             entry.index = index;
         }
@@ -103,7 +108,7 @@ impl Raft {
 
     /// Sends pending entries within the limits, or an empty append if only the commit index is new.
     fn stream_to(&mut self, to: MemberId) {
-        while self.send_append(to, false) {}
+        while self.send_append(to, IfEmpty::Skip) {}
         let commit = self.commit;
         let lazy = self.config.lazy_commits && self.tail.durable() >= commit;
         let State::Leader(leader) = &mut self.state else {
@@ -115,12 +120,12 @@ impl Raft {
         if lazy && !leader.flush_commits && !peer.waits_for_commit() {
             leader.has_deferred_commits = true;
         } else {
-            self.send_append(to, true);
+            self.send_append(to, IfEmpty::Send);
         }
     }
 
     /// Sends one append, or a snapshot instead, unless the peer is paused. Returns whether entries were sent.
-    fn send_append(&mut self, to: MemberId, even_if_empty: bool) -> bool {
+    fn send_append(&mut self, to: MemberId, if_empty: IfEmpty) -> bool {
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
@@ -146,7 +151,7 @@ impl Raft {
         // A probe waits for its entries. If an empty one were acknowledged first, the next append would overlap them, and
         // the peer would ignore it.
         let awaits_fetch = peer.stream == Stream::Probe && peer.is_fetching;
-        if entries.is_empty() && (!even_if_empty || awaits_fetch) {
+        if entries.is_empty() && (if_empty == IfEmpty::Skip || awaits_fetch) {
             return false;
         }
         if peer.stream == Stream::Probe && entries.first().is_some_and(|entry| entry.data.len() > PROBE_BYTES_MAX) {
@@ -221,7 +226,7 @@ impl Raft {
         if message.reject {
             // `log_term` is the follower's term at the hint. Local entries with a higher term cannot match.
             let mut hint = message.reject_hint;
-            if message.log_term > 0 {
+            if message.log_term > Term(0) {
                 (hint, _) = self.tail.conflict_hint(hint, message.log_term);
                 hint = leader.retained.conflict_hint(hint, message.log_term);
             }
@@ -229,7 +234,7 @@ impl Raft {
                 if peer.stream == Stream::Replicate {
                     peer.become_probe();
                 }
-                self.send_append(from, true);
+                self.send_append(from, IfEmpty::Send);
             }
             return;
         }
@@ -279,7 +284,7 @@ impl Raft {
             self.confirm_reads();
         }
         if lags {
-            self.send_append(from, true);
+            self.send_append(from, IfEmpty::Send);
         }
     }
 
@@ -302,7 +307,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
-        let held = |id| leader.progress.get(&id).map_or(0, |peer| peer.matched);
+        let held = |id| leader.progress.get(&id).map_or(Index(0), |peer| peer.matched);
         let Some(index) = self.voters.quorum_index(held) else {
             return false;
         };
@@ -379,7 +384,7 @@ impl Raft {
         let last = self.tail.last_index();
         let leader = match &mut self.state {
             State::Leader(leader) => leader,
-            State::Follower { leader } if *leader != NO_MEMBER && to != NO_MEMBER => {
+            State::Follower { leader } if *leader != MemberId::NONE && to != MemberId::NONE => {
                 let mut message = Message::new(MessageKind::TransferLeader, *leader);
                 message.from = to;
                 return self.send(message);
@@ -393,7 +398,7 @@ impl Raft {
         if *transferee == to {
             return;
         }
-        *transferee = NO_MEMBER;
+        *transferee = MemberId::NONE;
         if to == self.config.id {
             return;
         }
@@ -402,7 +407,7 @@ impl Raft {
         if peer.matched == last {
             self.send(Message::new(MessageKind::TimeoutNow, to));
         } else {
-            self.send_append(to, true);
+            self.send_append(to, IfEmpty::Send);
         }
     }
 
@@ -424,12 +429,12 @@ impl Raft {
     }
 
     /// Records the result of sending a snapshot to a peer.
-    pub fn report_snapshot(&mut self, id: MemberId, ok: bool) {
+    pub fn report_snapshot(&mut self, id: MemberId, outcome: SnapshotOutcome) {
         if let State::Leader(leader) = &mut self.state
             && let Some(peer) = leader.progress.get_mut(&id)
             && matches!(peer.stream, Stream::Snapshot { .. })
         {
-            peer.snapshot_ended(ok);
+            peer.snapshot_ended(outcome);
         }
     }
 }

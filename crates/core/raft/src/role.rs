@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::progress::Progress;
 use crate::read::Reads;
 use crate::retained::Retained;
-use crate::{Index, MemberId, NO_MEMBER, Term};
+use crate::{Index, MemberId, Term};
 
 /// A member's role in its term.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -24,7 +24,7 @@ pub enum Role {
 /// A role with its state.
 #[derive(Debug)]
 pub(crate) enum State {
-    /// `leader` may be unknown ([`NO_MEMBER`]).
+    /// `leader` may be unknown ([`MemberId::NONE`]).
     Follower {
         leader: MemberId,
     },
@@ -40,7 +40,14 @@ pub(crate) enum State {
 }
 
 /// The first answer of each member counts.
-pub(crate) type Votes = BTreeMap<MemberId, bool>;
+pub(crate) type Votes = BTreeMap<MemberId, Ballot>;
+
+/// One voter's answer to a campaign.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Ballot {
+    Granted,
+    Rejected,
+}
 
 /// The timers of a fast election, in subticks. They outlast changes of the role.
 #[derive(Clone, Copy, Debug)]
@@ -92,7 +99,7 @@ pub(crate) struct Leader {
     pub(crate) progress: BTreeMap<MemberId, Progress>,
     pub(crate) reads: Reads,
     pub(crate) retained: Retained,
-    /// The target of a leadership transfer, or [`NO_MEMBER`].
+    /// The target of a leadership transfer, or [`MemberId::NONE`].
     pub(crate) transferee: MemberId,
     /// No change may be proposed before this index is applied.
     pub(crate) pending_change: Index,
@@ -123,7 +130,7 @@ impl State {
     pub(crate) fn leader(&self, id: MemberId) -> MemberId {
         match self {
             State::Follower { leader } => *leader,
-            State::PreCandidate { .. } | State::Candidate { .. } => NO_MEMBER,
+            State::PreCandidate { .. } | State::Candidate { .. } => MemberId::NONE,
             State::Leader(_) => id,
         }
     }

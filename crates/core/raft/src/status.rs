@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::role::{Role, State};
-use crate::{Index, MemberId, NO_MEMBER, Raft, Stream, Term};
+use crate::{Index, MemberId, Raft, Stream, Term};
 
 /// A point-in-time status of one member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -12,9 +12,9 @@ pub struct Status {
     pub id: MemberId,
     /// Its term.
     pub term: Term,
-    /// The candidate that it voted for in that term, or [`NO_MEMBER`].
+    /// The candidate that it voted for in that term, or [`MemberId::NONE`].
     pub vote: MemberId,
-    /// The known leader, or [`NO_MEMBER`].
+    /// The known leader, or [`MemberId::NONE`].
     pub leader: MemberId,
     /// Its role.
     pub role: Role,
@@ -40,7 +40,7 @@ pub struct Status {
     pub learners: Vec<MemberId>,
     /// Leader only: no change may be proposed before this index is applied.
     pub pending_change: Index,
-    /// Leader only: the target of a leadership transfer, or [`NO_MEMBER`].
+    /// Leader only: the target of a leadership transfer, or [`MemberId::NONE`].
     pub transferee: MemberId,
     /// Leader only: every member, including this one.
     pub peers: BTreeMap<MemberId, PeerStatus>,
@@ -86,8 +86,8 @@ impl Raft {
             appends_in_flight: self.writes.count(),
             voters: self.voters.voter_ids().into_iter().collect(),
             learners: self.voters.learner_ids().to_vec(),
-            pending_change: 0,
-            transferee: NO_MEMBER,
+            pending_change: Index(0),
+            transferee: MemberId::NONE,
             peers: BTreeMap::new(),
         };
         if let State::Leader(leader) = &self.state {
@@ -113,7 +113,7 @@ impl Raft {
 
 /// Cheap accessors for single fields of [`Status`].
 impl Raft {
-    /// The leader of this term, or [`NO_MEMBER`].
+    /// The leader of this term, or [`MemberId::NONE`].
     pub fn leader_id(&self) -> MemberId {
         self.leader()
     }
@@ -121,7 +121,7 @@ impl Raft {
     /// Whether the known leader has sent nothing for the longest election timeout. A member that cannot campaign (a
     /// learner, or one without a configuration) never forgets its leader by itself.
     pub fn leader_is_silent(&self) -> bool {
-        let is_led = matches!(self.state, State::Follower { leader } if leader != NO_MEMBER);
+        let is_led = matches!(self.state, State::Follower { leader } if leader != MemberId::NONE);
         is_led && self.election_elapsed >= 2 * self.config.election_ticks
     }
 
@@ -133,7 +133,7 @@ impl Raft {
     /// The target of this leader's transfer, if one is in progress.
     pub fn transferee(&self) -> Option<MemberId> {
         let State::Leader(leader) = &self.state else { return None };
-        (leader.transferee != NO_MEMBER).then_some(leader.transferee)
+        (leader.transferee != MemberId::NONE).then_some(leader.transferee)
     }
 
     /// This member's role.

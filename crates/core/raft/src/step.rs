@@ -10,7 +10,7 @@ use crate::message::CAMPAIGN_TRANSFER;
 use crate::read::ReadRequest;
 use crate::role::State;
 use crate::voters::Voters;
-use crate::{Entry, EntryKind, Index, MemberId, Message, MessageKind, NO_MEMBER, Raft, Term};
+use crate::{Entry, EntryKind, Index, MemberId, Message, MessageKind, Raft, Term};
 
 /// Real terms and indexes never reach this. Accepting higher ones could lead to an overflow.
 const NUMBER_MAX: u64 = 1 << 62;
@@ -42,7 +42,7 @@ impl Raft {
         if message.kind.is_local() || message.kind == ForgetLeader {
             return Err(Refused::LocalOnly);
         }
-        if message.to != self.config.id || message.from == NO_MEMBER {
+        if message.to != self.config.id || message.from == MemberId::NONE {
             return Err(Refused::BadAddress);
         }
         // In these kinds `from` is the transferee or the original sender, so it may be this member.
@@ -55,16 +55,16 @@ impl Raft {
         if members_only && !self.voters.contains(message.from) {
             return Err(Refused::UnknownPeer);
         }
-        if message.term > NUMBER_MAX || message.index > NUMBER_MAX {
+        if message.term > Term(NUMBER_MAX) || message.index > Index(NUMBER_MAX) {
             return Err(Refused::Malformed);
         }
         let well_formed = match message.kind {
-            Prop => message.term == 0 && !message.entries.is_empty(),
-            ReadIndex => message.term == 0 && message.entries.len() == 1,
-            ReadIndexResp => message.term != 0 && message.entries.len() == 1,
-            App => message.term != 0 && has_valid_entries(message),
-            Snap => message.term != 0 && has_valid_snapshot(message),
-            _ => message.term != 0,
+            Prop => message.term == Term(0) && !message.entries.is_empty(),
+            ReadIndex => message.term == Term(0) && message.entries.len() == 1,
+            ReadIndexResp => message.term != Term(0) && message.entries.len() == 1,
+            App => message.term != Term(0) && has_valid_entries(message),
+            Snap => message.term != Term(0) && has_valid_snapshot(message),
+            _ => message.term != Term(0),
         };
         match well_formed {
             true => Ok(()),
@@ -93,13 +93,15 @@ impl Raft {
             PreVote => {}
             PreVoteResp if !message.reject => {}
             App | Heartbeat | Snap => self.become_follower(message.term, message.from),
-            _ => self.become_follower(message.term, NO_MEMBER),
+            _ => self.become_follower(message.term, MemberId::NONE),
         }
         Verdict::Handle
     }
 
     fn has_lease(&self) -> bool {
-        self.config.check_quorum && self.leader() != NO_MEMBER && self.election_elapsed < self.config.election_ticks
+        self.config.check_quorum
+            && self.leader() != MemberId::NONE
+            && self.election_elapsed < self.config.election_ticks
     }
 
     /// Sends the current term to a member of an older term that could otherwise get stuck.
@@ -131,7 +133,7 @@ impl Raft {
             HeartbeatResp => self.handle_heartbeat_response(&message),
             TransferLeader => self.transfer_leader(message.from),
             Prop => {
-                let bound = (message.log_term != 0).then_some(message.log_term);
+                let bound = (message.log_term != Term(0)).then_some(message.log_term);
                 return self.route_proposal(message.from, message.entries, bound).map_err(Refused::Proposal);
             }
             ReadIndex => {
@@ -149,7 +151,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Appends proposals on the leader, and forwards them otherwise. `from` is [`NO_MEMBER`] for local proposals.
+    /// Appends proposals on the leader, and forwards them otherwise. `from` is [`MemberId::NONE`] for local proposals.
     ///
     /// Only the leader of term `bound` may append a bound proposal. It is never forwarded further, because its sender
     /// proposes it again once it is certain that it was not appended.
@@ -176,12 +178,12 @@ impl Raft {
                 }
                 Ok(())
             }
-            State::Follower { leader } if *leader != NO_MEMBER => {
+            State::Follower { leader } if *leader != MemberId::NONE => {
                 let mut message = Message::new(MessageKind::Prop, *leader);
                 message.from = from;
                 message.entries = entries;
                 // Another member's proposal stays unbound: that member does not rely on a binding.
-                if from == NO_MEMBER {
+                if from == MemberId::NONE {
                     message.log_term = self.binding_term().unwrap_or_default();
                 }
                 self.send(message);
@@ -195,7 +197,7 @@ impl Raft {
     pub(crate) fn route_read(&mut self, request: ReadRequest) -> Result<(), ProposeError> {
         match &self.state {
             State::Leader(_) => self.lead_read(request).map_err(ProposeError::Dropped),
-            State::Follower { leader } if *leader != NO_MEMBER => {
+            State::Follower { leader } if *leader != MemberId::NONE => {
                 let mut message = Message::new(MessageKind::ReadIndex, *leader);
                 message.from = request.from;
                 message.entries = vec![context_entry(request.context)];
@@ -235,7 +237,7 @@ fn has_valid_snapshot(message: &Message) -> bool {
         return false;
     };
     let meta = &snapshot.meta;
-    (1..=NUMBER_MAX).contains(&meta.index)
-        && (1..=message.term).contains(&meta.term)
+    (Index(1)..=Index(NUMBER_MAX)).contains(&meta.index)
+        && (Term(1)..=message.term).contains(&meta.term)
         && Voters::is_valid(&meta.conf_state)
 }

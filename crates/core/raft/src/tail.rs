@@ -73,7 +73,7 @@ impl Tail {
     }
 
     fn at(&self, index: Index) -> Option<&Entry> {
-        let offset = index.checked_sub(self.first())?;
+        let offset = index.checked_since(self.first())?;
         self.entries.get(usize::try_from(offset).ok()?)
     }
 
@@ -160,8 +160,8 @@ impl Tail {
         }
         assert!(*range.start() >= self.first(), "entry {} is compacted", range.start());
         assert!(*range.end() <= self.last_index(), "entry {} does not exist", range.end());
-        let start = (range.start() - self.first()) as usize;
-        let end = (range.end() - self.first()) as usize;
+        let start = (*range.start() - self.first()) as usize;
+        let end = (*range.end() - self.first()) as usize;
         self.entries.range(start..=end)
     }
 
@@ -187,12 +187,12 @@ impl Tail {
     /// where this log matches another that has `term` at `index`. A term of zero means that it is unknown.
     pub(crate) fn conflict_hint(&self, index: Index, term: Term) -> (Index, Term) {
         if index > self.last_index() || index < self.before.0 {
-            return (index, 0);
+            return (index, Term(0));
         }
         let not_above = self.entries.partition_point(|entry| entry.term <= term) as u64;
         let guess = index.min(self.before.0 + not_above);
         if guess == self.before.0 && self.before.1 > term {
-            return (guess.saturating_sub(1), 0);
+            return (guess.saturating_sub(1), Term(0));
         }
         (guess, self.term(guess).expect("the guess lies within the log"))
     }
@@ -230,75 +230,75 @@ mod tests {
     use crate::EntryKind;
     use bytes::Bytes;
 
-    fn entry(index: Index, term: Term) -> Entry {
-        Entry { kind: EntryKind::Normal, term, index, data: Bytes::from_static(b"12345678") }
+    fn entry(index: u64, term: u64) -> Entry {
+        Entry { kind: EntryKind::Normal, term: Term(term), index: Index(index), data: Bytes::from_static(b"12345678") }
     }
 
-    fn tail(terms: &[Term]) -> Tail {
+    fn tail(terms: &[u64]) -> Tail {
         let entries = terms.iter().zip(1..).map(|(term, index)| entry(index, *term)).collect();
-        Tail::new((0, 0), entries)
+        Tail::new((Index(0), Term(0)), entries)
     }
 
     #[test]
     fn terms_and_ends() {
-        let tail = Tail::new((10, 2), vec![entry(11, 2), entry(12, 3)]);
-        assert_eq!((tail.first(), tail.last_index(), tail.last_term()), (11, 12, 3));
-        assert_eq!(tail.term(9), None);
-        assert_eq!(tail.term(10), Some(2));
-        assert_eq!(tail.term(12), Some(3));
-        assert_eq!(tail.term(13), None);
-        assert_eq!((tail.durable(), tail.has_untaken()), (12, false));
+        let tail = Tail::new((Index(10), Term(2)), vec![entry(11, 2), entry(12, 3)]);
+        assert_eq!((tail.first(), tail.last_index(), tail.last_term()), (Index(11), Index(12), Term(3)));
+        assert_eq!(tail.term(Index(9)), None);
+        assert_eq!(tail.term(Index(10)), Some(Term(2)));
+        assert_eq!(tail.term(Index(12)), Some(Term(3)));
+        assert_eq!(tail.term(Index(13)), None);
+        assert_eq!((tail.durable(), tail.has_untaken()), (Index(12), false));
     }
 
     #[test]
     fn truncating_lowers_the_durable_index() {
         let mut tail = tail(&[1, 1, 1]);
-        tail.truncate(2);
+        tail.truncate(Index(2));
         tail.extend([entry(2, 2), entry(3, 2)]);
-        assert_eq!(tail.durable(), 1);
+        assert_eq!(tail.durable(), Index(1));
         assert_eq!(tail.take().len(), 2);
         assert!(!tail.has_untaken());
-        tail.durable_to(3);
-        assert_eq!(tail.durable(), 3);
+        tail.durable_to(Index(3));
+        assert_eq!(tail.durable(), Index(3));
         assert_eq!(tail.bytes(), 24);
     }
 
     #[test]
     fn batches_hold_at_least_one_entry() {
         let tail = tail(&[1, 1, 1]);
-        let one = tail.at(1).unwrap().encoded_len();
-        assert_eq!(tail.batch(1, 0).len(), 1);
-        assert_eq!(tail.batch(1, 2 * one).len(), 2);
-        assert_eq!(tail.batch(2, usize::MAX).len(), 2);
-        assert_eq!(tail.batch(4, usize::MAX).len(), 0);
+        let one = tail.at(Index(1)).unwrap().encoded_len();
+        assert_eq!(tail.batch(Index(1), 0).len(), 1);
+        assert_eq!(tail.batch(Index(1), 2 * one).len(), 2);
+        assert_eq!(tail.batch(Index(2), usize::MAX).len(), 2);
+        assert_eq!(tail.batch(Index(4), usize::MAX).len(), 0);
     }
 
     #[test]
     fn compaction_keeps_the_last_position() {
         let mut tail = tail(&[1, 2, 3]);
-        tail.compact(2);
-        assert_eq!((tail.first(), tail.term(2), tail.term(1)), (3, Some(2), None));
-        tail.compact(1);
-        assert_eq!(tail.first(), 3, "compacting backwards does nothing");
-        tail.compact(3);
-        assert_eq!((tail.last_index(), tail.last_term(), tail.bytes()), (3, 3, 0));
+        tail.compact(Index(2));
+        assert_eq!((tail.first(), tail.term(Index(2)), tail.term(Index(1))), (Index(3), Some(Term(2)), None));
+        tail.compact(Index(1));
+        assert_eq!(tail.first(), Index(3), "compacting backwards does nothing");
+        tail.compact(Index(3));
+        assert_eq!((tail.last_index(), tail.last_term(), tail.bytes()), (Index(3), Term(3), 0));
     }
 
     #[test]
     fn conflict_hints() {
         // The examples of etcd's stepLeader.
         let leader = tail(&[1, 3, 3, 3, 5, 5, 5, 5, 5]);
-        assert_eq!(leader.conflict_hint(6, 2), (1, 1));
+        assert_eq!(leader.conflict_hint(Index(6), Term(2)), (Index(1), Term(1)));
         let follower = tail(&[1, 3, 3, 4, 4, 5, 5, 5, 6]);
-        assert_eq!(follower.conflict_hint(8, 3), (3, 3));
-        assert_eq!(follower.conflict_hint(12, 3), (12, 0));
-        assert_eq!(follower.conflict_hint(9, 6), (9, 6));
-        assert_eq!(follower.conflict_hint(9, 0), (0, 0));
+        assert_eq!(follower.conflict_hint(Index(8), Term(3)), (Index(3), Term(3)));
+        assert_eq!(follower.conflict_hint(Index(12), Term(3)), (Index(12), Term(0)));
+        assert_eq!(follower.conflict_hint(Index(9), Term(6)), (Index(9), Term(6)));
+        assert_eq!(follower.conflict_hint(Index(9), Term(0)), (Index(0), Term(0)));
         let mut compacted = tail(&[2, 2, 4, 4]);
-        compacted.compact(2);
-        assert_eq!(compacted.conflict_hint(4, 3), (2, 2));
-        assert_eq!(compacted.conflict_hint(4, 1), (1, 0));
-        assert_eq!(compacted.conflict_hint(1, 1), (1, 0));
+        compacted.compact(Index(2));
+        assert_eq!(compacted.conflict_hint(Index(4), Term(3)), (Index(2), Term(2)));
+        assert_eq!(compacted.conflict_hint(Index(4), Term(1)), (Index(1), Term(0)));
+        assert_eq!(compacted.conflict_hint(Index(1), Term(1)), (Index(1), Term(0)));
     }
 
     #[test]
@@ -307,17 +307,17 @@ mod tests {
         let mut change = entry(3, 1);
         change.kind = EntryKind::ConfChange;
         tail.extend([change, entry(4, 1)]);
-        assert!(tail.has_change(0, 4) && tail.has_change(2, 3));
-        assert!(!tail.has_change(3, 4) && !tail.has_change(0, 2));
-        tail.truncate(3);
-        assert!(!tail.has_change(0, 9));
+        assert!(tail.has_change(Index(0), Index(4)) && tail.has_change(Index(2), Index(3)));
+        assert!(!tail.has_change(Index(3), Index(4)) && !tail.has_change(Index(0), Index(2)));
+        tail.truncate(Index(3));
+        assert!(!tail.has_change(Index(0), Index(9)));
     }
 
     #[test]
     fn payload_counts_one_term() {
         let tail = tail(&[1, 2, 2, 2]);
-        assert_eq!(tail.payload(0, 3, 2), 16);
-        assert_eq!(tail.payload(3, 9, 2), 8);
-        assert_eq!(tail.payload(4, 4, 2), 0);
+        assert_eq!(tail.payload(Index(0), Index(3), Term(2)), 16);
+        assert_eq!(tail.payload(Index(3), Index(9), Term(2)), 8);
+        assert_eq!(tail.payload(Index(4), Index(4), Term(2)), 0);
     }
 }

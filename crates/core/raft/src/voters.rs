@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use crate::quorum::{Tally, majority_index, majority_vote};
-use crate::{ConfState, Index, MemberId};
+use crate::{ConfState, MemberId};
 
 /// What happens to one member. Numbers as in `raftpb.ConfChangeType`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -90,7 +90,7 @@ impl ConfChange {
 
     /// The change for an entry that the state machine refused. It keeps the configuration unchanged, even a joint one.
     pub fn refused() -> ConfChange {
-        ConfChange::simple(ChangeKind::Update, crate::NO_MEMBER)
+        ConfChange::simple(ChangeKind::Update, MemberId::NONE)
     }
 }
 
@@ -144,7 +144,7 @@ impl Voters {
         let voters = Voters::from_state(state);
         let mut ids =
             voters.incoming.iter().chain(&voters.outgoing).chain(&voters.learners).chain(&voters.learners_next);
-        !voters.incoming.is_empty() && ids.all(|id| *id != crate::NO_MEMBER) && voters.violation().is_none()
+        !voters.incoming.is_empty() && ids.all(|id| *id != MemberId::NONE) && voters.violation().is_none()
     }
 
     pub(crate) fn state(&self) -> ConfState {
@@ -158,7 +158,7 @@ impl Voters {
     }
 
     /// The highest index that both majorities hold. `None` without voters.
-    pub(crate) fn quorum_index(&self, held: impl Fn(MemberId) -> Index) -> Option<Index> {
+    pub(crate) fn quorum_index<T: Copy + Ord + Default>(&self, held: impl Fn(MemberId) -> T) -> Option<T> {
         let incoming = majority_index(&self.incoming, &held);
         let outgoing = majority_index(&self.outgoing, &held);
         match (incoming, outgoing) {
@@ -226,7 +226,7 @@ impl Voters {
             }
             return Ok(next);
         }
-        let nothing = change.changes.iter().all(|(kind, id)| *kind == ChangeKind::Update || *id == crate::NO_MEMBER);
+        let nothing = change.changes.iter().all(|(kind, id)| *kind == ChangeKind::Update || *id == MemberId::NONE);
         let joint = change.transition != Transition::Auto || change.changes.len() > 1;
         if nothing && !joint {
             return Ok(next);
@@ -241,7 +241,7 @@ impl Voters {
             next.outgoing = self.incoming.clone();
             next.auto_leave = change.transition != Transition::JointExplicit;
         }
-        for (kind, id) in change.changes.iter().filter(|(_, id)| *id != crate::NO_MEMBER) {
+        for (kind, id) in change.changes.iter().filter(|(_, id)| *id != MemberId::NONE) {
             match kind {
                 ChangeKind::AddVoter => next.make_voter(*id),
                 ChangeKind::AddLearner => next.make_learner(*id),
@@ -329,12 +329,12 @@ mod tests {
     use super::ChangeKind::*;
     use super::*;
 
-    fn voters(ids: &[MemberId]) -> Voters {
-        Voters::from_state(&ConfState { voters: ids.to_vec(), ..ConfState::default() })
+    fn voters(ids: &[u64]) -> Voters {
+        Voters::from_state(&ConfState { voters: ids.iter().copied().map(MemberId).collect(), ..ConfState::default() })
     }
 
-    fn simple(from: &Voters, kind: ChangeKind, id: MemberId) -> Voters {
-        from.changed(&ConfChange::simple(kind, id)).unwrap()
+    fn simple(from: &Voters, kind: ChangeKind, id: u64) -> Voters {
+        from.changed(&ConfChange::simple(kind, MemberId(id))).unwrap()
     }
 
     #[test]
@@ -343,7 +343,7 @@ mod tests {
         let one = simple(&empty, AddVoter, 1);
         assert_eq!(one, voters(&[1]));
         let learner = simple(&one, AddLearner, 2);
-        assert_eq!(learner.learner_ids(), [2]);
+        assert_eq!(learner.learner_ids(), [MemberId(2)]);
         assert_eq!(simple(&learner, Update, 2), learner, "an update does not promote");
         let promoted = simple(&learner, AddVoter, 2);
         assert_eq!(promoted, voters(&[1, 2]));
@@ -351,7 +351,7 @@ mod tests {
         assert_eq!(demoted, learner);
         assert_eq!(simple(&promoted, Remove, 1), voters(&[2]));
         assert_eq!(simple(&promoted, Remove, 9), promoted);
-        assert_eq!(one.changed(&ConfChange::simple(Remove, 1)), Err(ChangeError::NoVoters));
+        assert_eq!(one.changed(&ConfChange::simple(Remove, MemberId(1))), Err(ChangeError::NoVoters));
         assert_eq!(one.changed(&ConfChange::refused()), Ok(one.clone()));
         assert_eq!(one.changed(&ConfChange::leave_joint()), Ok(one.clone()));
     }
@@ -359,34 +359,39 @@ mod tests {
     #[test]
     fn joint_changes() {
         let start = voters(&[1, 2, 3]);
-        let change =
-            ConfChange { transition: Transition::Auto, changes: vec![(AddVoter, 4), (Remove, 3), (AddLearner, 2)] };
+        let change = ConfChange {
+            transition: Transition::Auto,
+            changes: vec![(AddVoter, MemberId(4)), (Remove, MemberId(3)), (AddLearner, MemberId(2))],
+        };
         let joint = start.changed(&change).unwrap();
         let state = joint.state();
-        assert_eq!(state.voters, [1, 4]);
-        assert_eq!(state.voters_outgoing, [1, 2, 3]);
-        assert_eq!(state.learners_next, [2]);
+        assert_eq!(state.voters, [1, 4].map(MemberId));
+        assert_eq!(state.voters_outgoing, [1, 2, 3].map(MemberId));
+        assert_eq!(state.learners_next, [MemberId(2)]);
         assert!(state.auto_leave && joint.is_joint());
         assert_eq!(Voters::from_state(&state), joint);
-        assert_eq!(joint.changed(&ConfChange::simple(AddVoter, 5)), Err(ChangeError::AlreadyJoint));
+        assert_eq!(joint.changed(&ConfChange::simple(AddVoter, MemberId(5))), Err(ChangeError::AlreadyJoint));
         assert_eq!(joint.changed(&ConfChange::refused()), Ok(joint.clone()));
         let left = joint.changed(&ConfChange::leave_joint()).unwrap().state();
-        assert_eq!((left.voters, left.learners), (vec![1, 4], vec![2]));
+        assert_eq!((left.voters, left.learners), (vec![MemberId(1), MemberId(4)], vec![MemberId(2)]));
         assert!(left.voters_outgoing.is_empty() && !left.auto_leave);
     }
 
     #[test]
     fn joint_needs_both_majorities() {
-        let change = ConfChange { transition: Transition::JointExplicit, changes: vec![(AddVoter, 4), (AddVoter, 5)] };
+        let change = ConfChange {
+            transition: Transition::JointExplicit,
+            changes: vec![(AddVoter, MemberId(4)), (AddVoter, MemberId(5))],
+        };
         let joint = voters(&[1, 2, 3]).changed(&change).unwrap();
         assert!(!joint.auto_leave());
         // Two of the outgoing voters 1, 2, 3 hold index 7, but the incoming voters 1 to 5 need three.
-        let held = |id| if id <= 2 { 7 } else { 3 };
+        let held = |MemberId(id)| if id <= 2 { 7 } else { 3 };
         assert_eq!(joint.quorum_index(held), Some(3));
-        assert_eq!(joint.tally(|id| (id <= 2).then_some(true)), Tally::Pending);
-        assert_eq!(joint.tally(|id| (id == 1 || id > 3).then_some(true)), Tally::Pending);
-        assert_eq!(joint.tally(|id| Some(id <= 2 || id == 5)), Tally::Won);
-        assert_eq!(joint.tally(|id| (id <= 2).then_some(false)), Tally::Lost);
+        assert_eq!(joint.tally(|MemberId(id)| (id <= 2).then_some(true)), Tally::Pending);
+        assert_eq!(joint.tally(|MemberId(id)| (id == 1 || id > 3).then_some(true)), Tally::Pending);
+        assert_eq!(joint.tally(|MemberId(id)| Some(id <= 2 || id == 5)), Tally::Won);
+        assert_eq!(joint.tally(|MemberId(id)| (id <= 2).then_some(false)), Tally::Lost);
     }
 
     #[test]
@@ -394,6 +399,8 @@ mod tests {
         let start = voters(&[1, 2]);
         assert_eq!(simple(&start, AddVoter, 2), start);
         assert_eq!(Voters::default().quorum_index(|_| 1), None);
-        assert!(start.is_voter(1) && !start.is_only_voter(1) && voters(&[1]).is_only_voter(1));
+        assert!(
+            start.is_voter(MemberId(1)) && !start.is_only_voter(MemberId(1)) && voters(&[1]).is_only_voter(MemberId(1))
+        );
     }
 }

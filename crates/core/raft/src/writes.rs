@@ -126,31 +126,31 @@ impl Writes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::MessageKind;
+    use crate::{MemberId, MessageKind};
 
-    fn hold(writes: &mut Writes, index: Index) {
-        let mut message = Message::new(MessageKind::AppResp, 2);
-        message.index = index;
+    fn hold(writes: &mut Writes, index: u64) {
+        let mut message = Message::new(MessageKind::AppResp, MemberId(2));
+        message.index = Index(index);
         writes.held.messages.push(message);
     }
 
-    fn indices(held: &Held) -> Vec<Index> {
-        held.messages.iter().map(|message| message.index).collect()
+    fn indices(held: &Held) -> Vec<u64> {
+        held.messages.iter().map(|message| message.index.0).collect()
     }
 
     #[test]
     fn responses_wait_for_their_write() {
         let mut writes = Writes::new(HardState::default());
         hold(&mut writes, 1);
-        writes.begin(1, 1, true);
+        writes.begin(Index(1), Term(1), true);
         hold(&mut writes, 2);
-        writes.begin(2, 1, true);
+        writes.begin(Index(2), Term(1), true);
         hold(&mut writes, 3);
         assert!(writes.settle().is_empty(), "the newest write is still in progress");
         let first = writes.done(1);
-        assert_eq!((first.durable, indices(&first.held)), (1, vec![1]));
+        assert_eq!((first.durable, indices(&first.held)), (Index(1), vec![1]));
         let second = writes.done(2);
-        assert_eq!((second.durable, indices(&second.held)), (2, vec![2, 3]));
+        assert_eq!((second.durable, indices(&second.held)), (Index(2), vec![2, 3]));
         assert!(writes.done(1).held.is_empty(), "an old mark changes nothing");
         hold(&mut writes, 4);
         assert_eq!(indices(&writes.settle()), [4]);
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn a_commit_only_write_delays_no_messages() {
         let mut writes = Writes::new(HardState::default());
-        writes.begin(5, 1, false);
+        writes.begin(Index(5), Term(1), false);
         hold(&mut writes, 5);
         assert!(writes.is_clear());
         assert_eq!(indices(&writes.settle()), [5]);
@@ -168,13 +168,13 @@ mod tests {
     #[test]
     fn replaced_entries_lose_their_claims() {
         let mut writes = Writes::new(HardState::default());
-        writes.begin(3, 1, true);
-        writes.cut_claims(2);
-        writes.begin(3, 2, true);
-        writes.cut_claims(2);
-        writes.begin(3, 1, true);
-        assert_eq!(writes.done(1).durable, 1);
-        assert_eq!(writes.done(2).durable, 1);
-        assert_eq!(writes.done(3).durable, 3);
+        writes.begin(Index(3), Term(1), true);
+        writes.cut_claims(Index(2));
+        writes.begin(Index(3), Term(2), true);
+        writes.cut_claims(Index(2));
+        writes.begin(Index(3), Term(1), true);
+        assert_eq!(writes.done(1).durable, Index(1));
+        assert_eq!(writes.done(2).durable, Index(1));
+        assert_eq!(writes.done(3).durable, Index(3));
     }
 }

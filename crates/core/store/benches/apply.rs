@@ -10,7 +10,7 @@ use bytes::Bytes;
 use disk::{Disk, OsDisk};
 use prost::Message;
 use proto::etcdserverpb as pb;
-use store::{Entry, EntryKind, Settings, Store};
+use store::{Entry, EntryKind, Index, Settings, Store, Term};
 
 const VALUE_BYTES: usize = 256;
 
@@ -74,7 +74,7 @@ fn run(disk: &OsDisk, keys: u64) {
         ..Default::default()
     };
     let index = store.applied().0 + 1;
-    store.apply(&[entry(index, compaction)], &|_| true).expect("a compaction");
+    store.apply(&[entry(index.0, compaction)], &|_| true).expect("a compaction");
     let (began, mut freed_bytes, mut longest) = (Instant::now(), 0, Duration::ZERO);
     while store.wants_sweep() {
         let step = Instant::now();
@@ -99,7 +99,7 @@ fn write(store: &mut Store<OsDisk>, count: u64, keys: u64, batch: u64, which: im
             .map(|offset| {
                 let put =
                     pb::PutRequest { key: key(which(at + offset) % keys), value: value.clone(), ..Default::default() };
-                entry(first + offset, pb::InternalRaftRequest { put: Some(put), ..Default::default() })
+                entry(first.0 + offset, pb::InternalRaftRequest { put: Some(put), ..Default::default() })
             })
             .collect();
         let began = Instant::now();
@@ -116,7 +116,7 @@ fn write(store: &mut Store<OsDisk>, count: u64, keys: u64, batch: u64, which: im
 fn entry(index: u64, request: pb::InternalRaftRequest) -> Entry {
     let header = Some(pb::RequestHeader { id: index, ..Default::default() });
     let data = pb::InternalRaftRequest { header, ..request }.encode_to_vec().into();
-    Entry { index, term: 1, kind: EntryKind::Normal, data }
+    Entry { index: Index(index), term: Term(1), kind: EntryKind::Normal, data }
 }
 
 fn key(at: u64) -> Bytes {

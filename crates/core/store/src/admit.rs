@@ -54,7 +54,7 @@ fn touches_keys(command: &Command) -> bool {
             | Command::DeleteRange(_)
             | Command::Txn(_)
             | Command::Compaction(_)
-            | Command::LeaseGrant(..)
+            | Command::LeaseGrant { .. }
             | Command::LeaseRevoke(_)
     )
 }
@@ -65,7 +65,7 @@ pub(crate) fn cost_bytes(command: &Command) -> u64 {
     match command {
         Command::Put(request) => put_bytes(request),
         Command::Txn(request) => txn_bytes(request),
-        Command::LeaseGrant(..) => LEASE_BYTES,
+        Command::LeaseGrant { .. } => LEASE_BYTES,
         _ => 0,
     }
 }

@@ -94,28 +94,28 @@ mod tests {
     #[test]
     fn an_alarm_is_returned_only_when_it_changes() {
         let mut alarms = Alarms::default();
-        let full = Alarm { member: 7, kind: AlarmKind::NO_SPACE };
+        let full = Alarm { member: MemberId(7), kind: AlarmKind::NO_SPACE };
 
-        assert_eq!(alarms.activate(7, AlarmKind::NONE), None);
-        assert_eq!(alarms.activate(7, AlarmKind::NO_SPACE), Some(full));
-        assert_eq!(alarms.activate(7, AlarmKind::NO_SPACE), None);
+        assert_eq!(alarms.activate(MemberId(7), AlarmKind::NONE), None);
+        assert_eq!(alarms.activate(MemberId(7), AlarmKind::NO_SPACE), Some(full));
+        assert_eq!(alarms.activate(MemberId(7), AlarmKind::NO_SPACE), None);
         assert!(alarms.any(AlarmKind::NO_SPACE));
 
-        assert_eq!(alarms.deactivate(0, AlarmKind::NO_SPACE), None, "0 is not a wildcard");
-        assert_eq!(alarms.deactivate(7, AlarmKind::NO_SPACE), Some(full));
-        assert_eq!(alarms.deactivate(7, AlarmKind::NO_SPACE), None);
+        assert_eq!(alarms.deactivate(MemberId::NONE, AlarmKind::NO_SPACE), None, "0 is not a wildcard");
+        assert_eq!(alarms.deactivate(MemberId(7), AlarmKind::NO_SPACE), Some(full));
+        assert_eq!(alarms.deactivate(MemberId(7), AlarmKind::NO_SPACE), None);
         assert!(alarms.is_empty());
     }
 
     #[test]
     fn list_filters_by_kind() {
         let mut alarms = Alarms::default();
-        alarms.activate(2, AlarmKind::CORRUPT);
-        alarms.activate(1, AlarmKind::NO_SPACE);
-        alarms.activate(0, AlarmKind::CORRUPT);
-        let members = |kind| -> Vec<u64> { alarms.list(kind).iter().map(|alarm| alarm.member).collect() };
-        assert_eq!(members(AlarmKind::NONE), [0, 1, 2]);
-        assert_eq!(members(AlarmKind::CORRUPT), [0, 2]);
-        assert_eq!(members(AlarmKind::NO_SPACE), [1]);
+        alarms.activate(MemberId(2), AlarmKind::CORRUPT);
+        alarms.activate(MemberId(1), AlarmKind::NO_SPACE);
+        alarms.activate(MemberId::NONE, AlarmKind::CORRUPT);
+        let members = |kind| -> Vec<MemberId> { alarms.list(kind).iter().map(|alarm| alarm.member).collect() };
+        assert_eq!(members(AlarmKind::NONE), [0, 1, 2].map(MemberId));
+        assert_eq!(members(AlarmKind::CORRUPT), [0, 2].map(MemberId));
+        assert_eq!(members(AlarmKind::NO_SPACE), [MemberId(1)]);
     }
 }

@@ -24,7 +24,7 @@ use crate::command::{self, Command};
 use crate::entry::{Entry, EntryKind};
 use crate::event::{Applied, ClusterChange, LeaseChange, RosterChange};
 use crate::fault::Fault;
-use crate::ids::RequestId;
+use crate::ids::{MemberId, RequestId};
 use crate::legacy::LegacyChange;
 use crate::read_context::{OwnedReadContext, Version};
 use crate::read_error::ReadError;
@@ -199,7 +199,7 @@ type Outcome = Result<Result<Reply, Refusal>, Fault>;
 impl<F: DiskFile> Applier<'_, F> {
     fn entry(&mut self, entry: &Entry, wanted: &dyn Fn(RequestId) -> Interest) -> Result<(), Fault> {
         let interest_in = |id| if id == 0 { Interest::None } else { wanted(id) };
-        let unknown = |what: String| Fault::Unknown { index: entry.index, what };
+        let unknown = |what: String| Fault::Unknown { index: entry.index.0, what };
         let malformed = |error: roster::Malformed| unknown(error.to_string());
         let (id, interest, outcome) = match entry.kind {
             // A leader starts its term with an empty entry.
@@ -244,18 +244,18 @@ impl<F: DiskFile> Applier<'_, F> {
             Command::DeleteRange(request) => self.delete_range(request, wants_response)?,
             Command::Txn(request) => self.txn(request, wants_response)?,
             Command::Compaction(request) => self.compact(request.revision),
-            Command::LeaseGrant(request, has_final_ttl) => self.grant(request, *has_final_ttl),
+            Command::LeaseGrant { request, has_final_ttl } => self.grant(request, *has_final_ttl),
             Command::LeaseRevoke(request) => self.revoke(request.id)?,
             Command::LeaseCheckpoint(request) => Ok(self.checkpoint(request)),
             Command::Alarm(request) => Ok(self.alarm(request)),
             Command::Auth(request) => self.auth(entry, request),
             Command::ClusterVersion(request) => Ok(self.cluster_version(entry, request.ver.clone())),
-            Command::Attributes(request, is_native) => {
+            Command::Attributes { request, is_native } => {
                 if !is_native {
                     self.state.lineage.end_native();
                 }
                 let attributes = request.member_attributes.clone().unwrap_or_default();
-                Ok(self.attributes(entry, request.member_id, attributes.name, attributes.client_urls)?)
+                Ok(self.attributes(entry, MemberId(request.member_id), attributes.name, attributes.client_urls)?)
             }
             Command::Downgrade(request) => {
                 let target_version = if request.enabled { request.ver.clone() } else { String::new() };
@@ -415,12 +415,12 @@ impl<F: DiskFile> Applier<'_, F> {
                     // Activation returns the alarm even if it was active already. Deactivation returns it only if it
                     // was active.
                     AlarmAction::Activate => {
-                        let returned =
-                            Some(Alarm { member: request.member_id, kind }).filter(|_| kind != AlarmKind::NONE);
-                        (alarms.activate(request.member_id, kind), returned)
+                        let returned = Some(Alarm { member: MemberId(request.member_id), kind })
+                            .filter(|_| kind != AlarmKind::NONE);
+                        (alarms.activate(MemberId(request.member_id), kind), returned)
                     }
                     _ => {
-                        let changed = alarms.deactivate(request.member_id, kind);
+                        let changed = alarms.deactivate(MemberId(request.member_id), kind);
                         (changed, changed)
                     }
                 };
@@ -478,7 +478,13 @@ impl<F: DiskFile> Applier<'_, F> {
         Reply::Done
     }
 
-    fn attributes(&mut self, entry: &Entry, id: u64, name: String, client_urls: Vec<String>) -> Result<Reply, Fault> {
+    fn attributes(
+        &mut self,
+        entry: &Entry,
+        id: MemberId,
+        name: String,
+        client_urls: Vec<String>,
+    ) -> Result<Reply, Fault> {
         let refused = self.state.roster.notes.refused(id);
         if refused.is_some_and(|member| !member.is_learner) {
             // The leader has this voter, so this member would count other quorums.
@@ -486,7 +492,7 @@ impl<F: DiskFile> Applier<'_, F> {
                 "the start of voter {id:x} after a refusal of its addition (replace this member, and give it the \
                  --max-learners that the others had)"
             );
-            return Err(Fault::Unknown { index: entry.index, what });
+            return Err(Fault::Unknown { index: entry.index.0, what });
         }
         // A removed member may still publish its attributes. That has no effect.
         if self.state.roster.get(id).or(refused).is_some() {

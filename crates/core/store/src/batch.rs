@@ -85,6 +85,13 @@ impl Bodies {
     }
 }
 
+/// What happens to a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyChange {
+    Put,
+    Delete,
+}
+
 impl Batch {
     /// Begins a body in `buffer`, which is empty, to be written at `offset` of a segment with this number and salt. It is
     /// full when it has `frame_bytes`.
@@ -115,11 +122,12 @@ impl Batch {
     /// Adds a key change and returns its location.
     pub(crate) fn change(
         &mut self,
-        tombstone: bool,
+        change: KeyChange,
         revision: Revision,
         previous: Option<Revision>,
         kv: &KeyValueRef<'_>,
     ) -> Location {
+        let tombstone = change == KeyChange::Delete;
         let bytes = self.body();
         let (start, size, kv_start) = encode_change(bytes, tombstone, revision, previous, kv);
         let added = chain::change(tombstone, revision, &bytes[kv_start..]);
@@ -127,7 +135,7 @@ impl Batch {
         let (created, key_bytes) = (kv.version == 1, kv.key.len());
         self.sum = self.sum.wrapping_add(added);
         self.changes.push(Written { tombstone, created, revision, previous, body, start, kv_start, end, key_bytes });
-        location_of(self.segment, self.last.offset + start as u64, size, kv.lease != 0)
+        location_of(self.segment, self.last.offset + start as u64, size).leased_if(kv.lease != 0)
     }
 
     /// Adds an item that is not a key change.
@@ -174,7 +182,7 @@ impl Batch {
     /// Does not say whether the key has a lease.
     fn location(&self, change: &Written) -> Location {
         let offset = self.offset(change.body as usize) + change.start as u64;
-        location_of(self.segment, offset, change.end - change.start, false)
+        location_of(self.segment, offset, change.end - change.start)
     }
 
     /// The contribution of the changes so far to the hash chain.

@@ -95,7 +95,7 @@ impl Default for Chain {
             keys: 0,
             roster: 0,
             alarms: 0,
-            samples: [[(0, Link::default()); 2]; ROWS],
+            samples: [[(Index(0), Link::default()); 2]; ROWS],
             unwritten: false,
         }
     }
@@ -113,7 +113,7 @@ impl Chain {
     /// The base of a store whose earliest changes were never hashed. It is equal for all stores that start with the
     /// same keys at the same entry.
     pub(crate) fn foreign_base(index: Index, keys: u64) -> u64 {
-        mix(mix(keys, index), u64::from(VERSION)).max(GENESIS + 1)
+        mix(mix(keys, index.0), u64::from(VERSION)).max(GENESIS + 1)
     }
 
     pub(crate) fn set_roster(&mut self, now: &Roster) {
@@ -134,10 +134,10 @@ impl Chain {
 
     /// Adds the link after an entry to the samples.
     pub(crate) fn sample(&mut self, index: Index, link: Link) {
-        if index == 0 {
+        if index == Index(0) {
             return; // Nothing was applied, and there is nothing to compare.
         }
-        let row = (index.trailing_zeros() as usize / 2).min(ROWS - 1);
+        let row = (index.0.trailing_zeros() as usize / 2).min(ROWS - 1);
         for [newest, before] in &mut self.samples[..=row] {
             *before = *newest;
             *newest = (index, link);
@@ -146,7 +146,8 @@ impl Chain {
 
     /// The samples, to be sent to peers.
     pub(crate) fn report(&self) -> Report {
-        let mut links: Vec<(Index, Link)> = self.samples.iter().flatten().copied().filter(|(at, _)| *at > 0).collect();
+        let mut links: Vec<(Index, Link)> =
+            self.samples.iter().flatten().copied().filter(|(at, _)| *at > Index(0)).collect();
         links.sort_unstable_by_key(|(at, _)| std::cmp::Reverse(*at));
         links.dedup_by_key(|(at, _)| *at);
         Report { base: self.base, links }
@@ -155,7 +156,7 @@ impl Chain {
     /// Switches to a peer's base, given the peer's link after `index`. Returns false and changes nothing if there is no
     /// local sample for `index`, or if `rest` differs.
     pub(crate) fn adopt(&mut self, base: u64, index: Index, remote: Link) -> bool {
-        let known = self.samples.iter().flatten().find(|(at, _)| *at == index && index > 0);
+        let known = self.samples.iter().flatten().find(|(at, _)| *at == index && index > Index(0));
         let Some((_, local)) = known.copied().filter(|(_, local)| local.rest == remote.rest) else { return false };
         let difference = remote.keys.wrapping_sub(local.keys);
         for (_, link) in self.samples.iter_mut().flatten() {
@@ -184,7 +185,7 @@ pub(crate) fn lease(id: LeaseId, ttl_seconds: i64, remaining_seconds: i64) -> u6
 
 /// The hash of the active alarms.
 pub(crate) fn alarms(active: &Alarms) -> u64 {
-    active.iter().fold(0, |sum, alarm| sum.wrapping_add(mix(alarm.member, alarm.kind.0 as u64)))
+    active.iter().fold(0, |sum, alarm| sum.wrapping_add(mix(alarm.member.0, alarm.kind.0 as u64)))
 }
 
 /// Mixes two numbers into one hash, with xxHash's finalizer.
@@ -202,7 +203,7 @@ impl Report {
         out.put_u8(VERSION);
         out.put_u64_le(self.base);
         for (index, link) in &self.links {
-            out.put_u64_le(*index);
+            out.put_u64_le(index.0);
             out.put_u64_le(link.keys);
             out.put_u64_le(link.rest);
         }
@@ -217,7 +218,7 @@ impl Report {
         let base = bytes.get_u64_le();
         let mut links = Vec::with_capacity((bytes.len() / LINK_BYTES).min(2 * ROWS));
         while bytes.has_remaining() && links.len() < 2 * ROWS {
-            links.push((bytes.get_u64_le(), Link { keys: bytes.get_u64_le(), rest: bytes.get_u64_le() }));
+            links.push((Index(bytes.get_u64_le()), Link { keys: bytes.get_u64_le(), rest: bytes.get_u64_le() }));
         }
         Some(Report { base, links })
     }
@@ -250,21 +251,21 @@ mod tests {
         for (behind, ahead) in [(1, 1), (70, 90), (5_000, 5_900), (90_000, 150_000), (1_000_003, 1_100_000)] {
             let upto = |last: u64| {
                 let mut chain = Chain::default();
-                (1..=last).for_each(|index| chain.sample(index, Link { keys: index, rest: 0 }));
+                (1..=last).for_each(|index| chain.sample(Index(index), Link { keys: index, rest: 0 }));
                 chain.report()
             };
             let (one, other) = (upto(behind), upto(ahead));
             let common = one.links.iter().find(|(at, _)| other.at(*at).is_some());
             let (at, link) = common.unwrap_or_else(|| panic!("{behind} and {ahead} have nothing in common"));
             assert_eq!(other.at(*at), Some(*link));
-            assert!(behind - at <= 4 * (ahead - behind), "{behind} and {ahead}: {at}");
+            assert!(Index(behind) - *at <= 4 * (ahead - behind), "{behind} and {ahead}: {at}");
         }
     }
 
     #[test]
     fn a_report_round_trips_and_invalid_ones_are_rejected() {
         let mut chain = Chain { base: 7, ..Chain::default() };
-        (1..500).for_each(|index| chain.sample(index, Link { keys: !index, rest: index }));
+        (1..500).for_each(|index| chain.sample(Index(index), Link { keys: !index, rest: index }));
         let report = chain.report();
         assert_eq!(Report::decode(&report.encode()), Some(report.clone()));
         assert_eq!(Report::decode(&[]), None);
@@ -277,13 +278,13 @@ mod tests {
     #[test]
     fn another_base_is_adopted_if_rest_is_equal() {
         let mut chain = Chain { base: 9, keys: 50, ..Chain::default() };
-        chain.sample(4, Link { keys: 40, rest: 1 });
-        chain.sample(5, Link { keys: 50, rest: 2 });
-        assert!(!chain.adopt(GENESIS, 5, Link { keys: 1_050, rest: 3 }), "rest differs");
-        assert!(!chain.adopt(GENESIS, 3, Link { keys: 1_050, rest: 2 }), "not sampled");
-        assert!(chain.adopt(GENESIS, 4, Link { keys: 1_040, rest: 1 }));
+        chain.sample(Index(4), Link { keys: 40, rest: 1 });
+        chain.sample(Index(5), Link { keys: 50, rest: 2 });
+        assert!(!chain.adopt(GENESIS, Index(5), Link { keys: 1_050, rest: 3 }), "rest differs");
+        assert!(!chain.adopt(GENESIS, Index(3), Link { keys: 1_050, rest: 2 }), "not sampled");
+        assert!(chain.adopt(GENESIS, Index(4), Link { keys: 1_040, rest: 1 }));
         assert_eq!((chain.base, chain.keys, chain.offset), (GENESIS, 1_050, 1_000));
-        assert!(chain.adopt(GENESIS, 5, Link { keys: 1_050, rest: 2 }), "adopting twice changes nothing");
+        assert!(chain.adopt(GENESIS, Index(5), Link { keys: 1_050, rest: 2 }), "adopting twice changes nothing");
         assert_eq!((chain.keys, chain.offset), (1_050, 1_000));
     }
 

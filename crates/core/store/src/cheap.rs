@@ -73,6 +73,7 @@ fn is_quickly_checked(state: &State, id: LeaseId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::{Index, Term};
     use bytes::Bytes;
     use prost::Message;
     use proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
@@ -80,7 +81,7 @@ mod tests {
     const KEY: Bytes = Bytes::from_static(b"key");
 
     fn entry(data: impl Into<Bytes>) -> Entry {
-        Entry { index: 1, term: 1, kind: EntryKind::Normal, data: data.into() }
+        Entry { index: Index(1), term: Term(1), kind: EntryKind::Normal, data: data.into() }
     }
 
     fn put(put: PutRequest) -> Entry {

@@ -23,14 +23,20 @@ pub(crate) enum Command {
     DeleteRange(pb::DeleteRangeRequest),
     Txn(pb::TxnRequest),
     Compaction(pb::CompactionRequest),
-    /// With whether the proposer has already raised the TTL to its minimum.
-    LeaseGrant(pb::LeaseGrantRequest, bool),
+    LeaseGrant {
+        request: pb::LeaseGrantRequest,
+        /// Whether the proposer has already raised the TTL to its minimum.
+        has_final_ttl: bool,
+    },
     LeaseRevoke(pb::LeaseRevokeRequest),
     LeaseCheckpoint(pb::LeaseCheckpointRequest),
     Alarm(pb::AlarmRequest),
     ClusterVersion(mb::ClusterVersionSetRequest),
-    /// With whether the lineage of that member is native.
-    Attributes(mb::ClusterMemberAttrSetRequest, bool),
+    Attributes {
+        request: mb::ClusterMemberAttrSetRequest,
+        /// Whether the lineage of that member is native.
+        is_native: bool,
+    },
     Downgrade(mb::DowngradeInfoSetRequest),
     Legacy(LegacyChange),
     Auth(Box<auth::Request>),
@@ -59,11 +65,11 @@ impl Command {
             Command::LeaseRevoke(request) => Operation::WriteLease(request.id),
             Command::Auth(request) => request.operation(),
             Command::Compaction(_)
-            | Command::LeaseGrant(..)
+            | Command::LeaseGrant { .. }
             | Command::LeaseCheckpoint(_)
             | Command::Alarm(_)
             | Command::ClusterVersion(_)
-            | Command::Attributes(..)
+            | Command::Attributes { .. }
             | Command::Downgrade(_)
             | Command::Legacy(_)
             | Command::Nothing => Operation::Open,
@@ -113,7 +119,8 @@ pub(crate) fn decode(data: &Bytes) -> Result<(RequestId, CallerRef<'_>, Command)
     let Some((field, body)) = request else { return Err("no request".into()) };
     let id = if id == 0 { legacy_id } else { id };
     let mut command = command(field, body)?;
-    if let Command::LeaseGrant(_, flag) | Command::Attributes(_, flag) = &mut command {
+    if let Command::LeaseGrant { has_final_ttl: flag, .. } | Command::Attributes { is_native: flag, .. } = &mut command
+    {
         *flag = has_flag;
     }
     Ok((id, caller, command))
@@ -132,7 +139,7 @@ pub fn with_flag(request: &[u8]) -> Bytes {
 /// The member whose name and client URLs a normal entry publishes, if any.
 pub(crate) fn published_by(data: &Bytes) -> Option<MemberId> {
     match decode(data).ok()?.2 {
-        Command::Attributes(request, _) => Some(request.member_id),
+        Command::Attributes { request, .. } => Some(MemberId(request.member_id)),
         Command::Legacy(LegacyChange::Attributes { id, .. }) => Some(id),
         _ => None,
     }
@@ -154,7 +161,7 @@ pub fn leases_changed_by(data: &Bytes) -> Option<ChangedLeases> {
         let (field, wire_type) = decode_key(&mut rest).ok()?;
         if LEASE_CHANGES.contains(&field) {
             return Some(match decode(data).ok()?.2 {
-                Command::LeaseGrant(request, _) => ChangedLeases::Granted(request.id),
+                Command::LeaseGrant { request, .. } => ChangedLeases::Granted(request.id),
                 Command::LeaseRevoke(request) => ChangedLeases::Altered(vec![request.id]),
                 Command::LeaseCheckpoint(all) => {
                     ChangedLeases::Altered(all.checkpoints.iter().map(|it| it.id).collect())
@@ -221,12 +228,12 @@ fn command(field: u32, body: Bytes) -> Result<Command, String> {
         5 => Command::DeleteRange(read("delete_range", body)?),
         6 => Command::Txn(nested::decode(body).map_err(|error| format!("a malformed txn ({error})"))?),
         7 => Command::Compaction(read("compaction", body)?),
-        8 => Command::LeaseGrant(read("lease_grant", body)?, false),
+        8 => Command::LeaseGrant { request: read("lease_grant", body)?, has_final_ttl: false },
         9 => Command::LeaseRevoke(read("lease_revoke", body)?),
         10 => Command::Alarm(read("alarm", body)?),
         11 => Command::LeaseCheckpoint(read("lease_checkpoint", body)?),
         1300 => Command::ClusterVersion(read("cluster_version_set", body)?),
-        1301 => Command::Attributes(read("cluster_member_attr_set", body)?, false),
+        1301 => Command::Attributes { request: read("cluster_member_attr_set", body)?, is_native: false },
         1302 => Command::Downgrade(read("downgrade_info_set", body)?),
         DOWNGRADE_VERSION_TEST => Command::Nothing,
         _ => match auth::Request::decode(field, &body) {

@@ -7,8 +7,6 @@ use std::io;
 
 use disk::SegmentError;
 
-use crate::ids::Index;
-
 /// Called with the error when the disk is full. Waits for a while and returns whether to retry.
 pub type WaitForSpace = Box<dyn FnMut(&Fault) -> bool + Send>;
 
@@ -37,7 +35,7 @@ pub enum Fault {
     #[error("entry {index} carries {what}, which this version cannot apply; stopping rather than diverge")]
     Unknown {
         /// The entry.
-        index: Index,
+        index: u64,
         /// What it carries.
         what: String,
     },

@@ -31,7 +31,7 @@ impl Hindsight {
     /// What a joining member learns from a peer that lists it. etcd does not tell the `removed` ids.
     pub fn of_peer(joiner: MemberId, members: impl Iterator<Item = MemberId>, removed: Option<Vec<MemberId>>) -> Self {
         let joiner = removed.is_some().then_some(joiner);
-        Hindsight { accepted: members.chain(removed.into_iter().flatten()).collect(), until: 0, joiner }
+        Hindsight { accepted: members.chain(removed.into_iter().flatten()).collect(), until: Index(0), joiner }
     }
 
     /// Learns from the entries that follow `roster`, which need not be committed. They may promote, update or remove a

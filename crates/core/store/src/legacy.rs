@@ -60,7 +60,9 @@ fn change(request: Request) -> Result<LegacyChange, Malformed> {
     let Some(id) = written.strip_prefix("/0/members/").and_then(|rest| rest.strip_suffix("/attributes")) else {
         return Ok(LegacyChange::Keys(Box::new(request)));
     };
-    let id = MemberId::from_str_radix(id, 16).map_err(|error| Malformed::new("member id of a v2 request", error))?;
+    let id = u64::from_str_radix(id, 16)
+        .map(MemberId)
+        .map_err(|error| Malformed::new("member id of a v2 request", error))?;
     let attributes: AttributesJson =
         serde_json::from_slice(&request.value).map_err(|error| Malformed::new("attributes of a v2 request", error))?;
     let client_urls = attributes.client_urls.unwrap_or_default();
@@ -81,7 +83,7 @@ mod tests {
         let json = r#"{"name":"m1","clientURLs":["http://a:2379"]}"#;
         let publish = request("PUT", "/0/members/8e9e05c52164694d/attributes", json);
         let attributes = LegacyChange::Attributes {
-            id: 0x8e9e_05c5_2164_694d,
+            id: MemberId(0x8e9e_05c5_2164_694d),
             name: "m1".into(),
             client_urls: vec!["http://a:2379".into()],
         };
@@ -105,7 +107,7 @@ mod tests {
             "it must not decode as an InternalRaftRequest"
         );
         let attributes = LegacyChange::Attributes {
-            id: 0x0294_3212_f5e2_cf73,
+            id: MemberId(0x0294_3212_f5e2_cf73),
             name: "default".into(),
             client_urls: vec!["http://127.0.0.1:23792".into()],
         };

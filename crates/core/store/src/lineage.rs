@@ -21,7 +21,7 @@ use crate::revision::FIRST_REVISION;
 /// How many marks are kept. A term usually has two.
 const MARKS_MAX: usize = 512;
 /// The term of a bootstrap and of a restore. It has no leader, and its entries may differ between members.
-pub const FOUNDING_TERM: Term = 1;
+pub const FOUNDING_TERM: Term = Term(1);
 /// [`Origin::data`] without keys, users, roles, leases and alarms.
 const NO_DATA: u64 = 1;
 
@@ -82,7 +82,7 @@ pub enum Relation {
 
 impl Default for Lineage {
     fn default() -> Lineage {
-        Lineage::unmarked(0, 0, FIRST_REVISION)
+        Lineage::unmarked(Index(0), Term(0), FIRST_REVISION)
     }
 }
 
@@ -133,7 +133,7 @@ impl Lineage {
     /// This lineage at the position of an `earlier` state of the same store.
     #[must_use]
     pub fn back_to(&self, earlier: &Lineage) -> Lineage {
-        Lineage { origin: self.origin, marks: self.marks_in(0, earlier.applied).into(), ..*earlier }
+        Lineage { origin: self.origin, marks: self.marks_in(Index(0), earlier.applied).into(), ..*earlier }
     }
 
     /// Another program may have run in between, so the result is not native.
@@ -306,13 +306,18 @@ impl FromStr for Lineage {
         let [applied, term, revision] = numbers(parts.next())?;
         let origin = parts.next();
         let [first, id, data, native] = numbers(origin).or(numbers(origin).map(|[first, id]| [first, id, 0, 0]))?;
-        let mark = |[index, term, revision, tag]: [u64; 4]| Mark { index, term, revision: revision.cast_signed(), tag };
+        let mark = |[index, term, revision, tag]: [u64; 4]| Mark {
+            index: Index(index),
+            term: Term(term),
+            revision: revision.cast_signed(),
+            tag,
+        };
         let marks: Arc<[Mark]> = parts.map(|part| numbers(Some(part)).map(mark)).collect::<Result<_, _>>()?;
         if marks.len() > MARKS_MAX || !marks.is_sorted_by(|one, two| one.index < two.index) {
             return Err(Malformed);
         }
         let origin = Origin { revision: first.cast_signed(), id, data, is_native: native == 1 };
-        Ok(Lineage { applied, term, revision: revision.cast_signed(), origin, marks })
+        Ok(Lineage { applied: Index(applied), term: Term(term), revision: revision.cast_signed(), origin, marks })
     }
 }
 

@@ -28,6 +28,15 @@ const READ_BYTES: usize = 128 << 10;
 /// The result for a key is cached if the key was put more often than this.
 const UNCACHED_VERSIONS_MAX: i64 = 256;
 
+/// What the layout of a snapshot needs to know of a row.
+#[derive(Clone, Copy, Debug)]
+pub struct RowSize {
+    /// A deletion has a longer key.
+    pub is_deletion: bool,
+    /// The length of its encoded KeyValue.
+    pub kv_bytes: usize,
+}
+
 /// One row of the key bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -115,12 +124,16 @@ impl<F: DiskFile> Survivors<F> {
         Survivors { log: log.clone(), compacted, bits, keyless }
     }
 
-    /// For each row, whether it is a deletion and how long its KeyValue is. Reads nothing.
-    pub(crate) fn sizes(&self) -> impl Iterator<Item = (bool, usize)> {
-        self.log.walk_in(0, 0).filter(|found| self.contains(found)).map(|Found { entry, .. }| match entry.tombstone {
-            // The row lacks the revision that the record has.
-            true => (true, entry.kv_bytes().saturating_sub(scalar_len(3, entry.revision.main as u64))),
-            false => (false, if self.keyless.contains(&entry.revision) { 0 } else { entry.kv_bytes() }),
+    /// The size of each row. Reads nothing.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = RowSize> {
+        self.log.walk_in(0, 0).filter(|found| self.contains(found)).map(|Found { entry, .. }| {
+            let kv_bytes = match entry.tombstone {
+                // The row lacks the revision that the record has.
+                true => entry.kv_bytes().saturating_sub(scalar_len(3, entry.revision.main as u64)),
+                false if self.keyless.contains(&entry.revision) => 0,
+                false => entry.kv_bytes(),
+            };
+            RowSize { is_deletion: entry.tombstone, kv_bytes }
         })
     }
 

@@ -48,7 +48,7 @@ impl<D: Disk> Store<D> {
 
 /// The metadata of a backup, with its members replaced by these.
 fn with_members(metadata: Metadata, members: &[Member]) -> Metadata {
-    let mut voters: Vec<u64> = members.iter().map(|member| member.id).collect();
+    let mut voters: Vec<u64> = members.iter().map(|member| member.id.0).collect();
     voters.sort_unstable();
     let conf_state = ConfState { voters, ..ConfState::default() };
     let version = metadata.roster.cluster_version().map(str::to_owned);

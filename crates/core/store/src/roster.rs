@@ -103,7 +103,7 @@ impl Command {
     /// Reads the data of an entry of type ConfChange.
     pub fn decode(data: &[u8]) -> Result<Command, Malformed> {
         let change = raftpb::ConfChange::decode(data).map_err(|error| Malformed::new("configuration change", error))?;
-        Self::from_parts(change.id, change.r#type, change.node_id, &change.context)
+        Self::from_parts(change.id, change.r#type, MemberId(change.node_id), &change.context)
     }
 
     /// Reads the data of an entry of type ConfChangeV2.
@@ -114,7 +114,7 @@ impl Command {
         let change =
             raftpb::ConfChangeV2::decode(data).map_err(|error| Malformed::new("configuration change", error))?;
         match change.changes.as_slice() {
-            [one] => Self::from_parts(0, one.r#type, one.node_id, &change.context),
+            [one] => Self::from_parts(0, one.r#type, MemberId(one.node_id), &change.context),
             many => {
                 Err(Malformed::new("configuration change", format!("{} changes at once are not supported", many.len())))
             }
@@ -136,7 +136,7 @@ impl Command {
             let successor = member_from_json(context).ok();
             return Ok(Command { request, kind, id, member, promote: false, successor, learners_max: None });
         }
-        let (member, promote, learners_max) = json::change_from_json(context)?;
+        let json::Change { member, is_promotion: promote, learners_max } = json::change_from_json(context)?;
         if member.id != id {
             let what = format!("is for {id:x} but carries member {:x}", member.id);
             return Err(Malformed::new("configuration change", what));
@@ -246,14 +246,17 @@ impl Roster {
     /// restore` does not update it.
     pub fn fitting_conf_state(&self, other: Option<ConfState>) -> ConfState {
         let fits = |state: &ConfState| {
-            let configured: BTreeSet<&u64> = state.voters.iter().chain(&state.learners).collect();
-            configured.into_iter().eq(self.members.keys())
+            let configured: BTreeSet<_> = state.voters.iter().chain(&state.learners).copied().map(MemberId).collect();
+            configured.iter().eq(self.members.keys())
         };
-        let ids = |is_learner| {
-            self.members().filter(|member| member.is_learner == is_learner).map(|member| member.id).collect()
-        };
+        let voters = self.members().filter(|member| !member.is_learner).map(|member| member.id.0);
+        let learners = self.members().filter(|member| member.is_learner).map(|member| member.id.0);
         let fitting = [Some(self.conf_state.clone()), other].into_iter().flatten().find(fits);
-        fitting.unwrap_or_else(|| ConfState { voters: ids(false), learners: ids(true), ..ConfState::default() })
+        fitting.unwrap_or_else(|| ConfState {
+            voters: voters.collect(),
+            learners: learners.collect(),
+            ..ConfState::default()
+        })
     }
 
     /// Whether enough voters have started (published a name) to promote a learner. As in etcd, the learner counts as
@@ -310,7 +313,7 @@ impl Roster {
                 }
             }
             // Without a voter there is no cluster.
-            ChangeKind::Remove if self.conf_state.voters == [command.id] => Err(Refusal::MemberNotEnoughStarted),
+            ChangeKind::Remove if self.conf_state.voters == [command.id.0] => Err(Refusal::MemberNotEnoughStarted),
             ChangeKind::Remove => member.map(|_| ()).ok_or(Refusal::MemberNotFound),
             ChangeKind::Update => {
                 member.ok_or(Refusal::MemberNotFound)?;
@@ -380,7 +383,7 @@ impl Roster {
     }
 
     /// Mirrors a simple (non-joint) raft configuration change.
-    fn reconfigure(&mut self, kind: ChangeKind, id: MemberId) {
+    fn reconfigure(&mut self, kind: ChangeKind, MemberId(id): MemberId) {
         let ConfState { voters, learners, .. } = &mut self.conf_state;
         let leave = |list: &mut Vec<u64>| list.retain(|&other| other != id);
         let enter = |list: &mut Vec<u64>| {

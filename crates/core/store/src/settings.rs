@@ -51,7 +51,7 @@ impl Default for Settings {
     /// etcd's defaults, without a quota.
     fn default() -> Settings {
         Settings {
-            member_id: 0,
+            member_id: MemberId::NONE,
             cluster_id: 0,
             quota_bytes: None,
             segment_bytes: 64 << 20,

@@ -68,7 +68,7 @@ impl V2Store {
         let cluster = root.child("0").unwrap_or_default();
         let [members, removed] = ["members", "removed_members"].map(|name| cluster.child(name).unwrap_or_default());
         let members: Vec<Member> = members.names().map(|id| member(id, &members.child(id)?)).collect::<Option<_>>()?;
-        let removed = removed.names().filter_map(|id| MemberId::from_str_radix(id, 16).ok());
+        let removed = removed.names().filter_map(|id| u64::from_str_radix(id, 16).map(MemberId).ok());
         let version = cluster.child("version").map(|version| version.value);
         let roster = Roster::restore(members, removed, version, None, conf_state);
         Some(V2Store { roster, keys: keys(root.child("1").unwrap_or_default())? })
@@ -77,7 +77,7 @@ impl V2Store {
     /// Whether [`V2Store::apply`] needs an entry.
     pub fn is_affected_by(entry: &Entry) -> bool {
         let is_needed =
-            |command| matches!(command, Command::Legacy(_) | Command::Attributes(..) | Command::ClusterVersion(_));
+            |command| matches!(command, Command::Legacy(_) | Command::Attributes { .. } | Command::ClusterVersion(_));
         entry.kind != EntryKind::Normal || command::decode(&entry.data).is_ok_and(|(_, _, command)| is_needed(command))
     }
 
@@ -96,9 +96,9 @@ impl V2Store {
             Command::Legacy(LegacyChange::Attributes { id, name, client_urls }) => {
                 self.roster.set_attributes(id, name, client_urls);
             }
-            Command::Attributes(request, _) => {
+            Command::Attributes { request, .. } => {
                 let attributes = request.member_attributes.unwrap_or_default();
-                self.roster.set_attributes(request.member_id, attributes.name, attributes.client_urls);
+                self.roster.set_attributes(MemberId(request.member_id), attributes.name, attributes.client_urls);
             }
             _ => {}
         }
@@ -135,7 +135,7 @@ fn member(id: &str, node: &Node<'_>) -> Option<Member> {
     let published = node.child("attributes").map_or_else(|| "{}".to_owned(), |attributes| attributes.value);
     let AttributesJson { name, client_urls } = serde_json::from_str(&published).ok()?;
     Some(Member {
-        id: MemberId::from_str_radix(id, 16).ok()?,
+        id: u64::from_str_radix(id, 16).map(MemberId).ok()?,
         peer_urls: raft.peer_urls.unwrap_or_default(),
         is_learner: raft.is_learner,
         name,
@@ -162,28 +162,29 @@ mod tests {
     use crate::chain::{Link, SnapshotChain};
     use crate::legacy::{Request, chain_in_store, store_with};
 
-    fn roster(members: &[(MemberId, bool)], removed: &[MemberId], version: &str) -> Roster {
-        let member = |&(id, is_learner): &(MemberId, bool)| Member {
-            id,
+    fn roster(voters: &[u64], learners: &[u64], removed: &[u64], version: &str) -> Roster {
+        let member = |&id: &u64| Member {
+            id: MemberId(id),
             peer_urls: vec![format!("http://{id}:2380")],
-            is_learner,
+            is_learner: learners.contains(&id),
             name: format!("m{id}"),
             client_urls: vec![format!("http://{id}:2379")],
         };
         let version = Some(version.to_owned());
-        Roster::restore(members.iter().map(member), removed.to_vec(), version, None, ConfState::default())
+        let (members, removed) = (voters.iter().chain(learners).map(member), removed.iter().copied().map(MemberId));
+        Roster::restore(members, removed, version, None, ConfState::default())
     }
 
     #[test]
     fn the_v2_store_corrects_the_members_of_3_5_only() {
-        let true_one = roster(&[(0x1f, false), (0x2f, false), (0x4f, true)], &[0x3f], "3.5.0");
+        let true_one = roster(&[0x1f, 0x2f], &[0x4f], &[0x3f], "3.5.0");
         let chain = SnapshotChain { base: 5, dropped: u64::MAX, link: Link { keys: 1 << 63, rest: 9 } };
         let data = store_with(&true_one, Some((chain, &crate::Lineage::default())));
         assert_eq!((chain_in_store(&data), chain_in_store(&store_with(&true_one, None))), (Some(chain), None));
         let store = V2Store::parse(&data, ConfState::default()).unwrap();
-        let stale = [(0x1f, false), (0x2f, true), (0x3f, false)];
-        assert_eq!(store.correct(&roster(&stale, &[], "3.5.0")), true_one);
-        assert_eq!(store.correct(&roster(&stale, &[], "3.6.0")), roster(&stale, &[], "3.6.0"));
+        let stale = |version| roster(&[0x1f, 0x3f], &[0x2f], &[], version);
+        assert_eq!(store.correct(&stale("3.5.0")), true_one);
+        assert_eq!(store.correct(&stale("3.6.0")), stale("3.6.0"));
         assert_eq!(V2Store::default().correct(&true_one), true_one);
         assert!([&b""[..], b"[]", b"{}"].iter().all(|data| V2Store::parse(data, ConfState::default()).is_none()));
     }

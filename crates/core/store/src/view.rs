@@ -405,6 +405,11 @@ impl<D: Disk> View<D> {
         self.inner.state.roster.conf_state().clone()
     }
 
+    /// The voters of that configuration, ascending.
+    pub fn voters(&self) -> Vec<MemberId> {
+        self.inner.state.roster.conf_state().voters.iter().copied().map(MemberId).collect()
+    }
+
     /// Bytes of the revision log on disk.
     pub fn size_bytes(&self) -> u64 {
         self.inner.size_bytes

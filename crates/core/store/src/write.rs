@@ -7,7 +7,7 @@ use bytes::Bytes;
 use disk::DiskFile;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 
-use crate::batch::Batch;
+use crate::batch::{Batch, KeyChange};
 use crate::fault::Fault;
 use crate::ids::LeaseId;
 use crate::keys::{Head, KeyRange, Keys};
@@ -107,7 +107,7 @@ impl<'a, F: DiskFile> Write<'a, F> {
             let (created, version) = live.map_or((revision.main, 1), |head| (head.created, head.version + 1));
             let (key, mod_revision) = (&request.key, revision.main);
             let kv = KeyValueRef { key, create_revision: created, mod_revision, version, value, lease };
-            let location = self.batch.change(false, revision, old.map(|head| head.modified), &kv);
+            let location = self.batch.change(KeyChange::Put, revision, old.map(|head| head.modified), &kv);
             Head { modified: revision, created, version, lease, location }
         });
         let live = old.filter(|head| !head.is_tombstone());
@@ -187,7 +187,7 @@ impl<'a, F: DiskFile> Write<'a, F> {
     fn delete_head(&mut self, key: &[u8], old: &Head) {
         let revision = self.next();
         let kv = KeyValueRef { key, mod_revision: revision.main, ..KeyValueRef::default() };
-        let location = self.batch.change(true, revision, Some(old.modified), &kv);
+        let location = self.batch.change(KeyChange::Delete, revision, Some(old.modified), &kv);
         self.state.keys.insert(key, Head { modified: revision, created: 0, version: 0, lease: NO_LEASE, location });
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use member::ids::MemberId;
 use store::roster::{Member, identity};
 use syntax::Url;
 
@@ -37,8 +38,8 @@ impl Cluster {
         }
         let mut members: Vec<Member> = named.iter().map(|(name, urls)| member(name, urls, token)).collect();
         members.sort_by_key(|member| member.id);
-        let me = members.iter().find(|member| member.name == name).map_or(0, |member| member.id);
-        let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+        let me = members.iter().find(|member| member.name == name).map_or(0, |member| member.id.0);
+        let ids: Vec<MemberId> = members.iter().map(|member| member.id).collect();
         Ok(Cluster { id: identity::cluster_id(&ids), members, me })
     }
 }

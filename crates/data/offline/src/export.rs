@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use disk::{OsDisk, is_same_directory};
 use member::boot::dirs;
-use member::log::Identity;
 use member::migration::export::{self, Staged};
 use member::migration::{self, DATABASE, Found, Progress, WAL};
 use store::HashKv;
 use store::keys::KeyRange;
 
 use crate::guard::check_guard;
+use crate::identity::Identity;
 use crate::location::{LockTimeout, incomplete_etcd, open_for_etcd, wait_for_lock};
 use crate::ownership::AsOwner;
 use crate::{Error, advice, links, stray};
@@ -150,9 +150,9 @@ fn check(dir: &Path, wal_dir: Option<&Path>, found: Found) -> Result<(), Error> 
 fn summary(Staged { identity, view, tail, damage, loss, .. }: &Staged<OsDisk>) -> Result<Summary, Error> {
     let (first, end) = v2keys::Path::root().descendants();
     Ok(Summary {
-        identity: *identity,
+        identity: (*identity).into(),
         cluster_version: view.roster().cluster_version().map(str::to_owned),
-        applied: view.applied(),
+        applied: view.applied().0,
         tail: *tail,
         damage: damage.clone(),
         loss: loss.clone(),

@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 
 use disk::OsDisk;
 use member::history::{Footprint, Lineage, saved};
-use member::log::Identity;
+use member::ids::Term;
 use member::migration;
 use store::lineage::FOUNDING_TERM;
 use store::revision::FIRST_REVISION;
 use store::snapshot;
 
+use crate::identity::Identity;
 use crate::location::{Defects, Location, LockTimeout, open_image, read_logs};
 use crate::{Error, histories};
 
@@ -77,13 +78,14 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
         Location::Member(root) => {
             let (locked, recovered, defects) = read_logs(&root, lock_timeout)?;
             let view = locked.store.view();
-            let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
+            let (last_index, last_term) =
+                recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
             let survivor = Survivor {
                 dir: dir.to_owned(),
-                identity: recovered.identity,
-                last_term: last.1,
-                last_index: last.0,
-                applied: view.applied(),
+                identity: recovered.identity.into(),
+                last_term: last_term.0,
+                last_index: last_index.0,
+                applied: view.applied().0,
                 revision: view.revision(),
                 defects,
                 history: 1,
@@ -99,13 +101,14 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
             let position = snapshot::position(&backup)?;
             let disk = OsDisk::new(dir).map_err(Error::file("open", dir))?;
             let (identity, entries) = migration::entries_after(&disk, position.applied)?;
-            let last = entries.last().map_or((position.applied, position.term), |entry| (entry.index, entry.term));
+            let (last_index, last_term) =
+                entries.last().map_or((position.applied, position.term), |entry| (entry.index, entry.term));
             let survivor = Survivor {
                 dir: dir.to_owned(),
-                identity,
-                last_term: last.1,
-                last_index: last.0,
-                applied: position.applied,
+                identity: identity.into(),
+                last_term: last_term.0,
+                last_index: last_index.0,
+                applied: position.applied.0,
                 revision: position.revision,
                 defects: Defects::default(),
                 history: 1,
@@ -113,7 +116,7 @@ fn survivor(dir: &Path, lock_timeout: LockTimeout) -> Result<(Survivor, Footprin
             };
             // etcd 3.4 records no term. The members in the database of etcd 3.5 may be out of date.
             let lineage = match position.term {
-                0 => Lineage::default(),
+                Term(0) => Lineage::default(),
                 // This may be a bootstrap, or the restore of a backup without keys.
                 FOUNDING_TERM if position.revision == FIRST_REVISION => Lineage::default(),
                 term => Lineage::unmarked(position.applied, term, position.revision),

@@ -18,6 +18,7 @@ use std::thread;
 
 use disk::{Disk, OsDisk};
 use member::boot::dirs;
+use member::ids::{Index, MemberId, Term};
 use member::log::Identity;
 use member::migration::guard;
 use store::{RestoredCluster, Settings};
@@ -34,7 +35,7 @@ const PARTIAL: &str = "restore.partial";
 /// The subdirectory with a member's data.
 const MEMBER: &str = "member";
 /// The term of the entries that add the initial members.
-const FIRST_TERM: u64 = 1;
+const FIRST_TERM: Term = Term(1);
 
 /// The options of a restore. The fields are the flags of `etcdutl snapshot restore`.
 #[derive(Clone, Debug)]
@@ -123,12 +124,12 @@ fn stage(
     let image = source.into_image(&disk)?;
     let beginning = RestoredCluster {
         members: cluster.members.clone(),
-        index: cluster.members.len() as u64,
+        index: Index(cluster.members.len() as u64),
         term: FIRST_TERM,
         bump,
     };
-    let identity = Identity { member_id: cluster.me, cluster_id: cluster.id };
-    let settings = Settings { member_id: cluster.me, cluster_id: cluster.id, ..Settings::default() };
+    let identity = Identity { member_id: MemberId(cluster.me), cluster_id: cluster.id };
+    let settings = Settings { member_id: identity.member_id, cluster_id: cluster.id, ..Settings::default() };
     let store = member::boot::restore(&disk, identity, &*image, &beginning, settings).map_err(|fault| match fault {
         member::Fault::Store(fault) => foreign::explain(&flags.snapshot, fault.into()),
         other => Error::Member(other),

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use aws_lc_rs::digest::{Context, SHA256};
 use disk::{DirectoryLock, OsDisk};
 use member::boot::dirs;
+use member::ids::Index;
 use member::migration::{DATABASE, EXPORTED_DATABASE, IMPORT_BEGUN};
 use member::salvage::{Loss, Source};
 use store::View;
@@ -73,7 +74,7 @@ pub fn salvage(dirs: &[PathBuf], output: &Path, allows_loss: bool, timeout: Lock
         member::salvage::salvage(&sources, &disk)?;
     let view = store.view();
     let (mut revision, applied, keys) = (view.revision(), view.applied(), view.count(KeyRange::From(b"\0")));
-    if applied == 0 && keys == 0 {
+    if applied == Index(0) && keys == 0 {
         return Err(Error::Refused("no intact data was found: add other directories, or restore a backup".to_owned()));
     }
     let is_written = losses.is_empty() || allows_loss;
@@ -89,7 +90,7 @@ pub fn salvage(dirs: &[PathBuf], output: &Path, allows_loss: bool, timeout: Lock
         fs::File::open(&parent).and_then(|dir| dir.sync_all()).map_err(Error::file("fsync", &parent))?;
     }
     let bump_revision = (!losses.is_empty() || !has_quorum).then(|| revision_max.abs_diff(revision) + BUMP_MARGIN);
-    Ok(Salvaged { is_written, revision, applied, keys, losses, has_quorum, bump_revision })
+    Ok(Salvaged { is_written, revision, applied: applied.0, keys, losses, has_quorum, bump_revision })
 }
 
 fn check_free(output: &Path) -> Result<(), Error> {

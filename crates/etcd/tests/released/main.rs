@@ -56,7 +56,7 @@ fn config(identity: Identity) -> member::core::Config {
         tick_ms: 100,
         priority: 0,
         torn_tail_timeout: std::time::Duration::ZERO,
-        raft: raft::Config::new(identity.member_id, identity.member_id),
+        raft: raft::Config::new(identity.member_id, identity.member_id.0),
         catch_up_entries: 5_000,
         read_retry_ticks: 5,
         hold_ticks: 70,

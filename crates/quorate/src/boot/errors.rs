@@ -149,7 +149,7 @@ fn unrepaired(config: &Config, cause: &str, obstacle: &str, remedy: &str) -> Str
 }
 
 fn replace_command(config: &Config, identity: Option<Identity>) -> String {
-    let member = identity.map_or_else(|| "ID".to_owned(), |identity| syntax::hex(identity.member_id));
+    let member = identity.map_or_else(|| "ID".to_owned(), |identity| identity.member_id.hex());
     let urls = syntax::url::to_strings(&config.initial_advertise_peer_urls).join(",");
     format!("etcdctl member replace {member} {}", shell_word(&urls))
 }
@@ -209,7 +209,7 @@ pub fn lost_data(config: &Config, me: &Member, url: &str) -> StartError {
         me.id,
         advice_to_add(config, &me.peer_urls)
     );
-    StartError::DataLost { member_id: me.id, message }
+    StartError::DataLost { member_id: me.id.0, message }
 }
 
 /// The error for a member that was just restored, if the peer at `url` shows no history and has seen it run.

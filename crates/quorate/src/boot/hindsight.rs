@@ -3,6 +3,7 @@
 use super::plan::Plan;
 use super::refusals::PEER_TIMEOUT;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use member::ids::MemberId;
 use net::Dialer;
 use store::Hindsight;
 
@@ -12,7 +13,7 @@ pub async fn hindsight(dialer: &Dialer, plan: &Plan) -> Hindsight {
     let ask = |url: String| async move {
         // Both answers come from one peer and in this order, so that no id falls between them.
         let list = peer::fetch_cluster(dialer, &url, PEER_TIMEOUT).await.ok()?;
-        let ids: Vec<u64> = list.members.iter().map(|member| member.id).collect();
+        let ids: Vec<MemberId> = list.members.iter().map(|member| member.id).collect();
         (list.id == cluster_id && ids.contains(&me)).then_some(())?;
         let removed = peer::try_fetch_removed(dialer, &url, PEER_TIMEOUT).await?;
         Some(Hindsight::of_peer(me, ids.into_iter(), Some(removed)))

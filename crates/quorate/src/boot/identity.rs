@@ -15,6 +15,7 @@ use config::{ClusterError, ClusterState, Config, Discovery, InitialCluster};
 use disk::Overlay;
 use futures_util::future::{FutureExt, try_join};
 use member::boot::{Start, dirs};
+use member::ids::MemberId;
 use member::log::Identity;
 use net::Dialer;
 use prost::Message;
@@ -114,8 +115,8 @@ fn stored_identity(config: &Config) -> Result<Option<Identity>, StartError> {
 }
 
 /// Returns the cluster id and the initial members by id.
-pub fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, Member>) {
-    let members: BTreeMap<u64, Member> = cluster
+pub fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<MemberId, Member>) {
+    let members: BTreeMap<MemberId, Member> = cluster
         .members
         .iter()
         .map(|(name, urls)| {
@@ -124,7 +125,7 @@ pub fn members_of(cluster: &InitialCluster, token: &str) -> (u64, BTreeMap<u64, 
             (id, Member { id, name: name.clone(), peer_urls, client_urls: Vec::new(), is_learner: false })
         })
         .collect();
-    let ids: Vec<u64> = members.keys().copied().collect();
+    let ids: Vec<MemberId> = members.keys().copied().collect();
     (roster::identity::cluster_id(&ids), members)
 }
 
@@ -155,7 +156,7 @@ async fn plan_new(config: &Config, dialer: &Dialer, discovered: Option<InitialCl
 fn bootstrap_change(member: &Member) -> bytes::Bytes {
     let change = raftpb::ConfChange {
         r#type: raftpb::ConfChangeType::ConfChangeAddNode.into(),
-        node_id: member.id,
+        node_id: member.id.0,
         context: roster::member_to_json(member).into(),
         ..raftpb::ConfChange::default()
     };

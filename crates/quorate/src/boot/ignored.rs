@@ -1,6 +1,7 @@
 //! Log messages about flags that contradict the data directory. As in etcd, the directory takes precedence.
 
 use config::{Config, InitialCluster, Resolve};
+use member::ids::MemberId;
 use store::roster::{self, Member};
 use syntax::Url;
 use telemetry::logging::{Level, Record};
@@ -10,7 +11,7 @@ use telemetry::logging::{Level, Record};
 /// The cluster token is not stored, but the ids of the initial members are derived from it and from their original peer
 /// URLs. If all of those members were replaced or have new peer URLs, the right token is indistinguishable from a wrong
 /// one. The message covers both cases.
-pub fn records(config: &Config, me: u64, members: &[&Member], resolve: Resolve<'_>) -> Vec<Record> {
+pub fn records(config: &Config, me: MemberId, members: &[&Member], resolve: Resolve<'_>) -> Vec<Record> {
     // The member may have crashed before applying its first entries.
     if members.is_empty() {
         return Vec::new();
@@ -103,7 +104,7 @@ mod tests {
     fn ignored(line: &str, members: &[Member]) -> Vec<String> {
         let members: Vec<&Member> = members.iter().collect();
         let flag = |record: Record| record.fields[0].1.as_str().map(str::to_owned);
-        records(&config(line), members.first().map_or(0, |member| member.id), &members, &|_| Vec::new())
+        records(&config(line), members.first().map_or(MemberId::NONE, |member| member.id), &members, &|_| Vec::new())
             .into_iter()
             .filter_map(flag)
             .collect()
@@ -117,7 +118,7 @@ mod tests {
         assert!(ignored(&format!("--initial-cluster-token t {BOTH}"), &members).is_empty());
         assert!(ignored("--name m1", &members).is_empty(), "unset flags are not reported");
         // This member was added later, so its id is derived from a timestamp. It has not started yet.
-        let added = Member { id: 7, name: String::new(), ..member("", 3, "t") };
+        let added = Member { id: MemberId(7), name: String::new(), ..member("", 3, "t") };
         let with = format!("--initial-cluster-token t {BOTH},m3=http://127.0.0.1:3");
         assert!(ignored(&with, &[members[0].clone(), members[1].clone(), added]).is_empty());
         assert!(ignored(&format!("--initial-cluster-token u {BOTH}"), &[]).is_empty(), "no members are stored yet");

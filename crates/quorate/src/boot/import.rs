@@ -76,8 +76,8 @@ pub fn import(config: &Config, disk: &OsDisk, settings: store::Settings) -> Resu
     let archive = import::finish(disk).map_err(|fault| unimportable(config, fault))?;
     tracing::warn!(
         took = ?started.elapsed(),
-        applied_index = source.as_ref().map(|source| source.applied),
-        last_index = source.as_ref().map(Source::last),
+        applied_index = source.as_ref().map(|source| source.applied.0),
+        last_index = source.as_ref().map(|source| source.last().0),
         old_files = %config.data_dir.join(archive).display(),
         "took over the data of an etcd member; its old files are kept aside: remove them when you have a new backup, \
          and never start etcd on them again, because this member continues under the same identity. To return to etcd, \

@@ -9,6 +9,7 @@ use crate::StartError;
 use config::Config;
 use disk::Overlay;
 use futures_util::future::select_ok;
+use member::ids::MemberId;
 use member::log::Identity;
 use net::Dialer;
 use std::net::SocketAddr;
@@ -76,7 +77,7 @@ pub fn refuse_lost(config: &Config, identity: Identity, remote: &peer::Cluster, 
 
 /// Records that the member `id` has run before, although this directory lacks its data. The reason for the refusal
 /// matters more than an error here.
-pub fn remember_run(config: &Config, id: u64) {
+pub fn remember_run(config: &Config, id: MemberId) {
     let remembered = data_dir::open(config)
         .and_then(|disk| member::first_start::remember_run(&disk, id).map_err(|fault| unwritable(config, fault)));
     if let Err(error) = remembered {

@@ -165,13 +165,13 @@ pub async fn check_replaced(
     }
     if !is_first_start {
         // A start with intact files asks no peer, and would only learn of its removal again.
-        first_start::begin(disk, false).map_err(|fault| unwritable(config, fault))?;
+        first_start::begin(disk, first_start::Role::Joiner).map_err(|fault| unwritable(config, fault))?;
     }
     let message = format!(
         "--data-dir {} holds member {member_id:x}, which was removed: start again to join in place of it",
         config.data_dir.display()
     );
-    Err(StartError::Removed { member_id, message })
+    Err(StartError::Removed { member_id: member_id.0, message })
 }
 
 /// The peer URLs in the flags and in `roster`. Either may be out of date.

@@ -25,6 +25,7 @@ use image::FetchError;
 use member::Fault;
 use member::boot::repair::{self, Options, Outcome, Report};
 use member::boot::rollback;
+use member::ids::MemberId;
 use member::log::Identity;
 use net::Dialer;
 use std::collections::BTreeSet;
@@ -114,7 +115,7 @@ fn options(config: &Config) -> Options {
         let (cluster_id, members) = members_of(&cluster, &config.initial_cluster_token);
         Some(Identity { member_id: members.values().find(|member| member.name == config.name)?.id, cluster_id })
     });
-    let store = store_settings(config, Identity { member_id: 0, cluster_id: 0 });
+    let store = store_settings(config, Identity { member_id: MemberId::NONE, cluster_id: 0 });
     Options { store, identity, is_forced: config.force_new_cluster }
 }
 

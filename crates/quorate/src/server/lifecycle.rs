@@ -174,7 +174,7 @@ async fn run_member(
     spawn(expiry::watch(secure.clone(), issued));
     spawn(tasks::report_missing_leader(handle.clone(), url::to_strings(&config.initial_advertise_peer_urls)));
     // A single voter or a new cluster has no leader to wait for, so it skips the election timeout.
-    let skips_timeout = is_first_start || handle.view().conf_state().voters.len() == 1;
+    let skips_timeout = is_first_start || handle.view().voters().len() == 1;
     if skips_timeout && config.initial_election_tick_advance {
         running.campaign();
     }

@@ -1,5 +1,7 @@
 //! What the thread of a member and its [`Server`](crate::Server) tell each other.
 
+use member::ids::MemberId;
+
 use crate::{Failure, StartError};
 
 /// The progress of a member. Each field is set once.
@@ -24,7 +26,7 @@ impl State {
 /// The id of a member that has started, and the URLs that it has bound.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Started {
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub client_urls: Vec<String>,
     pub peer_urls: Vec<String>,
 }

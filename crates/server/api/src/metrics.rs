@@ -126,10 +126,14 @@ pub(crate) fn scrape(handle: &Handle) -> Vec<u8> {
     text
 }
 
-/// Records the duration of a hash, up to a revision or of the whole store.
-pub(crate) fn hashed(since: Instant, to_revision: bool) {
-    let histogram = if to_revision { &TABLE.hash_revision } else { &TABLE.hash };
-    histogram.observe(since.elapsed());
+/// Records the duration of a hash of the whole store.
+pub(crate) fn hashed(since: Instant) {
+    TABLE.hash.observe(since.elapsed());
+}
+
+/// Records the duration of a hash up to a revision.
+pub(crate) fn hashed_to_revision(since: Instant) {
+    TABLE.hash_revision.observe(since.elapsed());
 }
 
 /// Records the result of `/health`.
@@ -144,8 +148,16 @@ pub(crate) fn health_check(kind: &str, name: &str, success: bool) {
     TABLE.checks.with_label_values(&[kind, name, status]).inc();
 }
 
+/// Whether a call has one request and one response.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CallKind {
+    Unary,
+    Stream,
+}
+
 /// Records a call with the API version that the client reports.
-pub(crate) fn client_request(stream: bool, version: &str) {
+pub(crate) fn client_request(kind: CallKind, version: &str) {
+    let stream = kind == CallKind::Stream;
     if version == "unknown" {
         return if stream { TABLE.client_requests_stream.inc() } else { TABLE.client_requests_unary.inc() };
     }

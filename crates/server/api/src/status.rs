@@ -1,5 +1,6 @@
 //! The state of this member, as the RPC `Status` reports it.
 
+use member::ids::MemberId;
 use node::{Error, FULL, Handle, Unavailable};
 use proto::etcdserverpb::{DowngradeInfo, ResponseHeader, StatusResponse};
 use store::{Alarm, Header};
@@ -16,7 +17,7 @@ pub(crate) fn with_current_term(handle: &Handle) -> StatusResponse {
     let view = handle.view();
     let core_status = handle.status();
     let roster = view.roster();
-    let no_leader = (core_status.leader == 0).then(|| "etcdserver: no leader".to_owned());
+    let no_leader = (core_status.leader == MemberId::NONE).then(|| "etcdserver: no leader".to_owned());
     let full = handle.is_full().then(|| FULL.to_owned());
     let outage = handle.outage().filter(|outage| *outage != Unavailable::DiskFull);
     let outage = outage.map(|outage| Error::from(outage).to_string());
@@ -25,10 +26,10 @@ pub(crate) fn with_current_term(handle: &Handle) -> StatusResponse {
         header: Some(wire_header(&handle.header(view.revision()))),
         version: version::SERVER.to_owned(),
         db_size: bytes_on_wire(view.size_bytes()),
-        leader: core_status.leader,
-        raft_index: core_status.commit,
-        raft_term: core_status.term,
-        raft_applied_index: core_status.applied,
+        leader: core_status.leader.0,
+        raft_index: core_status.commit.0,
+        raft_term: core_status.term.0,
+        raft_applied_index: core_status.applied.0,
         errors: no_leader.into_iter().chain(full).chain(outage).chain(view.alarms().iter().map(alarm_text)).collect(),
         db_size_in_use: bytes_on_wire(view.size_in_use_bytes()),
         is_learner: core_status.is_learner,
@@ -43,9 +44,9 @@ pub(crate) fn with_current_term(handle: &Handle) -> StatusResponse {
 pub(crate) fn wire_header(header: &Header) -> ResponseHeader {
     ResponseHeader {
         cluster_id: header.cluster_id,
-        member_id: header.member_id,
+        member_id: header.member_id.0,
         revision: header.revision,
-        raft_term: header.raft_term,
+        raft_term: header.raft_term.0,
     }
 }
 

@@ -6,6 +6,7 @@
 use locks::Mutex;
 use std::time::{Duration, Instant};
 
+use store::Index;
 use store::auth::{AuthChange, Caller};
 
 use super::simple;
@@ -33,7 +34,7 @@ impl LocalTokens {
         let logins =
             logins.get_or_insert(Logins { auth_revision, start: now, count: 0, table: simple::Table::new(TTL) });
         logins.count += 1;
-        let (token_prefix, index) = (simple::new_prefix(), logins.count);
+        let (token_prefix, index) = (simple::new_prefix(), Index(logins.count));
         let token = format!("{PREFIX}{}", simple::format(&token_prefix, index));
         logins.table.apply(&AuthChange::LoggedIn { user: user.into(), token_prefix, index }, now - logins.start);
         token

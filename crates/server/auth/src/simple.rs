@@ -39,7 +39,7 @@ pub(super) fn parse(token: &str) -> Option<(&str, Index)> {
     if number != "0" && number.starts_with(['0', '+']) {
         return None;
     }
-    Some((prefix, number.parse::<Index>().ok()?.checked_add(1)?))
+    Some((prefix, Index(number.parse().ok()?).checked_add(1)?))
 }
 
 struct Login {
@@ -67,7 +67,7 @@ pub(super) struct Table {
 
 impl Table {
     pub fn new(ttl: Duration) -> Table {
-        Table { ttl, logins: BTreeMap::new(), size_bytes: 0, swept: 0 }
+        Table { ttl, logins: BTreeMap::new(), size_bytes: 0, swept: Index(0) }
     }
 
     /// Returns the user of a valid token, and restarts its lifetime.
@@ -150,9 +150,9 @@ mod tests {
     const TTL: Duration = Duration::from_secs(300);
     const START: Duration = Duration::ZERO;
 
-    fn log_in(table: &mut Table, user: &str, index: Index, now: Duration) -> String {
-        table.apply(&AuthChange::LoggedIn { user: user.into(), token_prefix: PREFIX.into(), index }, now);
-        format(PREFIX, index)
+    fn log_in(table: &mut Table, user: &str, index: u64, now: Duration) -> String {
+        table.apply(&AuthChange::LoggedIn { user: user.into(), token_prefix: PREFIX.into(), index: Index(index) }, now);
+        format(PREFIX, Index(index))
     }
 
     #[test]
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn a_login_without_a_prefix_creates_no_token() {
         let mut table = Table::new(TTL);
-        table.insert("root", "", 8, START);
+        table.insert("root", "", Index(8), START);
         assert_eq!(table.resolve(".7", START), None);
     }
 

@@ -84,7 +84,7 @@ impl Tokens {
     /// As [`Tokens::issue`].
     pub async fn issue_local(&self, user: &str, auth_revision: u64) -> Result<String, Error> {
         // A member that is configured to issue no tokens issues no local ones either.
-        self.issue(user, "", 0, auth_revision).await?;
+        self.issue(user, "", Index(0), auth_revision).await?;
         Ok(self.local.issue(user, auth_revision, Instant::now()))
     }
 
@@ -141,10 +141,10 @@ mod tests {
         let prefix = tokens.new_prefix();
         assert!(prefix.bytes().all(|byte| byte.is_ascii_alphabetic()));
         assert_ne!(prefix, tokens.new_prefix());
-        let token = tokens.issue("ann", &prefix, 12, 3).await.unwrap();
-        assert_eq!(tokens.index_of(&token), Some(12));
+        let token = tokens.issue("ann", &prefix, Index(12), 3).await.unwrap();
+        assert_eq!(tokens.index_of(&token), Some(Index(12)));
         assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, None);
-        tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix, index: 12 }]);
+        tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix, index: Index(12) }]);
         assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, Some(Caller { user: "ann".into(), revision: 5 }));
         tokens.clear();
         assert_eq!(tokens.resolve(&Flow::default(), &token, 5).await, None);
@@ -154,9 +154,9 @@ mod tests {
     async fn a_member_without_tokens_issues_and_accepts_none() {
         let tokens = Tokens::new(&Settings { tokens: TokenKind::None, ..Settings::default() });
         let prefix = tokens.new_prefix();
-        tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix.clone(), index: 12 }]);
-        assert_eq!(tokens.issue("ann", &prefix, 12, 3).await, Err(Error::NoTokens));
-        let token = simple::format(&prefix, 12);
+        tokens.apply(&[AuthChange::LoggedIn { user: "ann".into(), token_prefix: prefix.clone(), index: Index(12) }]);
+        assert_eq!(tokens.issue("ann", &prefix, Index(12), 3).await, Err(Error::NoTokens));
+        let token = simple::format(&prefix, Index(12));
         assert_eq!((tokens.index_of(&token), tokens.resolve(&Flow::default(), &token, 3).await), (None, None));
     }
 }

@@ -4,9 +4,11 @@
 //! the cluster (`docs/decisions/011-permissions.md`). It must never log a token.
 
 use crate::handle::{Error, Handle, View};
+use crate::shares::Length;
 use bytes::Bytes;
 use fair::Flow;
 use locks::Mutex;
+use member::ids::MemberId;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -104,7 +106,8 @@ impl Access<'_> {
         if self.is_login_unapplied() {
             handle.linearizable().await.is_ok()
         } else {
-            leader != 0 && matches!(handle.unless_leader_changes(leader, handle.linearizable()).await, Some(Ok(_)))
+            leader != MemberId::NONE
+                && matches!(handle.unless_leader_changes(leader, handle.linearizable()).await, Some(Ok(_)))
         }
     }
 
@@ -162,7 +165,7 @@ impl Access<'_> {
         }
         if matches!(operation, Operation::ListLeases) && view.lease_count() > net::ELEMENTS_INLINE_MAX {
             let check = move || view.may(&caller, Operation::ListLeases).map(|()| (caller, view));
-            return Box::pin(self.handle.shares().read(self.flow, true, check)).await;
+            return Box::pin(self.handle.shares().read(self.flow, Length::Long, check)).await;
         }
         view.may(&caller, operation)?;
         Ok((caller, view))

@@ -17,6 +17,7 @@ mod v2_expiry;
 mod version;
 
 pub use error::{Error, Unavailable};
+pub use members::NewRole;
 pub use proposals::{Origin, Response};
 pub use retry_buffer::RetryBuffer;
 
@@ -26,6 +27,7 @@ use crate::run::hub_loop::WatchStream;
 use crate::run::hub_queue::{Delivery, HubQueue};
 use crate::run::inbox::{Full, Inbox};
 use crate::run::keeper_loop::KeeperInput;
+use crate::run::read_groups::Round;
 use crate::run::store_executor::StoreExecutor;
 use crate::run::waiters::AllWaiters;
 use crate::settings::Settings;
@@ -223,7 +225,7 @@ impl Handle {
 
     /// Whether there is a known leader.
     pub fn has_leader(&self) -> bool {
-        self.status().leader != 0
+        self.status().leader != MemberId::NONE
     }
 
     /// When this member last observed the election of a leader.
@@ -279,7 +281,8 @@ impl Handle {
     /// # Errors
     /// If no quorum confirms the leader in time.
     pub async fn linearizable(&self) -> Result<(), Error> {
-        self.linearizable_unless_diverted(false).await
+        let gives_up = false;
+        self.linearizable_unless_diverted(gives_up).await
     }
 
     /// Like [`Handle::linearizable`]. If `gives_up`, because the client tries another member then, the start of a
@@ -289,7 +292,7 @@ impl Handle {
     /// As [`Handle::linearizable`], and with the diversion.
     pub async fn linearizable_unless_diverted(&self, gives_up: bool) -> Result<(), Error> {
         let started = Instant::now();
-        while !self.read_round(false, started).await? {
+        while !self.read_round(Round::Read, started).await? {
             if let Some(diversion) = self.diversion().filter(|_| gives_up) {
                 return Err(diversion.into());
             }
@@ -303,19 +306,24 @@ impl Handle {
     /// As [`Handle::linearizable`], and as soon as this member is not the leader.
     pub(crate) async fn confirm_leader(&self) -> Result<(), Error> {
         // A stalled leader is about to be replaced. The caller retries.
-        if self.read_round(true, Instant::now()).await? { Ok(()) } else { Err(Unavailable::NotLeader.into()) }
+        if self.read_round(Round::AsLeader, Instant::now()).await? {
+            Ok(())
+        } else {
+            Err(Unavailable::NotLeader.into())
+        }
     }
 
     /// Returns false if the start of a diversion has interrupted the round.
-    async fn read_round(&self, as_leader: bool, started: Instant) -> Result<bool, Error> {
+    async fn read_round(&self, round: Round, started: Instant) -> Result<bool, Error> {
         if self.0.fatal.is_halted() {
             return Err(Unavailable::Stopped.into());
         }
         let _span = traces::Span::in_scope("read_index");
         let reads = &self.0.waiters.reads;
-        let (group, new_id) = reads.join(as_leader, || self.next_id());
+        let (group, new_id) = reads.join(round, || self.next_id());
         if let Some(id) = new_id
-            && self.0.inbox.request(if as_leader { Input::ConfirmLeader(id) } else { Input::Read(id) }) == Err(Full)
+            && self.0.inbox.request(if round == Round::AsLeader { Input::ConfirmLeader(id) } else { Input::Read(id) })
+                == Err(Full)
         {
             reads.seal();
             reads.answer(id, Err(Rejection::TooMany));
@@ -355,7 +363,7 @@ impl Handle {
         if status.leader != self.0.settings.member_id {
             return Err(Unavailable::NotLeader.into());
         }
-        if !self.view().conf_state().voters.contains(&to) {
+        if !self.view().voters().contains(&to) {
             return Err(Unavailable::BadLeaderTransferee.into());
         }
         if to == status.leader {
@@ -378,11 +386,11 @@ impl Handle {
     pub async fn resign(&self) -> Result<(), Error> {
         let (me, leads) = (self.0.settings.member_id, self.leads());
         self.0.inbox.report(Input::Resign);
-        if !leads || self.view().conf_state().voters.iter().all(|id| self.0.peers.active_since(*id).is_none()) {
+        if !leads || self.view().voters().iter().all(|id| self.0.peers.active_since(*id).is_none()) {
             return Ok(());
         }
         let mut changes = self.status_changes();
-        let moved = changes.wait_for(|status| ![0, me].contains(&status.leader));
+        let moved = changes.wait_for(|status| ![MemberId::NONE, me].contains(&status.leader));
         let moved = tokio::time::timeout(self.0.settings.election_timeout, moved).await;
         moved.map(drop).map_err(|_| Unavailable::TransferTimeout.into())
     }
@@ -416,11 +424,10 @@ impl Handle {
         let me = self.0.settings.member_id;
         let linked = |id| self.0.peers.active_since(id).is_some_and(|since| since < started);
         match self.status().leader {
-            0 => true,
+            MemberId::NONE => true,
             leader if leader != me => linked(leader),
             _ => {
-                let view = self.view();
-                let voters = &view.conf_state().voters;
+                let voters = self.view().voters();
                 voters.iter().filter(|&&id| id == me || linked(id)).count() > voters.len() / 2
             }
         }

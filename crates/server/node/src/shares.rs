@@ -59,17 +59,33 @@ impl Default for Shares {
     }
 }
 
+/// Whether work is short enough for the thread that serves the connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Length {
+    /// It runs at once.
+    Short,
+    /// It would delay the other connections of that thread.
+    Long,
+}
+
+impl Length {
+    /// [`Length::Long`] if the condition holds.
+    pub fn long_if(is_long: bool) -> Length {
+        if is_long { Length::Long } else { Length::Short }
+    }
+}
+
 impl Shares {
-    /// Runs `work` on the calling thread, or if it `is_long`, on another one when it is the turn of `flow`.
+    /// Runs `work` on the calling thread, or if it is long, on another one when it is the turn of `flow`.
     ///
     /// Work that has started cannot be cancelled, so it must own the grant for its memory.
     pub async fn read<T: Send + 'static>(
         &self,
         flow: &Flow,
-        is_long: bool,
+        length: Length,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        if is_long { on_thread(&self.reads, flow, work).await } else { work() }
+        if length == Length::Long { on_thread(&self.reads, flow, work).await } else { work() }
     }
 
     /// Like [`Shares::read_reserved`], for work that reads records and has no effects. Short work also leaves the calling
@@ -77,14 +93,16 @@ impl Shares {
     pub async fn read_records<T: Send + 'static>(
         &self,
         flow: &Flow,
-        is_long: bool,
+        length: Length,
         reservation: &mut Option<Grant>,
         work: impl Fn() -> T + Send + 'static,
     ) -> T {
-        if !is_long && let Some(outcome) = disk::if_cached(&work) {
+        if length == Length::Short
+            && let Some(outcome) = disk::if_cached(&work)
+        {
             return outcome;
         }
-        let (threads, lent) = (if is_long { &self.reads } else { &self.uncached }, reservation.take());
+        let (threads, lent) = (if length == Length::Long { &self.reads } else { &self.uncached }, reservation.take());
         let outcome;
         (outcome, *reservation) = on_thread(threads, flow, move || (work(), lent)).await;
         outcome
@@ -95,13 +113,13 @@ impl Shares {
     pub async fn read_reserved<T: Send + 'static>(
         &self,
         flow: &Flow,
-        is_long: bool,
+        length: Length,
         reservation: &mut Option<Grant>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         let (lent, outcome);
         lent = reservation.take();
-        (outcome, *reservation) = self.read(flow, is_long, move || (work(), lent)).await;
+        (outcome, *reservation) = self.read(flow, length, move || (work(), lent)).await;
         outcome
     }
 
@@ -150,7 +168,12 @@ mod tests {
         let (shares, flow) = (Shares::default(), Flow::default());
         let (finish, finished) = std::sync::mpsc::channel::<()>();
         let mut reservation = shares.responses.try_acquire(&flow, 100);
-        assert!(shares.read_reserved(&flow, true, &mut reservation, move || finished.recv()).now_or_never().is_none());
+        assert!(
+            shares
+                .read_reserved(&flow, Length::Long, &mut reservation, move || finished.recv())
+                .now_or_never()
+                .is_none()
+        );
         drop(reservation);
         assert_eq!((shares.reads.used(), shares.responses.used()), (1, 100));
         drop(finish);

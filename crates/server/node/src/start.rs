@@ -19,6 +19,7 @@ use crate::run::waiters::AllWaiters;
 use disk::{BackgroundGuard, OsDisk};
 use member::boot::Opened;
 use member::core::Input;
+use member::ids::{Index, MemberId};
 use os::threads::{self, guarded};
 use peer::Runtimes;
 use std::io;
@@ -35,13 +36,13 @@ pub struct Running {
     /// Counts changes of the roster. Also notified when the entries up to `committed_at_start` are applied.
     pub roster_changes: watch::Receiver<u64>,
     /// The commit index that was recovered from the log.
-    pub committed_at_start: u64,
+    pub committed_at_start: Index,
     /// See [`Opened::has_unconfirmed_restriction`].
     pub has_unconfirmed_restriction: bool,
     /// The runtime of the links to other members.
     pub links: tokio::runtime::Handle,
     /// The peers that have reported that this member was removed.
-    pub removed: watch::Receiver<std::collections::BTreeSet<u64>>,
+    pub removed: watch::Receiver<std::collections::BTreeSet<MemberId>>,
     /// Set during the first start if the peer at this URL reports that this member has run before.
     pub has_run: watch::Receiver<Option<(String, Member)>>,
     inbox: Arc<Inbox>,

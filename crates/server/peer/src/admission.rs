@@ -14,6 +14,7 @@ use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::Either;
 use hyper::body::Incoming;
 use member::history::Card;
+use member::ids::MemberId;
 use proto::quoratepb::OtherHistory;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -57,7 +58,7 @@ impl Refusal {
     /// An explanation for this member's log.
     fn reason(self, transport: &Transport, headers: &HeaderMap) -> String {
         let peer_header = |name| header(headers, name).filter(|value| !value.is_empty()).unwrap_or("unknown");
-        let (me, cluster) = (hex(transport.identity.member_id), hex(transport.identity.cluster_id));
+        let (me, cluster) = (transport.identity.member_id.hex(), hex(transport.identity.cluster_id));
         match self {
             Refusal::Version => format!(
                 "incompatible versions: the peer has {} (minimum {}), this member has {} (minimum {})",
@@ -114,7 +115,7 @@ pub(super) fn stream(transport: &Arc<Transport>, path: &str, request: &Request<I
 fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> Result<StreamBody, Refusal> {
     let (prefix, from) = path.rsplit_once('/').unwrap_or((path, ""));
     let kind = StreamKind::ALL.into_iter().find(|kind| kind.path() == prefix).ok_or(Refusal::Path)?;
-    let from = u64::from_str_radix(from, 16).map_err(|_| Refusal::Sender)?;
+    let from = u64::from_str_radix(from, 16).map(MemberId).map_err(|_| Refusal::Sender)?;
     if transport.local.is_removed(from) {
         return Err(Refusal::Removed);
     }
@@ -122,7 +123,7 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
         links::add_unlisted(transport, from, peer_urls(headers));
         return Err(Refusal::Unknown);
     };
-    if header(headers, "x-raft-to") != Some(&hex(transport.identity.member_id)) {
+    if header(headers, "x-raft-to") != Some(&transport.identity.member_id.hex()) {
         return Err(Refusal::Receiver);
     }
     // It may be that only the peer sees why they are apart. Its streams would open and close ten times a second.
@@ -133,7 +134,7 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
     remote.set_version(header(headers, "x-server-version").and_then(Version::parse));
     let (outbox, inbox) = remote.attach(kind, headers.contains_key(BOUND_TERM_HEADER));
     remote.activate();
-    tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %hex(from), "established TCP streaming connection with remote peer");
+    tracing::info!("stream-writer-type" = kind.title(), "remote-peer-id" = %from.hex(), "established TCP streaming connection with remote peer");
     let on_end = remote::on_stream_end(remote.clone(), transport.local.clone(), kind, outbox);
     let sent_bytes = remote.counters.sent_bytes.clone();
     Ok(StreamBody::new(kind, inbox, transport.timeouts.heartbeat(), sent_bytes, on_end))
@@ -141,13 +142,13 @@ fn open_stream(transport: &Arc<Transport>, path: &str, headers: &HeaderMap) -> R
 
 /// Whether `from` is unknown to a member that is the only voter. That member has committed every addition, so the peer
 /// belongs to another history with the same ids. A first member gets its old ids again if it is wiped or restored.
-fn has_diverged(transport: &Transport, from: u64) -> bool {
+fn has_diverged(transport: &Transport, from: MemberId) -> bool {
     if transport.member(from).is_some() || transport.local.is_removed(from) {
         return false;
     }
     let members = transport.local.members();
-    let voters = members.iter().filter(|member| !member.is_learner).map(|member| member.id);
-    voters.eq([transport.identity.member_id]) && members.iter().all(|member| member.id != from)
+    let voters = members.iter().filter(|member| !member.is_learner).map(|member| MemberId(member.id));
+    voters.eq([transport.identity.member_id]) && members.iter().all(|member| MemberId(member.id) != from)
 }
 
 /// Like [`check_cluster`], for a request with a message. Also records the URLs of an unknown sender so that messages can be
@@ -171,8 +172,8 @@ pub(super) fn check_member(transport: &Transport, request: &Request<Incoming>) -
     check_cluster(transport, request).or_else(|| is_removed.then(|| refused(transport, request, Refusal::Removed)))
 }
 
-pub(super) fn sender(headers: &HeaderMap) -> Option<u64> {
-    u64::from_str_radix(header(headers, "x-server-from")?, 16).ok()
+pub(super) fn sender(headers: &HeaderMap) -> Option<MemberId> {
+    u64::from_str_radix(header(headers, "x-server-from")?, 16).ok().map(MemberId)
 }
 
 /// Returns a refusal if the sender is in another cluster or history, or has an incompatible version.
@@ -183,10 +184,10 @@ fn check_cluster(transport: &Transport, request: &Request<Incoming>) -> Option<R
     }
     let id = sender(headers)?;
     let (other, refusal) = match other_histories::of_sender(transport, headers) {
-        Some(other) => (OtherHistory { id, ..other }, Refusal::History),
+        Some(other) => (OtherHistory { id: id.0, ..other }, Refusal::History),
         // etcd and older builds show no card.
         None if has_diverged(transport, id) => {
-            (OtherHistory { id, peer_urls: peer_urls(headers), ..OtherHistory::default() }, Refusal::Diverged)
+            (OtherHistory { id: id.0, peer_urls: peer_urls(headers), ..OtherHistory::default() }, Refusal::Diverged)
         }
         None => return None,
     };
@@ -231,7 +232,7 @@ fn refused(transport: &Transport, request: &Request<Incoming>, refusal: Refusal)
         // sender may be the misconfigured side.
         let error = if matches!(refusal, Refusal::Cluster) { "request cluster ID mismatch" } else { message };
         tracing::warn!(
-            "local-member-id" = %hex(transport.identity.member_id),
+            "local-member-id" = %transport.identity.member_id.hex(),
             "remote-peer-id" = from,
             "remote-addr" = address,
             "remote-peer-urls" = ?peer_urls(headers),

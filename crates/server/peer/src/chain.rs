@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http::{Method, StatusCode};
+use member::ids::MemberId;
 use store::chain::Report;
 use tokio::task::JoinSet;
 
@@ -14,7 +15,6 @@ use super::other_histories;
 use super::remote::Remote;
 use super::transport::Transport;
 use net::http_client::{self, Connection, RequestError};
-use syntax::hex;
 
 /// The response body is [`Report::encode`].
 pub(super) const PATH: &str = "/quorate/chain";
@@ -23,7 +23,7 @@ pub(super) const PATH: &str = "/quorate/chain";
 const UNSUPPORTED_BACKOFF: Duration = Duration::from_secs(30);
 
 /// Queries all members concurrently.
-pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> BTreeMap<u64, Report> {
+pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> BTreeMap<MemberId, Report> {
     let mut requests = JoinSet::new();
     for remote in transport.remotes.load().members.values() {
         let (transport, remote) = (transport.clone(), remote.clone());
@@ -36,7 +36,7 @@ pub(super) async fn fetch_all(transport: &Arc<Transport>, timeout: Duration) -> 
                 reports.insert(id, report);
             }
             Ok((id, Ok(Err(error)))) => {
-                tracing::debug!("remote-peer-id" = %hex(id), error = %error, "failed to fetch the hash chain of a member");
+                tracing::debug!("remote-peer-id" = %id.hex(), error = %error, "failed to fetch the hash chain of a member");
             }
             // The member has no chain, or the request timed out.
             Ok((_, Ok(Ok(None)) | Err(_))) | Err(_) => {}

@@ -17,6 +17,7 @@ use super::remote::Remote;
 use super::transport::Transport;
 use super::{hashes, headers};
 use http::HeaderMap;
+use member::ids::MemberId;
 use std::sync::{Arc, Weak};
 
 pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
@@ -26,7 +27,7 @@ pub(super) fn start(transport: &Arc<Transport>, remote: &Arc<Remote>) {
 }
 
 /// Notes an admitted request. Its sender may have moved since the restore, which only its entries would tell.
-pub(super) fn note_request(transport: &Transport, from: u64, headers: &HeaderMap) {
+pub(super) fn note_request(transport: &Transport, from: MemberId, headers: &HeaderMap) {
     let filter = &transport.sender_filter;
     if !filter.accepts(from) && filter.is_restore() && transport.member(from).is_some() {
         match headers::card(headers) {

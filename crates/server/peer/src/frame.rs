@@ -16,6 +16,7 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use member::ids::{Index, MemberId, Term};
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use raft::{Entry, Message, MessageKind};
@@ -150,13 +151,13 @@ fn is_shared(entry: &Entry) -> bool {
 pub(super) struct Encoder {
     kind: StreamKind,
     /// The term and last index of the previous append on this stream.
-    term: u64,
-    index: u64,
+    term: Term,
+    index: Index,
 }
 
 impl Encoder {
     pub fn new(kind: StreamKind) -> Self {
-        Encoder { kind, term: 0, index: 0 }
+        Encoder { kind, term: Term(0), index: Index(0) }
     }
 
     pub fn encode(&mut self, message: &Message, out: &mut Pieces) {
@@ -176,7 +177,7 @@ impl Encoder {
                 open.put_u64(message.entries.len() as u64);
             });
             out.write_entries(&message.entries, |len, open| open.put_u64(len));
-            out.write(8, |open| open.put_u64(message.commit));
+            out.write(8, |open| open.put_u64(message.commit.0));
             self.index += message.entries.len() as u64;
             return;
         }
@@ -190,7 +191,7 @@ impl Encoder {
     pub fn heartbeat(&self, out: &mut Pieces) {
         match self.kind {
             StreamKind::MsgApp => out.write(1, |open| open.put_u8(0)),
-            StreamKind::Message => write_message(&Message::new(MessageKind::Heartbeat, 0), out),
+            StreamKind::Message => write_message(&Message::new(MessageKind::Heartbeat, MemberId::NONE), out),
         }
     }
 }
@@ -236,7 +237,7 @@ pub(super) enum Received {
 /// # Errors
 /// The text of the first error.
 pub fn read_all(kind: StreamKind, chunks: impl IntoIterator<Item = Bytes>) -> Result<usize, String> {
-    let mut decoder = Decoder::new(kind, 1, 2);
+    let mut decoder = Decoder::new(kind, MemberId(1), MemberId(2));
     let mut count = 0;
     for chunk in chunks {
         decoder.push(chunk);
@@ -251,10 +252,10 @@ pub fn read_all(kind: StreamKind, chunks: impl IntoIterator<Item = Bytes>) -> Re
 pub(super) struct Decoder {
     chunks: Chunks,
     kind: StreamKind,
-    local: u64,
-    remote: u64,
-    term: u64,
-    index: u64,
+    local: MemberId,
+    remote: MemberId,
+    term: Term,
+    index: Index,
     limit: u64,
     state: State,
 }
@@ -274,14 +275,26 @@ enum State {
 
 impl Decoder {
     /// A decoder for the messages that `remote` sends to `local`.
-    pub fn new(kind: StreamKind, local: u64, remote: u64) -> Self {
+    pub fn new(kind: StreamKind, local: MemberId, remote: MemberId) -> Self {
         let chunks = Chunks::default();
-        Decoder { chunks, kind, local, remote, term: 0, index: 0, limit: FRAME_BYTES_MAX, state: State::Idle }
+        Decoder {
+            chunks,
+            kind,
+            local,
+            remote,
+            term: Term(0),
+            index: Index(0),
+            limit: FRAME_BYTES_MAX,
+            state: State::Idle,
+        }
     }
 
     /// A decoder for the message that precedes a snapshot's body.
     pub fn before_snapshot() -> Self {
-        Decoder { limit: SNAPSHOT_MESSAGE_BYTES_MAX, ..Decoder::new(StreamKind::Message, 0, 0) }
+        Decoder {
+            limit: SNAPSHOT_MESSAGE_BYTES_MAX,
+            ..Decoder::new(StreamKind::Message, MemberId::NONE, MemberId::NONE)
+        }
     }
 
     pub fn push(&mut self, chunk: Bytes) {
@@ -365,7 +378,7 @@ impl Decoder {
             return self.wait(State::Message { size });
         };
         let message = wire::decode(bytes)?;
-        if message.kind == MessageKind::Heartbeat && message.from == 0 && message.to == 0 {
+        if message.kind == MessageKind::Heartbeat && message.from == MemberId::NONE && message.to == MemberId::NONE {
             return Ok(Some(Received::Heartbeat));
         }
         if self.kind == StreamKind::MsgApp {
@@ -395,14 +408,14 @@ impl Decoder {
             };
             size = None;
             left -= 1;
-            self.index = self.index.wrapping_add(1);
+            self.index = Index(self.index.0.wrapping_add(1));
             message.entries.push(wire::decode_entry(bytes)?);
         }
         let commit = if left == 0 { self.chunks.take_u64() } else { None };
         let Some(commit) = commit else {
             return self.wait(State::Entries { left, size, counted, message });
         };
-        message.commit = commit;
+        message.commit = Index(commit);
         wire::check(&message)?;
         Ok(Some(Received::Message(*message)))
     }

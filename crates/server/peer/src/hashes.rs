@@ -1,6 +1,7 @@
 //! Fetches HashKV from another member, through paths on the peer port that etcd has too.
 
 use http::{Method, StatusCode};
+use member::ids::MemberId;
 use net::http_client;
 
 use super::exchange::exchange;
@@ -23,7 +24,7 @@ pub enum PeerHash {
 }
 
 /// See [`Peers::hash_kv`](crate::Peers::hash_kv).
-pub(super) async fn fetch(transport: &Transport, id: u64, revision: i64) -> Option<PeerHash> {
+pub(super) async fn fetch(transport: &Transport, id: MemberId, revision: i64) -> Option<PeerHash> {
     let remote = transport.member(id)?;
     read_linearizably(transport, &remote).await.then_some(())?;
     let (status, body) = get(transport, &remote, PATH, &format!(r#"{{"revision":{revision}}}"#)).await?;

@@ -2,6 +2,7 @@
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use member::history::Card;
+use member::ids::MemberId;
 use syntax::{Version, hex};
 
 use super::settings::Identity;
@@ -41,7 +42,7 @@ pub(super) fn peer_urls(headers: &HeaderMap) -> Vec<String> {
 
 /// Sets the headers that identify the sender of a request.
 pub(super) fn set_identity(headers: &mut HeaderMap, identity: &Identity) {
-    set(headers, "x-server-from", &hex(identity.member_id));
+    set(headers, "x-server-from", &identity.member_id.hex());
     set(headers, "x-server-version", syntax::version::SERVER);
     set(headers, "x-min-cluster-version", syntax::version::MIN_CLUSTER);
     set(headers, "x-etcd-cluster-id", &hex(identity.cluster_id));
@@ -51,15 +52,17 @@ pub(super) fn set_identity(headers: &mut HeaderMap, identity: &Identity) {
 }
 
 /// Sets [`VERSIONS_HEADER`].
-pub(super) fn set_versions(headers: &mut HeaderMap, versions: impl Iterator<Item = (u64, Version)>) {
+pub(super) fn set_versions(headers: &mut HeaderMap, versions: impl Iterator<Item = (MemberId, Version)>) {
     let pairs: Vec<String> = versions.map(|(id, version)| format!("{id:x}={version}")).collect();
     set(headers, VERSIONS_HEADER, &pairs.join(","));
 }
 
 /// Reads [`VERSIONS_HEADER`]. Malformed pairs are skipped.
-pub(super) fn versions(headers: &HeaderMap) -> Vec<(u64, Version)> {
+pub(super) fn versions(headers: &HeaderMap) -> Vec<(MemberId, Version)> {
     let pairs = header(headers, VERSIONS_HEADER).unwrap_or_default().split(',').filter_map(|pair| pair.split_once('='));
-    pairs.filter_map(|(id, version)| Some((u64::from_str_radix(id, 16).ok()?, Version::parse(version)?))).collect()
+    pairs
+        .filter_map(|(id, version)| Some((MemberId(u64::from_str_radix(id, 16).ok()?), Version::parse(version)?)))
+        .collect()
 }
 
 /// Whether the sender is a version of Quorate without authentication. etcd sends neither header.

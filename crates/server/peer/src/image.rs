@@ -12,6 +12,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Either, Limited};
 use hyper::body::Incoming;
+use member::ids::Index;
 use net::Dialer;
 use net::http_client::{self, Connection, RequestError};
 use raft::{Message, MessageKind, Snapshot};
@@ -80,7 +81,7 @@ pub(super) async fn handle(transport: &Transport, request: Request<Incoming>) ->
 
 fn admit(transport: &Transport, headers: &HeaderMap) -> Result<SendPermit, Refusal> {
     let refusal = |status, reason: &str| (status, reason.to_owned());
-    let index_min = header(headers, INDEX_HEADER).and_then(|index| index.parse::<u64>().ok());
+    let index_min = header(headers, INDEX_HEADER).and_then(|index| index.parse().ok()).map(Index);
     let index_min = index_min.ok_or_else(|| refusal(StatusCode::BAD_REQUEST, "the request names no index"))?;
     let remote = admission::sender(headers).and_then(|id| transport.member(id));
     let remote =
@@ -140,7 +141,7 @@ async fn create(
     let (SnapshotBody { meta, data, size_bytes, write }, permit) = (created.unwrap_or_else(|error| Err(error.into())))
         .map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, format!("cannot create a snapshot: {error}")))?;
     let to = permit.0.id;
-    tracing::warn!("remote-peer-id" = %hex(to), "snapshot-index" = meta.index, bytes = size_bytes, "sending database snapshot to a member that repairs its data");
+    tracing::warn!("remote-peer-id" = %to.hex(), "snapshot-index" = meta.index.0, bytes = size_bytes, "sending database snapshot to a member that repairs its data");
     let mut message = Message::new(MessageKind::Snap, to);
     message.snapshot = Some(Snapshot { meta, data });
     let head = frame::framed(&message);
@@ -198,7 +199,7 @@ pub struct ImageRequest<'a> {
     /// The requester.
     pub identity: Identity,
     /// The lowest index of a usable snapshot.
-    pub index_min: u64,
+    pub index_min: Index,
 }
 
 impl ImageRequest<'_> {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
+use member::ids::MemberId;
 use net::http_client;
 use prost::Message as _;
 use proto::quoratepb::PeerRequest;
@@ -36,7 +37,11 @@ pub(super) async fn admit(transport: &Transport, request: &PeerRequest, headers:
 }
 
 /// See [`Peers::inspect`](crate::Peers::inspect).
-pub(super) async fn ask(transport: &Transport, id: u64, request: &PeerRequest) -> Result<Option<Bytes>, InspectError> {
+pub(super) async fn ask(
+    transport: &Transport,
+    id: MemberId,
+    request: &PeerRequest,
+) -> Result<Option<Bytes>, InspectError> {
     let Some(remote) = transport.member(id) else { return Ok(None) };
     let Some(url) = remote.url() else { return Ok(None) };
     let issued = transport.tokens.issue();

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use member::ids::MemberId;
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -40,7 +41,7 @@ pub enum ForwardError {
 }
 
 /// Renews a lease. Returns its TTL in seconds, or 0 if it does not exist.
-pub(super) async fn keep_alive(transport: &Transport, leader: u64, id: i64) -> Result<i64, ForwardError> {
+pub(super) async fn keep_alive(transport: &Transport, leader: MemberId, id: i64) -> Result<i64, ForwardError> {
     let request = LeaseKeepAliveRequest { id };
     let Some(body) = post(transport, leader, "/leases", request.encode_to_vec().into()).await? else { return Ok(0) };
     let response = LeaseKeepAliveResponse::decode(body).map_err(|error| ForwardError::Unexpected(error.to_string()))?;
@@ -53,7 +54,7 @@ pub(super) async fn keep_alive(transport: &Transport, leader: u64, id: i64) -> R
 /// Returns the remaining time of a lease. The TTL is -1 if it does not exist.
 pub(super) async fn time_to_live(
     transport: &Transport,
-    leader: u64,
+    leader: MemberId,
     id: i64,
     keys: bool,
 ) -> Result<RemainingLease, ForwardError> {
@@ -72,7 +73,7 @@ pub(super) async fn time_to_live(
 }
 
 /// Sends one POST, on an idle connection if there is one. Returns `None` if the lease does not exist.
-async fn post(transport: &Transport, leader: u64, path: &str, body: Bytes) -> Result<Option<Bytes>, ForwardError> {
+async fn post(transport: &Transport, leader: MemberId, path: &str, body: Bytes) -> Result<Option<Bytes>, ForwardError> {
     let remote = transport.member(leader).ok_or(ForwardError::NotPrimary)?;
     let timeout = transport.timeouts.dial + transport.timeouts.read;
     let attempt = monitored(transport, &remote, attempt(transport, &remote, path, body));

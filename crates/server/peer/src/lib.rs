@@ -70,8 +70,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use member::ids::{Index, MemberId};
 use proto::quoratepb::PeerRequest;
-use raft::{Message, MessageKind};
+use raft::{Message, MessageKind, SnapshotOutcome};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use callback::Callback;
@@ -92,7 +93,7 @@ use net::{Dialer, TlsAcceptor, WriteTimeout};
 use remote::{REFUSAL_LOG_INTERVAL, Sent};
 use sender_filter::SenderFilter;
 pub use stats::{LinkStats, RoundTrips};
-use syntax::{Version, hex};
+use syntax::Version;
 use telemetry::logging::throttle::Throttle;
 pub use transport::Inspection;
 use transport::{Remotes, Transport};
@@ -165,12 +166,12 @@ impl Peers {
     }
 
     /// Why the first-start check drops the messages of a peer, which may otherwise be reachable.
-    pub fn first_start_error(&self, id: u64) -> Option<String> {
+    pub fn first_start_error(&self, id: MemberId) -> Option<String> {
         self.transport.sender_filter.drop_reason(id)
     }
 
     /// The members whose answer a strict first start still needs.
-    pub fn awaited(&self) -> Vec<u64> {
+    pub fn awaited(&self) -> Vec<MemberId> {
         self.transport.sender_filter.awaited()
     }
 
@@ -190,7 +191,7 @@ impl Peers {
     }
 
     /// Applies a new member list: starts links to new members, stops those to removed members and updates URLs.
-    pub fn set_remotes(&self, roster: Vec<(u64, Vec<String>)>) {
+    pub fn set_remotes(&self, roster: Vec<(MemberId, Vec<String>)>) {
         let _changing = self.transport.changing.lock();
         let before = self.transport.remotes.load_full();
         let mut after = Remotes { members: BTreeMap::new(), unlisted: before.unlisted.clone() };
@@ -208,8 +209,8 @@ impl Peers {
                     known.clone()
                 }
                 None => {
-                    tracing::info!("remote-peer-id" = %hex(id), "remote-peer-urls" = ?urls, "started remote peer");
-                    links::start(&self.transport, id, urls, true)
+                    tracing::info!("remote-peer-id" = %id.hex(), "remote-peer-urls" = ?urls, "started remote peer");
+                    links::start(&self.transport, id, urls, links::Listing::Member)
                 }
             };
             after.members.insert(id, remote);
@@ -217,7 +218,7 @@ impl Peers {
         for (id, removed) in &before.members {
             if !after.members.contains_key(id) {
                 removed.stop();
-                tracing::info!("remote-peer-id" = %hex(*id), "stopped remote peer");
+                tracing::info!("remote-peer-id" = %id.hex(), "stopped remote peer");
             }
         }
         self.transport.strangers.retain(|id| after.members.contains_key(&id));
@@ -239,9 +240,9 @@ impl Peers {
         for message in messages {
             let to = message.to;
             let Some(remote) = remotes.get(to).filter(|_| !self.transport.strangers.excludes(to)) else {
-                tracing::debug!(to = %hex(to), kind = ?message.kind, "ignored message send request; unknown remote peer target");
+                tracing::debug!(to = %to.hex(), kind = ?message.kind, "ignored message send request; unknown remote peer target");
                 if message.kind == MessageKind::Snap {
-                    self.transport.local.snapshot_sent(to, false);
+                    self.transport.local.snapshot_sent(to, SnapshotOutcome::Failed);
                 }
                 continue;
             };
@@ -254,53 +255,53 @@ impl Peers {
     }
 
     /// Deletes, in the background, the files of a received snapshot that raft has not accepted.
-    pub fn discard_snapshot(&self, index: u64) {
+    pub fn discard_snapshot(&self, index: Index) {
         self.transport.discard_snapshot(index);
     }
 
     /// The ids of the other members.
-    pub fn members(&self) -> Vec<u64> {
+    pub fn members(&self) -> Vec<MemberId> {
         self.transport.remotes.load().members.keys().copied().collect()
     }
 
     /// The time at which a member became reachable. `None` if it is unreachable or unknown.
-    pub fn active_since(&self, id: u64) -> Option<Instant> {
+    pub fn active_since(&self, id: MemberId) -> Option<Instant> {
         self.transport.remotes.load().members.get(&id)?.active_since()
     }
 
     /// A member that last connected as a version of Quorate that cannot apply entries about users and roles.
-    pub fn member_without_auth(&self) -> Option<u64> {
+    pub fn member_without_auth(&self) -> Option<MemberId> {
         self.transport.remotes.load().members.values().find(|remote| remote.lacks_auth()).map(|remote| remote.id)
     }
 
     /// The version with which a member last connected. If it has not connected since this member started, the lowest
     /// version that other members have reported for it.
-    pub fn version_of(&self, id: u64) -> Option<Version> {
+    pub fn version_of(&self, id: MemberId) -> Option<Version> {
         self.transport.remotes.load().version_of(id)
     }
 
     /// The measurements of the links to the other members.
-    pub fn link_stats(&self) -> BTreeMap<u64, LinkStats> {
+    pub fn link_stats(&self) -> BTreeMap<MemberId, LinkStats> {
         self.transport.remotes.load().members.iter().map(|(id, remote)| (*id, remote.stats())).collect()
     }
 
     /// The last error of an unreachable member, if any.
-    pub fn last_error(&self, id: u64) -> Option<String> {
+    pub fn last_error(&self, id: MemberId) -> Option<String> {
         self.transport.remotes.load().members.get(&id)?.last_error()
     }
 
     /// The members to which this member cannot connect because of TLS, each with the error.
-    pub fn tls_errors(&self) -> BTreeMap<u64, String> {
+    pub fn tls_errors(&self) -> BTreeMap<MemberId, String> {
         tls_errors::outgoing(&self.transport)
     }
 
     /// The disconnected members from whose address a connection was rejected because of TLS, each with the error.
-    pub async fn rejections(&self) -> BTreeMap<u64, String> {
+    pub async fn rejections(&self) -> BTreeMap<MemberId, String> {
         tls_errors::incoming(&self.transport).await
     }
 
     /// Sets the metrics of the links for a scrape. `members` are all members of the cluster.
-    pub fn refresh_metrics(&self, members: impl Iterator<Item = u64>) {
+    pub fn refresh_metrics(&self, members: impl Iterator<Item = MemberId>) {
         let local = self.transport.identity.member_id;
         metrics::set_members(local, members);
         for (&id, remote) in &self.transport.remotes.load().members {
@@ -324,17 +325,18 @@ impl Peers {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let stream = WriteTimeout::over(stream, self.transport.timeouts.write);
-        server::serve_connection(self.transport.clone(), stream, Some(address), None, false).await;
+        server::serve_connection(self.transport.clone(), stream, Some(address), None, proof::HasCertificate(false))
+            .await;
     }
 
     /// Fetches the hash chains of the other members. Members that time out or have no chain are omitted.
-    pub async fn chains(&self, timeout: Duration) -> BTreeMap<u64, store::chain::Report> {
+    pub async fn chains(&self, timeout: Duration) -> BTreeMap<MemberId, store::chain::Report> {
         chain::fetch_all(&self.transport, timeout).await
     }
 
     /// Fetches HashKV at `revision` from a member, after it has applied all committed entries. Returns `None` if that
     /// fails. The caller sets the timeout.
-    pub async fn hash_kv(&self, id: u64, revision: i64) -> Option<PeerHash> {
+    pub async fn hash_kv(&self, id: MemberId, revision: i64) -> Option<PeerHash> {
         if self.transport.strangers.excludes(id) {
             return None;
         }
@@ -343,7 +345,7 @@ impl Peers {
 
     /// Asks a member for its state or activity. Returns the encoded answer, or `None` if it runs etcd or an older
     /// Quorate. The caller sets the timeout.
-    pub async fn inspect(&self, id: u64, request: &PeerRequest) -> Result<Option<bytes::Bytes>, InspectError> {
+    pub async fn inspect(&self, id: MemberId, request: &PeerRequest) -> Result<Option<bytes::Bytes>, InspectError> {
         inspection::ask(&self.transport, id, request).await
     }
 
@@ -353,20 +355,25 @@ impl Peers {
     }
 
     /// Renews a lease on the leader. Returns the TTL in seconds, or 0 if the lease does not exist.
-    pub async fn lease_keep_alive(&self, leader: u64, id: i64) -> Result<i64, ForwardError> {
+    pub async fn lease_keep_alive(&self, leader: MemberId, id: i64) -> Result<i64, ForwardError> {
         lease::keep_alive(&self.transport, leader, id).await
     }
 
     /// Fetches a lease's remaining time from the leader. The TTL is -1 if the lease does not exist.
-    pub async fn lease_time_to_live(&self, leader: u64, id: i64, keys: bool) -> Result<RemainingLease, ForwardError> {
+    pub async fn lease_time_to_live(
+        &self,
+        leader: MemberId,
+        id: i64,
+        keys: bool,
+    ) -> Result<RemainingLease, ForwardError> {
         lease::time_to_live(&self.transport, leader, id, keys).await
     }
 
     /// Asks the leader to promote a learner. Returns the new member list.
     pub async fn promote(
         &self,
-        leader: u64,
-        id: u64,
+        leader: MemberId,
+        id: MemberId,
         token: Option<bytes::Bytes>,
     ) -> Result<Vec<proto::etcdserverpb::Member>, PromoteError> {
         promotion::forward(&self.transport, leader, id, token).await

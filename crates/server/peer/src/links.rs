@@ -5,18 +5,25 @@ use std::sync::Arc;
 use super::remote::Remote;
 use super::transport::{Remotes, Transport};
 use super::{first_start_check, pipeline, probe, reader};
-use syntax::hex;
+use member::ids::MemberId;
 
 /// The limit on links to senders that are not in the member list.
 pub(super) const UNLISTED_MAX: usize = 64;
 
+/// Whether the other end of a link is in the member list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Listing {
+    Member,
+    Unlisted,
+}
+
 /// Starts the tasks of a link.
-pub(super) fn start(transport: &Arc<Transport>, id: u64, urls: Vec<String>, is_member: bool) -> Arc<Remote> {
+pub(super) fn start(transport: &Arc<Transport>, id: MemberId, urls: Vec<String>, listing: Listing) -> Arc<Remote> {
     let (remote, inbox) = Remote::new(id, urls);
     let remote = Arc::new(remote);
     pipeline::start(transport, &remote, inbox);
     first_start_check::start(transport, &remote);
-    if is_member {
+    if listing == Listing::Member {
         reader::start(transport, &remote);
         probe::start(transport, &remote);
     }
@@ -24,7 +31,7 @@ pub(super) fn start(transport: &Arc<Transport>, id: u64, urls: Vec<String>, is_m
 }
 
 /// Adds a link to a sender that is not in the member list, so that raft can respond to it.
-pub(super) fn add_unlisted(transport: &Arc<Transport>, id: u64, urls: Vec<String>) {
+pub(super) fn add_unlisted(transport: &Arc<Transport>, id: MemberId, urls: Vec<String>) {
     let remotes = transport.remotes.load();
     if id == transport.identity.member_id
         || urls.is_empty()
@@ -42,7 +49,7 @@ pub(super) fn add_unlisted(transport: &Arc<Transport>, id: u64, urls: Vec<String
     if after.unlisted.len() >= UNLISTED_MAX {
         after.unlisted.remove(0).stop();
     }
-    tracing::info!("remote-peer-id" = %hex(id), "remote-peer-urls" = ?urls, "added new remote peer");
-    after.unlisted.push(start(transport, id, urls, false));
+    tracing::info!("remote-peer-id" = %id.hex(), "remote-peer-urls" = ?urls, "added new remote peer");
+    after.unlisted.push(start(transport, id, urls, Listing::Unlisted));
     transport.remotes.store(Arc::new(after));
 }

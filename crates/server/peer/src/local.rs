@@ -4,10 +4,12 @@ use std::pin::Pin;
 use std::{fmt, io};
 
 use bytes::Bytes;
+use member::core::Process;
 use member::history::Card;
+use member::ids::{Index, MemberId};
 use member::rejoin::{Refusal, Request};
 use proto::etcdserverpb::Member;
-use raft::{Message, SnapshotMeta};
+use raft::{Message, SnapshotMeta, SnapshotOutcome};
 
 /// A boxed future.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -25,34 +27,33 @@ pub trait Local: Send + Sync + 'static {
         self.gather(work);
     }
     /// Reports that messages to member `id` were lost. Must not block.
-    fn unreachable(&self, id: u64);
+    fn unreachable(&self, id: MemberId);
     /// Reports that the process of member `id` seems to have exited: its streams in both directions have closed, and it
     /// accepts no new one. The report is repeated after each further attempt. Must not block.
-    fn down(&self, _id: u64) {}
-    /// Reports that a stream from member `id` is open, and whether it comes from the same process as the previous one.
-    /// Must not block.
-    fn up(&self, _id: u64, _is_same_process: bool) {}
+    fn down(&self, _id: MemberId) {}
+    /// Reports that a stream from member `id` is open. Must not block.
+    fn up(&self, _id: MemberId, _process: Process) {}
     /// Reports that a long append is arriving. The report is repeated while data flows. Must not block.
     fn receiving(&self) {}
     /// Reports that no lease request to member `id` gets a response. The report is repeated. Must not block.
-    fn cannot_forward(&self, _id: u64) {}
+    fn cannot_forward(&self, _id: MemberId) {}
     /// Reports the result of sending a snapshot. Must not block.
-    fn snapshot_sent(&self, id: u64, ok: bool);
+    fn snapshot_sent(&self, id: MemberId, outcome: SnapshotOutcome);
     /// The peer `by` reports that this member was removed.
-    fn removed(&self, by: u64);
+    fn removed(&self, by: MemberId);
     /// During this member's first start, the peer at `url` reports that it has run before. Its data is lost, so it must
     /// exit.
     fn has_run(&self, url: &str, me: store::roster::Member);
     /// Creates a snapshot of the current state for sending. May block.
     fn snapshot(&self) -> io::Result<SnapshotBody>;
     /// The applied index, or `None` if a CORRUPT alarm concerns this member. No repair may copy its data then.
-    fn trusted_index(&self) -> Option<u64> {
+    fn trusted_index(&self) -> Option<Index> {
         None
     }
     /// Opens the sink for an incoming snapshot. `message_data` is [`SnapshotBody::data`] from its message. May block.
-    fn receive_snapshot(&self, index: u64, message_data: Bytes) -> io::Result<Box<dyn SnapshotSink>>;
+    fn receive_snapshot(&self, index: Index, message_data: Bytes) -> io::Result<Box<dyn SnapshotSink>>;
     /// Releases one received copy of a snapshot that will not be installed. May block.
-    fn discard_snapshot(&self, index: u64);
+    fn discard_snapshot(&self, index: Index);
     /// The member list, sorted by id.
     fn members(&self) -> Vec<Member>;
     /// What this member tells its peers about its history.
@@ -60,13 +61,13 @@ pub trait Local: Send + Sync + 'static {
         Card::default()
     }
     /// Whether a member was removed from the cluster.
-    fn is_removed(&self, id: u64) -> bool;
+    fn is_removed(&self, id: MemberId) -> bool;
     /// All removed ids.
-    fn removed_ids(&self) -> Vec<u64> {
+    fn removed_ids(&self) -> Vec<MemberId> {
         Vec::new()
     }
     /// As the leader, replaces a member that has lost its data. Returns its new id.
-    fn rejoin(&self, _request: Request) -> BoxFuture<Result<u64, RejoinError>> {
+    fn rejoin(&self, _request: Request) -> BoxFuture<Result<MemberId, RejoinError>> {
         Box::pin(async { Err(RejoinError::Unsupported) })
     }
     /// The version the cluster agreed on.
@@ -74,7 +75,7 @@ pub trait Local: Send + Sync + 'static {
     /// Whether a downgrade is in progress, read linearizably. The error text is sent to the peer.
     fn downgrade_enabled(&self) -> BoxFuture<Result<bool, String>>;
     /// Promotes a learner, through the leader if necessary. `token` identifies the caller. Returns the new member list.
-    fn promote(&self, id: u64, token: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>>;
+    fn promote(&self, id: MemberId, token: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>>;
     /// Hashes the keys up to a revision (0: the current one). The error text is sent to the peer. May block.
     fn hash_kv(&self, revision: i64) -> Result<HashKv, String>;
     /// The encoded hash chain of this member, or `None` if it has none to compare.

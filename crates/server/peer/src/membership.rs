@@ -1,6 +1,7 @@
 //! Fetches the member list and the versions of a cluster from one of its members.
 
 use member::history::Card;
+use member::ids::MemberId;
 use net::{Dialer, http_client};
 use std::time::Duration;
 use store::roster::{self, Member};
@@ -19,7 +20,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// The member with this id, if it has run before. A member publishes its client URLs when it first serves.
-    pub fn has_run(&self, id: u64) -> Option<&Member> {
+    pub fn has_run(&self, id: MemberId) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id && member.has_run())
     }
 }

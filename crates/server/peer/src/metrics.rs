@@ -1,11 +1,11 @@
 //! Metrics of peer connections and snapshot transfers.
 
 use crate::remote::Counters;
+use member::ids::MemberId;
 use prometheus::{IntCounterVec, IntGaugeVec};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
-use syntax::hex;
 use telemetry::metrics::{Histogram, Histograms, REGISTRY, Registry, Unit, raise};
 
 static NETWORK: LazyLock<Network> = LazyLock::new(|| Network::new(&REGISTRY));
@@ -150,17 +150,17 @@ impl Network {
 }
 
 /// Sets the members of the cluster, and forgets which of them are connected.
-pub(crate) fn set_members(local: u64, members: impl Iterator<Item = u64>) {
+pub(crate) fn set_members(local: MemberId, members: impl Iterator<Item = MemberId>) {
     NETWORK.known.reset();
     NETWORK.active.reset();
     for member in members {
-        NETWORK.known.with_label_values(&[hex(local), hex(member)]).set(1);
+        NETWORK.known.with_label_values(&[local.hex(), member.hex()]).set(1);
     }
 }
 
 /// Copies the counters of the link to one peer.
-pub(crate) fn set_link(local: u64, remote: u64, is_active: bool, counters: &Counters) {
-    let (local, remote) = (hex(local), hex(remote));
+pub(crate) fn set_link(local: MemberId, remote: MemberId, is_active: bool, counters: &Counters) {
+    let (local, remote) = (local.hex(), remote.hex());
     let pair = [&local, &remote];
     NETWORK.active.with_label_values(&pair).set(i64::from(is_active));
     // Export the zeros too: Prometheus sees no increase in the first sample of a series.
@@ -175,8 +175,8 @@ pub(crate) fn set_link(local: u64, remote: u64, is_active: bool, counters: &Coun
 }
 
 /// Records the round-trip time of a probe.
-pub(crate) fn round_trip(to: u64, took: Duration) {
-    NETWORK.round_trips.with(&[&hex(to)]).observe(took);
+pub(crate) fn round_trip(to: MemberId, took: Duration) {
+    NETWORK.round_trips.with(&[&to.hex()]).observe(took);
 }
 
 /// A snapshot transfer in flight. Dropping it without `end` records a failure.
@@ -189,17 +189,17 @@ pub(crate) struct Transfer {
 
 impl Transfer {
     /// Starts a transfer to `remote`.
-    pub fn to(remote: u64) -> Transfer {
+    pub fn to(remote: MemberId) -> Transfer {
         Transfer::begin(&NETWORK.sending, remote)
     }
 
     /// Starts a transfer from `remote`.
-    pub fn from(remote: u64) -> Transfer {
+    pub fn from(remote: MemberId) -> Transfer {
         Transfer::begin(&NETWORK.receiving, remote)
     }
 
-    fn begin(snapshots: &'static Snapshots, remote: u64) -> Transfer {
-        let remote = hex(remote);
+    fn begin(snapshots: &'static Snapshots, remote: MemberId) -> Transfer {
+        let remote = remote.hex();
         snapshots.in_flight.with_label_values(&[&remote]).inc();
         // Export the zeros too: Prometheus sees no increase in the first sample of a series.
         let _both = [&snapshots.done, &snapshots.failed].map(|counters| counters.with_label_values(&[&remote]));

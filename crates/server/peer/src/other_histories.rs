@@ -6,8 +6,8 @@
 
 use http::HeaderMap;
 use member::history::{Card, Relation};
+use member::ids::MemberId;
 use proto::quoratepb::OtherHistory;
-use syntax::hex;
 
 use super::headers::{self, header};
 use super::remote::Remote;
@@ -27,7 +27,7 @@ pub(super) fn list(transport: &Transport) -> Vec<OtherHistory> {
     // A member that was just replaced has stopped calling, and its successor must not be mistaken for it.
     let is_replaced = |other: &OtherHistory| {
         let is_at_its_url = |remote: &Remote| remote.urls().iter().any(|url| other.peer_urls.contains(url));
-        transport.local.is_removed(other.id)
+        transport.local.is_removed(MemberId(other.id))
             && transport.remotes.load().members.values().any(|remote| is_at_its_url(remote) && is_connected(remote.id))
     };
     transport.strangers.list(is_connected).into_iter().filter(|other| !is_replaced(other)).collect()
@@ -43,7 +43,7 @@ pub(super) fn of_sender(transport: &Transport, headers: &HeaderMap) -> Option<Ot
     };
     let Card { id, lineage, .. } = card;
     let peer_urls = headers::peer_urls(headers);
-    Some(OtherHistory { id, peer_urls, revision: lineage.revision, shared_revision, is_older: false })
+    Some(OtherHistory { id: id.0, peer_urls, revision: lineage.revision, shared_revision, is_older: false })
 }
 
 /// Tells a refused sender the result of the comparison.
@@ -70,10 +70,10 @@ pub(super) fn record_answer(transport: &Transport, remote: &Remote, url: &str, h
 
 /// Stops all messages to and from the member at `url`, and reports it.
 pub(super) fn exclude(transport: &Transport, remote: &Remote, url: &str, other: OtherHistory) {
-    let other = OtherHistory { id: remote.id, peer_urls: vec![url.to_owned()], ..other };
+    let other = OtherHistory { id: remote.id.0, peer_urls: vec![url.to_owned()], ..other };
     if transport.strangers.exclude(other.clone()) {
         tracing::error!(
-            "remote-peer-id" = %hex(remote.id),
+            "remote-peer-id" = %remote.id.hex(),
             "remote-peer-url" = url,
             "remote-revision" = (other.revision > 0).then_some(other.revision),
             "local-revision" = transport.local.card().lineage.revision,

@@ -187,10 +187,11 @@ impl Drop for StreamBody {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use member::ids::MemberId;
     use raft::{Entry, MessageKind};
 
     fn message(data: usize) -> Message {
-        let mut message = Message::new(MessageKind::App, 2);
+        let mut message = Message::new(MessageKind::App, MemberId(2));
         message.entries = vec![Entry { data: Bytes::from(vec![0; data]), ..Entry::default() }];
         message
     }

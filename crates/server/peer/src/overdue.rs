@@ -12,6 +12,7 @@ use super::membership::FetchError;
 use super::remote::Remote;
 use super::transport::Transport;
 use super::{other_histories, witnesses};
+use member::ids::MemberId;
 use proto::quoratepb::OtherHistory;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,7 +24,7 @@ const VERDICTS_MAX: usize = 64;
 
 /// Whether to read a request without a card. It waits for the check, because etcd repeats a dropped proposal only after
 /// seconds. `peer_urls` are those that the sender names.
-pub(super) async fn hears(transport: &Arc<Transport>, id: u64, peer_urls: Vec<String>) -> bool {
+pub(super) async fn hears(transport: &Arc<Transport>, id: MemberId, peer_urls: Vec<String>) -> bool {
     let Some(remote) = transport.member(id) else { return hears_unlisted(transport, id, peer_urls).await };
     if !is_unchecked(transport, &remote) {
         return true;
@@ -34,11 +35,11 @@ pub(super) async fn hears(transport: &Arc<Transport>, id: u64, peer_urls: Vec<St
 
 /// The sender is refused only if a majority of the voters does not know it. Those can elect a leader without it, so the
 /// refusal costs no quorum. With fewer witnesses, the sender may have replaced them while this member was down.
-async fn hears_unlisted(transport: &Arc<Transport>, id: u64, peer_urls: Vec<String>) -> bool {
+async fn hears_unlisted(transport: &Arc<Transport>, id: MemberId, peer_urls: Vec<String>) -> bool {
     let is_suspect = || {
         let members = transport.local.members();
         // A removed member must get to the refusal that makes it exit.
-        let is_known = transport.local.is_removed(id) || members.iter().any(|member| member.id == id);
+        let is_known = transport.local.is_removed(id) || members.iter().any(|member| MemberId(member.id) == id);
         !is_known && transport.card().suspects_unlisted(members.len()) && !transport.testimony.lock().lists(id)
     };
     // etcd always names its URLs. Without them a sender gets no response, so it cannot be elected.
@@ -58,7 +59,7 @@ async fn hears_unlisted(transport: &Arc<Transport>, id: u64, peer_urls: Vec<Stri
         verdicts.pop_last();
     }
     if !is_heard {
-        transport.strangers.record_caller(OtherHistory { id, peer_urls, ..OtherHistory::default() });
+        transport.strangers.record_caller(OtherHistory { id: id.0, peer_urls, ..OtherHistory::default() });
     }
     witnesses::ask_soon(transport);
     is_heard

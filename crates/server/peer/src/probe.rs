@@ -10,7 +10,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::remote::Remote;
 use super::transport::Transport;
 use net::http_client::{self, Connection, RequestError};
-use syntax::hex;
 
 /// The response to a probe, `{"OK":true,"Now":"<time>"}`.
 #[derive(serde::Deserialize)]
@@ -47,7 +46,7 @@ async fn run(transport: Weak<Transport>, remote: Arc<Remote>, interval: Duration
                     Ok(Err(error)) => error.to_string(),
                     _ => "timed out waiting for the response".to_owned(),
                 };
-                tracing::debug!("remote-peer-id" = %hex(remote.id), error = %reason, "prober detected unhealthy status");
+                tracing::debug!("remote-peer-id" = %remote.id.hex(), error = %reason, "prober detected unhealthy status");
             }
         }
     }

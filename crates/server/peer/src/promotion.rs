@@ -7,6 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use member::ids::MemberId;
 use proto::etcdserverpb::Member;
 
 use super::local::PromoteError;
@@ -14,7 +15,6 @@ use super::reply::{self, Reply, text};
 use super::transport::Transport;
 use net::descriptors::FORWARDS;
 use net::http_client::{self, Connection};
-use syntax::hex;
 
 /// The path prefix, which is followed by the member id in decimal.
 pub(super) const PREFIX: &str = "/members/promote/";
@@ -23,7 +23,7 @@ pub(super) const PREFIX: &str = "/members/promote/";
 pub(super) async fn handle(transport: &Transport, path: &str, headers: &HeaderMap) -> Reply {
     let id_text = path.strip_prefix(PREFIX).unwrap_or_default();
     // `parse` would accept a leading plus sign.
-    let Some(id) = id_text.parse().ok().filter(|_| !id_text.starts_with('+')) else {
+    let Some(id) = id_text.parse().ok().map(MemberId).filter(|_| !id_text.starts_with('+')) else {
         return text(StatusCode::NOT_FOUND, &format!("member {id_text} not found in cluster"));
     };
     let error = match transport.local.promote(id, grpc::token(headers)).await {
@@ -31,7 +31,7 @@ pub(super) async fn handle(transport: &Transport, path: &str, headers: &HeaderMa
         Err(error) => error,
     };
     if let Some(suppressed) = transport.refusals.lock().due(PREFIX, Instant::now()) {
-        tracing::warn!("member-id" = %hex(id), error = %error, "suppressed-lines" = suppressed, "failed to promote a member");
+        tracing::warn!("member-id" = %id.hex(), error = %error, "suppressed-lines" = suppressed, "failed to promote a member");
     }
     let status = match error {
         PromoteError::NotFound => StatusCode::NOT_FOUND,
@@ -44,8 +44,8 @@ pub(super) async fn handle(transport: &Transport, path: &str, headers: &HeaderMa
 /// Forwards a promotion to the leader. It uses a new connection and no retry, because a repeated promotion is refused.
 pub(super) async fn forward(
     transport: &Transport,
-    leader: u64,
-    id: u64,
+    leader: MemberId,
+    id: MemberId,
     token: Option<Bytes>,
 ) -> Result<Vec<Member>, PromoteError> {
     let other = |error: &dyn std::fmt::Display| PromoteError::Other(error.to_string());

@@ -10,6 +10,7 @@
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::{HeaderMap, Method, StatusCode};
+use member::ids::MemberId;
 use net::http_client;
 use tokio::sync::Semaphore;
 
@@ -49,7 +50,7 @@ pub(super) fn answer(is_own: bool) -> Reply {
      URLs, and a member that has moved needs `etcdctl member update`"
 )]
 pub(super) struct Unproven {
-    id: u64,
+    id: MemberId,
     reasons: String,
 }
 

@@ -19,7 +19,6 @@ use super::remote::{Remote, count};
 use super::transport::Transport;
 use super::{headers, other_histories, overdue, refusals};
 use net::http_client::{self, Connection, RequestError};
-use syntax::hex;
 
 /// Why a stream was not opened, or ended.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +71,7 @@ async fn run(transport: std::sync::Weak<Transport>, remote: Arc<Remote>, kind: S
         let failure = match opened {
             Ok(body) => {
                 remote.activate();
-                let (title, id) = (kind.title(), hex(remote.id));
+                let (title, id) = (kind.title(), remote.id.hex());
                 tracing::info!("stream-reader-type" = title, "remote-peer-id" = %id, "established TCP streaming connection with remote peer");
                 let failure = read(&transport, &remote, kind, body).await;
                 tracing::warn!("stream-reader-type" = title, "remote-peer-id" = %id, error = %failure, "lost TCP streaming connection with remote peer");
@@ -112,7 +111,7 @@ async fn open(transport: &Transport, remote: &Remote, kind: StreamKind) -> Resul
 async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &str) -> Result<Incoming, StreamError> {
     let mut connection =
         Connection::open(&transport.dialer, url, transport.timeouts.dial, transport.timeouts.write).await?;
-    let path = format!("{}/{}", kind.path(), hex(transport.identity.member_id));
+    let path = format!("{}/{}", kind.path(), transport.identity.member_id.hex());
     let mut request = http_client::request(Method::GET, url, &path, http_client::no_body());
     transport.add_identity_and_card(request.headers_mut(), Some(remote.id));
     let response = match tokio::time::timeout(transport.timeouts.read, connection.request(request)).await {
@@ -134,7 +133,7 @@ async fn dial(transport: &Transport, remote: &Remote, kind: StreamKind, url: &st
         }
         // A proxy or another server at the peer's URL may use this status too.
         StatusCode::GONE if transport.is_same_cluster(response.headers()) == Some(true) => Err(StreamError::Removed),
-        StatusCode::NOT_FOUND => Err(StreamError::NotFound(hex(remote.id), hex(transport.identity.member_id))),
+        StatusCode::NOT_FOUND => Err(StreamError::NotFound(remote.id.hex(), transport.identity.member_id.hex())),
         StatusCode::PRECONDITION_FAILED => {
             let (_, headers, body) = http_client::read_response(url, response).await?;
             let reason = String::from_utf8_lossy(&body).trim().to_owned();
@@ -155,7 +154,7 @@ async fn read(transport: &Transport, remote: &Remote, kind: StreamKind, mut body
         let chunk = match tokio::time::timeout(transport.timeouts.read, body.frame()).await {
             Err(_) => return StreamError::Timeout(transport.timeouts.read),
             Ok(None) => return StreamError::End,
-            Ok(Some(Err(error))) => return RequestError::failed(&hex(remote.id), error).into(),
+            Ok(Some(Err(error))) => return RequestError::failed(&remote.id.hex(), error).into(),
             Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
         };
         // The histories may have parted since the stream was opened.

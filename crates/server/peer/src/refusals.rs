@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use http::HeaderMap;
+use member::ids::MemberId;
 
 use super::headers::header;
 use super::other_histories;
@@ -13,11 +14,11 @@ use syntax::hex;
 pub(super) const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
 
 /// Logs etcd's line about a peer that belongs to another cluster. `headers` are those of its response.
-pub(super) fn log_other_cluster(transport: &Transport, peer: u64, headers: &HeaderMap) {
+pub(super) fn log_other_cluster(transport: &Transport, peer: MemberId, headers: &HeaderMap) {
     tracing::warn!(
-        "remote-peer-id" = hex(peer),
+        "remote-peer-id" = peer.hex(),
         "remote-peer-cluster-id" = header(headers, "x-etcd-cluster-id"),
-        "local-member-id" = hex(transport.identity.member_id),
+        "local-member-id" = transport.identity.member_id.hex(),
         "local-member-cluster-id" = hex(transport.identity.cluster_id),
         error = CLUSTER_MISMATCH,
         "request sent was ignored by remote peer due to cluster ID mismatch"
@@ -25,12 +26,12 @@ pub(super) fn log_other_cluster(transport: &Transport, peer: u64, headers: &Head
 }
 
 /// Logs a received message that is not delivered to raft. Rate-limited, because the sender will send more.
-pub(super) fn log_rejected(transport: &Transport, from: u64, rejected: &Rejected) {
-    let from = hex(from);
+pub(super) fn log_rejected(transport: &Transport, from: MemberId, rejected: &Rejected) {
+    let from = from.hex();
     let kind = format!("{from} {rejected}");
     let Some(suppressed) = transport.refusals.lock().due(&kind, Instant::now()) else { return };
     let reason = match rejected {
-        Rejected::Mismatch(to) => wrong_member(&hex(*to), &hex(transport.identity.member_id)),
+        Rejected::Mismatch(to) => wrong_member(&to.hex(), &transport.identity.member_id.hex()),
         Rejected::Removed => "the peer has been removed from the cluster".to_owned(),
         Rejected::MissingSnapshotBody | Rejected::Local | Rejected::Proposal(_) => {
             "members of this version do not send such messages".to_owned()

@@ -9,6 +9,7 @@ use super::proof;
 use super::reply::{self, Reply, text};
 use super::transport::Transport;
 use http::{Method, StatusCode};
+use member::ids::MemberId;
 use member::rejoin::{Refusal, Request};
 use net::Dialer;
 use net::http_client::{self, Connection};
@@ -33,14 +34,15 @@ struct Body {
 pub(super) async fn handle(transport: &Transport, body: &[u8]) -> Reply {
     match serde_json::from_slice(body) {
         Ok(Body { cluster_id, peer_urls, old, stored, token }) if cluster_id == transport.identity.cluster_id => {
-            reply::json(to_json(&decide(transport, Request { peer_urls, old, stored }, token).await))
+            let request = Request { peer_urls, old: old.map(MemberId), stored: stored.map(MemberId) };
+            reply::json(to_json(&decide(transport, request, token).await.map(|id| id.0)))
         }
         Ok(_) => text(StatusCode::PRECONDITION_FAILED, "the request is for another cluster"),
         Err(error) => text(StatusCode::BAD_REQUEST, &format!("invalid request to rejoin: {error}")),
     }
 }
 
-async fn decide(transport: &Transport, request: Request, token: Option<String>) -> Result<u64, RejoinError> {
+async fn decide(transport: &Transport, request: Request, token: Option<String>) -> Result<MemberId, RejoinError> {
     let outdated = RejoinError::from(Refusal::Outdated);
     // A request that names no old id removes nobody, and is outdated if a removal is the next step. Only the leader gets
     // that far, so the refusals of the others cannot hide its answer.
@@ -66,7 +68,8 @@ async fn decide(transport: &Transport, request: Request, token: Option<String>) 
 }
 
 pub(super) fn removed(transport: &Transport) -> Reply {
-    reply::json(to_json(&transport.local.removed_ids()))
+    let ids: Vec<u64> = transport.local.removed_ids().iter().map(|id| id.0).collect();
+    reply::json(to_json(&ids))
 }
 
 fn to_json(value: &impl Serialize) -> String {
@@ -74,13 +77,15 @@ fn to_json(value: &impl Serialize) -> String {
 }
 
 /// The ids that the peer at `url` knows as removed. Empty if there is no valid response.
-pub async fn fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Vec<u64> {
+pub async fn fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Vec<MemberId> {
     try_fetch_removed(dialer, url, timeout).await.unwrap_or_default()
 }
 
 /// Like [`fetch_removed`], but `None` if there is no valid response, as from etcd.
-pub async fn try_fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Option<Vec<u64>> {
-    serde_json::from_slice(http_client::get(dialer, url, REMOVED_PATH, timeout).await.ok()?.body()).ok()
+pub async fn try_fetch_removed(dialer: &Dialer, url: &str, timeout: Duration) -> Option<Vec<MemberId>> {
+    let ids: Vec<u64> =
+        serde_json::from_slice(http_client::get(dialer, url, REMOVED_PATH, timeout).await.ok()?.body()).ok()?;
+    Some(ids.into_iter().map(MemberId).collect())
 }
 
 /// Asks the peer at `url` for the id under which this member may join. The request is safe to repeat. It must be
@@ -95,9 +100,10 @@ pub async fn request_rejoin(
     cluster_id: u64,
     Request { peer_urls, old, stored }: Request,
     timeout: Duration,
-) -> Result<u64, RejoinError> {
+) -> Result<MemberId, RejoinError> {
     let failed = |error: &dyn std::fmt::Display| RejoinError::Failed(format!("{url}: {error}"));
     let token = Some(callback.token.to_string());
+    let (old, stored) = (old.map(|id| id.0), stored.map(|id| id.0));
     let body = http_client::full_body(to_json(&Body { cluster_id, peer_urls, old, stored, token }).into());
     let exchange = async {
         let mut connection = Connection::open(dialer, url, timeout, timeout).await?;
@@ -106,7 +112,10 @@ pub async fn request_rejoin(
     };
     let response = tokio::time::timeout(timeout, exchange).await.map_err(|_| failed(&"the request timed out"))?;
     match response.map_err(|error| RejoinError::Failed(error.to_string()))? {
-        (StatusCode::OK, _, body) => serde_json::from_slice(&body).map_err(|error| failed(&error))?,
+        (StatusCode::OK, _, body) => {
+            let decision: Result<u64, RejoinError> = serde_json::from_slice(&body).map_err(|error| failed(&error))?;
+            decision.map(MemberId)
+        }
         (StatusCode::NOT_FOUND, ..) => Err(RejoinError::Unsupported),
         (status, ..) => Err(failed(&status)),
     }

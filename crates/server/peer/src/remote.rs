@@ -11,6 +11,8 @@
 //! notified.
 
 use locks::Mutex;
+use member::core::Process;
+use member::ids::{MemberId, Term};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
@@ -23,7 +25,7 @@ use super::local::Local;
 use super::outbox::{Inbox, Outbox, Refused, STREAM_QUEUE_MAX, queue};
 use super::stats::{LinkStats, RoundTrips};
 use net::http_client::Connection;
-use syntax::{Version, hex};
+use syntax::Version;
 use telemetry::logging::throttle::Throttle;
 
 /// The length of the pipeline's queue at which it accepts only proposals (etcd's capacity). Raft repeats most other
@@ -58,7 +60,7 @@ pub struct Counters {
 
 /// Another member, or an unknown sender that has provided its URLs.
 pub(super) struct Remote {
-    pub id: u64,
+    pub id: MemberId,
     urls: Mutex<Urls>,
     /// Queues of the streams that the remote has dialled.
     msgapp: Mutex<Option<Outbox>>,
@@ -88,7 +90,7 @@ pub(super) struct Remote {
     /// The version with which the peer last connected.
     version: Mutex<Option<Version>>,
     /// The versions of members that the peer knew when this member last connected to it.
-    reported_versions: Mutex<Vec<(u64, Version)>>,
+    reported_versions: Mutex<Vec<(MemberId, Version)>>,
     round_trips: Mutex<RoundTrips>,
     /// The peer's time in its latest response to a probe, and when that arrived.
     clock: Mutex<Option<(SystemTime, Instant)>>,
@@ -118,7 +120,7 @@ pub(super) enum Sent {
 
 impl Remote {
     /// The remote and the receiving end of its pipeline.
-    pub fn new(id: u64, urls: Vec<String>) -> (Remote, Inbox) {
+    pub fn new(id: MemberId, urls: Vec<String>) -> (Remote, Inbox) {
         let (pipeline, inbox) = queue(STREAM_QUEUE_MAX);
         let remote = Remote {
             id,
@@ -171,11 +173,11 @@ impl Remote {
     }
 
     /// The version that the peer has reported for the member `id`.
-    pub fn reported_version(&self, id: u64) -> Option<Version> {
+    pub fn reported_version(&self, id: MemberId) -> Option<Version> {
         self.reported_versions.lock().iter().find(|(member, _)| *member == id).map(|(_, version)| *version)
     }
 
-    pub fn set_reported_versions(&self, versions: Vec<(u64, Version)>) {
+    pub fn set_reported_versions(&self, versions: Vec<(MemberId, Version)>) {
         *self.reported_versions.lock() = versions;
     }
 
@@ -279,7 +281,7 @@ impl Remote {
     pub fn report_up(&self, local: &dyn Local, process: Option<u64>) {
         let previous = self.process.load(Ordering::SeqCst);
         // The report comes first. Otherwise that of the other stream could overtake it, and claim the same process.
-        local.up(self.id, process == Some(previous));
+        local.up(self.id, if process == Some(previous) { Process::Same } else { Process::Other });
         self.process.store(process.unwrap_or(0), Ordering::SeqCst);
     }
 
@@ -334,7 +336,7 @@ impl Remote {
         let mut active = self.active.lock();
         if active.since.is_none() {
             *active = Active { since: Some(Instant::now()), last_error: None };
-            tracing::info!("peer-id" = %hex(self.id), "peer became active");
+            tracing::info!("peer-id" = %self.id.hex(), "peer became active");
         }
     }
 
@@ -342,7 +344,7 @@ impl Remote {
     pub fn deactivate(&self, action: &str, reason: &str) {
         let failed = Active { since: None, last_error: Some(reason.to_owned()) };
         let was_active = std::mem::replace(&mut *self.active.lock(), failed).since.is_some();
-        let id = hex(self.id);
+        let id = self.id.hex();
         if was_active {
             count(&self.counters.disconnects, 1);
             tracing::warn!("peer-id" = %id, action, error = reason, "peer became inactive (message send to peer failed)");
@@ -355,7 +357,7 @@ impl Remote {
     /// Returns whether a line was written.
     pub fn log_refusal(&self, reason: &str) -> bool {
         let Some(suppressed) = self.refusals.lock().due(reason, Instant::now()) else { return false };
-        let id = hex(self.id);
+        let id = self.id.hex();
         tracing::warn!("remote-peer-id" = %id, error = reason, "suppressed-lines" = suppressed, "request sent was ignored by remote peer");
         true
     }
@@ -388,7 +390,7 @@ impl Remote {
 
 /// Whether this is a proposal that only the leader of one term may append.
 pub(super) fn is_bound(message: &Message) -> bool {
-    message.kind == MessageKind::Prop && message.log_term != 0
+    message.kind == MessageKind::Prop && message.log_term != Term(0)
 }
 
 /// Returns the callback that detaches a stream when the connection drops its body.
@@ -400,7 +402,7 @@ pub(super) fn on_stream_end(
 ) -> Box<dyn FnOnce() + Send + Sync> {
     Box::new(move || {
         remote.detach(kind, &outbox);
-        let id = hex(remote.id);
+        let id = remote.id.hex();
         match remote.stopped.load(Ordering::Relaxed) {
             // This member is shutting down or has removed the peer.
             true => {

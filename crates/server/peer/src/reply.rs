@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use http_body_util::{Either, Full};
+use member::ids::MemberId;
 use proto::etcdserverpb::Member;
 use serde_json::value::RawValue;
 use store::roster;
@@ -59,7 +60,8 @@ pub(super) fn read_members(body: &[u8]) -> Result<Vec<Member>, String> {
 
 pub(super) fn members(members: Vec<Member>) -> Reply {
     let texts = members.into_iter().map(|Member { id, name, peer_urls, client_urls, is_learner }| {
-        let json = roster::member_to_json(&roster::Member { id, peer_urls, is_learner, name, client_urls });
+        let json =
+            roster::member_to_json(&roster::Member { id: MemberId(id), peer_urls, is_learner, name, client_urls });
         String::from_utf8_lossy(&json).into_owned()
     });
     json(format!("[{}]\n", texts.collect::<Vec<_>>().join(",")))

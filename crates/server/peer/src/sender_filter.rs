@@ -1,8 +1,9 @@
 //! The members whose raft messages are accepted during a first start. `first_start_check` explains why.
 
 use locks::Mutex;
-use member::first_start::{Answer, Check};
+use member::first_start::{Answer, Check, Needs};
 use member::history::Card;
+use member::ids::MemberId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use store::roster::Member;
@@ -20,12 +21,12 @@ struct State {
     /// Whether this member was just restored. Only the lists of peers without a card count then.
     is_restore: bool,
     /// After a restore, the URLs that the other members have named in their requests.
-    announced: BTreeMap<u64, Vec<String>>,
+    announced: BTreeMap<MemberId, Vec<String>>,
     /// The other members. Until they are known, they count as one that has not answered. A joining member that has
     /// restarted before its first entries learns them only from the leader.
-    peers: Vec<u64>,
+    peers: Vec<MemberId>,
     /// Why the last request to a peer has failed.
-    failures: BTreeMap<u64, String>,
+    failures: BTreeMap<MemberId, String>,
 }
 
 impl SenderFilter {
@@ -36,19 +37,19 @@ impl SenderFilter {
 
     pub fn begin_after_restore(&self) {
         self.state.lock().is_restore = true;
-        self.begin(Check::new(false));
+        self.begin(Check::new(Needs::EachPeer));
     }
 
     pub fn is_restore(&self) -> bool {
         self.state.lock().is_restore
     }
 
-    pub fn announce(&self, id: u64, urls: Vec<String>) {
+    pub fn announce(&self, id: MemberId, urls: Vec<String>) {
         self.state.lock().announced.entry(id).or_insert(urls);
     }
 
     /// Returns each announced URL once, and then `None`, so that the listed URL gets its turn.
-    pub fn next_announced(&self, id: u64) -> Option<String> {
+    pub fn next_announced(&self, id: MemberId) -> Option<String> {
         let State { announced, .. } = &mut *self.state.lock();
         let url = announced.get_mut(&id)?.pop();
         if url.is_none() {
@@ -69,20 +70,20 @@ impl SenderFilter {
         self.state.lock().check.as_ref().is_some_and(Check::is_unconfirmed)
     }
 
-    pub fn set_peers(&self, peers: Vec<u64>) {
+    pub fn set_peers(&self, peers: Vec<MemberId>) {
         self.state.lock().peers = peers;
     }
 
-    pub fn accepts(&self, id: u64) -> bool {
+    pub fn accepts(&self, id: MemberId) -> bool {
         !self.is_enabled() || {
             let State { check, peers, .. } = &*self.state.lock();
-            let unknown = peers.is_empty().then_some(0);
+            let unknown = peers.is_empty().then_some(MemberId::NONE);
             check.as_ref().is_some_and(|check| check.accepts(id, peers.iter().copied().chain(unknown)))
         }
     }
 
     /// The members whose answers still block this first start. Empty once the messages of any peer are accepted.
-    pub fn awaited(&self) -> Vec<u64> {
+    pub fn awaited(&self) -> Vec<MemberId> {
         let State { check, peers, .. } = &*self.state.lock();
         let is_waiting = |check: &&Check| !peers.iter().any(|&peer| check.accepts(peer, peers.iter().copied()));
         check
@@ -94,7 +95,7 @@ impl SenderFilter {
     }
 
     /// Why a peer's messages are dropped, once a request has failed.
-    pub fn drop_reason(&self, id: u64) -> Option<String> {
+    pub fn drop_reason(&self, id: MemberId) -> Option<String> {
         let restored = self.state.lock().check.as_ref().and_then(Check::restored_peer).map(|peer| {
             format!(
                 "its messages are ignored, because member {peer:x} holds a restored backup and this member is empty: \
@@ -106,7 +107,7 @@ impl SenderFilter {
         failure.or_else(|| (!self.awaited().is_empty()).then(others)).filter(|_| !self.accepts(id))
     }
 
-    pub fn record(&self, id: u64, me: u64, listed: &[Member], card: Option<&Card>, is_current: bool) {
+    pub fn record(&self, id: MemberId, me: MemberId, listed: &[Member], card: Option<&Card>, is_current: bool) {
         let State { check, failures, .. } = &mut *self.state.lock();
         failures.remove(&id);
         if let Some(check) = check {
@@ -115,7 +116,7 @@ impl SenderFilter {
         }
     }
 
-    pub fn record_failure(&self, id: u64, url: &str, error: &str) {
+    pub fn record_failure(&self, id: MemberId, url: &str, error: &str) {
         let reason =
             format!("its messages are ignored until {url}/members shows whether this member has run before: {error}");
         self.state.lock().failures.insert(id, reason);

@@ -15,6 +15,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use member::history::Relation;
+use member::ids::MemberId;
 use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, ResponseHeader};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -85,7 +86,7 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
                 let _slower = socket.set_nodelay();
                 match timeout(HEAD_TIMEOUT, open_stream(&security, socket, &transport.rejections)).await {
                     Ok(Ok(stream)) => {
-                        let has_certificate = stream.peer_certificate().is_some();
+                        let has_certificate = HasCertificate(stream.peer_certificate().is_some());
                         let stream = WriteTimeout::over(stream, transport.timeouts.write);
                         serve_connection(transport.clone(), stream, address, Some(id), has_certificate).await;
                     }
@@ -104,7 +105,7 @@ pub(super) async fn serve_connection<S>(
     stream: WriteTimeout<S>,
     address: Option<SocketAddr>,
     slot: Option<SlotId>,
-    has_certificate: bool,
+    has_certificate: HasCertificate,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -120,7 +121,7 @@ pub(super) async fn serve_connection<S>(
             slot.confirm();
         }
         request.extensions_mut().insert(admission::RemoteAddr(address));
-        request.extensions_mut().insert(HasCertificate(has_certificate));
+        request.extensions_mut().insert(has_certificate);
         async move { Ok::<_, Infallible>(handle(&transport, request).await) }
     });
     let connection = http1::builder(HEAD_TIMEOUT).serve_connection(TokioIo::new(stream), service);
@@ -237,7 +238,7 @@ async fn pipeline_message(transport: &Arc<Transport>, request: Request<Incoming>
     }
 }
 
-fn delivery_response(transport: &Transport, from: u64, outcome: Result<(), Rejected>) -> Reply {
+fn delivery_response(transport: &Transport, from: MemberId, outcome: Result<(), Rejected>) -> Reply {
     match outcome {
         Ok(()) => empty(StatusCode::NO_CONTENT),
         Err(rejected) => {
@@ -285,7 +286,7 @@ async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Rep
     let Some(meta) = message.snapshot.as_ref().map(|snapshot| &snapshot.meta) else {
         return text(StatusCode::BAD_REQUEST, "failed to decode raft message (no snapshot)");
     };
-    let (from, index) = (hex(message.from), meta.index);
+    let (from, index) = (message.from.hex(), meta.index);
     // Check the message first, to avoid storing a body that would be discarded.
     if let Err(rejected) = transport.check(&message) {
         return delivery_response(transport, message.from, Err(rejected));
@@ -304,10 +305,10 @@ async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Rep
         return text(StatusCode::PRECONDITION_FAILED, other_histories::MISMATCH);
     }
     let Some(receiving) = ReceivePermit::begin(transport, message.from) else {
-        tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "refused a database snapshot; one is already being received");
+        tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index.0, "refused a database snapshot; one is already being received");
         return text(StatusCode::SERVICE_UNAVAILABLE, "a snapshot is already being received");
     };
-    tracing::info!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "receiving database snapshot");
+    tracing::info!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index.0, "receiving database snapshot");
     let sender = message.from;
     let message_data = message.snapshot.as_ref().map(|snapshot| snapshot.data.clone()).unwrap_or_default();
     let transfer = crate::metrics::Transfer::from(message.from);
@@ -316,11 +317,11 @@ async fn snapshot(transport: &Arc<Transport>, request: Request<Incoming>) -> Rep
         Ok(stored) => {
             let size = stored.bytes;
             transfer.end();
-            tracing::info!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, "incoming-snapshot-size-bytes" = size, "received and saved database snapshot");
+            tracing::info!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index.0, "incoming-snapshot-size-bytes" = size, "received and saved database snapshot");
             delivery_response(transport, sender, stored.deliver(message))
         }
         Err(error) => {
-            tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index, error = %error, "failed to save incoming database snapshot");
+            tracing::warn!("remote-snapshot-sender-id" = %from, "incoming-snapshot-index" = index.0, error = %error, "failed to save incoming database snapshot");
             text(StatusCode::INTERNAL_SERVER_ERROR, &format!("failed to save KV snapshot ({error})"))
         }
     }

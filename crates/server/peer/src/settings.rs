@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use member::ids::MemberId;
+
 /// The identity of this member.
 #[derive(Debug, Clone)]
 pub struct Identity {
     /// The member id.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The cluster id.
     pub cluster_id: u64,
     /// The advertised peer URLs, as `http://host:port`.

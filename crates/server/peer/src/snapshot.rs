@@ -15,7 +15,8 @@ use bytes::Bytes;
 use http::Method;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame};
-use raft::{Message, Snapshot};
+use member::ids::{Index, MemberId};
+use raft::{Message, Snapshot, SnapshotOutcome};
 use tokio::sync::{mpsc, oneshot};
 
 use super::frame;
@@ -25,7 +26,6 @@ use super::pipeline::{self, PostError};
 use super::remote::{Remote, count};
 use super::transport::{Rejected, Sender, Transport};
 use net::http_client::{self, Connection};
-use syntax::hex;
 
 /// The capacity of the queue between the network and the thread that produces or stores a body.
 const PIECES_MAX: usize = 8;
@@ -37,7 +37,7 @@ const VERIFIED_BYTES_PER_SECOND_MIN: u64 = 8 << 20;
 /// Sends a snapshot of the current state in the background, unless one is already being sent to this peer.
 pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Message) {
     if remote.is_sending_snapshot.swap(true, Ordering::Relaxed) {
-        transport.local.snapshot_sent(remote.id, false);
+        transport.local.snapshot_sent(remote.id, SnapshotOutcome::Failed);
         return;
     }
     let task_transport = transport.clone();
@@ -47,10 +47,10 @@ pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Me
         let transfer = crate::metrics::Transfer::to(remote.id);
         let sent = send(&task_transport, &remote, message).await;
         remote.is_sending_snapshot.store(false, Ordering::Relaxed);
-        let id = hex(remote.id);
+        let id = remote.id.hex();
         match &sent {
             Ok((index, bytes)) => {
-                tracing::info!("remote-peer-id" = %id, "snapshot-index" = index, bytes, "sent database snapshot");
+                tracing::info!("remote-peer-id" = %id, "snapshot-index" = index.0, bytes, "sent database snapshot");
                 remote.activate();
                 transfer.end();
             }
@@ -64,7 +64,8 @@ pub(super) fn start(transport: &Arc<Transport>, remote: Arc<Remote>, message: Me
                 task_transport.local.unreachable(remote.id);
             }
         }
-        task_transport.local.snapshot_sent(remote.id, sent.is_ok());
+        let outcome = if sent.is_ok() { SnapshotOutcome::Delivered } else { SnapshotOutcome::Failed };
+        task_transport.local.snapshot_sent(remote.id, outcome);
     });
 }
 
@@ -76,15 +77,15 @@ enum SendError {
     Post(#[from] PostError),
 }
 
-async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message) -> Result<(u64, u64), SendError> {
+async fn send(transport: &Arc<Transport>, remote: &Remote, mut message: Message) -> Result<(Index, u64), SendError> {
     let local = transport.local.clone();
     let created = tokio::task::spawn_blocking(move || local.snapshot()).await;
     let snapshot = created.map_err(io::Error::other).and_then(|created| created).map_err(SendError::Create)?;
     let (index, size_bytes) = (snapshot.meta.index, snapshot.size_bytes);
     message.snapshot = Some(Snapshot { meta: snapshot.meta, data: snapshot.data });
 
-    let (id, url) = (hex(remote.id), remote.url().ok_or(PostError::NoUrl)?);
-    tracing::info!("remote-peer-id" = %id, "snapshot-index" = index, bytes = size_bytes, "sending database snapshot");
+    let (id, url) = (remote.id.hex(), remote.url().ok_or(PostError::NoUrl)?);
+    tracing::info!("remote-peer-id" = %id, "snapshot-index" = index.0, bytes = size_bytes, "sending database snapshot");
     let (body, mut done) = stream(frame::framed(&message), snapshot.write);
     // Each piece is counted at once, so that the metric shows the progress of the transfer.
     let sent_bytes = remote.counters.sent_bytes.clone();
@@ -190,7 +191,7 @@ pub(super) struct ReceivePermit {
 impl ReceivePermit {
     /// Returns `None` while another snapshot from this sender is being received. Without this limit, any client that
     /// knows the cluster id could fill the disk.
-    pub fn begin(transport: &Arc<Transport>, from: u64) -> Option<ReceivePermit> {
+    pub fn begin(transport: &Arc<Transport>, from: MemberId) -> Option<ReceivePermit> {
         let sender = transport.member(from).map_or(Sender::Unlisted, |remote| Sender::Member(remote.id));
         let is_first = transport.receiving.lock().insert(sender);
         is_first.then(|| ReceivePermit { transport: transport.clone(), sender })
@@ -207,7 +208,7 @@ impl Drop for ReceivePermit {
 /// owner.
 pub(super) struct Stored {
     transport: Arc<Transport>,
-    index: u64,
+    index: Index,
     /// Length of the body.
     pub bytes: u64,
     is_delivered: bool,
@@ -244,7 +245,7 @@ pub(super) struct Storing {
 
 impl Storing {
     /// Opens the sink on a thread that may block.
-    pub fn start(receiving: ReceivePermit, index: u64, message_data: Bytes) -> Storing {
+    pub fn start(receiving: ReceivePermit, index: Index, message_data: Bytes) -> Storing {
         let (parts, receiver) = mpsc::channel(PIECES_MAX);
         let (sender, result) = oneshot::channel();
         let transport = receiving.transport.clone();

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use member::ids::MemberId;
 use tokio::task::JoinSet;
 
 use super::frame::StreamKind;
@@ -19,14 +20,14 @@ const REJECTION_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 const RESOLVE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// See [`Peers::tls_errors`](crate::Peers::tls_errors).
-pub(super) fn outgoing(transport: &Transport) -> BTreeMap<u64, String> {
+pub(super) fn outgoing(transport: &Transport) -> BTreeMap<MemberId, String> {
     let remotes = transport.remotes.load();
     let errors = remotes.members.iter().filter_map(|(id, remote)| Some((*id, remote.last_error()?)));
     errors.filter(|(_, error)| is_about_tls(error)).collect()
 }
 
 /// See [`Peers::rejections`](crate::Peers::rejections).
-pub(super) async fn incoming(transport: &Transport) -> BTreeMap<u64, String> {
+pub(super) async fn incoming(transport: &Transport) -> BTreeMap<MemberId, String> {
     let mut lookups = JoinSet::new();
     for (&id, remote) in &transport.remotes.load().members {
         let rejected = rejections(transport, remote);

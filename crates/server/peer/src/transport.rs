@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use arc_swap::ArcSwap;
 use http::HeaderMap;
 use member::history::{Card, Testimony};
+use member::ids::{Index, MemberId};
 use raft::{Message, MessageKind};
 
 use super::headers::{header, set, set_card, set_identity};
@@ -41,7 +42,7 @@ pub(super) struct Transport {
     pub last_round: tokio::sync::Mutex<Option<tokio::time::Instant>>,
     pub has_quorum_of_witnesses: AtomicBool,
     /// Whether the unlisted senders without a card that were in doubt are heard.
-    pub verdicts: Mutex<BTreeMap<u64, bool>>,
+    pub verdicts: Mutex<BTreeMap<MemberId, bool>>,
     /// Rate-limits the log lines about refused peers.
     pub refusals: Mutex<Throttle>,
     /// The connections that the peer listeners have rejected.
@@ -59,7 +60,7 @@ pub type Inspection = (proto::quoratepb::PeerRequest, tokio::sync::oneshot::Send
 #[derive(Clone, Default)]
 pub(super) struct Remotes {
     /// The peers in the member list.
-    pub members: BTreeMap<u64, Arc<Remote>>,
+    pub members: BTreeMap<MemberId, Arc<Remote>>,
     /// Senders that are not in the member list, because they are new or this member lags. Messages to them use only the
     /// pipeline. The oldest comes first.
     pub unlisted: Vec<Arc<Remote>>,
@@ -67,12 +68,12 @@ pub(super) struct Remotes {
 
 impl Remotes {
     /// See [`Peers::version_of`](crate::Peers::version_of).
-    pub fn version_of(&self, id: u64) -> Option<syntax::Version> {
+    pub fn version_of(&self, id: MemberId) -> Option<syntax::Version> {
         let reported = || self.members.values().filter_map(|peer| peer.reported_version(id)).min();
         self.members.get(&id)?.version().or_else(reported)
     }
 
-    pub fn get(&self, id: u64) -> Option<&Arc<Remote>> {
+    pub fn get(&self, id: MemberId) -> Option<&Arc<Remote>> {
         self.members.get(&id).or_else(|| self.unlisted.iter().find(|sender| sender.id == id))
     }
 }
@@ -80,12 +81,12 @@ impl Remotes {
 /// The sender of a snapshot. All senders outside the member list count as one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Sender {
-    Member(u64),
+    Member(MemberId),
     Unlisted,
 }
 
 impl Transport {
-    pub fn member(&self, id: u64) -> Option<Arc<Remote>> {
+    pub fn member(&self, id: MemberId) -> Option<Arc<Remote>> {
         self.remotes.load().members.get(&id).cloned()
     }
 
@@ -106,15 +107,15 @@ impl Transport {
     }
 
     /// Adds the headers that identify this member to a request.
-    pub fn add_identity(&self, headers: &mut HeaderMap, to: Option<u64>) {
+    pub fn add_identity(&self, headers: &mut HeaderMap, to: Option<MemberId>) {
         set_identity(headers, &self.identity);
         if let Some(to) = to {
-            set(headers, "x-raft-to", &hex(to));
+            set(headers, "x-raft-to", &to.hex());
         }
     }
 
     /// Like [`Transport::add_identity`], for a request that a member with another history must refuse.
-    pub fn add_identity_and_card(&self, headers: &mut HeaderMap, to: Option<u64>) {
+    pub fn add_identity_and_card(&self, headers: &mut HeaderMap, to: Option<MemberId>) {
         self.add_identity(headers, to);
         set_card(headers, &self.card());
     }
@@ -158,7 +159,7 @@ impl Transport {
             message.entries.retain(&mut is_understood);
             match refused.map(Rejected::Proposal) {
                 Some(refused) if message.entries.is_empty() => return Err(refused),
-                Some(refused) => tracing::warn!("remote-peer-id" = %hex(message.from), "{refused}"),
+                Some(refused) => tracing::warn!("remote-peer-id" = %message.from.hex(), "{refused}"),
                 None => {}
             }
         }
@@ -178,7 +179,7 @@ impl Transport {
     }
 
     /// Deletes the files of a received snapshot in the background.
-    pub fn discard_snapshot(&self, index: u64) {
+    pub fn discard_snapshot(&self, index: Index) {
         let local = self.local.clone();
         self.runtimes.links.spawn_blocking(move || local.discard_snapshot(index));
     }
@@ -193,7 +194,7 @@ pub(super) enum Rejected {
     Removed,
     /// The message is addressed to the member with this id.
     #[error("cannot process message to mismatch member")]
-    Mismatch(u64),
+    Mismatch(MemberId),
     #[error("error processing raft message")]
     Local,
     #[error("refused a proposal that this version cannot apply: {0}")]

@@ -4,6 +4,7 @@
 //! known types and contiguous appends.
 
 use bytes::Bytes;
+use member::ids::{Index, MemberId, Term};
 use prost::Message as _;
 use proto::raftpb;
 use raft::{ConfState, Entry, EntryKind, Message, MessageKind, Snapshot, SnapshotMeta};
@@ -38,11 +39,11 @@ pub enum WireError {
     #[error("append after index {index} has entry {found}, expected {expected}")]
     Gap {
         /// The message's index.
-        index: u64,
+        index: Index,
         /// The expected index.
-        expected: u64,
+        expected: Index,
         /// The index found.
-        found: u64,
+        found: Index,
     },
     /// A part that is always small exceeds its limit. It would otherwise bypass the size limits of queues.
     #[error("{what} has {bytes} bytes, above the limit of {limit}")]
@@ -69,14 +70,14 @@ fn entry_to_wire(entry: &Entry) -> raftpb::Entry {
 
 /// The fields of an entry that precede its data.
 pub(super) fn entry_head(entry: &Entry) -> raftpb::Entry {
-    raftpb::Entry { r#type: entry.kind as i32, term: entry.term, index: entry.index, data: Bytes::new() }
+    raftpb::Entry { r#type: entry.kind as i32, term: entry.term.0, index: entry.index.0, data: Bytes::new() }
 }
 
 fn entry_from_wire(entry: raftpb::Entry) -> Result<Entry, WireError> {
     let kind = EntryKind::try_from(entry.r#type)
         .map_err(|unknown| WireError::Unknown { what: "entry type", number: unknown.0 })?;
     let data = if entry.data.len() <= COPIED_BYTES_MAX { Bytes::copy_from_slice(&entry.data) } else { entry.data };
-    Ok(Entry { kind, term: entry.term, index: entry.index, data })
+    Ok(Entry { kind, term: Term(entry.term), index: Index(entry.index), data })
 }
 
 /// Decodes one entry.
@@ -88,18 +89,18 @@ pub(super) fn decode_entry(bytes: Bytes) -> Result<Entry, WireError> {
 pub(super) fn to_wire(message: &Message) -> raftpb::Message {
     raftpb::Message {
         r#type: message.kind as i32,
-        to: message.to,
-        from: message.from,
-        term: message.term,
-        log_term: message.log_term,
-        index: message.index,
+        to: message.to.0,
+        from: message.from.0,
+        term: message.term.0,
+        log_term: message.log_term.0,
+        index: message.index.0,
         entries: message.entries.iter().map(entry_to_wire).collect(),
-        commit: message.commit,
+        commit: message.commit.0,
         snapshot: message.snapshot.as_ref().map(snapshot_to_wire),
         reject: message.reject,
-        reject_hint: message.reject_hint,
+        reject_hint: message.reject_hint.0,
         context: message.context.clone(),
-        vote: message.vote,
+        vote: message.vote.0,
         responses: Vec::new(),
     }
 }
@@ -116,18 +117,18 @@ pub(super) fn decode(bytes: Bytes) -> Result<Message, WireError> {
         .map_err(|unknown| WireError::Unknown { what: "message type", number: unknown.0 })?;
     let message = Message {
         kind,
-        to: wire.to,
-        from: wire.from,
-        term: wire.term,
-        log_term: wire.log_term,
-        index: wire.index,
+        to: MemberId(wire.to),
+        from: MemberId(wire.from),
+        term: Term(wire.term),
+        log_term: Term(wire.log_term),
+        index: Index(wire.index),
         entries: wire.entries.into_iter().map(entry_from_wire).collect::<Result<_, _>>()?,
-        commit: wire.commit,
-        vote: wire.vote,
+        commit: Index(wire.commit),
+        vote: MemberId(wire.vote),
         // Members up to 3.6 send an empty snapshot with every message.
         snapshot: wire.snapshot.filter(|_| kind == MessageKind::Snap).map(snapshot_from_wire),
         reject: wire.reject,
-        reject_hint: wire.reject_hint,
+        reject_hint: Index(wire.reject_hint),
         context: wire.context,
     };
     check(&message)?;
@@ -161,7 +162,7 @@ fn check_size(message: &Message) -> Result<(), WireError> {
 fn check_append(message: &Message) -> Result<(), WireError> {
     let mut expected = message.index;
     for entry in &message.entries {
-        expected = expected.wrapping_add(1);
+        expected = Index(expected.0.wrapping_add(1));
         if entry.index != expected {
             return Err(WireError::Gap { index: message.index, expected, found: entry.index });
         }
@@ -171,29 +172,31 @@ fn check_append(message: &Message) -> Result<(), WireError> {
 
 fn snapshot_to_wire(snapshot: &Snapshot) -> raftpb::Snapshot {
     let meta = &snapshot.meta;
+    let numbers = |ids: &[MemberId]| ids.iter().map(|id| id.0).collect();
     let conf_state = raftpb::ConfState {
-        voters: meta.conf_state.voters.clone(),
-        learners: meta.conf_state.learners.clone(),
-        voters_outgoing: meta.conf_state.voters_outgoing.clone(),
-        learners_next: meta.conf_state.learners_next.clone(),
+        voters: numbers(&meta.conf_state.voters),
+        learners: numbers(&meta.conf_state.learners),
+        voters_outgoing: numbers(&meta.conf_state.voters_outgoing),
+        learners_next: numbers(&meta.conf_state.learners_next),
         auto_leave: meta.conf_state.auto_leave,
     };
-    let metadata = raftpb::SnapshotMetadata { conf_state: Some(conf_state), index: meta.index, term: meta.term };
+    let metadata = raftpb::SnapshotMetadata { conf_state: Some(conf_state), index: meta.index.0, term: meta.term.0 };
     raftpb::Snapshot { data: snapshot.data.clone(), metadata: Some(metadata) }
 }
 
 fn snapshot_from_wire(snapshot: raftpb::Snapshot) -> Snapshot {
     let metadata = snapshot.metadata.unwrap_or_default();
     let conf_state = metadata.conf_state.unwrap_or_default();
+    let ids = |numbers: Vec<u64>| numbers.into_iter().map(MemberId).collect();
     Snapshot {
         meta: SnapshotMeta {
-            index: metadata.index,
-            term: metadata.term,
+            index: Index(metadata.index),
+            term: Term(metadata.term),
             conf_state: ConfState {
-                voters: conf_state.voters,
-                learners: conf_state.learners,
-                voters_outgoing: conf_state.voters_outgoing,
-                learners_next: conf_state.learners_next,
+                voters: ids(conf_state.voters),
+                learners: ids(conf_state.learners),
+                voters_outgoing: ids(conf_state.voters_outgoing),
+                learners_next: ids(conf_state.learners_next),
                 auto_leave: conf_state.auto_leave,
             },
         },
@@ -206,13 +209,13 @@ mod tests {
     use super::*;
 
     fn entry(bytes: usize) -> Entry {
-        Entry { kind: EntryKind::Normal, term: 1, index: 1, data: vec![7; bytes].into() }
+        Entry { kind: EntryKind::Normal, term: Term(1), index: Index(1), data: vec![7; bytes].into() }
     }
 
     #[test]
     fn only_appends_and_proposals_are_large() {
         let round_trip = |kind: MessageKind, context: usize, entries: Vec<Entry>| {
-            let message = Message { context: vec![7; context].into(), entries, ..Message::new(kind, 2) };
+            let message = Message { context: vec![7; context].into(), entries, ..Message::new(kind, MemberId(2)) };
             decode(encode(&message)).map(|_| ())
         };
         for kind in [MessageKind::App, MessageKind::Prop] {

@@ -3,6 +3,7 @@
 use super::membership::{Cluster, FetchError, fetch_cluster};
 use super::transport::Transport;
 use futures_util::future::join_all;
+use member::ids::MemberId;
 use proto::etcdserverpb::Member;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,15 +39,15 @@ pub(super) async fn ask(transport: &Transport) {
 /// Records what a member knows. Returns whether it is this one, or a witness that knows no other members than these.
 /// A majority of an outdated list may be no quorum.
 async fn hear(transport: &Transport, member: &Member, members: &[Member]) -> bool {
-    if member.id == transport.identity.member_id {
+    if MemberId(member.id) == transport.identity.member_id {
         return true;
     }
-    if member.client_urls.is_empty() || transport.strangers.excludes(member.id) {
+    if member.client_urls.is_empty() || transport.strangers.excludes(MemberId(member.id)) {
         return false;
     }
     let lists = join_all(member.peer_urls.iter().map(|url| fetch_own_cluster(transport, url))).await;
     let own = transport.local.card();
-    let is_known = |id| transport.local.is_removed(id) || members.iter().any(|member| member.id == id);
+    let is_known = |id| transport.local.is_removed(id) || members.iter().any(|member| MemberId(member.id) == id);
     lists.iter().flatten().any(|list| {
         transport.testimony.lock().record(&own, &list.members, list.card.as_ref())
             && list.members.iter().all(|listed| is_known(listed.id))

@@ -104,6 +104,19 @@ fn stored_hash(view: &View, user: &str) -> Option<Bytes> {
     view.auth().password_hash(user).ok().flatten()
 }
 
+/// What is at a path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Key,
+    Directory,
+}
+
+impl Kind {
+    pub fn directory_if(is_dir: bool) -> Kind {
+        if is_dir { Kind::Directory } else { Kind::Key }
+    }
+}
+
 /// What a request does to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -129,11 +142,12 @@ impl Identified {
     }
 
     /// Whether the caller may access a directory or a key at `path`.
-    pub fn may_access(&self, mode: Mode, path: &Path, is_dir: bool) -> bool {
+    pub fn may_access(&self, mode: Mode, path: &Path, kind: Kind) -> bool {
         if !self.view.auth().is_enabled() {
             return true;
         }
-        let (key, range_end) = if is_dir { path.descendants() } else { (path.key().clone(), Bytes::new()) };
+        let (key, range_end) =
+            if kind == Kind::Directory { path.descendants() } else { (path.key().clone(), Bytes::new()) };
         match mode {
             Mode::Read => self.may(Operation::Read { key: &key, range_end: &range_end }),
             Mode::Write => self.may(Operation::DeleteRange(&DeleteRangeRequest { key, range_end, prev_kv: true })),
@@ -142,7 +156,7 @@ impl Identified {
 
     /// Whether the caller may learn what is at `path`.
     pub fn may_look_up(&self, mode: Mode, path: &Path) -> bool {
-        self.may_access(mode, path, false) || self.may_access(mode, path, true)
+        self.may_access(mode, path, Kind::Key) || self.may_access(mode, path, Kind::Directory)
     }
 }
 

@@ -22,8 +22,12 @@ impl Outcomes {
         self.0[usize::from(is_success)].fetch_add(1, Ordering::Relaxed);
     }
 
-    fn get(&self, is_success: bool) -> u64 {
-        self.0[usize::from(is_success)].load(Ordering::Relaxed)
+    fn failures(&self) -> u64 {
+        self.0[0].load(Ordering::Relaxed)
+    }
+
+    fn successes(&self) -> u64 {
+        self.0[1].load(Ordering::Relaxed)
     }
 }
 
@@ -53,8 +57,8 @@ impl Counts {
         let requests = [("gets", &self.gets), ("sets", self.of(Action::Set))].into_iter();
         let requests = requests.chain(named.map(|action| (action.name(), self.of(action))));
         let fields =
-            requests.map(|(name, it)| format!(r#""{name}Success":{},"{name}Fail":{},"#, it.get(true), it.get(false)));
-        let (expired, watchers) = (self.of(Action::Expire).get(true), self.watchers.load(Ordering::Relaxed));
+            requests.map(|(name, it)| format!(r#""{name}Success":{},"{name}Fail":{},"#, it.successes(), it.failures()));
+        let (expired, watchers) = (self.of(Action::Expire).successes(), self.watchers.load(Ordering::Relaxed));
         format!(r#"{{{}"expireCount":{expired},"watchers":{watchers}}}"#, fields.collect::<String>())
     }
 }

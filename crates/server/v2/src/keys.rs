@@ -1,6 +1,6 @@
 //! `/v2/keys`
 
-use crate::access::{Credentials, Identified, Mode};
+use crate::access::{Credentials, Identified, Kind, Mode};
 use crate::counts::Counts;
 use crate::error::{Code, Error};
 use crate::request::{self, Request, Write};
@@ -78,7 +78,7 @@ async fn get(
     }
     let may_read = |who: &Identified| {
         let node = || tree::node_at(&who.view, path, who.view.revision()).map_err(|fault| handle.fail(fault));
-        match [false, true].map(|is_dir| who.may_access(Mode::Read, path, is_dir)) {
+        match [Kind::Key, Kind::Directory].map(|kind| who.may_access(Mode::Read, path, kind)) {
             [key, dir] if key == dir => key,
             [_, dir] => node().is_ok_and(|node| node.is_none_or(|node| node.is_dir() == dir)),
         }

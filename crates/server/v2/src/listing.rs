@@ -9,6 +9,7 @@ use fair::Flow;
 use futures_util::stream;
 use http::{Response, StatusCode};
 use net::page::Body;
+use node::shares::Length;
 use node::{Handle, View};
 use proto::etcdserverpb::RangeRequest;
 use std::io;
@@ -33,7 +34,7 @@ pub(crate) fn respond(
 ) -> Result<Response<Body>, node::Error> {
     let mut listing = Listing { view, is_recursive, now: time::now(), open: Vec::new() };
     let mut first = r#"{"action":"get","node":"#.to_owned();
-    listing.begin(&mut first, node, true);
+    listing.begin(&mut first, node, Children::Listed);
     if listing.fill(&mut first).map_err(|fault| handle.fail(fault))? {
         return Ok(response::json(StatusCode::OK, first));
     }
@@ -47,7 +48,7 @@ pub(crate) fn respond(
                 let mut text = String::new();
                 listing.fill(&mut text).map(|is_last| (listing, (text, is_last)))
             };
-            (listing, piece) = match handle.shares().read(&flow, true, fill).await {
+            (listing, piece) = match handle.shares().read(&flow, Length::Long, fill).await {
                 Ok(filled) => filled,
                 Err(fault) => return drop(handle.fail(fault)),
             };
@@ -75,6 +76,13 @@ struct Directory {
     has_listed: bool,
 }
 
+/// Whether a listing descends into a directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Children {
+    Listed,
+    Omitted,
+}
+
 impl Listing {
     /// Appends the next piece. Returns whether the response is complete.
     fn fill(&mut self, out: &mut String) -> Result<bool, Fault> {
@@ -90,9 +98,9 @@ impl Listing {
         Ok(self.open.is_empty())
     }
 
-    fn begin(&mut self, out: &mut String, node: Node, has_children: bool) {
+    fn begin(&mut self, out: &mut String, node: Node, children: Children) {
         json::open_node(out, &node, self.now);
-        if node.is_dir() && has_children {
+        if node.is_dir() && children == Children::Listed {
             let (key, range_end) = node.path.descendants();
             let rest = RangeRequest { key, range_end, keys_only: true, ..RangeRequest::default() };
             self.open.push(Directory { node, rest, has_listed: false });
@@ -125,7 +133,7 @@ impl Listing {
         }
         self.open.push(directory);
         if let Some(child) = child {
-            self.begin(out, child, self.is_recursive);
+            self.begin(out, child, if self.is_recursive { Children::Listed } else { Children::Omitted });
         }
         Ok(())
     }

@@ -4,8 +4,9 @@ use crate::access::Credentials;
 use crate::error::{Error, Failure};
 use crate::{audited, response};
 use http::{Method, Request, Response, StatusCode};
+use member::ids::MemberId;
 use net::page::{self, Body, full_body};
-use node::Handle;
+use node::{Handle, NewRole};
 use proto::etcdserverpb::Member;
 use serde::Deserialize;
 use store::Refusal;
@@ -54,7 +55,7 @@ async fn get(credentials: &Credentials<'_>, name: &str) -> Result<Response<Body>
         "" => format!(r#"{{"members":[{}]}}"#, members.iter().map(to_json).collect::<Vec<_>>().join(",")),
         "leader" => {
             let id = credentials.handle.status().leader;
-            let leader = members.iter().find(|member| member.id == id);
+            let leader = members.iter().find(|member| MemberId(member.id) == id);
             to_json(leader.ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, "During election"))?)
         }
         _ => return Err(Failure::new(StatusCode::NOT_FOUND, "Not found")),
@@ -66,8 +67,8 @@ async fn change(credentials: &Credentials<'_>, name: &str, request: Request<Body
     let handle = credentials.handle;
     let method = request.method().clone();
     let id = match method {
-        Method::POST => 0,
-        _ => syntax::go::number::parse_uint(name.as_bytes(), 16).map_err(|_| no_such_member(name))?,
+        Method::POST => MemberId::NONE,
+        _ => MemberId(syntax::go::number::parse_uint(name.as_bytes(), 16).map_err(|_| no_such_member(name))?),
     };
     let urls = if method == Method::DELETE {
         // The body is ignored, but must arrive.
@@ -83,7 +84,7 @@ async fn change(credentials: &Credentials<'_>, name: &str, request: Request<Body
     handle.linearizable().await.map_err(Error::from)?;
     credentials.permit(|who| who.may(Operation::Admin)).await?;
     let outcome = match method {
-        Method::POST => handle.add_member(urls, false).await.map(|added| Some(added.member)),
+        Method::POST => handle.add_member(urls, NewRole::Voter).await.map(|added| Some(added.member)),
         Method::PUT => handle.update_member(id, urls).await.map(|_| None),
         _ => handle.remove_member(id).await.map(|_| None),
     };
@@ -96,15 +97,15 @@ async fn change(credentials: &Credentials<'_>, name: &str, request: Request<Body
     })
 }
 
-fn failure(handle: &Handle, method: &Method, id: u64, error: node::Error) -> Failure {
+fn failure(handle: &Handle, method: &Method, id: MemberId, error: node::Error) -> Failure {
     match error {
         node::Error::Refused(Refusal::MemberExist) => Failure::new(StatusCode::CONFLICT, "membership: ID exists"),
         node::Error::Refused(Refusal::PeerUrlExist) => Failure::new(StatusCode::CONFLICT, "membership: peerURL exists"),
         node::Error::Refused(Refusal::MemberNotFound) => match method == Method::DELETE {
             true if handle.view().roster().is_removed(id) => {
-                Failure::new(StatusCode::GONE, format!("Member permanently removed: {}", hex(id)))
+                Failure::new(StatusCode::GONE, format!("Member permanently removed: {}", id.hex()))
             }
-            _ => no_such_member(&hex(id)),
+            _ => no_such_member(&id.hex()),
         },
         error => Error::from(error).into(),
     }

@@ -4,7 +4,7 @@
 //! conflict only while they create the same directory, or in-order keys in it. A plan whose comparison fails has no
 //! effect, and is made again.
 
-use crate::access::{Identified, Mode};
+use crate::access::{Identified, Kind, Mode};
 use crate::error::{Code, Error};
 use crate::request::Write;
 use crate::tree::{self, Lookup, Node};
@@ -44,11 +44,15 @@ pub(crate) fn plan(handle: &Handle, who: &Identified, write: &Write, conflicts: 
     let Write { action, path, .. } = write;
     let require = |is_allowed: bool| if is_allowed { Ok(()) } else { Err(Error::unauthorized()) };
     if write.is_in_order {
-        require(who.may_access(Mode::Write, path, true))?;
+        require(who.may_access(Mode::Write, path, Kind::Directory))?;
         return in_order(handle, &who.view, write, conflicts);
     }
     let is_new = matches!(action, Action::Set | Action::Create);
-    require(if is_new { who.may_access(Mode::Write, path, write.is_dir) } else { who.may_look_up(Mode::Write, path) })?;
+    require(if is_new {
+        who.may_access(Mode::Write, path, Kind::directory_if(write.is_dir))
+    } else {
+        who.may_look_up(Mode::Write, path)
+    })?;
     if path.is_root() && *action != Action::CompareAndDelete {
         return Err(Error::new(Code::RootReadOnly, "/"));
     }
@@ -56,7 +60,7 @@ pub(crate) fn plan(handle: &Handle, who: &Identified, write: &Write, conflicts: 
         Lookup::Missing { parent, paths } if is_new && !write.is_refresh => return Ok(create(write, &parent, paths)),
         lookup => lookup.found()?,
     };
-    require(who.may_access(Mode::Write, path, node.is_dir()))?;
+    require(who.may_access(Mode::Write, path, Kind::directory_if(node.is_dir())))?;
     let refuse = |code| Err(Error::new(code, path.text()));
     match action {
         Action::Create => refuse(Code::NodeExists),
@@ -102,7 +106,9 @@ fn create(write: &Write, parent: &Node, mut paths: Vec<Path>) -> Plan {
     let value = if write.is_dir { Bytes::new() } else { write.value.clone() };
     let record = Record { is_dir: write.is_dir, created: 0, action: write.action, expires: write.expires, value };
     let mut plan = store(paths.remove(0), record, compare);
-    plan.txn.success.extend(paths.iter().map(|path| put(path.key().clone(), tree::plain_directory().encode(), false)));
+    plan.txn
+        .success
+        .extend(paths.iter().map(|path| put(path.key().clone(), tree::plain_directory().encode(), Previous::Omitted)));
     plan
 }
 
@@ -127,7 +133,7 @@ fn in_order(handle: &Handle, view: &View, write: &Write, conflicts: u32) -> Resu
         Some(_) => value(order_key.clone(), CompareResult::Less, name.clone()),
         None => absent(order_key.clone()),
     });
-    plan.txn.success.push(put(order_key, name.into(), false));
+    plan.txn.success.push(put(order_key, name.into(), Previous::Omitted));
     Ok(plan)
 }
 
@@ -185,28 +191,40 @@ fn guard(write: &Write, node: &Node, conflicts: u32) -> Vec<Compare> {
 }
 
 fn store(path: Path, record: Record, compare: Vec<Compare>) -> Plan {
-    let success = vec![put(path.key().clone(), record.encode(), true)];
+    let success = vec![put(path.key().clone(), record.encode(), Previous::Returned)];
     Plan { txn: TxnRequest { compare, success, failure: Vec::new() }, path, record: Some(record) }
 }
 
 /// Removes a node and its descendants.
 fn remove(view: &View, action: Action, node: &Node, compare: Vec<Compare>) -> Plan {
-    let delete = |(key, range_end), prev_kv| RequestOp {
-        request: Some(Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, prev_kv })),
+    let delete = |(key, range_end), previous| RequestOp {
+        request: Some(Request::RequestDeleteRange(DeleteRangeRequest {
+            key,
+            range_end,
+            prev_kv: previous == Previous::Returned,
+        })),
     };
     let mut success = Vec::new();
     // The alarm refuses every put. Watchers then see a plain deletion, but the space is freed.
     if action != Action::Delete && !view.alarms().any(AlarmKind::NO_SPACE) {
-        success.push(put(v2keys::REMOVAL.into(), action.name().into(), false));
+        success.push(put(v2keys::REMOVAL.into(), action.name().into(), Previous::Omitted));
     }
-    success.push(delete((node.path.key().clone(), Bytes::new()), true));
+    success.push(delete((node.path.key().clone(), Bytes::new()), Previous::Returned));
     if node.is_dir() {
-        success.extend(node.path.dependent_keys().map(|range| delete(range, false)));
+        success.extend(node.path.dependent_keys().map(|range| delete(range, Previous::Omitted)));
     }
     Plan { txn: TxnRequest { compare, success, failure: Vec::new() }, path: node.path.clone(), record: None }
 }
 
-fn put(key: Bytes, value: Bytes, prev_kv: bool) -> RequestOp {
+/// Whether the response to an operation has what it replaces.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Previous {
+    Returned,
+    Omitted,
+}
+
+fn put(key: Bytes, value: Bytes, previous: Previous) -> RequestOp {
+    let prev_kv = previous == Previous::Returned;
     RequestOp { request: Some(Request::RequestPut(PutRequest { key, value, prev_kv, ..PutRequest::default() })) }
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn streamed(pieces: impl Stream<Item = io::Result<String>> + Send + '
 /// Adds the headers of a successful request for keys.
 pub(crate) fn with_indexes(mut response: Response<Body>, handle: &Handle, index: i64) -> Response<Body> {
     let (commit, term) = (handle.status().commit, handle.view().term());
-    let headers = [(INDEX, index.into()), (RAFT_INDEX, commit.into()), (RAFT_TERM, term.into())];
+    let headers = [(INDEX, index.into()), (RAFT_INDEX, commit.0.into()), (RAFT_TERM, term.0.into())];
     response.headers_mut().extend::<[(HeaderName, HeaderValue); 3]>(headers);
     response
 }

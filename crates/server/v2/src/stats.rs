@@ -5,13 +5,14 @@ use crate::counts::Counts;
 use crate::error::Failure;
 use crate::{response, time};
 use http::{Method, Response, StatusCode};
+use member::ids::MemberId;
 use net::page::Body;
 use node::Handle;
 use peer::LinkStats;
 use raft::Role;
 use serde_json::json;
 use store::auth::Operation;
-use syntax::{go, hex};
+use syntax::go;
 
 /// When this member started.
 pub(crate) struct Started(u64);
@@ -58,8 +59,8 @@ fn member(handle: &Handle) -> Result<String, Failure> {
     let uptime = handle.leader_elected().map_or(now.saturating_sub(started), |at| at.elapsed().as_nanos() as u64);
     let links = handle.peers().link_stats();
     let sum = |count: fn(&LinkStats) -> u64| links.values().map(count).sum::<u64>();
-    let (name, id, started) = (go::json::string(&handle.settings().name), hex(status.id), time::format(started));
-    let leader = if status.leader == 0 { String::new() } else { hex(status.leader) };
+    let (name, id, started) = (go::json::string(&handle.settings().name), status.id.hex(), time::format(started));
+    let leader = if status.leader == MemberId::NONE { String::new() } else { status.leader.hex() };
     let (elected, uptime) = (time::format(now.saturating_sub(uptime)), go::Duration(uptime.cast_signed()));
     let (received, sent) = (sum(|link| link.received_appends), sum(|link| link.sent_appends));
     // Scripts match this text, so the fields keep etcd's order.
@@ -84,8 +85,11 @@ fn leader(handle: &Handle) -> Result<String, Failure> {
             "minimum": trips.minimum,
             "maximum": trips.maximum,
         });
-        (hex(id), json!({ "latency": latency, "counts": { "fail": link.sent_failures, "success": link.sent_appends } }))
+        (
+            id.hex(),
+            json!({ "latency": latency, "counts": { "fail": link.sent_failures, "success": link.sent_appends } }),
+        )
     });
     let followers = serde_json::Value::Object(followers.collect());
-    Ok(format!(r#"{{"leader":"{}","followers":{followers}}}"#, hex(handle.settings().member_id)))
+    Ok(format!(r#"{{"leader":"{}","followers":{followers}}}"#, handle.settings().member_id.hex()))
 }

@@ -3,13 +3,14 @@
 //! Changes are read from history. A watch only tells which later revisions to read, because the action of a removal and
 //! the removal of an ancestor are not among the events of the watched keys.
 
-use crate::access::{Credentials, Identified, Mode};
+use crate::access::{Credentials, Identified, Kind, Mode};
 use crate::change::Change;
 use crate::error::{Code, Error};
 use crate::{counts, response, serving, tree};
 use futures_util::stream;
 use http::Response;
 use net::page::Body;
+use node::shares::Length;
 use node::{Handle, View, WatchStream};
 use proto::etcdserverpb::WatchCreateRequest;
 use std::io;
@@ -37,18 +38,25 @@ pub(crate) struct Filter {
     pub is_recursive: bool,
 }
 
+/// The time of a change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum When {
+    BeforeRequest,
+    AfterRequest,
+}
+
 impl Filter {
     pub fn is_allowed(&self, who: &Identified) -> bool {
         match self.is_recursive {
-            true => who.may_access(Mode::Read, &self.path, true),
+            true => who.may_access(Mode::Read, &self.path, Kind::Directory),
             false => who.may_look_up(Mode::Read, &self.path),
         }
     }
 
     /// Whether the change of the node at `path` may be reported. As in etcd, a hidden node is reported only if it
     /// changed before the request.
-    fn covers(&self, path: &Path, is_past: bool) -> bool {
-        let is_visible = |rest: &[u8]| is_past || !rest.windows(2).any(|pair| pair == b"/_");
+    fn covers(&self, path: &Path, when: When) -> bool {
+        let is_visible = |rest: &[u8]| when == When::BeforeRequest || !rest.windows(2).any(|pair| pair == b"/_");
         *path == self.path
             || self.path.below(path).is_some()
             || (self.is_recursive && path.below(&self.path).is_some_and(is_visible))
@@ -56,14 +64,14 @@ impl Filter {
 
     /// Decides about a change that the filter covers. An ancestor matters only if it is removed as a directory. As in
     /// etcd, the watched node must have existed then, unless that happened before the request.
-    fn reports(&self, who: &Identified, change: &Change, is_past: bool) -> Result<bool, Fault> {
+    fn reports(&self, who: &Identified, change: &Change, when: When) -> Result<bool, Fault> {
         if self.path.below(&change.node.path).is_some() {
             let exists_at = |revision| tree::node_at(&who.view, &self.path, revision).map(|node| node.is_some());
             // A client of version 3 can delete a directory without its content.
             let is_gone = change.is_removal() && change.node.is_dir() && !exists_at(change.revision)?;
-            return Ok(is_gone && (is_past || exists_at(change.revision - 1)?));
+            return Ok(is_gone && (when == When::BeforeRequest || exists_at(change.revision - 1)?));
         }
-        let may_read = |node: &tree::Node| who.may_access(Mode::Read, &node.path, node.is_dir());
+        let may_read = |node: &tree::Node| who.may_access(Mode::Read, &node.path, Kind::directory_if(node.is_dir()));
         Ok(change.action != Action::Refresh && may_read(&change.node) && change.previous.iter().all(may_read))
     }
 
@@ -106,7 +114,9 @@ impl Filter {
 
     /// Like [`Filter::reports`], for a past event whose previous node is unknown.
     fn may_report(&self, event: &Event) -> bool {
-        let Some(path) = Path::of_key(&event.key).filter(|path| self.covers(path, true)) else { return false };
+        let Some(path) = Path::of_key(&event.key).filter(|path| self.covers(path, When::BeforeRequest)) else {
+            return false;
+        };
         let is_ancestor = self.path.below(&path).is_some();
         event.kind == EventKind::Delete
             || (!is_ancestor && tree::Node::decode(path, &event.kv).record.action != Action::Refresh)
@@ -140,12 +150,12 @@ impl Filter {
                 marked = Action::parse(tree::fields(&event.kv).value);
                 continue;
             }
-            let is_past = revision <= started;
+            let when = if revision <= started { When::BeforeRequest } else { When::AfterRequest };
             if (event.sub == 0 || removal.is_some())
-                && let Some(path) = Path::of_key(&event.key).filter(|path| self.covers(path, is_past))
+                && let Some(path) = Path::of_key(&event.key).filter(|path| self.covers(path, when))
                 && let Some(change) =
                     Change::read(&who.view, revision, path, &event, removal.unwrap_or(Action::Delete))?
-                && self.reports(who, &change, is_past)?
+                && self.reports(who, &change, when)?
             {
                 return Ok(Some(change));
             }
@@ -154,7 +164,7 @@ impl Filter {
                 && tree::node_at(&who.view, &self.path, revision)?.is_none()
                 && let Some(node) = tree::node_at(&who.view, &self.path, revision - 1)?
                 && let change = Change::removal(Action::Delete, revision, node)
-                && self.reports(who, &change, is_past)?
+                && self.reports(who, &change, when)?
             {
                 return Ok(Some(change));
             }
@@ -186,7 +196,7 @@ pub(crate) async fn respond(
     let flow = credentials.flow.with_user(&user);
     if is_compacted(&who.view, next) {
         let (oldest, view, filter) = (who.view.compacted() + 1, who.view, filter.clone());
-        let is_complete = handle.shares().read(&flow, true, move || filter.has_lost_nothing(&view, next)).await;
+        let is_complete = handle.shares().read(&flow, Length::Long, move || filter.has_lost_nothing(&view, next)).await;
         if !is_complete.map_err(|fault| handle.fail(fault))? {
             let cause = format!("the requested history has been cleared [{oldest}/{index}]");
             return Err(Error::new(Code::IndexCleared, cause).at(started));
@@ -248,7 +258,7 @@ impl Waiter {
                 }
             };
             // Revisions of other keys can be large.
-            let searched = self.handle.shares().read(&self.flow, last > next, search).await;
+            let searched = self.handle.shares().read(&self.flow, Length::long_if(last > next), search).await;
             let (upto, found) = searched.map_err(|fault| io::Error::other(self.handle.fail(fault)))?;
             self.next = found.as_ref().map_or(upto, |change| change.revision) + 1;
             if found.is_some() {
@@ -271,9 +281,9 @@ impl Waiter {
         loop {
             let response = tokio::select! {
                 response = watch.next() => response,
-                _ = self.handle.stream_ends(false) => None,
+                () = self.handle.until_streams_end() => None,
                 // Clients of version 2 resume a wait at their next endpoint.
-                () = self.handle.until_outage(true) => None,
+                () = self.handle.until_outage() => None,
             };
             let response = response.ok_or(io::ErrorKind::ConnectionAborted)?;
             if response.canceled {

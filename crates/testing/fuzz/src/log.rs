@@ -4,22 +4,23 @@ use bytes::Bytes;
 use disk::{
     Disk, DiskFile, LogKind, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults,
 };
+use member::ids::{Index, MemberId, Term};
 use member::log::{Identity, Log};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState};
 
 const DIR: &str = "log";
-const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: MemberId(7), cluster_id: 9 };
 const SEGMENT_BYTES: u64 = 4_096;
 
 fn append(first: u64, last: u64, term: u64) -> Append {
     let entry = |index| {
         let kind = [EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2][index as usize % 3];
-        Entry { kind, term, index, data: Bytes::from(format!("entry {index}")) }
+        Entry { kind, term: Term(term), index: Index(index), data: Bytes::from(format!("entry {index}")) }
     };
     Append {
-        mark: AppendMark { sequence: last, index: last, term },
+        mark: AppendMark { sequence: last, index: Index(last), term: Term(term) },
         entries: (first..=last).map(entry).collect(),
-        hard_state: Some(HardState { term, vote: 7, commit: first - 1 }),
+        hard_state: Some(HardState { term: Term(term), vote: MemberId(7), commit: Index(first - 1) }),
         snapshot: None,
         must_sync: true,
     }
@@ -87,9 +88,9 @@ fn open(disk: &SimDisk) {
     let Ok((mut log, recovered)) = Log::open(disk.clone(), DIR, SEGMENT_BYTES) else { return };
     let last = recovered.entries.last().map_or(recovered.base, |entry| (entry.index, entry.term));
     let indexes = recovered.entries.iter().map(|entry| entry.index);
-    assert!(indexes.eq(recovered.base.0 + 1..=last.0), "entries are contiguous from the base index");
+    assert!(indexes.eq(recovered.base.0.next().through(last.0)), "entries are contiguous from the base index");
     let (Some(next), Some(_)) = (last.0.checked_add(1), last.0.checked_add(2)) else { return };
-    let mut more = append(next, next, last.1);
+    let mut more = append(next.0, next.0, last.1.0);
     more.hard_state = None;
     log.append(&[more]).expect("the disk has no faults");
     log.close().expect("the disk has no faults");

@@ -3,6 +3,7 @@
 use crate::store_fixture::{empty, read_all};
 use bytes::Bytes;
 use disk::SimDisk;
+use member::ids::Term;
 use prost::Message;
 use proto::etcdserverpb as pb;
 use store::{Applied, Entry, EntryKind, Fault, Store};
@@ -58,7 +59,7 @@ pub(crate) fn apply(store: &mut Store<SimDisk>, data: &Bytes) -> Result<Applied,
 
 fn apply_kind(store: &mut Store<SimDisk>, kind: EntryKind, data: &Bytes) -> Result<Applied, Fault> {
     let (index, term) = store.applied();
-    let entry = Entry { index: index + 1, term: term.max(1), kind, data: data.clone() };
+    let entry = Entry { index: index + 1, term: term.max(Term(1)), kind, data: data.clone() };
     store.apply(&[entry], &|_| true)
 }
 
@@ -72,7 +73,7 @@ pub fn entries(bytes: &[u8]) {
         let data = Bytes::copy_from_slice(data);
         let one = apply_kind(&mut first, kind, &data);
         let (index, term) = second.applied();
-        let entry = Entry { index: index + 1, term: term.max(1), kind, data };
+        let entry = Entry { index: index + 1, term: term.max(Term(1)), kind, data };
         let other = second.apply(&[entry], &|_| false);
         assert_eq!(one.is_ok(), other.is_ok(), "both stores apply an entry, or neither");
         if one.is_err() {

@@ -5,6 +5,7 @@
 use crate::requests::{apply, valid_requests};
 use crate::store_fixture::{empty, read_all};
 use bolt::Image;
+use member::ids::{Index, Term};
 
 /// Limit on the pairs that are read from a bucket.
 const PAIRS_MAX: usize = 10_000;
@@ -41,9 +42,9 @@ pub fn image(input: &[u8]) {
     let before = store.applied();
     // Installing must be safe even if this check rejects the image.
     let _ = store::snapshot::check(bytes, metadata);
-    match store.install_with(bytes, 50, 3, conf_state, metadata) {
+    match store.install_with(bytes, Index(50), Term(3), conf_state, metadata) {
         Ok(()) => {
-            assert_eq!(store.applied(), (50, 3));
+            assert_eq!(store.applied(), (Index(50), Term(3)));
             read_all(&store);
             for request in valid_requests() {
                 if apply(&mut store, &request).is_err() {
@@ -61,7 +62,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for request in valid_requests() {
         apply(&mut store, &request).expect("a valid request");
-        if seeds.is_empty() || store.applied().0 == 9 {
+        if seeds.is_empty() || store.applied().0 == Index(9) {
             let plan = store.view().image().expect("the disk has no faults");
             let metadata = plan.snapshot_data().expect("the disk has no faults");
             let mut seed = [&(metadata.len() as u32).to_le_bytes(), &metadata[..]].concat();

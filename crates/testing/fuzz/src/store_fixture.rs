@@ -1,13 +1,14 @@
 //! The store on a simulated disk that several targets use.
 
 use disk::{Disk, SimDisk, SimFaults};
+use member::ids::MemberId;
 use store::{Settings, Store};
 
 pub(crate) const DIR: &str = "store";
 
 pub(crate) fn settings() -> Settings {
     Settings {
-        member_id: 1,
+        member_id: MemberId(1),
         cluster_id: 2,
         segment_bytes: 64 << 10,
         resident_bytes: 4 << 10,

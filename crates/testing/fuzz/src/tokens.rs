@@ -2,6 +2,7 @@
 
 use auth::jwt::{Algorithm, KeyFile, Keys};
 use auth::{Settings, TokenKind, Tokens};
+use member::ids::Index;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use store::auth::{AuthChange, Caller};
@@ -24,7 +25,11 @@ static KINDS: LazyLock<[Tokens; 2]> = LazyLock::new(|| {
     let keys = Arc::new(Keys::new(algorithm, Some(secret), None).expect("any bytes are a secret"));
     [TokenKind::Simple { ttl: TTL }, TokenKind::Jwt { keys, ttl: TTL }].map(|tokens| {
         let tokens = Tokens::new(&Settings { tokens, ..Settings::default() });
-        tokens.apply(&[AuthChange::LoggedIn { user: USER.to_owned(), token_prefix: PREFIX.to_owned(), index: INDEX }]);
+        tokens.apply(&[AuthChange::LoggedIn {
+            user: USER.to_owned(),
+            token_prefix: PREFIX.to_owned(),
+            index: Index(INDEX),
+        }]);
         tokens
     })
 });
@@ -43,7 +48,8 @@ pub fn resolve(bytes: &[u8]) {
 
 /// A valid token of each kind, and an unsigned JWT for root.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let issue = |tokens: &Tokens| RUNTIME.block_on(tokens.issue(USER, PREFIX, INDEX, REVISION)).expect("a token");
+    let issue =
+        |tokens: &Tokens| RUNTIME.block_on(tokens.issue(USER, PREFIX, Index(INDEX), REVISION)).expect("a token");
     let unsigned = "eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6NX0.".to_owned();
     KINDS.iter().map(issue).chain([unsigned]).map(String::into_bytes).collect()
 }

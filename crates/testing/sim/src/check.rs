@@ -21,6 +21,7 @@ use crate::check::record::Record;
 use crate::model::Model;
 use auth::Decisions;
 use disk::SimDisk;
+use member::ids::Index;
 use prost::Message;
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::BTreeMap;
@@ -34,7 +35,7 @@ pub use verdict::{guarantee, violated};
 /// If a guarantee is violated. The message names it.
 pub fn all(record: &Record, views: Vec<View<SimDisk>>) -> Decisions {
     agree::check(&views);
-    for (expected, &index) in (record.initial.0 + 1..).zip(record.committed.keys()) {
+    for (expected, &index) in record.initial.0.next().onward().zip(record.committed.keys()) {
         assert_eq!(index, expected, "the committed log has no holes");
     }
     let (model, decisions) = responses(record);
@@ -52,7 +53,7 @@ pub fn responses(record: &Record) -> (Model, Decisions) {
     let mut reads = reads::Reads::new(record);
     let mut permissions = auth::Checker::new(&record.auth);
     // A member that has just joined holds nothing yet.
-    for (index, model) in [(0, &Model::default()), (index, &model)] {
+    for (index, model) in [(Index(0), &Model::default()), (index, &model)] {
         reads.at(index, model);
         permissions.at(index, model);
         agree::held_at(record, index, model);
@@ -72,7 +73,7 @@ pub fn responses(record: &Record) -> (Model, Decisions) {
 }
 
 /// Returns the model after the committed log up to `index`.
-pub fn model_at(record: &Record, index: u64) -> Model {
+pub fn model_at(record: &Record, index: Index) -> Model {
     let (_, mut model) = record.initial.clone();
     for entry in record.committed.range(..=index).map(|(_, entry)| entry) {
         execute(&mut model, entry);
@@ -80,26 +81,38 @@ pub fn model_at(record: &Record, index: u64) -> Model {
     model
 }
 
+/// A member that still runs at the end.
+pub struct Survivor {
+    /// Its newest state.
+    pub view: View<SimDisk>,
+    /// Whether a fault has corrupted its disk.
+    pub is_damaged: bool,
+}
+
 /// Checks a cluster that may be unable to recover. All responses must be correct. Each running member must match the
-/// model at its applied index. Only the members in `damaged` may fail the read.
+/// model at its applied index. Only damaged members may fail the read.
 ///
 /// # Panics
 /// If a guarantee is violated.
-pub fn served(record: &Record, intact: Vec<View<SimDisk>>, damaged: Vec<View<SimDisk>>) -> Decisions {
+pub fn served(record: &Record, survivors: Vec<Survivor>) -> Decisions {
     let (_, decisions) = responses(record);
-    let mut waiting: BTreeMap<u64, Vec<(View<SimDisk>, bool)>> = BTreeMap::new();
-    for (views, is_damaged) in [(intact, false), (damaged, true)] {
-        views.into_iter().for_each(|view| waiting.entry(view.applied()).or_default().push((view, is_damaged)));
+    let mut waiting: BTreeMap<Index, Vec<Survivor>> = BTreeMap::new();
+    for survivor in survivors {
+        waiting.entry(survivor.view.applied()).or_default().push(survivor);
     }
     let mut model = Model::default();
     for (&index, entry) in &record.committed {
         execute(&mut model, entry);
-        for (view, is_damaged) in waiting.remove(&index).unwrap_or_default() {
+        for Survivor { view, is_damaged } in waiting.remove(&index).unwrap_or_default() {
             let is_readable = agree::compare_if_readable(&view, &model);
             assert!(is_readable || is_damaged, "a member with an intact disk cannot read its keys at index {index}");
         }
     }
-    assert!(waiting.keys().all(|index| *index == 0), "members have applied uncommitted indexes: {:?}", waiting.keys());
+    assert!(
+        waiting.keys().all(|index| *index == Index(0)),
+        "members have applied uncommitted indexes: {:?}",
+        waiting.keys()
+    );
     decisions
 }
 
@@ -108,7 +121,7 @@ fn command(
     record: &Record,
     model: &mut Model,
     permissions: &mut auth::Checker,
-    index: u64,
+    index: Index,
     request: InternalRaftRequest,
 ) {
     let id = request.header.as_ref().map_or(0, |header| header.id);

@@ -3,6 +3,7 @@
 use crate::random::happens;
 use crate::time::{Micros, SECOND};
 use fastrand::Rng;
+use member::ids::MemberId;
 use raft::{Message, MessageKind};
 use std::collections::BTreeMap;
 
@@ -55,8 +56,16 @@ impl Defect {
 /// The connections of machines with a defect. As in production, appends have their own, and each keeps its order.
 #[derive(Debug, Default)]
 pub struct Connections {
-    /// By sender, receiver and kind: the arrival of the last message, and the time until which all are lost.
-    state: BTreeMap<(u64, u64, bool), (Micros, Micros)>,
+    /// The arrival of the last message, and the time until which all are lost.
+    state: BTreeMap<Connection, (Micros, Micros)>,
+}
+
+/// Appends have a connection of their own.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Connection {
+    from: MemberId,
+    to: MemberId,
+    has_appends: bool,
 }
 
 impl Connections {
@@ -71,8 +80,10 @@ impl Connections {
         message: &Message,
     ) -> Option<Micros> {
         let Some(defect) = ends[0].or(ends[1]) else { return Some(usual) };
-        let (arrival, blocked) =
-            self.state.entry((message.from, message.to, message.kind == MessageKind::App)).or_default();
+        let (arrival, blocked) = self
+            .state
+            .entry(Connection { from: message.from, to: message.to, has_appends: message.kind == MessageKind::App })
+            .or_default();
         let bytes: usize = message.entries.iter().map(raft::Entry::encoded_len).sum();
         if ends[0] == Some(Defect::DropsLargePackets) && bytes > PACKET_BYTES_MAX && *blocked <= now {
             *blocked = now + READ_TIMEOUT;

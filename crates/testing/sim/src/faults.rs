@@ -4,6 +4,7 @@ use crate::damage::Damage;
 use crate::random::between;
 use crate::time::Micros;
 use fastrand::Rng;
+use proto::etcdserverpb::alarm_request::AlarmAction;
 
 /// One fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +64,7 @@ pub enum Fault {
     /// Writes go to wrong offsets until the member is replaced.
     Misdirected(usize),
     /// The NOSPACE alarm is raised or cleared.
-    Alarm(usize, bool),
+    Alarm(usize, AlarmAction),
     /// The machine loses power right after the member has cast its next vote.
     PowerLossAtVote(usize),
     /// All links add up to half a second of delay for this time.
@@ -197,9 +198,18 @@ impl Fault {
     }
 }
 
-/// Whether faults of two kinds can overlap. [`Fault::Heal`] never does. Only runs with `unlimited_faults` corrupt more
-/// than one disk at a time.
-pub fn can_overlap(one: usize, other: usize, unlimited_faults: bool) -> bool {
+/// How many disks a run may corrupt.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Corruption {
+    /// One at a time.
+    OneDisk,
+    /// Any number.
+    Unlimited,
+}
+
+/// Whether faults of two kinds can overlap. [`Fault::Heal`] never does.
+pub fn can_overlap(one: usize, other: usize, corruption: Corruption) -> bool {
+    let unlimited_faults = corruption == Corruption::Unlimited;
     one != other
         && one != HEAL
         && other != HEAL
@@ -231,20 +241,20 @@ impl Plan {
     /// Draws the mix of a run. Any kind may be absent. Two kinds occur more often and together, so that every pair
     /// overlaps in some run.
     pub fn draw(rng: &mut Rng) -> Plan {
-        Plan::draw_for(rng, false)
+        Plan::draw_for(rng, Corruption::OneDisk)
     }
 
-    fn draw_for(rng: &mut Rng, unlimited_faults: bool) -> Plan {
+    fn draw_for(rng: &mut Rng, corruption: Corruption) -> Plan {
         let mut weights = std::array::from_fn(|_| if rng.bool() { rng.u32(1..10) } else { 0 });
         let pair = (rng.usize(..PLANNED_KINDS), rng.usize(..PLANNED_KINDS));
         (weights[pair.0], weights[pair.1]) = (40, 40);
-        let pair = can_overlap(pair.0, pair.1, unlimited_faults).then_some(pair);
+        let pair = can_overlap(pair.0, pair.1, corruption).then_some(pair);
         Plan { every: rng.u64(300_000..4_000_000), weights, pair }
     }
 
     /// Draws the mix of a run that corrupts any number of disks. It includes every kind of corruption.
     pub fn draw_unlimited(rng: &mut Rng) -> Plan {
-        let mut plan = Plan::draw_for(rng, true);
+        let mut plan = Plan::draw_for(rng, Corruption::Unlimited);
         plan.every = rng.u64(200_000..1_500_000);
         CORRUPTIONS.into_iter().for_each(|kind| plan.weights[kind] = rng.u32(2..6));
         plan
@@ -330,7 +340,8 @@ impl Fault {
             24 => Fault::DiskLost(one),
             25 => Fault::BitFlips(one),
             26 => Fault::Misdirected(one),
-            27 => Fault::Alarm(one, rng.u8(..3) == 0),
+            27 if rng.u8(..3) == 0 => Fault::Alarm(one, AlarmAction::Activate),
+            27 => Fault::Alarm(one, AlarmAction::Deactivate),
             28 => Fault::PowerLossAtVote(one),
             29 => Fault::SlowNetwork(rng.u64(200_000..6_000_000)),
             30 => Fault::ResponsesLost(one, rng.u64(50_000..4_000_000)),

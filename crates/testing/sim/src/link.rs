@@ -135,11 +135,13 @@ impl Link {
 
 #[cfg(test)]
 mod tests {
+    use member::ids::{Index, MemberId};
+
     use super::*;
 
     fn transfer(kind: MessageKind, index: u64, data_bytes: usize) -> Transfer {
         let entries = vec![raft::Entry { data: vec![0; data_bytes].into(), ..raft::Entry::default() }];
-        Transfer { message: Message { index, entries, ..Message::new(kind, 1) }, image: None }
+        Transfer { message: Message { index: Index(index), entries, ..Message::new(kind, MemberId(1)) }, image: None }
     }
 
     #[test]
@@ -154,7 +156,7 @@ mod tests {
             let completed = link.send_packet(link.free_at, 1_000);
             arrived.extend(completed.iter().map(|transfer| (transfer.message.index, link.free_at / SECOND)));
         }
-        assert_eq!(arrived, [(4, 1), (1, 20), (2, 20), (3, 30)]);
+        assert_eq!(arrived, [(Index(4), 1), (Index(1), 20), (Index(2), 20), (Index(3), 30)]);
         assert_eq!(link.free_at, time_of(bytes, 1_000));
     }
 }

@@ -7,7 +7,7 @@ use processor_time::processor_seconds;
 use sim::check::auth::Decisions;
 use sim::check::record::Counts;
 use sim::detection::{ALL, Detection, Detector};
-use sim::faults::{HEAL, KINDS, NAMES, can_overlap};
+use sim::faults::{Corruption, HEAL, KINDS, NAMES, can_overlap};
 use sim::ledger::FaultStats;
 use sim::load::Mix;
 use sim::scenario::Variant;
@@ -165,7 +165,7 @@ fn run_many(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64>, minutes: 
     );
     println!("without an operator: {:?}", counts.repairs);
     print_decisions(&counts);
-    print_fault_stats(&total.kinds, false);
+    print_fault_stats(&total.kinds, Corruption::OneDisk);
     // Fewer seeds, or those of one cluster size, need not cover everything.
     if members.is_none() && total.runs >= SEEDS_FOR_COVERAGE {
         let ineffective = (0..KINDS).filter(|&kind| kind != HEAL && total.kinds.effective[kind] == 0);
@@ -206,7 +206,7 @@ fn run_unlimited_faults(world: impl Fn(u64) -> Settings + Sync, seeds: Range<u64
         failed.len(),
     );
     print_decisions(&counts);
-    print_fault_stats(&total.kinds, true);
+    print_fault_stats(&total.kinds, Corruption::Unlimited);
     report_failures(&failed, " --unlimited-faults")
 }
 
@@ -229,7 +229,7 @@ fn print_decisions(counts: &Counts) {
 }
 
 /// Prints the fault kinds that had no effect and the pairs that never overlapped.
-fn print_fault_stats(kinds: &FaultStats, unlimited_faults: bool) {
+fn print_fault_stats(kinds: &FaultStats, corruption: Corruption) {
     let named = |wanted: &dyn Fn(usize) -> bool| {
         // Healing is not a fault.
         let names: Vec<&str> =
@@ -251,8 +251,7 @@ fn print_fault_stats(kinds: &FaultStats, unlimited_faults: bool) {
         .collect();
     println!("  fewest: {}", rarest.join(", "));
     let pairs = (0..KINDS).flat_map(|one| (0..one).map(move |other| (other, one)));
-    let possible: Vec<(usize, usize)> =
-        pairs.filter(|&(one, other)| can_overlap(one, other, unlimited_faults)).collect();
+    let possible: Vec<(usize, usize)> = pairs.filter(|&(one, other)| can_overlap(one, other, corruption)).collect();
     let missing: Vec<String> = possible
         .iter()
         .filter(|&&(one, other)| !kinds.have_overlapped(one, other))

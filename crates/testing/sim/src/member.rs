@@ -9,6 +9,7 @@ mod tuning;
 
 use crate::check;
 use crate::check::queues::{Bounds, QueueSizes};
+use crate::check::raft::Written;
 use crate::check::record::{LimitHits, Record};
 use crate::mutant::Mutant;
 use crate::time::{Micros, TIMING};
@@ -19,7 +20,7 @@ use member::boot::{self, Opened, ReceivedSnapshots, Start};
 use member::chain_driver::ChainDriver;
 use member::core::{Apply, Config, Core, Input, Proposal};
 use member::hub::{self, Hub, Response};
-use member::ids::IdGenerator;
+use member::ids::{IdGenerator, Index, MemberId, Term};
 use member::log::{Identity, Log, LogReader, Release};
 use member::store_driver::{Effect, StoreDriver, Sync, SyncRule};
 use proto::etcdserverpb::InternalRaftRequest;
@@ -68,7 +69,7 @@ pub struct Member {
     scrub: Option<Scrub<SimDisk>>,
     /// Generates the request ids of this incarnation.
     pub ids: IdGenerator,
-    leads: Option<u64>,
+    leads: Option<Term>,
     /// The time of the last flush.
     flushed: Micros,
     /// The counters of Store and Hub at the last sample, and the batches applied since.
@@ -86,17 +87,17 @@ pub struct Member {
     /// For a mutant: the View and events withheld from Hub.
     withheld_view: Option<(View<SimDisk>, AppliedEvents)>,
     /// The applied index of the last View that the store driver passed to Hub.
-    hub_notified: u64,
+    hub_notified: Index,
     /// For a mutant: the changes withheld from the lease driver.
     withheld_leases: Vec<LeaseChange>,
     /// For a mutant: forwarded requests that are not applied yet, each with its term.
-    forwarded: BTreeMap<u64, (u64, bytes::Bytes)>,
+    forwarded: BTreeMap<u64, (Term, bytes::Bytes)>,
     /// For a mutant: the delayed response of each stream.
     held: BTreeMap<u64, Response>,
     /// Whether this member corrupts the value of the next put.
     pub corrupts_next: bool,
     /// Snapshots in flight, at most one per peer.
-    pub snapshots_in_flight: BTreeMap<u64, Weak<Image>>,
+    pub snapshots_in_flight: BTreeMap<MemberId, Weak<Image>>,
     /// The chain driver.
     pub chains: ChainDriver,
     receipts: ReceivedSnapshots,
@@ -142,7 +143,7 @@ impl Content {
     }
 
     /// Stores the data durably as the received snapshot at `index`.
-    pub fn store(&self, disk: &SimDisk, index: u64) -> std::io::Result<()> {
+    pub fn store(&self, disk: &SimDisk, index: Index) -> std::io::Result<()> {
         let (part, file) = boot::begin_snapshot(disk, index, 0)?;
         file.write_at(0, &[&self.bytes])?;
         file.sync()?;
@@ -329,7 +330,7 @@ impl Member {
     }
 
     /// The index of the last applied entry.
-    pub fn applied(&self) -> u64 {
+    pub fn applied(&self) -> Index {
         self.store.store().applied().0
     }
 
@@ -362,7 +363,7 @@ impl Member {
             std::mem::swap(&mut batch, &mut self.unwritten);
             check::raft::writes(&mut record.raft, id, &batch);
             self.log.append(&batch)?;
-            check::raft::wrote(&mut record.raft, id, &batch, true);
+            check::raft::wrote(&mut record.raft, id, &batch, Written::All);
             mark.into_iter().for_each(|mark| self.core.step(Input::Appended(mark)));
             return Ok(());
         }
@@ -371,7 +372,12 @@ impl Member {
         let mutated = self.mutate_appends(&batch);
         let written = self.log.append(mutated.as_ref().unwrap_or(&batch));
         if !written.as_ref().is_err_and(|fault| !fault.is_full()) {
-            check::raft::wrote(&mut record.raft, id, &batch, written.is_ok());
+            check::raft::wrote(
+                &mut record.raft,
+                id,
+                &batch,
+                if written.is_ok() { Written::All } else { Written::Nothing },
+            );
         }
         if written.is_ok() && batch.iter().any(|append| append.must_sync) {
             check::raft::is_durable(id, &self.disk);
@@ -417,7 +423,7 @@ impl Member {
     }
 
     /// Passes a leadership change to Keeper. Returns the term if this member has just become the leader.
-    pub fn update_leadership(&mut self, now: Micros) -> Option<u64> {
+    pub fn update_leadership(&mut self, now: Micros) -> Option<Term> {
         let status = self.core.status();
         let leads = status.leader_term();
         if leads == self.leads {
@@ -451,12 +457,12 @@ impl Member {
     }
 
     /// Proposes a request.
-    pub fn propose(&mut self, id: u64, request: InternalRaftRequest, only_in: Option<u64>) {
+    pub fn propose(&mut self, id: u64, request: InternalRaftRequest, only_in: Option<Term>) {
         self.core.step(Input::Propose(Proposal::new(id, request, only_in)));
     }
 
     /// Records that a snapshot has reached a peer. Returns false if it is not the one in flight.
-    pub fn has_arrived(&mut self, to: u64, number: u64) -> bool {
+    pub fn has_arrived(&mut self, to: MemberId, number: u64) -> bool {
         let is_this = |image: &Weak<Image>| image.upgrade().is_none_or(|image| image.number == number);
         if !self.snapshots_in_flight.get(&to).is_some_and(is_this) {
             return false;
@@ -466,20 +472,20 @@ impl Member {
     }
 
     /// Returns the peers whose snapshot in flight was lost.
-    pub fn lost_snapshots(&mut self) -> Vec<u64> {
-        let lost: Vec<u64> =
+    pub fn lost_snapshots(&mut self) -> Vec<MemberId> {
+        let lost: Vec<MemberId> =
             self.snapshots_in_flight.iter().filter(|(_, image)| image.strong_count() == 0).map(|(&to, _)| to).collect();
         self.snapshots_in_flight.retain(|_, image| image.strong_count() > 0);
         lost
     }
 
     /// Discards a received snapshot.
-    pub fn discard_snapshot(&mut self, index: u64) -> std::io::Result<()> {
+    pub fn discard_snapshot(&mut self, index: Index) -> std::io::Result<()> {
         self.receipts.discard(&self.disk, index, self.published.applied())
     }
 
     /// Stores a received snapshot under its final name. After a failure, tries to remove the partial file.
-    pub fn receive_snapshot(&mut self, index: u64, image: &Content) -> std::io::Result<()> {
+    pub fn receive_snapshot(&mut self, index: Index, image: &Content) -> std::io::Result<()> {
         let (part, file) = boot::begin_snapshot(&self.disk, index, 0)?;
         let stored = self.store_snapshot(index, image, &part, &file);
         if stored.is_err() {
@@ -488,7 +494,13 @@ impl Member {
         stored
     }
 
-    fn store_snapshot(&mut self, index: u64, image: &Content, part: &str, file: &disk::SimFile) -> std::io::Result<()> {
+    fn store_snapshot(
+        &mut self,
+        index: Index,
+        image: &Content,
+        part: &str,
+        file: &disk::SimFile,
+    ) -> std::io::Result<()> {
         for (number, chunk) in image.bytes.chunks(4_096).enumerate() {
             file.write_at(number as u64 * 4_096, &[chunk])?;
         }

@@ -7,6 +7,7 @@ mod span;
 
 use access::Access;
 use bytes::Bytes;
+use member::ids::MemberId;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::{
@@ -74,7 +75,7 @@ pub struct Model {
     changes_of: BTreeMap<Key, Vec<usize>>,
     txn_changed: bool,
     /// Active alarms: kind and member.
-    pub alarms: BTreeSet<(i32, u64)>,
+    pub alarms: BTreeSet<(i32, MemberId)>,
     /// Users and roles.
     pub accounts: Accounts,
 }
@@ -117,8 +118,8 @@ impl Model {
     fn command(&mut self, request: &InternalRaftRequest) -> Result<ModelResponse, Refusal> {
         if let Some(alarm) = &request.alarm {
             match alarm.action {
-                1 => self.alarms.insert((alarm.alarm, alarm.member_id)),
-                _ => self.alarms.remove(&(alarm.alarm, alarm.member_id)),
+                1 => self.alarms.insert((alarm.alarm, MemberId(alarm.member_id))),
+                _ => self.alarms.remove(&(alarm.alarm, MemberId(alarm.member_id))),
             };
             return Ok(ModelResponse::Nothing);
         }

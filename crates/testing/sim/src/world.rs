@@ -52,6 +52,7 @@ use client_state::Client;
 use disk_faults::DiskFault;
 use event::Event;
 use member::hub::Response;
+use member::ids::{MemberId, Term};
 use pending_changes::Changes;
 use prost::Message as _;
 use proto::raftpb;
@@ -205,7 +206,7 @@ pub struct World {
     /// The size of the largest snapshot so far.
     snapshot_bytes_max: u64,
     /// The number of snapshots by receiving slot and term. The catch-up phase restarts the count.
-    snapshots_sent: BTreeMap<(usize, u64), u64>,
+    snapshots_sent: BTreeMap<(usize, Term), u64>,
     /// For a mutant: the previous snapshot.
     previous_snapshot: Option<Content>,
     /// For a mutant: the original id of each retried request.
@@ -260,7 +261,7 @@ impl World {
             let last = slots.last_mut().expect("there are at least four slots");
             (last.joins, last.learner) = (true, rngs.members.bool());
         }
-        let mut ids: Vec<u64> = slots.iter().filter(|slot| !slot.joins).map(|slot| slot.id).collect();
+        let mut ids: Vec<MemberId> = slots.iter().filter(|slot| !slot.joins).map(|slot| slot.id).collect();
         ids.sort_unstable();
         let fastest_tick = slots.iter().map(|slot| slot.tick).min().unwrap_or(TICK);
         let record = Record { fastest_tick, ..Record::default() };
@@ -400,8 +401,8 @@ impl World {
 }
 
 /// Returns the entry that adds an initial member.
-fn first_change(id: u64) -> bytes::Bytes {
+fn first_change(id: MemberId) -> bytes::Bytes {
     let context = format!(r#"{{"id":{id},"peerURLs":["http://{id:x}:1"],"name":"m{id:x}"}}"#);
-    let change = raftpb::ConfChange { node_id: id, context: context.into(), ..raftpb::ConfChange::default() };
+    let change = raftpb::ConfChange { node_id: id.0, context: context.into(), ..raftpb::ConfChange::default() };
     change.encode_to_vec().into()
 }

@@ -13,7 +13,7 @@ use std::sync::mpsc::sync_channel;
 use aws_lc_rs::digest::{Context, SHA256};
 use foldhash::HashMap;
 use store::Leases;
-use store::snapshot::{Metadata, Plan, WriteError};
+use store::snapshot::{Metadata, Plan, RowSize, WriteError};
 
 use super::rows::{Rows, fields};
 use crate::Error;
@@ -90,7 +90,10 @@ impl Layout {
         let metadata =
             Metadata { revision: self.revision, compacted: self.compacted, leases, ..rows.metadata().clone() };
         let kept = self.slots.iter().filter(|slot| slot.is_kept);
-        let plan = Plan::new(metadata, kept.map(|slot| (slot.is_deletion, slot.bytes as usize)))?;
+        let plan = Plan::new(
+            metadata,
+            kept.map(|slot| RowSize { is_deletion: slot.is_deletion, kv_bytes: slot.bytes as usize }),
+        )?;
         let failure = Cell::new(None);
         let all = rows.until(self.revision)?.map_while(|row| row.map_err(|error| failure.set(Some(error))).ok());
         let kept = all.zip(&self.slots).filter(|(_, slot)| slot.is_kept).map(|(row, _)| Ok(row));

@@ -215,7 +215,8 @@ impl<F: DiskFile> SegmentReader<F> {
         }
         let frame_bytes = header_bytes + header.body_bytes as usize;
         if at + frame_bytes as u64 > self.file_len {
-            return self.end_at(at, true, "the file ends inside a frame");
+            let torn = true; // A crash can explain any short file.
+            return self.end_at(at, torn, "the file ends inside a frame");
         }
         self.read_ahead(frame_bytes)?;
         if self.ahead.len() < frame_bytes {

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use crate::{Disk, DiskFile, OpenMode, check_path};
+use crate::{Disk, DiskFile, OpenMode, Root, check_path};
 pub use faults::{SimFaults, SimStats};
 use inode::{Inode, SECTOR_BYTES};
 use names::Names;
@@ -171,7 +171,7 @@ impl Disk for SimDisk {
     type File = SimFile;
 
     fn open(&self, path: &str, mode: OpenMode) -> io::Result<SimFile> {
-        check_path(path, false)?;
+        check_path(path, Root::Refused)?;
         let mut state = self.locked();
         state.check_power()?;
         if state.names.is_dir(path) {
@@ -206,8 +206,8 @@ impl Disk for SimDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        check_path(from, false)?;
-        check_path(to, false)?;
+        check_path(from, Root::Refused)?;
+        check_path(to, Root::Refused)?;
         let mut state = self.locked();
         state.check_power()?;
         if state.names.is_dir(from) || state.names.is_dir(to) {
@@ -224,7 +224,7 @@ impl Disk for SimDisk {
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        check_path(path, false)?;
+        check_path(path, Root::Refused)?;
         let mut state = self.locked();
         state.check_power()?;
         if state.names.is_dir(path) {
@@ -246,7 +246,7 @@ impl Disk for SimDisk {
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        check_path(dir, true)?;
+        check_path(dir, Root::Allowed)?;
         let state = self.locked();
         state.check_power()?;
         let names = state.names.list(dir);
@@ -254,7 +254,7 @@ impl Disk for SimDisk {
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
-        check_path(dir, true)?;
+        check_path(dir, Root::Allowed)?;
         let mut state = self.locked();
         state.check_power()?;
         let power = state.begin_operation()?;
@@ -263,7 +263,7 @@ impl Disk for SimDisk {
     }
 
     fn remove_dir(&self, dir: &str) -> io::Result<()> {
-        check_path(dir, false)?;
+        check_path(dir, Root::Refused)?;
         if !self.list(dir)?.is_empty() {
             return Err(io::ErrorKind::DirectoryNotEmpty.into());
         }
@@ -275,7 +275,7 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
-        check_path(dir, true)?;
+        check_path(dir, Root::Allowed)?;
         let mut state = self.locked();
         state.check_power()?;
         if !state.names.is_dir(dir) {
@@ -291,7 +291,7 @@ impl Disk for SimDisk {
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
-        check_path(path, true)?;
+        check_path(path, Root::Allowed)?;
         let state = self.locked();
         state.check_power()?;
         Ok(state.names.is_dir(path) || state.names.inode(path).is_some())

@@ -55,16 +55,17 @@ pub(super) fn remove_others(
             (entry.kind, entry.data) = (EntryKind::Normal, Bytes::new());
             first_changed = first_changed.min(offset);
         }
-        check_supported(entry).map_err(|what| store::Fault::Unknown { index: entry.index, what: what.to_string() })?;
+        check_supported(entry)
+            .map_err(|what| store::Fault::Unknown { index: entry.index.0, what: what.to_string() })?;
     }
     // A crash can keep the entries of a new term and lose the hard state that follows them.
     let last_term = entries.last().map_or(*base_term, |entry| entry.term).max(hard_state.term);
     let roster = roster_after(roster.clone(), entries.iter().filter(|entry| entry.index > applied), settings);
     let changes = changes(&roster, me)?;
     // Index and term identify an entry, and the former peers may have others here. So a new term begins.
-    let term = last_term + u64::from(first_changed < entries.len() || !changes.is_empty());
+    let term = if first_changed < entries.len() || !changes.is_empty() { last_term.next() } else { last_term };
     entries[first_changed..].iter_mut().for_each(|entry| entry.term = term);
-    let vote = if term == hard_state.term { hard_state.vote } else { 0 };
+    let vote = if term == hard_state.term { hard_state.vote } else { MemberId::NONE };
     for data in changes {
         let index = *base + entries.len() as u64 + 1;
         entries.push(Entry { kind: EntryKind::ConfChange, term, index, data: data.into() });
@@ -142,10 +143,10 @@ pub(crate) fn apply<D: Disk>(store: &mut Store<D>, entries: &[Entry]) -> Result<
 /// Returns the changes that make this member a voter and then remove all others.
 fn changes(roster: &Roster, me: MemberId) -> Result<Vec<Vec<u8>>, Fault> {
     let Some(known) = roster.get(me) else {
-        return Err(Fault::NotMember { id: me, is_removed: roster.is_removed(me) });
+        return Err(Fault::NotMember { id: me.0, is_removed: roster.is_removed(me) });
     };
-    let change = |kind: Kind, node_id: u64, context: Vec<u8>| {
-        raftpb::ConfChange { id: 0, r#type: kind.into(), node_id, context: context.into() }.encode_to_vec()
+    let change = |kind: Kind, node_id: MemberId, context: Vec<u8>| {
+        raftpb::ConfChange { id: 0, r#type: kind.into(), node_id: node_id.0, context: context.into() }.encode_to_vec()
     };
     let promotion = known.is_learner.then(|| change(Kind::ConfChangeAddNode, me, roster::promotion_to_json(me)));
     let others = roster.members().filter(|member| member.id != me);

@@ -47,7 +47,8 @@ impl Progress {
     pub fn write<D: Disk>(&self, disk: &D) -> Result<(), Fault> {
         let Progress { identity, applied: (index, term), is_only_voter, is_synced } = *self;
         let flags = if is_only_voter { ONLY_VOTER } else { 0 } | if is_synced { 0 } else { UNSYNCED };
-        let mut bytes = [identity.member_id, identity.cluster_id, index, term, flags].map(u64::to_le_bytes).concat();
+        let mut bytes =
+            [identity.member_id.0, identity.cluster_id, index.0, term.0, flags].map(u64::to_le_bytes).concat();
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         if !files::exists(disk, PROGRESS)? {
             return files::write(disk, PROGRESS, &bytes);
@@ -70,8 +71,8 @@ impl Progress {
         Ok(bytes.split_at_checked(FIELDS_BYTES).is_some_and(is_intact).then(|| {
             let [member_id, cluster_id, index, term, flags] = std::array::from_fn(|_| bytes.get_u64_le());
             Progress {
-                identity: Identity { member_id, cluster_id },
-                applied: (index, term),
+                identity: Identity { member_id: MemberId(member_id), cluster_id },
+                applied: (Index(index), Term(term)),
                 is_only_voter: flags & ONLY_VOTER != 0,
                 is_synced: flags & UNSYNCED == 0,
             }

@@ -171,7 +171,7 @@ pub(crate) fn sweep_snapshots<D: Disk>(disk: &D, index: Index) -> Result<(), Fau
     };
     for name in names {
         let Some((stem, _)) = name.split_once(".snap.") else { continue };
-        if u64::from_str_radix(stem, 16).is_ok_and(|of| of <= index) {
+        if u64::from_str_radix(stem, 16).is_ok_and(|of| Index(of) <= index) {
             // The thread that stores a snapshot may have removed the file meanwhile.
             disk.remove_if_exists(&format!("{}/{name}", dirs::SNAPSHOTS)).map_err(fault)?;
             // The sidecar comes later in the list. A power loss must not restore the snapshot without it.

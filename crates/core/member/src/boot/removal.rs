@@ -12,12 +12,20 @@ use disk::Disk;
 use raft::Entry;
 use store::roster::{ChangeKind, Command};
 
-/// Records durably that this member has learned of its removal, or that a quorum has accepted it since.
+/// Records durably that this member has learned of its removal.
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn record<D: Disk>(disk: &D, is_removed: bool) -> Result<(), Fault> {
-    files::mark(disk, REMOVED, is_removed)
+pub fn record<D: Disk>(disk: &D) -> Result<(), Fault> {
+    files::create_marker(disk, REMOVED)
+}
+
+/// Removes that record durably, because a quorum has accepted this member since.
+///
+/// # Errors
+/// If a disk operation fails.
+pub fn forget<D: Disk>(disk: &D) -> Result<(), Fault> {
+    files::remove(disk, REMOVED)
 }
 
 /// Whether a removal is recorded, or one of the unconfirmed `entries` removes `me`.

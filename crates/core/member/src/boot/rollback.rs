@@ -5,6 +5,7 @@
 
 use super::dirs::ROLLED_BACK;
 use crate::core::Rollback;
+use crate::ids::{Index, Term};
 use crate::log::Recovered;
 use crate::{Fault, files};
 use disk::Disk;
@@ -44,11 +45,11 @@ pub(crate) fn check<D: Disk>(disk: &D, log: &Recovered) -> Result<(), Fault> {
         // The length alone is not enough: an old image can have as many entries, from a deposed leader.
         Some(Rollback { term, index }) if last >= index && last_term >= term => Ok(()),
         // A marker that a crash has cut short still shows that a rollback was found.
-        _ => Err(Fault::RolledBack { id: log.identity.member_id }),
+        _ => Err(Fault::RolledBack { id: log.identity.member_id.0 }),
     }
 }
 
 fn parse(marker: &[u8]) -> Option<Rollback> {
     let (term, index) = str::from_utf8(marker).ok()?.strip_suffix('\n')?.split_once(' ')?;
-    Some(Rollback { term: term.parse().ok()?, index: index.parse().ok()? })
+    Some(Rollback { term: Term(term.parse().ok()?), index: Index(index.parse().ok()?) })
 }

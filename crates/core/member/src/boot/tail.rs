@@ -32,7 +32,7 @@ impl Tail {
         let (recovered, end) = (&log.recovered, log.recovered.end());
         let (record, loss) = Progress::missing_from(disk, recovered)?.unzip();
         if is_only_voter && !is_forced {
-            check(disk, recovered, true)?;
+            check(disk, recovered, OnlyVoter::Now)?;
         }
         let stop = stop::of(disk, recovered)?;
         let is_torn = stop.map_or(recovered.torn_tail.is_some(), |stop| end.0 < stop.applied.0);
@@ -64,14 +64,23 @@ impl Tail {
         if !self.is_only_voter {
             return Ok(Some(self.missing.unwrap_or_default()));
         }
-        conclude(disk, Doubt::Abandoned(0)).map(|()| None)
+        conclude(disk, Doubt::Abandoned(Index(0))).map(|()| None)
     }
 }
 
+/// What the caller of [`check`] knows of the voters.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnlyVoter {
+    /// This member is the only one.
+    Now,
+    /// Nothing, so only `member/progress` counts.
+    IfRecorded,
+}
+
 /// Refuses a log that ends before `member/progress`, if the member was or is the only voter.
-pub(super) fn check<D: Disk>(disk: &D, log: &Recovered, is_only_voter: bool) -> Result<(), Fault> {
+pub(super) fn check<D: Disk>(disk: &D, log: &Recovered, only_voter: OnlyVoter) -> Result<(), Fault> {
     match Progress::missing_from(disk, log)? {
-        Some((record, loss)) if (is_only_voter || record.is_only_voter) && record.is_binding(disk) => {
+        Some((record, loss)) if (only_voter == OnlyVoter::Now || record.is_only_voter) && record.is_binding(disk) => {
             let choices = "Put the current files back, restore a backup, or accept the loss and start once with --force-new-cluster";
             Err(Fault::incomplete(LOG, format!("{loss}: acknowledged writes are lost. {choices}")))
         }
@@ -85,7 +94,7 @@ pub(super) fn before_repair<D: Disk>(disk: &D) -> Result<bool, Fault> {
     if stop::read(disk)?.is_some() {
         return Ok(false);
     }
-    let (last, is_flush) = log::scan_end(disk, LOG)?;
+    let log::End { last, is_flush } = log::scan_end(disk, LOG)?;
     if last.is_none() || Log::read(disk, LOG).is_ok_and(|log| log.recovered.torn_tail.is_some()) {
         mark(disk)?;
     }

@@ -102,8 +102,8 @@ impl Change {
         };
         let Ok(change) = raftpb::ConfChange::decode(data.as_ref()) else { return VoterChange::Nothing };
         match change.r#type() {
-            ConfChangeType::ConfChangeAddNode => VoterChange::Adds(change.node_id),
-            ConfChangeType::ConfChangeRemoveNode => VoterChange::Removes(change.node_id),
+            ConfChangeType::ConfChangeAddNode => VoterChange::Adds(MemberId(change.node_id)),
+            ConfChangeType::ConfChangeRemoveNode => VoterChange::Removes(MemberId(change.node_id)),
             _ => VoterChange::Nothing,
         }
     }

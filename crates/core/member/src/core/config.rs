@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn entries_are_retained_longer_for_more_data() {
         let timing = Timing { tick: Duration::from_millis(100), election_ticks: 10, request_timeout: Duration::ZERO };
-        let mut config = Config::new(1, 0, 0, timing, 5_000);
+        let mut config = Config::new(MemberId(1), 0, 0, timing, 5_000);
         let minutes = |bytes| (timing.tick * config.retain_ticks(bytes)).as_secs() / 60;
         assert_eq!([0, 3 << 30, 20 << 30].map(minutes), [5, 5, 30]);
         config.bounds.retained_bytes = 0;

@@ -20,6 +20,15 @@ use std::collections::BTreeMap;
 /// The election timeouts for which reports are delayed after a false one has caused an election.
 const DISTRUST_TIMEOUTS: u64 = 600;
 
+/// The process behind a new stream from a peer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Process {
+    /// It also sent the previous stream, so it has not exited in between.
+    Same,
+    /// It has started since, or does not identify itself.
+    Other,
+}
+
 /// The ticks of the first and the last of consecutive reports.
 #[derive(Clone, Copy, Debug)]
 struct Outage {
@@ -71,13 +80,13 @@ impl Exits {
     }
 
     /// Handles a new connection to a member. If it leads to the same process as before, the reports were false.
-    pub fn up(&mut self, raft: &Raft, id: MemberId, is_same_process: bool, now: u64, config: &Config) {
+    pub fn up(&mut self, raft: &Raft, id: MemberId, process: Process, now: u64, config: &Config) {
         self.outages.remove(&id);
         let election = u64::from(config.raft.election_ticks);
         // Distrust delays the failover after a real exit, so it needs a false report that has done harm. Without a new
         // term there was none, and an outage of an election timeout causes an election anyway.
         if let Some((_, term, since)) = self.suspect.take_if(|(leader, ..)| *leader == id)
-            && is_same_process
+            && process == Process::Same
             && raft.term() > term
             && now - since < election
         {

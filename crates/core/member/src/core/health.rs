@@ -89,8 +89,8 @@ impl Health {
             store: Gauge::default(),
             appends: (0, 0),
             traffic: 0,
-            led_term: 0,
-            yields: (0, 0),
+            led_term: Term(0),
+            yields: (Term(0), 0),
             heartbeat: None,
             left_behind: 0,
             receives_until: 0,
@@ -151,7 +151,7 @@ impl Health {
 
     /// Reads the signal of a heartbeat or its response. Returns false if the message is not meant for raft.
     pub fn receive(&mut self, message: &Message, raft: &Raft, voters: &[MemberId]) -> bool {
-        let (from, tick, now) = (message.from, message.index, self.now);
+        let (from, tick, now) = (message.from, Signal::tick(message), self.now);
         let signal = Signal::read(message);
         match (message.kind, signal) {
             (_, Some(Signal::Ping | Signal::Pong)) if from == raft.id() || !voters.contains(&from) => {}
@@ -195,7 +195,7 @@ impl Health {
         self.now += 1;
         self.traffic -= self.traffic / (2 * self.scale.election);
         self.log.sample(self.appends.0, self.appends.1, self.scale);
-        self.store.sample(applied, dispatched, self.scale);
+        self.store.sample(applied.0, dispatched.0, self.scale);
         self.handover.tick(self.scale);
         let quorum_delay = if raft.role() == Role::Leader { self.lead(raft) } else { self.follow(raft, voters) };
         self.report = Report {

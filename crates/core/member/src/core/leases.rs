@@ -67,7 +67,7 @@ impl Leases {
         let Some(term) = raft.binding_term().filter(|term| *term != self.known_term) else { return };
         let election = u64::from(config.raft.election_ticks);
         // A new cluster begins in term 1, which has no leader.
-        if term > self.known_term.max(1) + 1 && voters != 1 {
+        if term > self.known_term.max(Term(1)).next() && voters != 1 {
             self.unsafe_until = now + 2 * election + MARGIN_TICKS;
         }
         self.known_term = term;

@@ -5,7 +5,7 @@
 //! slow network every response is late. A read is ready when this member has applied the round's index.
 
 use super::Rejection;
-use crate::ids::{IdGenerator, Index, ReadId};
+use crate::ids::{IdGenerator, Index, MemberId, ReadId};
 use bytes::Bytes;
 use raft::Raft;
 use std::collections::{BTreeMap, VecDeque};
@@ -106,7 +106,7 @@ impl Reads {
         let is_recent = |round: &&Round| now_ticks - round.started < u64::from(self.retry_ticks);
         let recent = self.rounds.iter().rev().take_while(is_recent).count();
         let is_overdue = recent == 0 && !self.rounds.is_empty();
-        if (self.waiting.is_empty() && !is_overdue) || recent >= ROUNDS_MAX || raft.leader_id() == 0 {
+        if (self.waiting.is_empty() && !is_overdue) || recent >= ROUNDS_MAX || raft.leader_id() == MemberId::NONE {
             return;
         }
         let number = self.numbers.next_id();

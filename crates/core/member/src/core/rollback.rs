@@ -11,7 +11,7 @@
 //! the member as one that is behind (`docs/decisions/023-repair.md`, "Undetected rollbacks").
 
 use crate::ids::{Index, MemberId, Term};
-use raft::{Contradiction, NO_MEMBER, Raft, Refused, Role};
+use raft::{Contradiction, Raft, Refused, Role};
 
 /// The evidence that a member has lost entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Detector {
             Err(Refused::Contradiction(CommitBeyondLog { commit, .. } | CommitNotAcknowledged { commit })) => {
                 // Waiting is a risk after a start: if this leader fails meanwhile, the evidence is gone, and the member
                 // votes. If it already follows another leader, though, this heartbeat may be a stray one.
-                let is_first = !self.has_had_contact && [NO_MEMBER, from].contains(&raft.leader_id());
+                let is_first = !self.has_had_contact && [MemberId::NONE, from].contains(&raft.leader_id());
                 if is_first || *self.refused_ticks.get_or_insert(0) >= timeout {
                     self.found = Some(Rollback { term, index: commit });
                 }

@@ -25,7 +25,7 @@ impl Guard {
     /// Records that the process of a member may have ended. Its successor may be a second leader with the same id.
     pub fn forget(&mut self, id: MemberId) {
         if self.trusted.1 == id {
-            self.trusted = (0, 0);
+            self.trusted = (Term(0), MemberId::NONE);
         }
     }
 
@@ -51,26 +51,32 @@ impl Guard {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::Index;
     use raft::{ConfState, Config, Entry, HardState, Restored, SnapshotMeta};
 
     #[test]
     fn a_running_member_trusts_only_the_process_that_has_led_the_term() {
-        let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
+        let conf_state = ConfState { voters: [1, 2, 3].map(MemberId).to_vec(), ..ConfState::default() };
         let restored = Restored {
-            hard_state: HardState { term: 2, vote: 0, commit: 4 },
-            snapshot: SnapshotMeta { index: 3, term: 1, conf_state },
-            entries: vec![Entry { index: 4, term: 2, ..Entry::default() }],
-            applied: 4,
+            hard_state: HardState { term: Term(2), vote: MemberId::NONE, commit: Index(4) },
+            snapshot: SnapshotMeta { index: Index(3), term: Term(1), conf_state },
+            entries: vec![Entry { index: Index(4), term: Term(2), ..Entry::default() }],
+            applied: Index(4),
         };
-        let raft = Raft::new(Config::new(3, 1), restored);
-        let append = |from, commit| Message { from, term: 2, commit, ..Message::new(MessageKind::App, 3) };
+        let raft = Raft::new(Config::new(MemberId(3), 1), restored);
+        let append = |from, commit| Message {
+            from: MemberId(from),
+            term: Term(2),
+            commit: Index(commit),
+            ..Message::new(MessageKind::App, MemberId(3))
+        };
         for (second, is_restarted) in [(1, true), (2, false)] {
             let mut guard = Guard::default();
             assert!(!guard.drops(&append(1, 4), &raft, 0));
-            guard.forget(2);
+            guard.forget(MemberId(2));
             assert!(!guard.drops(&append(1, 3), &raft, 0), "a late message");
             if is_restarted {
-                guard.forget(1);
+                guard.forget(MemberId(1));
             }
             assert!(guard.drops(&append(second, 3), &raft, 0));
             assert!(guard.drops(&append(second, 9), &raft, DELAY_MS - 1));
@@ -78,7 +84,7 @@ mod tests {
         }
         let mut guard = Guard::default();
         assert!([4, 3, 4].iter().all(|&commit| !guard.drops(&append(1, commit), &raft, 0)));
-        guard.forget(1);
+        guard.forget(MemberId(1));
         assert!(guard.drops(&append(1, 9), &raft, 0), "the report came after the first append");
     }
 }

@@ -93,49 +93,49 @@ impl Sent {
 mod tests {
     use super::*;
 
-    fn superseded(sent: &mut Sent, applied: Index) -> Vec<RequestId> {
+    fn superseded(sent: &mut Sent, applied: u64) -> Vec<RequestId> {
         let mut ids = Vec::new();
-        sent.applied(applied, &mut ids);
+        sent.applied(Index(applied), &mut ids);
         ids
     }
 
     #[test]
     fn only_an_applied_entry_of_a_later_term_supersedes() {
         let mut sent = Sent::default();
-        sent.dispatched(10, 3);
-        sent.record(3, 1, None, [1, 2].into_iter());
-        sent.record(3, 1, None, [3].into_iter());
+        sent.dispatched(Index(10), Term(3));
+        sent.record(Term(3), 1, None, [1, 2].into_iter());
+        sent.record(Term(3), 1, None, [3].into_iter());
         assert_eq!(superseded(&mut sent, 10), [0; 0], "an entry of the same term proves nothing");
-        sent.record(4, 2, None, [4].into_iter());
+        sent.record(Term(4), 2, None, [4].into_iter());
         assert!(!sent.wait_for_applied());
-        sent.dispatched(11, 4);
-        sent.dispatched(12, 4);
+        sent.dispatched(Index(11), Term(4));
+        sent.dispatched(Index(12), Term(4));
         assert!(sent.wait_for_applied());
         assert_eq!(superseded(&mut sent, 10), [0; 0], "the entry of the later term is not applied yet");
         assert_eq!(superseded(&mut sent, 11), [1, 2, 3]);
         assert!(!sent.wait_for_applied());
-        sent.dispatched(13, 6);
+        sent.dispatched(Index(13), Term(6));
         assert_eq!(superseded(&mut sent, 13), [4]);
     }
 
     #[test]
     fn proposals_that_a_snapshot_may_contain_are_not_retried() {
         let mut sent = Sent::default();
-        sent.record(3, 1, None, [1].into_iter());
-        sent.record(5, 2, None, [2].into_iter());
-        sent.replaced(4);
-        sent.dispatched(21, 6);
+        sent.record(Term(3), 1, None, [1].into_iter());
+        sent.record(Term(5), 2, None, [2].into_iter());
+        sent.replaced(Term(4));
+        sent.dispatched(Index(21), Term(6));
         assert_eq!(superseded(&mut sent, 21), [2]);
     }
 
     #[test]
     fn entries_of_an_earlier_term_finish_nothing() {
         let mut sent = Sent::default();
-        sent.dispatched(10, 4);
+        sent.dispatched(Index(10), Term(4));
         // Appended here, as the leader of term 5. The next leader has entries of term 4 there.
-        sent.record(5, 1, Some(12), [1].into_iter());
+        sent.record(Term(5), 1, Some(Index(12)), [1].into_iter());
         assert_eq!(superseded(&mut sent, 13), [0; 0]);
-        sent.dispatched(14, 6);
+        sent.dispatched(Index(14), Term(6));
         assert_eq!(superseded(&mut sent, 14), [1]);
     }
 
@@ -143,13 +143,13 @@ mod tests {
     fn finished_proposals_are_dropped() {
         let mut sent = Sent::default();
         // Appended here, as the leader: their indexes are known.
-        sent.record(3, 1, Some(11), [1].into_iter());
-        sent.record(3, 2, Some(12), [2].into_iter());
-        sent.dispatched(10, 3);
+        sent.record(Term(3), 1, Some(Index(11)), [1].into_iter());
+        sent.record(Term(3), 2, Some(Index(12)), [2].into_iter());
+        sent.dispatched(Index(10), Term(3));
         assert_eq!(superseded(&mut sent, 11), [0; 0]);
         assert_eq!(sent.batches.len(), 1);
         // A forwarded proposal times out.
-        sent.record(3, 3, None, [3].into_iter());
+        sent.record(Term(3), 3, None, [3].into_iter());
         sent.expire(13, 10);
         assert_eq!(sent.batches.len(), 1);
         sent.expire(14, 10);

@@ -10,7 +10,7 @@ use std::fmt;
 pub struct Status {
     /// This member.
     pub id: MemberId,
-    /// The leader, or 0 if none is known.
+    /// The leader, or [`MemberId::NONE`] if none is known.
     pub leader: MemberId,
     /// The leader is known, but has sent nothing for longer than any voter's election timeout.
     pub leader_is_silent: bool,
@@ -51,7 +51,7 @@ pub struct Status {
 impl Status {
     /// Whether a leader is known and not silent.
     pub fn has_live_leader(&self) -> bool {
-        self.leader != 0 && !self.leader_is_silent
+        self.leader != MemberId::NONE && !self.leader_is_silent
     }
 
     /// The current term, if this member is the leader. The lease driver must be notified when this changes.

@@ -43,10 +43,19 @@ impl Answer {
     }
 }
 
+/// Whose answers a member needs before it accepts messages from a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Needs {
+    /// The answer of that peer.
+    EachPeer,
+    /// Those of all peers. A single peer that has data then prevents a second bootstrap, even while it is down.
+    AllPeers,
+}
+
 /// The answers of the peers so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
-    needs_all: bool,
+    needs: Needs,
     /// Whether this member begins an empty cluster.
     is_founder: bool,
     /// In a strict join, the other voters that the lists of the peers name.
@@ -57,20 +66,20 @@ pub struct Check {
 }
 
 impl Check {
-    /// With `needs_all`, a single peer that has data prevents a second bootstrap, even while it is down.
-    pub fn new(needs_all: bool) -> Check {
-        Check { needs_all, is_founder: false, voters: None, answers: BTreeMap::new(), is_confirmed: None }
+    /// The check of a member that joins.
+    pub fn new(needs: Needs) -> Check {
+        Check { needs, is_founder: false, voters: None, answers: BTreeMap::new(), is_confirmed: None }
     }
 
     /// The check of a member that begins an empty cluster.
-    pub fn of_founder(needs_all: bool) -> Check {
-        Check { is_founder: true, ..Check::new(needs_all) }
+    pub fn of_founder(needs: Needs) -> Check {
+        Check { is_founder: true, ..Check::new(needs) }
     }
 
     /// The strict check of a member that joins. A peer without a leader may have been cut off since before this member's
     /// first run, so all voters must answer then.
     pub fn of_strict_join() -> Check {
-        Check { voters: Some(BTreeSet::new()), ..Check::new(true) }
+        Check { voters: Some(BTreeSet::new()), ..Check::new(Needs::AllPeers) }
     }
 
     /// Notes the list and the card of a peer. A joining member that has restarted knows the other members only from
@@ -105,7 +114,7 @@ impl Check {
         let listed = self.voters.as_ref().filter(|voters| !voters.is_empty());
         let needed: Vec<MemberId> =
             listed.map_or_else(|| peers.into_iter().collect(), |it| it.iter().copied().collect());
-        needed.into_iter().filter(|peer| self.needs_all && !has_confirmed(peer)).collect()
+        needed.into_iter().filter(|peer| self.needs == Needs::AllPeers && !has_confirmed(peer)).collect()
     }
 
     /// A peer that holds a restored backup, if this member would begin an empty cluster beside it. No member has run in a
@@ -137,75 +146,79 @@ mod tests {
     const EMPTY: Answer = Answer::NeverRan { is_current: false, is_restored: false };
     const RUNNING: Answer = Answer::NeverRan { is_current: true, is_restored: false };
 
-    fn accepted(needs_all: bool, answers: &[(MemberId, Answer)]) -> Vec<MemberId> {
-        let mut check = Check::new(needs_all);
-        answers.iter().for_each(|&(peer, answer)| check.record(peer, answer));
-        [2, 3].into_iter().filter(|&peer| check.accepts(peer, [2, 3])).collect()
+    fn accepts(check: &Check, from: u64, peers: &[u64]) -> bool {
+        check.accepts(MemberId(from), peers.iter().copied().map(MemberId))
+    }
+
+    fn accepted(needs: Needs, answers: &[(u64, Answer)]) -> Vec<u64> {
+        let mut check = Check::new(needs);
+        answers.iter().for_each(|&(peer, answer)| check.record(MemberId(peer), answer));
+        [2, 3].into_iter().filter(|&peer| accepts(&check, peer, &[2, 3])).collect()
     }
 
     #[test]
     fn each_peer_counts_from_its_answer_on() {
-        assert_eq!(accepted(false, &[]), [0; 0]);
-        assert_eq!(accepted(false, &[(2, EMPTY)]), [2]);
-        assert_eq!(accepted(false, &[(2, Answer::Unlisted)]), [2]);
+        assert_eq!(accepted(Needs::EachPeer, &[]), [0; 0]);
+        assert_eq!(accepted(Needs::EachPeer, &[(2, EMPTY)]), [2]);
+        assert_eq!(accepted(Needs::EachPeer, &[(2, Answer::Unlisted)]), [2]);
     }
 
     #[test]
     fn a_strict_join_needs_all_voters_if_its_peers_have_no_leader() {
-        let member = |id| Member { id, is_learner: id == 4, ..Member::default() };
+        let member = |id| Member { id: MemberId(id), is_learner: id == 4, ..Member::default() };
         let mut check = Check::of_strict_join();
-        check.record(2, EMPTY);
-        check.note_list(1, &[1, 2, 3, 4].map(member), None);
-        assert!(!check.accepts(2, [2, 3, 4]) && !check.accepts(2, [0]));
-        assert_eq!(check.awaited([0]), [3]);
+        check.record(MemberId(2), EMPTY);
+        check.note_list(MemberId(1), &[1, 2, 3, 4].map(member), None);
+        assert!(!accepts(&check, 2, &[2, 3, 4]) && !accepts(&check, 2, &[0]));
+        assert_eq!(check.awaited([MemberId::NONE]), [MemberId(3)]);
         let mut trusting = check.clone();
-        trusting.record(2, Answer::of(1, &[member(1)], None, true));
-        check.record(3, EMPTY);
-        assert!(check.accepts(2, [0]) && trusting.accepts(2, [0]));
-        assert_eq!(accepted(true, &[(2, Answer::of(1, &[member(1)], None, false))]), [0; 0]);
+        trusting.record(MemberId(2), Answer::of(MemberId(1), &[member(1)], None, true));
+        check.record(MemberId(3), EMPTY);
+        assert!(accepts(&check, 2, &[0]) && accepts(&trusting, 2, &[0]));
+        assert_eq!(accepted(Needs::AllPeers, &[(2, Answer::of(MemberId(1), &[member(1)], None, false))]), [0; 0]);
     }
 
     #[test]
     fn a_strict_start_needs_all_peers_or_a_running_cluster() {
-        assert_eq!(accepted(true, &[(2, EMPTY)]), [0; 0]);
-        assert_eq!(accepted(true, &[(2, EMPTY), (3, Answer::Unlisted)]), [0; 0]);
-        assert_eq!(accepted(true, &[(2, EMPTY), (3, EMPTY)]), [2, 3]);
-        assert_eq!(accepted(true, &[(2, EMPTY), (2, RUNNING)]), [2]);
+        assert_eq!(accepted(Needs::AllPeers, &[(2, EMPTY)]), [0; 0]);
+        assert_eq!(accepted(Needs::AllPeers, &[(2, EMPTY), (3, Answer::Unlisted)]), [0; 0]);
+        assert_eq!(accepted(Needs::AllPeers, &[(2, EMPTY), (3, EMPTY)]), [2, 3]);
+        assert_eq!(accepted(Needs::AllPeers, &[(2, EMPTY), (2, RUNNING)]), [2]);
     }
 
     #[test]
     fn no_empty_cluster_begins_beside_a_restored_peer() {
         for is_current in [false, true] {
-            let (mut founder, mut joining) = (Check::of_founder(false), Check::new(false));
+            let (mut founder, mut joining) = (Check::of_founder(Needs::EachPeer), Check::new(Needs::EachPeer));
             for check in [&mut founder, &mut joining] {
-                check.record(2, EMPTY);
-                check.record(3, Answer::NeverRan { is_current, is_restored: true });
+                check.record(MemberId(2), EMPTY);
+                check.record(MemberId(3), Answer::NeverRan { is_current, is_restored: true });
             }
-            assert!(!founder.accepts(2, [2, 3]) && !founder.accepts(3, [2, 3]));
-            assert!(joining.accepts(2, [2, 3]) && joining.accepts(3, [2, 3]));
-            founder.record(2, RUNNING);
-            assert!(founder.accepts(2, [2, 3]), "that cluster has begun already");
+            assert!(!accepts(&founder, 2, &[2, 3]) && !accepts(&founder, 3, &[2, 3]));
+            assert!(accepts(&joining, 2, &[2, 3]) && accepts(&joining, 3, &[2, 3]));
+            founder.record(MemberId(2), RUNNING);
+            assert!(accepts(&founder, 2, &[2, 3]), "that cluster has begun already");
         }
     }
 
     #[test]
     fn a_history_is_unconfirmed_if_all_peers_that_list_the_member_say_so() {
-        let (listed, mut confirmed) = ([Member { id: 1, ..Member::default() }], Card::default());
+        let (listed, mut confirmed) = ([Member { id: MemberId(1), ..Member::default() }], Card::default());
         confirmed.is_confirmed = true;
         for card in [None, Some(&confirmed)] {
-            let mut check = Check::new(false);
-            check.note_list(1, &[], card);
+            let mut check = Check::new(Needs::EachPeer);
+            check.note_list(MemberId(1), &[], card);
             assert!(!check.is_unconfirmed());
-            check.note_list(1, &listed, Some(&Card::default()));
+            check.note_list(MemberId(1), &listed, Some(&Card::default()));
             assert!(check.is_unconfirmed());
-            check.note_list(1, &listed, card);
-            check.note_list(1, &listed, Some(&Card::default()));
+            check.note_list(MemberId(1), &listed, card);
+            check.note_list(MemberId(1), &listed, Some(&Card::default()));
             assert!(!check.is_unconfirmed());
         }
     }
 
     #[test]
     fn one_report_of_an_earlier_run_is_final() {
-        assert_eq!(accepted(false, &[(2, EMPTY), (3, Answer::HasRun), (3, EMPTY)]), [0; 0]);
+        assert_eq!(accepted(Needs::EachPeer, &[(2, EMPTY), (3, Answer::HasRun), (3, EMPTY)]), [0; 0]);
     }
 }

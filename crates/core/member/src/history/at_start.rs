@@ -27,7 +27,8 @@ impl AtStart {
     /// The present card of the member.
     pub fn card<D: Disk>(&self, view: &View<D>, status: &Status) -> Card {
         let (id, has_leader) = (status.id, status.has_live_leader());
-        let mut card = Card::new(id, self.lineage(view).clone(), view.roster(), has_leader);
+        let mut card = Card::new(id, self.lineage(view).clone(), view.roster());
+        card.has_leader = has_leader;
         // After a snapshot from etcd, the lineage has no origin and never gets an id.
         let is_restored = card.lineage.is_restored() || (self.is_restore && card.lineage.has_origin());
         card.is_unused_restore = is_restored && !self.has_request && card.lineage.id().is_none();

@@ -1,6 +1,6 @@
 //! What a member tells its peers about its history.
 
-use crate::ids::MemberId;
+use crate::ids::{Index, MemberId};
 use std::fmt;
 use store::roster::Member;
 use store::{Lineage, Relation, Roster};
@@ -18,7 +18,7 @@ pub struct Card {
     pub id: MemberId,
     /// The entries that it knows to be committed.
     pub lineage: Lineage,
-    /// Whether it knows a leader.
+    /// Whether it knows a leader. [`Card::new`] does not set it.
     pub has_leader: bool,
     /// Whether it lacks the marker of an [unconfirmed](super::unconfirmed) history. [`Card::new`] does not set it.
     pub is_confirmed: bool,
@@ -33,12 +33,12 @@ pub struct Card {
 
 impl Card {
     /// The card of the member `id`, whose store has this roster.
-    pub fn new(id: MemberId, lineage: Lineage, roster: &Roster, has_leader: bool) -> Card {
+    pub fn new(id: MemberId, lineage: Lineage, roster: &Roster) -> Card {
         let has_run = roster.get(id).is_some_and(Member::has_run);
         // Only an initial member has a name before it has run.
         let awaited = roster.members().filter(|member| !member.name.is_empty() && !member.has_run());
         let awaited = awaited.filter(|_| has_run || lineage.is_restored()).map(|member| member.id).collect();
-        Card { id, lineage, has_leader, has_run, awaited, ..Card::default() }
+        Card { id, lineage, has_run, awaited, ..Card::default() }
     }
 
     /// Compares the histories of two members with the same cluster id.
@@ -60,7 +60,8 @@ impl Card {
             let is_native = one.has_run && one.lineage.is_native();
             (is_awaited || is_native) && other.has_run && one.lineage.has_origin() && !other.lineage.has_origin()
         };
-        let lacks_backup = |one: &Lineage, other: &Lineage| one.is_blank() && one.applied > 0 && other.is_restored();
+        let lacks_backup =
+            |one: &Lineage, other: &Lineage| one.is_blank() && one.applied > Index(0) && other.is_restored();
         let lists_awaited = other.has_run || other.lineage.is_restored();
         let is_restored_again = self.is_unused_restore && lists_awaited && !other.awaited.contains(&self.id);
         if is_restored_again
@@ -95,7 +96,7 @@ impl Card {
     /// Reads the text of a card. Returns `None` if it is malformed.
     pub fn parse(text: &str) -> Option<Card> {
         let mut words = text.split(' ');
-        let id = |hex| MemberId::from_str_radix(hex, 16).ok();
+        let id = |hex| u64::from_str_radix(hex, 16).ok().map(MemberId);
         Some(Card {
             id: id(words.next()?)?,
             has_run: words.next()? == "1",
@@ -121,12 +122,21 @@ impl fmt::Display for Card {
 mod tests {
     use super::*;
     use crate::history::Testimony;
+    use crate::ids::Term;
     use store::{Entry, EntryKind};
 
+    fn leaderless(id: u64, lineage: Lineage, roster: &Roster) -> Card {
+        Card::new(MemberId(id), lineage, roster)
+    }
+
+    fn with_leader(id: u64, lineage: Lineage, roster: &Roster) -> Card {
+        Card { has_leader: true, ..leaderless(id, lineage, roster) }
+    }
+
     /// Three initial members, of which these have run, and member 4, which was added and has not.
-    fn roster(ran: &[MemberId]) -> Roster {
+    fn roster(ran: &[u64]) -> Roster {
         let member = |id| Member {
-            id,
+            id: MemberId(id),
             name: if id < 4 { format!("m{id}") } else { String::new() },
             client_urls: ran.contains(&id).then(|| "http://client".to_owned()).into_iter().collect(),
             ..Member::default()
@@ -135,19 +145,19 @@ mod tests {
     }
 
     fn new_history() -> Lineage {
-        let mut lineage = Lineage::unmarked(3, 1, 1);
-        lineage.push(&Entry { index: 4, term: 2, kind: EntryKind::Normal, data: "request".into() });
+        let mut lineage = Lineage::unmarked(Index(3), Term(1), 1);
+        lineage.push(&Entry { index: Index(4), term: Term(2), kind: EntryKind::Normal, data: "request".into() });
         lineage
     }
 
-    fn upgraded(id: MemberId) -> Card {
-        Card::new(id, Lineage::unmarked(98, 2, 90), &roster(&[1, 2, 3, 4]), false)
+    fn upgraded(id: u64) -> Card {
+        leaderless(id, Lineage::unmarked(Index(98), Term(2), 90), &roster(&[1, 2, 3, 4]))
     }
 
     #[test]
     fn an_upgraded_survivor_is_apart_from_a_history_that_still_waits_for_it() {
-        let restored = Card::new(1, Lineage::unmarked(3, 1, 50), &roster(&[]), false);
-        for new in [Card::new(1, new_history(), &roster(&[1, 2]), true), restored] {
+        let restored = leaderless(1, Lineage::unmarked(Index(3), Term(1), 50), &roster(&[]));
+        for new in [with_leader(1, new_history(), &roster(&[1, 2])), restored] {
             assert_eq!(new.relation(&upgraded(3)), Relation::Apart { shared: None });
             assert_eq!(upgraded(3).relation(&new), Relation::Apart { shared: None });
         }
@@ -155,33 +165,34 @@ mod tests {
 
     #[test]
     fn an_upgraded_member_is_apart_from_a_history_in_which_no_older_build_has_run() {
-        let new = Card::new(1, new_history(), &roster(&[1, 2, 3]), true);
-        let recalled = Lineage::unmarked(98, 3, 90).continuing(Some(&new.lineage));
+        let new = with_leader(1, new_history(), &roster(&[1, 2, 3]));
+        let recalled = Lineage::unmarked(Index(98), Term(3), 90).continuing(Some(&new.lineage));
         assert_eq!(new.relation(&Card { lineage: recalled, ..upgraded(3) }), Relation::Unknown);
-        for old in [upgraded(3), upgraded(4), Card { lineage: Lineage::unmarked(4, 2, 2), ..upgraded(3) }] {
+        for old in [upgraded(3), upgraded(4), Card { lineage: Lineage::unmarked(Index(4), Term(2), 2), ..upgraded(3) }]
+        {
             assert_eq!([new.relation(&old), old.relation(&new)], [Relation::Apart { shared: None }; 2]);
         }
     }
 
     #[test]
     fn a_member_that_catches_up_with_an_upgraded_cluster_is_not_apart() {
-        let joining = Card::new(4, new_history(), &roster(&[]), true);
+        let joining = with_leader(4, new_history(), &roster(&[]));
         assert_eq!(joining.relation(&upgraded(3)), Relation::Unknown);
         let mixed = new_history().to_string().replacen(".1,4.", ".0,4.", 1).parse().unwrap();
-        let lagging = Card::new(1, mixed, &roster(&[1, 2, 3]), true);
+        let lagging = with_leader(1, mixed, &roster(&[1, 2, 3]));
         assert_eq!(lagging.relation(&upgraded(4)), Relation::Unknown);
         // The others were restored with it, and have run on an older build.
-        let late = Card::new(3, Lineage::unmarked(3, 1, 50), &roster(&[]), false);
-        let early = Card::new(1, Lineage::unmarked(98, 2, 90), &roster(&[1, 2]), true);
+        let late = leaderless(3, Lineage::unmarked(Index(3), Term(1), 50), &roster(&[]));
+        let early = with_leader(1, Lineage::unmarked(Index(98), Term(2), 90), &roster(&[1, 2]));
         assert_eq!(late.relation(&early), Relation::Unknown);
     }
 
     #[test]
     fn a_bootstrap_is_apart_from_a_restore_and_a_joining_member_is_not() {
-        let mut lineage = Lineage::unmarked(3, 1, 50);
-        lineage.push(&Entry { index: 4, term: 2, kind: EntryKind::Normal, data: "request".into() });
-        let restored = Card::new(1, lineage, &roster(&[1, 2]), true);
-        let bootstrapped = Card::new(3, Lineage::unmarked(3, 1, 1), &roster(&[]), false);
+        let mut lineage = Lineage::unmarked(Index(3), Term(1), 50);
+        lineage.push(&Entry { index: Index(4), term: Term(2), kind: EntryKind::Normal, data: "request".into() });
+        let restored = with_leader(1, lineage, &roster(&[1, 2]));
+        let bootstrapped = leaderless(3, Lineage::unmarked(Index(3), Term(1), 1), &roster(&[]));
         assert_eq!(bootstrapped.relation(&restored), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&bootstrapped), Relation::Apart { shared: None });
         assert_eq!(Card::default().relation(&restored), Relation::Same);
@@ -190,22 +201,22 @@ mod tests {
     #[test]
     fn a_restore_is_apart_from_its_own_continuation_only_if_it_has_run_there() {
         let restored =
-            Card { is_unused_restore: true, ..Card::new(3, Lineage::unmarked(3, 1, 1), &roster(&[]), false) };
-        let running = |ran| Card::new(1, new_history(), &roster(ran), true);
+            Card { is_unused_restore: true, ..leaderless(3, Lineage::unmarked(Index(3), Term(1), 1), &roster(&[])) };
+        let running = |ran| with_leader(1, new_history(), &roster(ran));
         assert_eq!(restored.relation(&running(&[1, 2, 3])), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&running(&[1, 2])), Relation::Same);
         assert_eq!(restored.relation(&running(&[])), Relation::Same);
-        let unpublished = |ran| Card::new(1, Lineage::unmarked(3, 1, 50), &roster(ran), true);
-        let restored = Card { lineage: Lineage::unmarked(3, 1, 50), ..restored };
+        let unpublished = |ran| with_leader(1, Lineage::unmarked(Index(3), Term(1), 50), &roster(ran));
+        let restored = Card { lineage: Lineage::unmarked(Index(3), Term(1), 50), ..restored };
         assert_eq!(restored.relation(&unpublished(&[2, 3])), Relation::Apart { shared: None });
         assert_eq!(restored.relation(&unpublished(&[2])), Relation::Unknown);
     }
 
     #[test]
     fn an_initial_member_is_overdue_once_a_majority_has_served() {
-        let overdue = |ran: &[MemberId], lineage: Lineage| {
-            let card = Card::new(1, lineage, &roster(ran), true);
-            (1..=4).filter(|&id| card.is_overdue(id, 3)).collect::<Vec<_>>()
+        let overdue = |ran: &[u64], lineage: Lineage| {
+            let card = with_leader(1, lineage, &roster(ran));
+            (1..=4).filter(|&id| card.is_overdue(MemberId(id), 3)).collect::<Vec<_>>()
         };
         assert_eq!(overdue(&[1, 2], new_history()), [3]);
         assert_eq!(overdue(&[1], new_history()), [0; 0]);
@@ -215,16 +226,16 @@ mod tests {
 
     #[test]
     fn a_member_that_has_run_beside_a_witness_is_not_apart() {
-        let lagging = Card::new(1, new_history(), &roster(&[1, 2]), false);
+        let lagging = leaderless(1, new_history(), &roster(&[1, 2]));
         let listed: Vec<Member> = roster(&[1, 2, 3]).members().cloned().collect();
         let amended = |lineage: Lineage| {
             let mut testimony = Testimony::default();
-            testimony.record(&lagging, &listed, Some(&Card::new(2, lineage, &roster(&[1, 2, 3]), true)));
+            testimony.record(&lagging, &listed, Some(&with_leader(2, lineage, &roster(&[1, 2, 3]))));
             testimony.amend(lagging.clone()).relation(&upgraded(3))
         };
-        let (mut mixed, mut other) = (new_history(), Lineage::unmarked(3, 1, 1));
+        let (mut mixed, mut other) = (new_history(), Lineage::unmarked(Index(3), Term(1), 1));
         mixed.end_native();
-        other.push(&Entry { index: 4, term: 2, kind: EntryKind::Normal, data: "other".into() });
+        other.push(&Entry { index: Index(4), term: Term(2), kind: EntryKind::Normal, data: "other".into() });
         other.end_native();
         assert_eq!(amended(mixed), Relation::Unknown);
         assert_eq!(amended(other), Relation::Apart { shared: None }, "that witness has another history");
@@ -233,7 +244,7 @@ mod tests {
 
     #[test]
     fn the_text_is_parsed_again() {
-        for card in [Card::new(1, new_history(), &roster(&[1]), true), upgraded(3)] {
+        for card in [with_leader(1, new_history(), &roster(&[1])), upgraded(3)] {
             assert_eq!(Card::parse(&format!("{card} later")), Some(card));
         }
         assert_eq!(Card::parse("1 0 0 0 -x 0.0.1,1.0"), None);

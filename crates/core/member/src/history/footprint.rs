@@ -5,7 +5,7 @@
 
 use super::card::Card;
 use super::committed;
-use crate::ids::Index;
+use crate::ids::{Index, MemberId};
 use crate::log::Recovered;
 use store::roster::Member;
 use store::{Lineage, Relation, Roster};
@@ -28,14 +28,14 @@ impl Footprint {
         let commit = |log: &Recovered| {
             // After a snapshot, the log may still have entries that were never committed.
             let is_applied = log.entries.iter().any(|entry| (entry.index, entry.term) == (store.applied, store.term));
-            log.hard_state.commit.max(if is_applied { store.applied } else { 0 })
+            log.hard_state.commit.max(if is_applied { store.applied } else { Index(0) })
         };
         let extend = |lineage: &Lineage, log: &Recovered| committed(lineage, &log.entries, commit(log));
         let continuing = log.filter(|log| log.base.0 <= store.applied);
         let lineage = continuing.map_or_else(|| store.clone(), |log| extend(store, log));
-        let id = log.map_or(0, |log| log.identity.member_id);
+        let id = log.map_or(MemberId::NONE, |log| log.identity.member_id);
         Footprint {
-            card: Card::new(id, lineage, roster.unwrap_or(&Roster::default()), false),
+            card: Card::new(id, lineage, roster.unwrap_or(&Roster::default())),
             applied: store.applied,
             revision: store.revision,
             roster: roster.cloned(),
@@ -61,39 +61,41 @@ impl Footprint {
             let is_seen = |id| others.is_removed(id) || others.get(id).is_some_and(Member::has_run);
             own.members().any(|member| member.has_run() && !is_seen(member.id))
         });
-        (1..=other.applied).contains(&self.applied) && (self.revision > other.revision || has_unseen_member)
+        (Index(1)..=other.applied).contains(&self.applied) && (self.revision > other.revision || has_unseen_member)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{MemberId, Term};
+    use crate::ids::Term;
     use crate::log::Identity;
     use raft::{Entry, EntryKind, HardState};
 
     const APART: Relation = Relation::Apart { shared: None };
 
     /// The directory of an older build with three initial members, of which these have run.
-    fn unmarked(applied: Index, term: Term, revision: i64, ran: &[MemberId]) -> Footprint {
+    fn unmarked(applied: u64, term: u64, revision: i64, ran: &[u64]) -> Footprint {
         let client_urls = |id| ran.contains(&id).then(|| "http://client".to_owned()).into_iter().collect();
-        let members = (1..=3).map(|id| Member { id, client_urls: client_urls(id), ..Member::default() });
+        let members = (1..=3).map(|id| Member { id: MemberId(id), client_urls: client_urls(id), ..Member::default() });
         let roster = Roster::restore(members, [], None, None, Default::default());
-        Footprint::new(&Lineage::unmarked(applied, term, revision), Some(&roster), None)
+        Footprint::new(&Lineage::unmarked(Index(applied), Term(term), revision), Some(&roster), None)
     }
 
     /// A store at index 3, and a log of term 2 whose first request is entry 5.
-    fn logged(request: &'static str, base: (Index, Term), commit: Index) -> Footprint {
-        let entry = |index, data: &'static str| Entry { index, term: 2, kind: EntryKind::Normal, data: data.into() };
-        let entries = [entry(4, ""), entry(5, request), entry(6, "later")];
+    fn logged(request: &'static str, base: (u64, u64), commit: u64) -> Footprint {
+        let entry =
+            |index, data: &'static str| Entry { index, term: Term(2), kind: EntryKind::Normal, data: data.into() };
+        let entries = [entry(Index(4), ""), entry(Index(5), request), entry(Index(6), "later")];
         let log = Recovered {
-            identity: Identity { member_id: 1, cluster_id: 1 },
-            hard_state: HardState { term: 2, vote: 0, commit },
-            base,
-            entries: entries.into_iter().filter(|entry| entry.index > base.0).collect(),
+            identity: Identity { member_id: MemberId(1), cluster_id: 1 },
+            hard_state: HardState { term: Term(2), vote: MemberId::NONE, commit: Index(commit) },
+            base: (Index(base.0), Term(base.1)),
+            entries: entries.into_iter().filter(|entry| entry.index > Index(base.0)).collect(),
             torn_tail: None,
         };
-        let store = if commit == 6 { Lineage::unmarked(6, 2, 2) } else { Lineage::unmarked(3, 1, 1) };
+        let store =
+            if commit == 6 { Lineage::unmarked(Index(6), Term(2), 2) } else { Lineage::unmarked(Index(3), Term(1), 1) };
         Footprint::new(&store, None, Some(&log))
     }
 

@@ -6,6 +6,7 @@
 //! The file has the text of the lineage, a space, and its CRC-32C in hexadecimal.
 
 use crate::dirs::LINEAGE;
+use crate::ids::Index;
 use crate::{Fault, files};
 use disk::Disk;
 use raft::Entry;
@@ -16,7 +17,7 @@ use store::Lineage;
 /// # Errors
 /// If a disk operation fails. The call can be repeated.
 pub fn update<D: Disk>(disk: &D, written: &mut Option<Lineage>, lineage: &Lineage) -> Result<(), Fault> {
-    if lineage.applied > 0 && written.as_ref().is_none_or(|written| !written.has_marks_of(lineage)) {
+    if lineage.applied > Index(0) && written.as_ref().is_none_or(|written| !written.has_marks_of(lineage)) {
         files::replace(disk, LINEAGE, line(&lineage.to_string()).as_bytes())?;
         *written = Some(lineage.clone());
     }

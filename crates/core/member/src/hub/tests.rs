@@ -11,6 +11,7 @@ mod replaced;
 mod unpublished;
 
 use super::*;
+use crate::ids::{Index, MemberId, Term};
 use disk::{SimDisk, SimFaults};
 use prost::Message;
 use proto::etcdserverpb as pb;
@@ -58,7 +59,7 @@ impl Fixture {
     fn apply(&mut self, requests: Vec<pb::InternalRaftRequest>) -> Applied {
         let (first, _) = self.store.applied();
         let entries: Vec<Entry> =
-            requests.into_iter().zip(first + 1..).map(|(request, index)| entry(index, request)).collect();
+            requests.into_iter().zip(first.0 + 1..).map(|(request, index)| entry(index, request)).collect();
         self.store.apply(&entries, &|_| true).expect("the disk is healthy")
     }
 
@@ -160,7 +161,7 @@ impl Fixture {
 
 fn settings() -> store::Settings {
     store::Settings {
-        member_id: 1,
+        member_id: MemberId(1),
         cluster_id: 2,
         segment_bytes: 8 << 10,
         resident_bytes: 4 << 10,
@@ -222,7 +223,7 @@ fn bytes(text: &str) -> Bytes {
 fn entry(index: u64, request: pb::InternalRaftRequest) -> Entry {
     let header = Some(pb::RequestHeader { id: index, ..Caller::root().header() });
     let data = pb::InternalRaftRequest { header, ..request }.encode_to_vec().into();
-    Entry { index, term: 1, kind: store::EntryKind::Normal, data }
+    Entry { index: Index(index), term: Term(1), kind: store::EntryKind::Normal, data }
 }
 
 fn put(key: &str, value: &str) -> pb::InternalRaftRequest {

@@ -362,8 +362,8 @@ mod tests {
     /// A leader with one lease of 10 seconds and a checkpoint interval of 2 seconds.
     fn driver() -> LeaseDriver<u32> {
         let mut driver = LeaseDriver::new(Some(2_000), RETRY);
-        driver.set_leader_term(Some(3), EXTEND, 0);
-        driver.notify(Notice::CaughtUp(3), 0);
+        driver.set_leader_term(Some(Term(3)), EXTEND, 0);
+        driver.notify(Notice::CaughtUp(Term(3)), 0);
         driver.changed(LeaseChange::Granted { id: 7, ttl_seconds: 10 }, 0);
         driver
     }
@@ -393,20 +393,20 @@ mod tests {
     #[test]
     fn a_renewal_waits_only_for_committed_changes_of_its_own_lease() {
         let mut driver = driver();
-        driver.notify(Notice::Committed(20, ChangedLeases::Granted(8)), 0);
+        driver.notify(Notice::Committed(Index(20), ChangedLeases::Granted(8)), 0);
         driver.keep_alive(8, 1, 0);
         driver.keep_alive(7, 2, 0);
         assert_eq!(effects(&mut driver), ["answer 2 Ok(Some(10))"]);
-        driver.notify(Notice::Committed(21, ChangedLeases::Altered(vec![7])), 0);
+        driver.notify(Notice::Committed(Index(21), ChangedLeases::Altered(vec![7])), 0);
         driver.keep_alive(7, 3, 0);
         driver.poll(200);
         assert_eq!(driver.pace(), Pace::Reduced);
 
         driver.changed(LeaseChange::Granted { id: 8, ttl_seconds: 5 }, 200);
-        driver.notify(Notice::Applied(20), 200);
+        driver.notify(Notice::Applied(Index(20)), 200);
         assert_eq!(effects(&mut driver), ["answer 1 Ok(Some(5))"]);
         driver.changed(LeaseChange::Revoked { id: 7 }, 200);
-        driver.notify(Notice::Applied(21), 200);
+        driver.notify(Notice::Applied(Index(21)), 200);
         assert_eq!(effects(&mut driver), ["answer 3 Ok(None)"]);
         driver.poll(400);
         assert_eq!(driver.pace(), Pace::Full);
@@ -415,12 +415,12 @@ mod tests {
     #[test]
     fn a_lease_with_an_unapplied_change_is_not_revoked() {
         let mut driver = driver();
-        driver.notify(Notice::Committed(20, ChangedLeases::Altered(vec![7])), 0);
+        driver.notify(Notice::Committed(Index(20), ChangedLeases::Altered(vec![7])), 0);
         driver.poll(10_001);
         assert!(effects(&mut driver).is_empty(), "the id may belong to a new lease");
         // This grant will be refused, because the revocation before it is.
-        driver.notify(Notice::Committed(21, ChangedLeases::Granted(7)), 10_001);
-        driver.notify(Notice::Applied(20), 10_001);
+        driver.notify(Notice::Committed(Index(21), ChangedLeases::Granted(7)), 10_001);
+        driver.notify(Notice::Applied(Index(20)), 10_001);
         driver.poll(10_002);
         assert_eq!(effects(&mut driver), ["propose Revocation(7) in 3"]);
     }
@@ -428,10 +428,10 @@ mod tests {
     #[test]
     fn a_grant_of_an_earlier_term_gets_the_extension() {
         let mut driver = driver();
-        driver.set_leader_term(Some(5), 2_000, 0);
-        driver.notify(Notice::CaughtUp(3), 0);
+        driver.set_leader_term(Some(Term(5)), 2_000, 0);
+        driver.notify(Notice::CaughtUp(Term(3)), 0);
         driver.changed(LeaseChange::Granted { id: 8, ttl_seconds: 3 }, 0);
-        driver.notify(Notice::CaughtUp(5), 0);
+        driver.notify(Notice::CaughtUp(Term(5)), 0);
         driver.changed(LeaseChange::Granted { id: 9, ttl_seconds: 3 }, 0);
         assert_eq!([8, 9].map(|id| driver.remaining(id, 0).unwrap().unwrap().left_seconds), [5, 3]);
     }

@@ -77,22 +77,22 @@ fn head(frame: &Frame<'_>) -> [u8; 25] {
     let mut put = |slot: usize, value: u64| bytes[slot * 8..slot * 8 + 8].copy_from_slice(&value.to_le_bytes());
     match frame {
         Frame::Identity(identity) => {
-            put(0, identity.member_id);
+            put(0, identity.member_id.0);
             put(1, identity.cluster_id);
         }
         Frame::Position { index, term } => {
-            put(0, *index);
-            put(1, *term);
+            put(0, index.0);
+            put(1, term.0);
         }
         Frame::Entry(entry) => {
-            put(0, entry.index);
-            put(1, entry.term);
+            put(0, entry.index.0);
+            put(1, entry.term.0);
             bytes[16] = entry.kind as u8;
         }
         Frame::HardState(state) => {
-            put(0, state.term);
-            put(1, state.vote);
-            put(2, state.commit);
+            put(0, state.term.0);
+            put(1, state.vote.0);
+            put(2, state.commit.0);
         }
     }
     bytes
@@ -114,8 +114,10 @@ pub(super) fn read(path: &str, kind: u8, mut body: Bytes) -> Result<Record, Faul
         return Err(wrong());
     }
     Ok(match kind {
-        IDENTITY => Record::Identity(Identity { member_id: body.get_u64_le(), cluster_id: body.get_u64_le() }),
-        POSITION => Record::Position { index: body.get_u64_le(), term: body.get_u64_le() },
+        IDENTITY => {
+            Record::Identity(Identity { member_id: MemberId(body.get_u64_le()), cluster_id: body.get_u64_le() })
+        }
+        POSITION => Record::Position { index: Index(body.get_u64_le()), term: Term(body.get_u64_le()) },
         ENTRY => {
             let (index, term) = (body.get_u64_le(), body.get_u64_le());
             let kind = match body.get_u8() {
@@ -124,10 +126,12 @@ pub(super) fn read(path: &str, kind: u8, mut body: Bytes) -> Result<Record, Faul
                 2 => EntryKind::ConfChangeV2,
                 _ => return Err(wrong()),
             };
-            Record::Entry(Entry { kind, term, index, data: body })
+            Record::Entry(Entry { kind, term: Term(term), index: Index(index), data: body })
         }
-        _ => {
-            Record::HardState(HardState { term: body.get_u64_le(), vote: body.get_u64_le(), commit: body.get_u64_le() })
-        }
+        _ => Record::HardState(HardState {
+            term: Term(body.get_u64_le()),
+            vote: MemberId(body.get_u64_le()),
+            commit: Index(body.get_u64_le()),
+        }),
     })
 }

@@ -152,7 +152,7 @@ impl Replay {
         let mut reader = SegmentReader::open(disk, &path, segment_position)?;
         let chain_seed = self.chain.unwrap_or(reader.header().chain_seed);
         reader.expect_header(SegmentHeader { kind: LogKind::WAL, sequence, chain_seed })?;
-        let mut last_index = 0;
+        let mut last_index = Index(0);
         while let Some(frame) = reader.next()? {
             let index = self.frame(&path, frame.offset, frame::read(&path, frame.kind, frame.body)?)?;
             last_index = last_index.max(index);
@@ -182,12 +182,12 @@ impl Replay {
                 )),
                 _ => {
                     self.identity = Some(identity);
-                    Ok(0)
+                    Ok(Index(0))
                 }
             },
             Record::HardState(state) => {
                 self.hard_state = state;
-                Ok(0)
+                Ok(Index(0))
             }
             Record::Position { index, term } => {
                 self.position(index, term);
@@ -240,7 +240,7 @@ impl Replay {
 
     fn term_at(&self, index: Index) -> Option<Term> {
         let (base, term) = self.base;
-        match index.checked_sub(base)? {
+        match index.checked_since(base)? {
             0 => Some(term),
             ahead => self.entries.get(ahead as usize - 1).map(|entry| entry.term),
         }

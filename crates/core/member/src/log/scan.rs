@@ -96,14 +96,21 @@ pub fn scan<D: Disk>(disk: &D, dir: &str, mut visit: impl FnMut(Scanned)) -> Res
 /// The last entry of the log, unless a torn tail or a cut can hide later ones. The open segment is preallocated, so a
 /// file that ends with a record was cut or has lost its successor.
 pub(crate) fn intact_end<D: Disk>(disk: &D, dir: &str) -> Result<Option<(Index, Term)>, Fault> {
-    let (last, is_flush) = scan_end(disk, dir)?;
+    let End { last, is_flush } = scan_end(disk, dir)?;
     Ok(last.filter(|_| !is_flush))
 }
 
-/// The last entry of the log, unless a gap can hide later ones, and whether the file ends with its last record.
-pub(crate) fn scan_end<D: Disk>(disk: &D, dir: &str) -> Result<(Option<(Index, Term)>, bool), Fault> {
+/// How the last segment of a log ends.
+pub(crate) struct End {
+    /// The last entry, unless a gap can hide later ones.
+    pub last: Option<(Index, Term)>,
+    /// Whether the file ends with its last record.
+    pub is_flush: bool,
+}
+
+pub(crate) fn scan_end<D: Disk>(disk: &D, dir: &str) -> Result<End, Fault> {
     let Some(path) = sequences(disk, dir)?.pop().map(|sequence| path_of(dir, sequence)) else {
-        return Ok((None, false));
+        return Ok(End { last: None, is_flush: false });
     };
     let mut scanner = SegmentScanner::open(disk, &path, SegmentPosition::Sealed)?;
     let (mut last, mut end) = (None, 0);
@@ -125,7 +132,7 @@ pub(crate) fn scan_end<D: Disk>(disk: &D, dir: &str) -> Result<(Option<(Index, T
         }
     }
     let len = scanner.file().len().map_err(|source| Fault::Log { path, source })?;
-    Ok((last, len < end + disk::segment::FRAME_HEADER_BYTES))
+    Ok(End { last, is_flush: len < end + disk::segment::FRAME_HEADER_BYTES })
 }
 
 fn hidden(lost: Lost) -> Hidden {

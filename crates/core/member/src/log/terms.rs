@@ -54,16 +54,16 @@ mod tests {
 
     #[test]
     fn truncation_restores_the_previous_term() {
-        let mut terms = Terms::from(10, 2);
+        let mut terms = Terms::from(Index(10), Term(2));
         for (index, term) in [(11, 2), (12, 3), (13, 3), (14, 7)] {
-            terms.push(index, term);
+            terms.push(Index(index), Term(term));
         }
-        assert_eq!(terms.end(), (14, 7));
-        terms.truncate(14);
-        assert_eq!(terms.end(), (13, 3));
-        terms.truncate(12);
-        assert_eq!(terms.end(), (11, 2));
-        terms.truncate(11);
-        assert_eq!(terms.end(), (10, 2));
+        assert_eq!(terms.end(), (Index(14), Term(7)));
+        terms.truncate(Index(14));
+        assert_eq!(terms.end(), (Index(13), Term(3)));
+        terms.truncate(Index(12));
+        assert_eq!(terms.end(), (Index(11), Term(2)));
+        terms.truncate(Index(11));
+        assert_eq!(terms.end(), (Index(10), Term(2)));
     }
 }

@@ -18,7 +18,7 @@ use crate::boot::archive::Archive;
 use crate::boot::{self, RepairedCopy, dirs, force_new};
 use crate::files::{self, at, exists};
 use crate::history::saved;
-use crate::ids::Index;
+use crate::ids::{Index, MemberId};
 use crate::log::{Identity, Log, Recovered};
 use disk::{Disk, DiskFile, Overlay};
 use proto::walpb;
@@ -185,7 +185,7 @@ fn apply_committed<D: Disk>(mut store: Store<D>, mut recovered: Recovered) -> Re
     // A crash can keep the entries of a new term and lose the hard state that follows them.
     let last_term = entries.last().map_or(*base_term, |entry| entry.term);
     if last_term > hard_state.term {
-        (hard_state.term, hard_state.vote) = (last_term, 0);
+        (hard_state.term, hard_state.vote) = (last_term, MemberId::NONE);
     }
     let committed = &entries[(store.applied().0 - *base) as usize..(hard_state.commit - *base) as usize];
     force_new::foresee(&mut store, entries);
@@ -206,7 +206,8 @@ fn apply_committed<D: Disk>(mut store: Store<D>, mut recovered: Recovered) -> Re
 fn write<D: Disk>(disk: &D, staged: &Staged<D>, tail: Vec<Entry>, report: &dyn Fn(Progress)) -> Result<(), Fault> {
     let Staged { identity, view, hard_state, .. } = staged;
     let plan = view.image()?;
-    let snapshot = walpb::Snapshot { index: view.applied(), term: view.term(), conf_state: Some(view.conf_state()) };
+    let snapshot =
+        walpb::Snapshot { index: view.applied().0, term: view.term().0, conf_state: Some(view.conf_state()) };
     let v2_store = plan.snapshot_data()?;
     let records = [Record::Identity(*identity), Record::Snapshot(snapshot.clone())];
     let records =

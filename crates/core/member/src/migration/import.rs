@@ -19,6 +19,7 @@ use crate::boot::archive::Archive;
 use crate::boot::{dirs, raft_conf_state, restore};
 use crate::files::{self, at, exists};
 use crate::history::{saved, unconfirmed};
+use crate::ids::Index;
 use crate::log::{Identity, Log};
 use bolt::ReadAt;
 use disk::{Disk, Overlay};
@@ -125,7 +126,7 @@ fn write_logs<D: Disk>(
     report: &dyn Fn(Progress),
 ) -> Result<(), Fault> {
     let mut store = Store::create(disk.clone(), dirs::STORE, settings)?;
-    if source.applied > 0 {
+    if source.applied > Index(0) {
         let open = |step| source::open(disk, &source.database).map(|image| Metered::new(image, step, report));
         read_ahead(&open("reading")?).map_err(at(&source.database))?;
         let image = open("importing")?;

@@ -86,7 +86,7 @@ impl Source {
         let mut v2_store = base.map(|(_, store)| store).unwrap_or_default();
         // etcd 3.5 allows one learner. Later versions have the flag, and their database shows what it has allowed.
         let mut settings = Settings::default();
-        settings.hindsight.add_roster(&stored.roster, 0);
+        settings.hindsight.add_roster(&stored.roster, Index(0));
         settings.hindsight.add_entries(&stored.roster, history.iter().chain(&entries).cloned().map(store_entry));
         let replay = |store: &mut V2Store, entries: &[Entry]| {
             let new = entries.iter().filter(|entry| entry.index > from && !entry.data.is_empty());
@@ -96,7 +96,7 @@ impl Source {
         let mut roster = if has_base { v2_store.correct(&stored.roster) } else { Roster::clone(&stored.roster) };
         let recorded = outline.snapshots_upto(applied).next().and_then(|snapshot| snapshot.conf_state.clone());
         let logged = v2_store.correct(&Roster::default());
-        let voters = recorded.iter().flat_map(|state| state.voters.iter().copied());
+        let voters = recorded.iter().flat_map(|state| state.voters.iter().copied().map(MemberId));
         check_same_cluster(&stored.roster, logged.members().map(|member| member.id).chain(voters).collect())?;
         roster.set_conf_state(roster.fitting_conf_state(recorded));
         let (committed, uncommitted) = entries.split_at((commit - applied) as usize);
@@ -157,7 +157,7 @@ impl Source {
     /// If the database is damaged.
     pub fn measure<D: Disk>(&self, disk: &D, report: &dyn Fn(Progress)) -> Result<u64, Fault> {
         let mut bytes = 0;
-        if self.applied > 0 {
+        if self.applied > Index(0) {
             Reader::open(Metered::new(open(disk, &self.database)?, "checking", report))?.rows(|row| {
                 bytes += row.kv.len() as u64 + ROW_OVERHEAD_BYTES;
                 Ok(())
@@ -228,7 +228,7 @@ fn newest_database<D: Disk>(disk: &D, snapshot: Index) -> Result<(String, Metada
             Err(fault) => failure = failure.or(Some(fault)),
         }
     }
-    let applied = newest.as_ref().map_or(0, |(_, found)| found.applied);
+    let applied = newest.as_ref().map_or(Index(0), |(_, found)| found.applied);
     newest.filter(|_| applied >= snapshot).ok_or_else(|| {
         failure.unwrap_or_else(|| {
             Fault::Mismatch(format!(
@@ -241,7 +241,7 @@ fn newest_database<D: Disk>(disk: &D, snapshot: Index) -> Result<(String, Metada
 
 fn metadata<D: Disk>(disk: &D, path: &str) -> Result<Metadata, Fault> {
     // A database has no term until it has applied an entry.
-    if Reader::open_backup(open(disk, path)?)?.metadata().applied == 0 {
+    if Reader::open_backup(open(disk, path)?)?.metadata().applied == Index(0) {
         return Ok(Metadata::default());
     }
     Ok(Reader::open(open(disk, path)?)?.metadata().clone())
@@ -251,12 +251,12 @@ fn metadata<D: Disk>(disk: &D, path: &str) -> Result<Metadata, Fault> {
 fn newest_v2_store<D: Disk>(disk: &D, outline: &Outline, applied: Index) -> Result<Option<(Index, V2Store)>, Fault> {
     for recorded in outline.snapshots_upto(applied) {
         if recorded.index == 0 {
-            return Ok(Some((0, V2Store::default())));
+            return Ok(Some((Index(0), V2Store::default())));
         }
         let Some(snapshot) = snap::read(disk, recorded)? else { continue };
         let conf_state = snapshot.metadata.and_then(|metadata| metadata.conf_state).unwrap_or_default();
         if let Some(store) = V2Store::parse(&snapshot.data, conf_state) {
-            return Ok(Some((recorded.index, store)));
+            return Ok(Some((Index(recorded.index), store)));
         }
     }
     Ok(None)

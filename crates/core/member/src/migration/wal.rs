@@ -10,6 +10,7 @@
 
 use crate::Fault;
 use crate::files;
+use crate::ids::{Index, MemberId, Term};
 use crate::log::Identity;
 use bytes::Bytes;
 use disk::Disk;
@@ -164,16 +165,16 @@ fn decode(record: walpb::Record) -> Result<Record, String> {
     Ok(match record.r#type {
         METADATA => {
             let metadata = etcdserverpb::Metadata::decode(data).map_err(describe)?;
-            Record::Identity(Identity { member_id: metadata.node_id, cluster_id: metadata.cluster_id })
+            Record::Identity(Identity { member_id: MemberId(metadata.node_id), cluster_id: metadata.cluster_id })
         }
         ENTRY => {
             let raftpb::Entry { r#type, term, index, data } = raftpb::Entry::decode(data).map_err(describe)?;
             let kind = EntryKind::try_from(r#type).map_err(|error| error.to_string())?;
-            Record::Entry(Entry { kind, term, index, data })
+            Record::Entry(Entry { kind, term: Term(term), index: Index(index), data })
         }
         HARD_STATE => {
             let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data).map_err(describe)?;
-            Record::HardState(HardState { term, vote, commit })
+            Record::HardState(HardState { term: Term(term), vote: MemberId(vote), commit: Index(commit) })
         }
         SNAPSHOT => Record::Snapshot(walpb::Snapshot::decode(data).map_err(describe)?),
         other => return Err(format!("a record of unknown type {other}")),
@@ -190,13 +191,13 @@ pub fn encode(records: impl IntoIterator<Item = Record>) -> Vec<u8> {
     for record in records {
         let (kind, data) = match record {
             Record::Identity(Identity { member_id, cluster_id }) => {
-                (METADATA, etcdserverpb::Metadata { node_id: member_id, cluster_id }.encode_to_vec())
+                (METADATA, etcdserverpb::Metadata { node_id: member_id.0, cluster_id }.encode_to_vec())
             }
             Record::Entry(Entry { kind, term, index, data }) => {
-                (ENTRY, raftpb::Entry { r#type: kind as i32, term, index, data }.encode_to_vec())
+                (ENTRY, raftpb::Entry { r#type: kind as i32, term: term.0, index: index.0, data }.encode_to_vec())
             }
             Record::HardState(HardState { term, vote, commit }) => {
-                (HARD_STATE, raftpb::HardState { term, vote, commit }.encode_to_vec())
+                (HARD_STATE, raftpb::HardState { term: term.0, vote: vote.0, commit: commit.0 }.encode_to_vec())
             }
             Record::Snapshot(snapshot) => (SNAPSHOT, snapshot.encode_to_vec()),
         };

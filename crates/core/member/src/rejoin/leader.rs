@@ -61,7 +61,9 @@ impl Change {
                 (ConfChangeType::ConfChangeAddLearnerNode, member.id, roster::addition_to_json(member, *max))
             }
         };
-        ConfChange { id: request, r#type: kind.into(), node_id, context: context.into() }.encode_to_vec().into()
+        ConfChange { id: request, r#type: kind.into(), node_id: node_id.0, context: context.into() }
+            .encode_to_vec()
+            .into()
     }
 }
 

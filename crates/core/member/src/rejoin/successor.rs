@@ -12,8 +12,8 @@ pub fn is_successor(id: MemberId) -> bool {
 }
 
 fn marked(id: MemberId) -> MemberId {
-    let upper = id >> 32 << 32;
-    upper | u64::from(crc32c::crc32c(&upper.to_le_bytes()))
+    let upper = id.0 >> 32 << 32;
+    MemberId(upper | u64::from(crc32c::crc32c(&upper.to_le_bytes())))
 }
 
 fn derived(old: MemberId, peer_urls: &[String], attempt: i64) -> MemberId {

@@ -69,13 +69,13 @@ pub(super) struct Entries<'a, D> {
 
 impl<'a, D: Disk> Entries<'a, D> {
     pub(super) fn new(sources: &'a [Source<D>]) -> Self {
-        Entries { sources, tails: Vec::new(), intact: BTreeMap::new(), leaders: BTreeMap::new(), commit: 0 }
+        Entries { sources, tails: Vec::new(), intact: BTreeMap::new(), leaders: BTreeMap::new(), commit: Index(0) }
     }
 
     /// Reads the log of the next source, whose store has reached `applied`.
     pub(super) fn read(&mut self, number: usize, applied: Index) -> Result<(), Error> {
         let source = &self.sources[number];
-        let (mut tail, mut commit, mut term, mut conflict) = (Tail::default(), applied, 0, None);
+        let (mut tail, mut commit, mut term, mut conflict) = (Tail::default(), applied, Term(0), None);
         // The last entry that is known to be in the log at this place.
         let mut known: Option<(Index, Term)> = None;
         let scanned = log::scan(&source.disk, dirs::LOG, |scanned| match scanned {
@@ -124,7 +124,7 @@ impl<'a, D: Disk> Entries<'a, D> {
             tail.identity.get_or_insert(stop.identity);
             tail.stopped = stop.is_current(applied, term).then_some(stop.applied.0);
         }
-        self.commit = self.commit.max(commit).max(tail.stopped.unwrap_or(0));
+        self.commit = self.commit.max(commit).max(tail.stopped.unwrap_or(Index(0)));
         // A stop proves nothing about entries that were lost before the last start.
         tail.stopped = tail.stopped.filter(|_| !is_unsettled);
         self.tails.push(tail);
@@ -134,7 +134,7 @@ impl<'a, D: Disk> Entries<'a, D> {
 
     /// Records that an entry exists.
     fn leader(&mut self, index: Index, term: Term, source: Option<usize>) -> &mut Leader {
-        let new = Leader { first: index, last: index, previous: (0, 0), chosen: 0, source };
+        let new = Leader { first: index, last: index, previous: (Index(0), Term(0)), chosen: Index(0), source };
         let leader = self.leaders.entry(term).or_insert(new);
         (leader.first, leader.last) = (leader.first.min(index), leader.last.max(index));
         leader
@@ -163,7 +163,7 @@ impl<'a, D: Disk> Entries<'a, D> {
             if let Some(earlier) = self.leaders.get_mut(&previous.1) {
                 earlier.chosen = earlier.chosen.max(chosen.min(previous.0));
             }
-            if chosen >= first.max(1)
+            if chosen >= first.max(Index(1))
                 && let Some((index, other)) = later.replace((first, source))
                 && index <= chosen
             {
@@ -175,7 +175,7 @@ impl<'a, D: Disk> Entries<'a, D> {
 
     /// A source that has the chosen entry with this index.
     fn source_of(&self, index: Index) -> Option<usize> {
-        let mut entries = self.intact.range((index, 0)..=(index, Term::MAX));
+        let mut entries = self.intact.range((index, Term(0))..=(index, Term(u64::MAX)));
         entries.find(|((_, term), _)| self.is_chosen(index, *term)).map(|(_, (_, source))| *source)
     }
 
@@ -185,7 +185,7 @@ impl<'a, D: Disk> Entries<'a, D> {
 
     /// The last entry that can be applied to a store at `applied`.
     pub(super) fn last_after(&self, applied: Index) -> Index {
-        (applied..Index::MAX).find(|index| self.source_of(index + 1).is_none()).unwrap_or(applied)
+        applied.through(Index::MAX - 1).find(|index| self.source_of(index.next()).is_none()).unwrap_or(applied)
     }
 
     /// Applies the entries up to [`Entries::last_after`].
@@ -250,7 +250,7 @@ impl<'a, D: Disk> Entries<'a, D> {
         let has_commit = intact().any(|(_, (index, _))| index >= self.commit);
         let unproven = voters.difference(&members).count() + surplus;
         let has_quorum = is_sole || (has_commit && !voters.is_empty() && unproven <= voters.len() / 2);
-        let mut index = self.leaders.values().next_back().map_or(0, |leader| leader.last);
+        let mut index = self.leaders.values().next_back().map_or(Index(0), |leader| leader.last);
         if has_quorum && let Some((_, last)) = intact().map(|(_, (index, term))| (term, index)).max() {
             index = index.min(last);
         }

@@ -5,6 +5,7 @@ use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
 use member::Fault;
 use member::boot::{self, Opened, Start, dirs};
 use member::core::{Apply, Config, Input, Outputs};
+use member::ids::{Index, MemberId, Term};
 use member::log::{Identity, Log};
 use prost::Message;
 use proto::etcdserverpb as pb;
@@ -15,7 +16,7 @@ mod force_new;
 mod repair;
 mod replay;
 
-const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: MemberId(7), cluster_id: 9 };
 
 fn disk() -> SimDisk {
     SimDisk::new(5, SimFaults::default())
@@ -39,7 +40,7 @@ fn config() -> Config {
 
 fn settings() -> store::Settings {
     store::Settings {
-        member_id: 7,
+        member_id: MemberId(7),
         cluster_id: 9,
         segment_bytes: 8 << 10,
         resident_bytes: 4 << 10,
@@ -82,16 +83,23 @@ fn a_successor_survives_a_restart_and_is_not_hashed() {
     let reopened = |successor| {
         let disk = disk();
         let mut store = Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
-        for (change, index) in [Change::Add(learner(1), 1), Change::Remove { old: 1, successor }].iter().zip(1..) {
-            let entry = store::Entry { index, term: 1, kind: store::EntryKind::ConfChange, data: change.encode(0) };
+        for (change, index) in
+            [Change::Add(learner(MemberId(1)), 1), Change::Remove { old: MemberId(1), successor }].iter().zip(1..)
+        {
+            let entry = store::Entry {
+                index: Index(index),
+                term: Term(1),
+                kind: store::EntryKind::ConfChange,
+                data: change.encode(0),
+            };
             store.apply(&[entry], &|_| false).unwrap();
         }
         store.sync().unwrap();
         drop(store);
         Store::open(disk, dirs::STORE, settings()).unwrap().view()
     };
-    let (first, second) = (reopened(learner(2)), reopened(learner(3)));
-    assert_eq!(first.roster().successors(), [learner(2)]);
+    let (first, second) = (reopened(learner(MemberId(2))), reopened(learner(MemberId(3))));
+    assert_eq!(first.roster().successors(), [learner(MemberId(2))]);
     assert_eq!(first.chain().encode(), second.chain().encode());
 }
 
@@ -146,7 +154,7 @@ fn a_single_member_cluster_writes_and_recovers_after_a_restart() {
     let mut again = open(&disk.restart());
     lead(&mut again).unwrap();
     assert_eq!(again.store.view().revision(), 21);
-    assert_eq!(again.core.conf_state().voters, [7]);
+    assert_eq!(again.core.conf_state().voters, [MemberId(7)]);
 }
 
 #[test]
@@ -154,18 +162,18 @@ fn the_marker_of_a_rollback_refuses_only_a_log_that_lacks_the_entries() {
     let mark =
         |disk: &SimDisk, term, index| boot::rollback::mark(disk, member::core::Rollback { term, index }).unwrap();
     let mut disk = disk();
-    mark(&disk, 9, 9);
+    mark(&disk, Term(9), Index(9));
     // A new log has lost nothing. This one ends at index 2 in term 2.
     lead(&mut open(&disk)).unwrap();
     for (term, index) in [(2, 3), (3, 2)] {
-        mark(&disk, term, index);
+        mark(&disk, Term(term), Index(index));
         disk = disk.restart();
         assert!(refusal(&disk).starts_with("member 7 lacks entries that it has acknowledged"));
     }
-    mark(&disk, 2, 25);
+    mark(&disk, Term(2), Index(25));
     disk.open(dirs::ROLLED_BACK, OpenMode::ReadWrite).unwrap().truncate(3).unwrap();
     assert!(refusal(&disk).contains(dirs::ROLLED_BACK), "an incomplete marker counts");
-    mark(&disk, 2, 2);
+    mark(&disk, Term(2), Index(2));
     open(&disk);
     assert!(!boot::rollback::is_marked(&disk).unwrap());
 }
@@ -175,11 +183,11 @@ fn a_member_that_joins_starts_with_nothing_and_waits() {
     let disk = disk();
     let mut opened = try_open(&disk, Start::Join).unwrap();
     run(&mut opened).unwrap();
-    assert_eq!(opened.store.applied(), (0, 0));
+    assert_eq!(opened.store.applied(), (Index(0), Term(0)));
     assert!(opened.core.conf_state().voters.is_empty());
     opened.core.step(Input::Campaign);
     run(&mut opened).unwrap();
-    assert_eq!(opened.core.status().leader, 0, "a member outside the configuration does not lead");
+    assert_eq!(opened.core.status().leader, MemberId::NONE, "a member outside the configuration does not lead");
 }
 
 #[test]
@@ -198,7 +206,7 @@ fn a_blank_log_is_initialized_like_a_new_one() {
 fn an_existing_log_determines_the_identity() {
     let disk = disk();
     drop(open(&disk));
-    let other = Identity { member_id: 1, cluster_id: 1 };
+    let other = Identity { member_id: MemberId(1), cluster_id: 1 };
     let opened = boot::open(disk, other, Start::Join, config(), settings()).unwrap();
     assert_eq!(opened.identity, IDENTITY);
 }
@@ -227,16 +235,16 @@ fn a_first_start_recovers_from_a_crash_at_any_operation() {
         lead(&mut opened).unwrap();
         write(&mut opened, 2, "k").unwrap();
         assert!(opened.store.view().revision() >= 2, "power loss at {power_loss_at}");
-        assert_eq!(opened.core.conf_state().voters, [7], "power loss at {power_loss_at}");
+        assert_eq!(opened.core.conf_state().voters, [MemberId(7)], "power loss at {power_loss_at}");
     }
 }
 
 /// Stores a received image and its sidecar, as the drivers do.
 fn receive(disk: &impl Disk, index: u64, image: &[u8], sidecar: &str) -> std::io::Result<()> {
-    let (part, file) = boot::begin_snapshot(disk, index, 3)?;
+    let (part, file) = boot::begin_snapshot(disk, Index(index), 3)?;
     file.write_at(0, &[image])?;
     file.sync()?;
-    boot::commit_snapshot(disk, &part, index, sidecar.as_bytes())
+    boot::commit_snapshot(disk, &part, Index(index), sidecar.as_bytes())
 }
 
 fn image_of<D: Disk>(store: &Store<D>) -> Vec<u8> {
@@ -268,10 +276,10 @@ fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
     };
     let image = image_of(&ahead.store);
     if let Some(sidecar) = sidecar {
-        receive(disk, meta.index, &image, sidecar).unwrap();
+        receive(disk, meta.index.0, &image, sidecar).unwrap();
     }
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, member::limits::LOG_SEGMENT_BYTES).unwrap();
-    let hard_state = HardState { term: meta.term, vote: 0, commit: meta.index };
+    let hard_state = HardState { term: meta.term, vote: MemberId::NONE, commit: meta.index };
     let index = meta.index;
     let append = Append {
         mark: AppendMark { sequence: 1, index, term: meta.term },
@@ -281,7 +289,7 @@ fn pending_snapshot(disk: &SimDisk, sidecar: Option<&str>) -> (u64, Vec<u8>) {
         must_sync: true,
     };
     log.append(&[append]).unwrap();
-    (index, image)
+    (index.0, image)
 }
 
 /// A sidecar as etcd 3.5 sends it. It lists a learner that the database lacks.
@@ -293,7 +301,7 @@ fn v2_sidecar() -> String {
         )
     };
     let members =
-        format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, member(IDENTITY.member_id, false), member(0xabcd, true));
+        format!(r#"{{"members":{{"Children":{{{},{}}}}}}}"#, member(IDENTITY.member_id.0, false), member(0xabcd, true));
     format!(r#"{{"Root":{{"Children":{{"0":{{"Children":{members}}}}}}}}}"#)
 }
 
@@ -316,7 +324,7 @@ fn a_pending_snapshot_is_installed_at_start() {
 fn the_sidecar_is_installed_with_its_snapshot() {
     let disk = disk();
     let (index, _) = pending_snapshot(&disk, Some(&v2_sidecar()));
-    let file = disk.open(&boot::sidecar_path(index), OpenMode::ReadWrite).unwrap();
+    let file = disk.open(&boot::sidecar_path(Index(index)), OpenMode::ReadWrite).unwrap();
     let mut before = [0];
     file.read_at(7, &mut before).unwrap();
     file.write_at(7, &[b"X"]).unwrap();
@@ -327,7 +335,7 @@ fn the_sidecar_is_installed_with_its_snapshot() {
         let view = open(&disk).store.view();
         let member = view.roster().get(IDENTITY.member_id).unwrap();
         assert_eq!((member.name.as_str(), &member.client_urls[..]), ("renamed", &["http://a:2379".to_owned()][..]));
-        assert_eq!((view.conf_state().voters, view.conf_state().learners), (vec![IDENTITY.member_id], vec![0xabcd]));
+        assert_eq!((view.conf_state().voters, view.conf_state().learners), (vec![IDENTITY.member_id.0], vec![0xabcd]));
         assert_eq!(disk.list(dirs::SNAPSHOTS).unwrap(), [""; 0], "the files are removed");
     }
 }
@@ -370,7 +378,10 @@ fn a_power_loss_never_leaves_a_snapshot_without_its_sidecar() {
         }
         let disk = disk.restart();
         let exists = |path: String| disk.exists(&path).unwrap();
-        assert!(exists(boot::sidecar_path(9)) || !exists(boot::snapshot_path(9)), "step {step}, seed {seed}");
+        assert!(
+            exists(boot::sidecar_path(Index(9))) || !exists(boot::snapshot_path(Index(9))),
+            "step {step}, seed {seed}"
+        );
     }
 }
 
@@ -390,7 +401,7 @@ fn a_crash_while_installing_at_start_is_tried_again() {
         let opened = try_open(&disk.restart(), first_start());
         let opened = opened.unwrap_or_else(|fault| panic!("power loss at step {step}: {fault}"));
         assert_eq!(opened.store.view().revision(), 51, "power loss at step {step}");
-        assert_eq!(opened.core.conf_state().voters, [7], "power loss at step {step}");
+        assert_eq!(opened.core.conf_state().voters, [MemberId(7)], "power loss at step {step}");
     }
 }
 
@@ -412,9 +423,11 @@ fn old_snapshot_files_are_swept_at_start() {
     disk.create_dir(dirs::SNAPSHOTS).unwrap();
     // This includes later indexes, from snapshots that were rejected or interrupted.
     for index in [0, 1 << 40] {
-        for name in
-            [boot::snapshot_path(index), boot::sidecar_path(index), format!("{}.3.part", boot::snapshot_path(index))]
-        {
+        for name in [
+            boot::snapshot_path(Index(index)),
+            boot::sidecar_path(Index(index)),
+            format!("{}.3.part", boot::snapshot_path(Index(index))),
+        ] {
             disk.open(&name, OpenMode::Create).unwrap();
         }
     }
@@ -473,11 +486,11 @@ fn a_log_that_ends_before_its_own_commit_is_refused() {
     let disk = disk();
     Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
     let mut log = Log::create(disk.clone(), dirs::LOG, IDENTITY, 1 << 20).unwrap();
-    let entry = Entry { kind: EntryKind::Normal, term: 1, index: 1, data: Bytes::new() };
+    let entry = Entry { kind: EntryKind::Normal, term: Term(1), index: Index(1), data: Bytes::new() };
     let append = Append {
         mark: AppendMark::default(),
         entries: vec![entry],
-        hard_state: Some(HardState { term: 1, vote: 7, commit: 30 }),
+        hard_state: Some(HardState { term: Term(1), vote: MemberId(7), commit: Index(30) }),
         snapshot: None,
         must_sync: true,
     };
@@ -505,7 +518,7 @@ fn a_restriction_beyond_the_commit_index_is_reported() {
 
 #[test]
 fn the_own_removal_beyond_the_commit_index_is_a_restriction() {
-    for node_id in [IDENTITY.member_id, 8] {
+    for node_id in [IDENTITY.member_id, MemberId(8)] {
         let disk = disk();
         let mut opened = open(&disk);
         lead(&mut opened).unwrap();
@@ -515,7 +528,7 @@ fn the_own_removal_beyond_the_commit_index_is_a_restriction() {
         // Core would refuse to remove the only member.
         let entry = outputs.appends.iter_mut().find_map(|append| append.entries.last_mut()).unwrap();
         let r#type = proto::raftpb::ConfChangeType::ConfChangeRemoveNode.into();
-        let removal = proto::raftpb::ConfChange { node_id, r#type, ..Default::default() };
+        let removal = proto::raftpb::ConfChange { node_id: node_id.0, r#type, ..Default::default() };
         (entry.kind, entry.data) = (EntryKind::ConfChange, removal.encode_to_vec().into());
         opened.log.append(&outputs.appends).unwrap();
         drop(opened);

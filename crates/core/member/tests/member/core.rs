@@ -8,6 +8,7 @@ mod rollback;
 use bytes::Bytes;
 use harness::*;
 use member::core::{Apply, Input, Promotion, Proposal, Rejection};
+use member::ids::{Index, MemberId, Term};
 use member::limits;
 use raft::{ConfState, Message, MessageKind, Role, Snapshot, SnapshotMeta};
 
@@ -36,7 +37,7 @@ fn proposals_are_proposed_in_order_once_there_is_a_leader() {
 fn the_campaign_of_a_start_does_not_give_up_a_known_leader() {
     let mut cluster = Cluster::with_leader(3);
     cluster.at(2).step(Input::Campaign);
-    assert_eq!((cluster.at(2).role(), cluster.at(2).core.status().leader), (Role::Follower, 1));
+    assert_eq!((cluster.at(2).role(), cluster.at(2).core.status().leader), (Role::Follower, MemberId(1)));
 }
 
 #[test]
@@ -81,10 +82,10 @@ fn the_newest_proposals_beyond_the_limit_are_rejected() {
 
 /// A snapshot message from leader 2 in term 5.
 fn snapshot(index: u64, voters: &[u64]) -> Message {
-    let conf_state = ConfState { voters: voters.to_vec(), ..ConfState::default() };
-    let meta = SnapshotMeta { index, term: 5, conf_state };
+    let conf_state = ConfState { voters: voters.iter().copied().map(MemberId).collect(), ..ConfState::default() };
+    let meta = SnapshotMeta { index: Index(index), term: Term(5), conf_state };
     let snapshot = Some(Snapshot { meta, data: Bytes::new() });
-    Message { from: 2, term: 5, snapshot, ..Message::new(MessageKind::Snap, 1) }
+    Message { from: MemberId(2), term: Term(5), snapshot, ..Message::new(MessageKind::Snap, MemberId(1)) }
 }
 
 #[test]
@@ -99,7 +100,7 @@ fn a_rejected_snapshot_is_reported_for_removal() {
     assert_eq!(node.unwanted_snapshots, [39], "outdated");
     node.step(Input::Message(snapshot(50, &[2, 3])));
     assert_eq!(node.unwanted_snapshots, [39, 50], "it is not for this member");
-    node.step(Input::Message(Message { term: 4, ..snapshot(60, &[1, 2, 3]) }));
+    node.step(Input::Message(Message { term: Term(4), ..snapshot(60, &[1, 2, 3]) }));
     assert_eq!(node.unwanted_snapshots, [39, 50, 60], "from a deposed leader");
     node.apply_one();
     node.step(Input::Message(snapshot(40, &[1, 2, 3])));
@@ -213,8 +214,8 @@ fn a_term_bound_proposal_is_rejected_in_another_term() {
     let term = node.term();
     let bound_to_term = |id, term| Input::Propose(Proposal { only_in: Some(term), ..proposal(id) });
     node.step(bound_to_term(1, term));
-    node.step(bound_to_term(2, term - 1));
-    node.step(bound_to_term(3, term + 1));
+    node.step(bound_to_term(2, term.previous()));
+    node.step(bound_to_term(3, term.next()));
     assert_eq!(node.commands(), ["proposal 1"]);
     assert_eq!(node.rejected, [(2, Rejection::NotLeader), (3, Rejection::NotLeader)]);
 }
@@ -238,7 +239,7 @@ fn a_term_bound_proposal_is_never_forwarded_or_held() {
 fn proposals_during_a_transfer_wait_for_the_next_leader() {
     let mut cluster = Cluster::with_leader(3);
     // The messages of the transfer are not delivered yet.
-    cluster.at(1).step(Input::Transfer(2));
+    cluster.at(1).step(Input::Transfer(MemberId(2)));
     cluster.at(1).propose(1);
     assert_eq!(cluster.at(1).rejected, []);
     assert_eq!(cluster.at(1).core.status().held, 1);
@@ -254,7 +255,7 @@ fn proposals_during_a_transfer_wait_for_the_next_leader() {
 fn queued_proposals_are_proposed_after_a_failed_transfer() {
     let mut cluster = Cluster::with_leader(3);
     cluster.isolate(2);
-    cluster.at(1).step(Input::Transfer(2));
+    cluster.at(1).step(Input::Transfer(MemberId(2)));
     cluster.deliver();
     cluster.at(1).propose(1);
     cluster.at(3).propose(2);
@@ -276,7 +277,7 @@ fn proposals_forwarded_during_a_transfer_reach_the_next_leader() {
     let mut cluster = Cluster::with_leader(3);
     // The target does not learn of the transfer before the proposal reaches the old leader.
     cluster.cut.push((1, 2));
-    cluster.at(1).step(Input::Transfer(2));
+    cluster.at(1).step(Input::Transfer(MemberId(2)));
     cluster.deliver();
     cluster.at(3).propose(1);
     cluster.deliver();
@@ -468,7 +469,7 @@ fn a_late_response_to_an_earlier_round_confirms_no_later_read() {
     }
     cluster.cut.push((1, 2));
     let beats: Vec<raft::Message> =
-        std::mem::take(&mut cluster.at(1).sent).into_iter().filter(|message| message.to == 3).collect();
+        std::mem::take(&mut cluster.at(1).sent).into_iter().filter(|message| message.to == MemberId(3)).collect();
     for message in beats {
         cluster.at(3).step(Input::Message(message));
     }
@@ -502,9 +503,9 @@ fn reads_in_flight_are_retried_with_the_next_leader() {
     cluster.cut.push((3, 1));
     cluster.deliver();
     cluster.cut.clear();
-    cluster.at(1).step(Input::Transfer(2));
+    cluster.at(1).step(Input::Transfer(MemberId(2)));
     cluster.deliver();
-    assert_eq!(cluster.at(3).core.status().leader, 2);
+    assert_eq!(cluster.at(3).core.status().leader, MemberId(2));
     assert_eq!(cluster.at(3).failed_reads, []);
     assert_eq!(cluster.at(3).reads, [1]);
 }
@@ -558,16 +559,16 @@ fn the_log_releases_only_entries_that_are_durable_in_the_store() {
         node.propose(id);
     }
     assert_eq!(node.releases, [0; 0], "the store has synced nothing");
-    node.step(Input::Synced(60));
+    node.step(Input::Synced(Index(60)));
     let released = *node.releases.last().expect("some entries are released");
     assert!(released <= 60 && released > 50, "{released}");
-    node.step(Input::Synced(150));
+    node.step(Input::Synced(Index(150)));
     let released = *node.releases.last().unwrap();
     assert!(released <= 150 && released > 140, "{released}");
     let applied = node.core.status().applied;
     node.step(Input::Synced(applied));
     let released = *node.releases.last().unwrap();
-    assert!(released <= applied - CATCH_UP, "{released}: the last {CATCH_UP} stay for members that lag");
+    assert!(Index(released) <= applied - CATCH_UP, "{released}: the last {CATCH_UP} stay for members that lag");
     assert!(node.releases.windows(2).all(|pair| pair[0] < pair[1]), "{:?}", node.releases);
 }
 
@@ -579,7 +580,7 @@ fn retained_entries_cause_a_release_at_each_tick() {
     (0..100).for_each(|id| cluster.at(1).propose(id));
     cluster.deliver();
     let leader = cluster.at(1);
-    leader.step(Input::Synced(100));
+    leader.step(Input::Synced(Index(100)));
     leader.settle();
     let before = leader.releases.len();
     leader.ticks(2);
@@ -597,7 +598,7 @@ fn large_entries_are_released_by_the_byte_limit() {
     }
     node.step(Input::Synced(node.core.status().applied));
     let released = *node.releases.last().expect("fewer than the count, but too many bytes");
-    let kept = node.core.status().applied - released;
+    let kept = node.core.status().applied - Index(released);
     assert!(kept * size <= limits::TAIL_BYTES_MAX, "{kept} kept");
     assert!(kept >= 7, "{kept} kept: only the excess is released");
 }
@@ -607,14 +608,14 @@ fn large_entries_are_released_by_the_byte_limit() {
 fn applied_never_goes_back() {
     let mut node = single_leader();
     node.propose(1);
-    node.core.step(Input::Applied(member::core::Applied { index: 0, changes: Vec::new(), data_bytes: 0 }));
+    node.core.step(Input::Applied(member::core::Applied { index: Index(0), changes: Vec::new(), data_bytes: 0 }));
 }
 
 #[test]
 #[should_panic(expected = "never passed to Store")]
 fn an_entry_that_was_not_passed_to_store_cannot_be_applied() {
     let mut node = single_leader();
-    node.core.step(Input::Applied(member::core::Applied { index: 99, changes: Vec::new(), data_bytes: 0 }));
+    node.core.step(Input::Applied(member::core::Applied { index: Index(99), changes: Vec::new(), data_bytes: 0 }));
 }
 
 #[test]
@@ -622,17 +623,17 @@ fn a_malformed_message_is_harmless() {
     let mut cluster = Cluster::with_leader(3);
     use MessageKind::{AppResp, HeartbeatResp, Hup, Prop, ReadIndexResp, Snap, Unreachable, VoteResp};
     for kind in [AppResp, HeartbeatResp, Hup, Prop, ReadIndexResp, Snap, Unreachable, VoteResp] {
-        let mut message = raft::Message::new(kind, 2);
+        let mut message = raft::Message::new(kind, MemberId(2));
         message.from = match kind {
-            Snap => 1,
-            Prop => 3,
-            _ => 99,
+            Snap => MemberId(1),
+            Prop => MemberId(3),
+            _ => MemberId(99),
         };
         message.term = cluster.at(1).term();
-        message.index = u64::MAX / 2;
+        message.index = Index(u64::MAX / 2);
         cluster.at(2).step(Input::Message(message.clone()));
         if kind != Snap {
-            message.to = 1;
+            message.to = MemberId(1);
             cluster.at(1).step(Input::Message(message));
         }
     }
@@ -652,15 +653,15 @@ fn a_contradictory_message_is_reported_and_harmless() {
     let mut cluster = Cluster::with_leader(3);
     let term = cluster.at(1).term();
     for _ in 0..100 {
-        let mut message = raft::Message::new(MessageKind::Heartbeat, 1);
-        (message.from, message.term) = (2, term);
+        let mut message = raft::Message::new(MessageKind::Heartbeat, MemberId(1));
+        (message.from, message.term) = (MemberId(2), term);
         cluster.at(1).core.step(Input::Message(message));
     }
     cluster.at(1).settle();
     let invalid_messages = &cluster.at(1).invalid_messages;
     assert_eq!(invalid_messages.len(), limits::INVALID_REPORTS_MAX);
     let text = invalid_messages[0].why.to_string();
-    assert_eq!((invalid_messages[0].from, invalid_messages[0].kind), (2, MessageKind::Heartbeat));
+    assert_eq!((invalid_messages[0].from, invalid_messages[0].kind), (MemberId(2), MessageKind::Heartbeat));
     assert!(text.contains("claims to lead in term") && text.contains("but 1 leads"), "{text}");
     cluster.at(1).propose(1);
     cluster.deliver();
@@ -679,16 +680,16 @@ fn a_learner_is_promoted_when_it_has_nearly_everything() {
     }
     let change = Some(Bytes::from_static(b"a change"));
     let promote = |request, member, change| Input::Promote(Promotion { request, member, change });
-    cluster.at(1).step(promote(101, 9, change.clone()));
-    cluster.at(1).step(promote(102, 3, change.clone()));
-    cluster.at(1).step(promote(103, 2, None));
-    cluster.at(2).step(promote(104, 2, change.clone()));
+    cluster.at(1).step(promote(101, MemberId(9), change.clone()));
+    cluster.at(1).step(promote(102, MemberId(3), change.clone()));
+    cluster.at(1).step(promote(103, MemberId(2), None));
+    cluster.at(2).step(promote(104, MemberId(2), change.clone()));
     let refused = [(101, Rejection::NoSuchMember), (102, Rejection::LearnerNotReady), (103, Rejection::TooFewStarted)];
     assert_eq!(cluster.at(1).rejected, refused);
     assert_eq!(cluster.at(2).rejected, [(104, Rejection::NotLeader)]);
     cluster.heal();
     cluster.ticks(3);
-    cluster.at(1).step(promote(105, 3, change));
+    cluster.at(1).step(promote(105, MemberId(3), change));
     assert_eq!(cluster.at(1).rejected.len(), 3, "the change is appended");
     let entries = cluster.at(1).sent.iter().flat_map(|message| &message.entries);
     assert!(entries.into_iter().any(|entry| entry.kind.is_change() && entry.data == "a change"));

@@ -6,6 +6,7 @@
 //! committed entries are applied.
 
 use fastrand::Rng;
+use member::ids::Term;
 use member::keeper::{Granted, Keeper, Renewal};
 use std::collections::BTreeMap;
 use store::LeaseId;
@@ -63,7 +64,7 @@ impl Cluster {
             waiting: Vec::new(),
             counts: Counts::default(),
         };
-        cluster.keepers[0].lead(1, 0, EXTEND);
+        cluster.keepers[0].lead(Term(1), 0, EXTEND);
         cluster
     }
 
@@ -165,7 +166,7 @@ impl Cluster {
             }
             self.keepers[self.leader].reset(leases.into_values(), self.now, EXTEND);
         }
-        self.keepers[self.leader].lead(self.term, self.now, EXTEND);
+        self.keepers[self.leader].lead(Term(self.term), self.now, EXTEND);
     }
 
     fn keep_alive(&mut self, id: LeaseId) {
@@ -208,11 +209,11 @@ impl Cluster {
             _ => {
                 let keeper = &mut self.keepers[self.leader];
                 if let Some((term, ended)) = keeper.expired(self.now, |_| false) {
-                    assert_eq!(term, self.term);
+                    assert_eq!(term, Term(self.term));
                     self.proposed.extend(ended.into_iter().map(Entry::Revoke));
                 }
                 if let Some((term, due)) = keeper.due_checkpoints(self.now) {
-                    assert_eq!(term, self.term);
+                    assert_eq!(term, Term(self.term));
                     self.proposed.extend(due.iter().map(|&(id, seconds)| Entry::Checkpoint(id, seconds)));
                     // The hardest case: a renewal concurrent with a checkpoint, followed by a leader change.
                     if self.rng.bool() {

@@ -4,11 +4,12 @@ mod retained;
 
 use bytes::Bytes;
 use disk::{Disk, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults};
+use member::ids::{Index, MemberId, Term};
 use member::log::{Identity, Log, Recovered, Release};
 use raft::{Append, AppendMark, Entry, EntryKind, HardState, SnapshotMeta};
 
 const DIR: &str = "log";
-const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
+const IDENTITY: Identity = Identity { member_id: MemberId(7), cluster_id: 9 };
 const SEGMENT_BYTES: u64 = 4_096;
 
 fn healthy_disk() -> SimDisk {
@@ -16,12 +17,17 @@ fn healthy_disk() -> SimDisk {
 }
 
 fn entry(index: u64, term: u64) -> Entry {
-    Entry { kind: EntryKind::Normal, term, index, data: Bytes::from(format!("entry {index} of term {term}")) }
+    Entry {
+        kind: EntryKind::Normal,
+        term: Term(term),
+        index: Index(index),
+        data: Bytes::from(format!("entry {index} of term {term}")),
+    }
 }
 
 fn append(entries: Vec<Entry>, hard_state: Option<HardState>) -> Append {
     let mark = entries.last().map_or_else(AppendMark::default, |last| AppendMark {
-        sequence: last.index,
+        sequence: last.index.0,
         index: last.index,
         term: last.term,
     });
@@ -31,7 +37,7 @@ fn append(entries: Vec<Entry>, hard_state: Option<HardState>) -> Append {
 fn run(first: u64, last: u64, term: u64) -> Append {
     append(
         (first..=last).map(|index| entry(index, term)).collect(),
-        Some(HardState { term, vote: 7, commit: first - 1 }),
+        Some(HardState { term: Term(term), vote: MemberId(7), commit: Index(first - 1) }),
     )
 }
 
@@ -44,7 +50,7 @@ fn reopen(disk: &SimDisk) -> (Log<SimDisk>, Recovered) {
 }
 
 fn indexes(recovered: &Recovered) -> Vec<(u64, u64)> {
-    recovered.entries.iter().map(|entry| (entry.index, entry.term)).collect()
+    recovered.entries.iter().map(|entry| (entry.index.0, entry.term.0)).collect()
 }
 
 #[test]
@@ -52,14 +58,14 @@ fn entries_identity_and_hard_state_are_recovered() {
     let disk = healthy_disk();
     let mut log = create(&disk);
     let mark = log.append(&[run(1, 3, 1), run(4, 5, 2)]).unwrap();
-    assert_eq!(mark, Some(AppendMark { sequence: 5, index: 5, term: 2 }), "the mark is the last append's");
+    assert_eq!(mark, Some(AppendMark { sequence: 5, index: Index(5), term: Term(2) }), "the mark is the last append's");
     drop(log);
     let (log, recovered) = reopen(&disk);
     assert_eq!(log.identity(), IDENTITY);
-    assert_eq!(recovered.base, (0, 0));
+    assert_eq!(recovered.base, (Index(0), Term(0)));
     assert_eq!(indexes(&recovered), vec![(1, 1), (2, 1), (3, 1), (4, 2), (5, 2)]);
     assert_eq!(recovered.entries[4].data, Bytes::from("entry 5 of term 2"));
-    assert_eq!(recovered.hard_state, HardState { term: 2, vote: 7, commit: 3 });
+    assert_eq!(recovered.hard_state, HardState { term: Term(2), vote: MemberId(7), commit: Index(3) });
     assert_eq!(recovered.torn_tail, None);
 }
 
@@ -79,12 +85,12 @@ fn a_snapshot_resets_the_log() {
     let disk = healthy_disk();
     let mut log = create(&disk);
     log.append(&[run(1, 4, 1)]).unwrap();
-    let meta = SnapshotMeta { index: 100, term: 5, ..SnapshotMeta::default() };
+    let meta = SnapshotMeta { index: Index(100), term: Term(5), ..SnapshotMeta::default() };
     let snapshot = Append { snapshot: Some(meta), ..append(vec![entry(101, 5)], None) };
     log.append(&[snapshot]).unwrap();
     drop(log);
     let (_, recovered) = reopen(&disk);
-    assert_eq!(recovered.base, (100, 5));
+    assert_eq!(recovered.base, (Index(100), Term(5)));
     assert_eq!(indexes(&recovered), vec![(101, 5)]);
 }
 
@@ -97,16 +103,16 @@ fn released_segments_are_removed_and_the_base_is_recovered() {
     }
     let before = disk.list(DIR).unwrap().len();
     assert!(before > 3, "small segments: {before}");
-    log.release(Release::up_to(300)).unwrap();
+    log.release(Release::up_to(Index(300))).unwrap();
     let after = disk.list(DIR).unwrap().len();
     assert!(after < before, "{before} segments, then {after}");
     drop(log);
     let (_, recovered) = reopen(&disk);
     let (base, term) = recovered.base;
-    assert!(base <= 300 && base > 0, "some entries are released, but none above 300: {base}");
-    assert_eq!(term, 1 + base / 100, "the term before the first entry is known");
+    assert!(base <= Index(300) && base > Index(0), "some entries are released, but none above 300: {base}");
+    assert_eq!(term, Term(1 + base.0 / 100), "the term before the first entry is known");
     assert_eq!(recovered.entries.first().map(|entry| entry.index), Some(base + 1));
-    assert_eq!(recovered.entries.last().map(|entry| entry.index), Some(400));
+    assert_eq!(recovered.entries.last().map(|entry| entry.index), Some(Index(400)));
 }
 
 #[test]
@@ -116,12 +122,12 @@ fn an_overwrite_across_released_segments_is_recovered() {
     log.append(&[run(1, 200, 1)]).unwrap();
     log.append(&[run(150, 260, 4)]).unwrap();
     log.append(&[run(261, 300, 4)]).unwrap();
-    log.release(Release::up_to(300)).unwrap();
+    log.release(Release::up_to(Index(300))).unwrap();
     drop(log);
     let (_, recovered) = reopen(&disk);
     let (base, _) = recovered.base;
-    assert_eq!(recovered.entries.len() as u64, 300 - base);
-    assert!(recovered.entries.iter().all(|entry| entry.index < 150 || entry.term == 4));
+    assert_eq!(recovered.entries.len() as u64, Index(300) - base);
+    assert!(recovered.entries.iter().all(|entry| entry.index < Index(150) || entry.term == Term(4)));
 }
 
 #[test]
@@ -133,7 +139,7 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
             log.append(&[run(index, index, 1)])?;
             *acknowledged = index;
             if index == 50 {
-                log.release(Release::up_to(20))?;
+                log.release(Release::up_to(Index(20)))?;
             }
         }
         Ok(())
@@ -156,11 +162,14 @@ fn a_crash_at_any_operation_keeps_acknowledged_entries() {
             .unwrap_or_else(|fault| panic!("power loss at {power_loss_at}, {acknowledged} acknowledged: {fault}"));
         let last = recovered.base.0 + recovered.entries.len() as u64;
         assert!(
-            last >= acknowledged,
+            last >= Index(acknowledged),
             "power loss at {power_loss_at}: {acknowledged} were acknowledged, {last} were recovered"
         );
-        assert!(last <= acknowledged + 1, "power loss at {power_loss_at}: {last} entries, {acknowledged} acknowledged");
-        log.append(&[run(last + 1, last + 1, 1)]).unwrap();
+        assert!(
+            last <= Index(acknowledged + 1),
+            "power loss at {power_loss_at}: {last} entries, {acknowledged} acknowledged"
+        );
+        log.append(&[run(last.0 + 1, last.0 + 1, 1)]).unwrap();
         drop(log);
         let (_, again) = reopen(&disk);
         assert_eq!(
@@ -261,10 +270,10 @@ fn a_power_loss_while_segments_are_released_leaves_no_gap() {
         }
         // Crash during the removal or right after it.
         disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + 1 + seed % 12), ..SimFaults::default() });
-        let _ = log.release(Release::up_to(350));
+        let _ = log.release(Release::up_to(Index(350)));
         disk.kill();
         let (_, recovered) = reopen(&disk.restart());
-        assert_eq!(recovered.entries.last().map(|entry| entry.index), Some(400), "seed {seed}");
+        assert_eq!(recovered.entries.last().map(|entry| entry.index), Some(Index(400)), "seed {seed}");
     }
 }
 

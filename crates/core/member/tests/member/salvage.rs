@@ -6,6 +6,7 @@ use disk::{Disk, OpenMode, SimDisk};
 use fastrand::Rng;
 use history::{Damage, History, Shape, damage, files, find, flip, state};
 use member::boot::dirs::{FIRST_START, LOG, ROLLED_BACK, STORE};
+use member::ids::Index;
 use member::salvage::{Error, Loss, Salvaged, Source};
 use proto::etcdserverpb as pb;
 
@@ -128,7 +129,7 @@ fn entries_above_all_commit_indexes_are_applied_or_reported() {
     expect_complete(&history, &disks, "");
     assert!(!salvage(&disks[1..]).unwrap().has_quorum);
     flip(&disks[1], LOG, "newest", 0);
-    assert_eq!(salvage(&disks).unwrap().losses, [Loss::Entries { indexes: 4..=5, revision: 1 }]);
+    assert_eq!(salvage(&disks).unwrap().losses, [Loss::Entries { indexes: Index(4)..=Index(5), revision: 1 }]);
 }
 
 #[test]

@@ -5,12 +5,15 @@ use bytes::Bytes;
 use raft::ChangeKind::*;
 use raft::*;
 
-fn simple(kind: ChangeKind, id: MemberId) -> ConfChange {
-    ConfChange::simple(kind, id)
+fn simple(kind: ChangeKind, id: u64) -> ConfChange {
+    ConfChange::simple(kind, MemberId(id))
 }
 
-fn joint(changes: &[(ChangeKind, MemberId)]) -> ConfChange {
-    ConfChange { transition: Transition::Auto, changes: changes.to_vec() }
+fn joint(changes: &[(ChangeKind, u64)]) -> ConfChange {
+    ConfChange {
+        transition: Transition::Auto,
+        changes: changes.iter().map(|&(kind, id)| (kind, MemberId(id))).collect(),
+    }
 }
 
 #[test]
@@ -24,15 +27,15 @@ fn a_learner_joins_catches_up_and_is_promoted() {
     cluster.settle();
     cluster.run(2);
     assert_eq!(cluster.commands(4), ["before"]);
-    assert_eq!(cluster.status(4).learners, [4]);
+    assert_eq!(cluster.status(4).learners, [MemberId(4)]);
     cluster.change(1, &simple(AddVoter, 4));
     cluster.settle();
     for id in cluster.ids() {
-        assert_eq!(cluster.status(id).voters, [1, 2, 3, 4]);
+        assert_eq!(cluster.status(id).voters, [1, 2, 3, 4].map(MemberId));
         assert!(cluster.status(id).learners.is_empty());
     }
-    assert!(!cluster.status(1).peers[&4].learner);
-    cluster.on(1, |raft| raft.transfer_leader(4));
+    assert!(!cluster.status(1).peers[&MemberId(4)].learner);
+    cluster.on(1, |raft| raft.transfer_leader(MemberId(4)));
     cluster.settle();
     assert_eq!(cluster.leader(), Some(4));
 }
@@ -66,10 +69,10 @@ fn a_second_change_waits_for_the_first_to_be_applied() {
     assert!(cluster.members[&1].disk.entries[5].data.is_empty());
     cluster.member(1).hold_store = false;
     cluster.settle();
-    assert_eq!(cluster.status(1).learners, [4]);
+    assert_eq!(cluster.status(1).learners, [MemberId(4)]);
     cluster.change(1, &simple(AddLearner, 5));
     cluster.settle();
-    assert_eq!(cluster.status(1).learners, [4, 5]);
+    assert_eq!(cluster.status(1).learners, [4, 5].map(MemberId));
 }
 
 #[test]
@@ -89,7 +92,7 @@ fn only_the_first_of_two_forwarded_changes_is_accepted() {
     forwarded.entries = vec![change(4), change(5)];
     cluster.on(1, |raft| raft.step(forwarded)).unwrap();
     cluster.settle();
-    assert_eq!(cluster.status(1).learners, [4]);
+    assert_eq!(cluster.status(1).learners, [MemberId(4)]);
 }
 
 #[test]
@@ -98,8 +101,8 @@ fn a_removed_member_does_not_count_towards_the_quorum() {
     cluster.elect(1);
     cluster.change(1, &simple(Remove, 3));
     cluster.settle();
-    assert_eq!(cluster.status(1).voters, [1, 2]);
-    assert!(!cluster.status(1).peers.contains_key(&3));
+    assert_eq!(cluster.status(1).voters, [1, 2].map(MemberId));
+    assert!(!cluster.status(1).peers.contains_key(&MemberId(3)));
     cluster.isolate(2);
     cluster.propose(1, "a").unwrap();
     cluster.run(2);
@@ -130,7 +133,7 @@ fn a_leader_that_removes_itself_commits_the_change_and_rejects_proposals() {
     cluster.settle();
     let removed = Err(ProposeError::Dropped(DropReason::Removed));
     assert_eq!(cluster.propose(1, "a"), removed);
-    assert_eq!(cluster.status(2).voters, [2, 3], "the others have applied the change");
+    assert_eq!(cluster.status(2).voters, [2, 3].map(MemberId), "the others have applied the change");
     cluster.isolate(1);
     cluster.run(40);
     assert!(matches!(cluster.leader(), Some(2 | 3)));
@@ -146,7 +149,7 @@ fn a_joint_change_is_entered_and_left() {
     cluster.settle();
     cluster.run(3);
     let state = cluster.members[&1].raft.conf_state();
-    assert_eq!((&state.voters[..], &state.learners[..]), (&[1, 4, 5][..], &[2][..]));
+    assert_eq!((&state.voters[..], &state.learners[..]), (&[1, 4, 5].map(MemberId)[..], &[MemberId(2)][..]));
     assert!(state.voters_outgoing.is_empty() && state.learners_next.is_empty() && !state.auto_leave);
     let steps: Vec<usize> = cluster.members[&1].configured.values().map(|state| state.voters_outgoing.len()).collect();
     assert_eq!(steps, [0, 0, 0, 0, 3, 0], "once joint, then left");
@@ -165,12 +168,12 @@ fn in_a_joint_configuration_both_majorities_decide() {
     cluster.elect(1);
     let change = ConfChange {
         transition: Transition::JointExplicit,
-        changes: vec![(AddVoter, 4), (AddVoter, 5), (Remove, 2), (Remove, 3)],
+        changes: vec![(AddVoter, MemberId(4)), (AddVoter, MemberId(5)), (Remove, MemberId(2)), (Remove, MemberId(3))],
     };
     cluster.change(1, &change);
     cluster.settle();
     cluster.run(2);
-    assert_eq!(cluster.members[&1].raft.conf_state().voters_outgoing, [1, 2, 3]);
+    assert_eq!(cluster.members[&1].raft.conf_state().voters_outgoing, [1, 2, 3].map(MemberId));
     // Nothing else may change now.
     cluster.change(1, &simple(AddLearner, 6));
     cluster.settle();
@@ -186,14 +189,14 @@ fn in_a_joint_configuration_both_majorities_decide() {
     cluster.run(3);
     cluster.propose(1, "b").unwrap();
     cluster.settle();
-    assert_eq!(cluster.status(1).peers[&4].matched, cluster.status(1).last);
+    assert_eq!(cluster.status(1).peers[&MemberId(4)].matched, cluster.status(1).last);
     assert!(cluster.status(1).commit < cluster.status(1).last, "the old majority is missing");
     cluster.heal();
     cluster.run(3);
     assert_eq!(cluster.commands(4), ["a", "b"]);
     cluster.on(1, |raft| raft.propose_change(EntryKind::ConfChangeV2, Bytes::new())).unwrap();
     cluster.settle();
-    assert_eq!(cluster.status(1).voters, [1, 4, 5]);
+    assert_eq!(cluster.status(1).voters, [1, 4, 5].map(MemberId));
 }
 
 #[test]
@@ -210,7 +213,7 @@ fn the_next_leader_leaves_a_joint_configuration() {
     let leader = cluster.leader().unwrap();
     assert_ne!(leader, 1);
     assert!(cluster.members[&leader].raft.conf_state().voters_outgoing.is_empty());
-    assert_eq!(cluster.status(leader).voters, [1, 2, 4]);
+    assert_eq!(cluster.status(leader).voters, [1, 2, 4].map(MemberId));
 }
 
 #[test]
@@ -223,7 +226,7 @@ fn refused_and_invalid_changes_have_no_effect() {
     cluster.settle();
     cluster.change(1, &ConfChange::refused());
     cluster.settle();
-    assert_eq!(cluster.status(1).voters, [1]);
+    assert_eq!(cluster.status(1).voters, [MemberId(1)]);
     assert_eq!(cluster.propose(1, "a"), Ok(()));
     cluster.settle();
     assert_eq!(cluster.commands(1), ["a"]);
@@ -236,7 +239,7 @@ fn a_new_member_has_one_election_timeout_to_respond() {
     cluster.run(9);
     cluster.change(1, &simple(AddVoter, 2));
     cluster.settle();
-    assert_eq!(cluster.status(1).voters, [1, 2]);
+    assert_eq!(cluster.status(1).voters, [1, 2].map(MemberId));
     cluster.run(10);
     assert_eq!(cluster.status(1).role, Role::Leader);
     cluster.run(10);
@@ -256,7 +259,7 @@ fn a_cluster_grows_from_one() {
         cluster.settle();
         assert_eq!(cluster.commands(id).last().unwrap(), &id.to_string());
     }
-    assert_eq!(cluster.status(5).voters, [1, 2, 3, 4, 5]);
+    assert_eq!(cluster.status(5).voters, [1, 2, 3, 4, 5].map(MemberId));
 }
 
 #[test]

@@ -27,7 +27,7 @@ impl Disk {
         if index == self.before.0 {
             return Some(self.before.1);
         }
-        let at = index.checked_sub(self.before.0 + 1)?;
+        let at = index.checked_since(self.before.0 + 1)?;
         self.entries.get(at as usize).map(|entry| entry.term)
     }
 
@@ -100,22 +100,22 @@ impl Member {
 
 #[derive(Default)]
 pub struct Cluster {
-    pub members: BTreeMap<MemberId, Member>,
+    pub members: BTreeMap<u64, Member>,
     pub network: VecDeque<Message>,
     /// Directed links that drop all messages.
-    pub cut: BTreeSet<(MemberId, MemberId)>,
+    pub cut: BTreeSet<(u64, u64)>,
     /// The entries that any member has passed to its Store.
     pub committed: BTreeMap<Index, (Term, Bytes)>,
     written: BTreeMap<(Index, Term), (Term, Bytes)>,
-    leaders: BTreeMap<Term, (MemberId, u64)>,
+    leaders: BTreeMap<Term, (u64, u64)>,
     reads: BTreeMap<Bytes, Index>,
     next_context: u64,
     /// A line for every message sent.
     pub transcript: Vec<String>,
 }
 
-pub fn config(id: MemberId) -> Config {
-    Config { pre_vote: true, check_quorum: true, ..Config::new(id, id * 7919) }
+pub fn config(id: u64) -> Config {
+    Config { pre_vote: true, check_quorum: true, ..Config::new(MemberId(id), id * 7919) }
 }
 
 impl Cluster {
@@ -132,12 +132,12 @@ impl Cluster {
             let entries = (1..=size)
                 .map(|voter| Entry {
                     kind: EntryKind::ConfChange,
-                    term: 1,
-                    index: voter,
-                    data: encode(&ConfChange::simple(ChangeKind::AddVoter, voter)),
+                    term: Term(1),
+                    index: Index(voter),
+                    data: encode(&ConfChange::simple(ChangeKind::AddVoter, MemberId(voter))),
                 })
                 .collect();
-            let hard_state = HardState { term: 1, vote: 0, commit: size };
+            let hard_state = HardState { term: Term(1), vote: MemberId::NONE, commit: Index(size) };
             cluster.add(config, Disk { hard_state, entries, ..Disk::default() });
         }
         cluster.settle();
@@ -145,13 +145,13 @@ impl Cluster {
     }
 
     /// Adds a member with an empty disk.
-    pub fn add_empty(&mut self, id: MemberId) {
+    pub fn add_empty(&mut self, id: u64) {
         self.add(config(id), Disk::default());
         self.pump(id);
     }
 
     fn add(&mut self, config: Config, disk: Disk) {
-        let raft = Raft::new(config, restored(&disk, 0, ConfState::default()));
+        let raft = Raft::new(config, restored(&disk, Index(0), ConfState::default()));
         for pair in disk.entries.windows(2) {
             self.written.insert((pair[1].index, pair[1].term), (pair[0].term, pair[1].data.clone()));
         }
@@ -161,60 +161,60 @@ impl Cluster {
             disk,
             waiting: VecDeque::new(),
             to_apply: VecDeque::new(),
-            applied: 0,
-            configured: BTreeMap::from([(0, ConfState::default())]),
+            applied: Index(0),
+            configured: BTreeMap::from([(Index(0), ConfState::default())]),
             data: BTreeMap::new(),
             reads: Vec::new(),
-            soft: SoftState { leader: 0, role: Role::Follower },
+            soft: SoftState { leader: MemberId::NONE, role: Role::Follower },
             incarnation: 0,
             hold_log: false,
             hold_store: false,
             fails_fetches: false,
         };
-        self.members.insert(config.id, member);
+        self.members.insert(config.id.0, member);
     }
 
-    pub fn ids(&self) -> Vec<MemberId> {
+    pub fn ids(&self) -> Vec<u64> {
         self.members.keys().copied().collect()
     }
 
-    pub fn member(&mut self, id: MemberId) -> &mut Member {
+    pub fn member(&mut self, id: u64) -> &mut Member {
         self.members.get_mut(&id).unwrap()
     }
 
-    pub fn status(&self, id: MemberId) -> Status {
+    pub fn status(&self, id: u64) -> Status {
         self.members[&id].raft.status()
     }
 
     /// Calls `act` on a member's raft and processes its output.
-    pub fn on<T>(&mut self, id: MemberId, act: impl FnOnce(&mut Raft) -> T) -> T {
+    pub fn on<T>(&mut self, id: u64, act: impl FnOnce(&mut Raft) -> T) -> T {
         let result = act(&mut self.member(id).raft);
         self.pump(id);
         result
     }
 
-    pub fn propose(&mut self, id: MemberId, data: &str) -> Result<(), ProposeError> {
+    pub fn propose(&mut self, id: u64, data: &str) -> Result<(), ProposeError> {
         let data = Bytes::copy_from_slice(data.as_bytes());
         self.on(id, |raft| raft.propose(vec![data]))
     }
 
-    pub fn change(&mut self, id: MemberId, change: &ConfChange) {
+    pub fn change(&mut self, id: u64, change: &ConfChange) {
         let simple = change.transition == Transition::Auto && change.changes.len() == 1;
         let kind = if simple { EntryKind::ConfChange } else { EntryKind::ConfChangeV2 };
         let _ = self.on(id, |raft| raft.propose_change(kind, encode(change)));
     }
 
     /// Starts a read, which must cover every entry that any member has passed to its Store.
-    pub fn read(&mut self, id: MemberId) -> Result<Bytes, ProposeError> {
+    pub fn read(&mut self, id: u64) -> Result<Bytes, ProposeError> {
         self.next_context += 1;
         let context = Bytes::copy_from_slice(&self.next_context.to_be_bytes());
-        let floor = self.committed.keys().next_back().copied().unwrap_or(0);
+        let floor = self.committed.keys().next_back().copied().unwrap_or(Index(0));
         self.reads.insert(context.clone(), floor);
         self.on(id, |raft| raft.read(context.clone())).map(|()| context)
     }
 
     /// Drains a member's output and checks it.
-    pub fn pump(&mut self, id: MemberId) {
+    pub fn pump(&mut self, id: u64) {
         let mut out = Output::default();
         let member = self.members.get_mut(&id).unwrap();
         if !member.raft.has_work() {
@@ -233,7 +233,7 @@ impl Cluster {
             for entry in &append.entries {
                 let term = before.or_else(|| member.raft.term_of(entry.index - 1));
                 before = Some(entry.term);
-                let (Some(term), true) = (term, entry.index > 1) else { continue };
+                let (Some(term), true) = (term, entry.index > Index(1)) else { continue };
                 let known = self.written.entry((entry.index, entry.term)).or_insert((term, entry.data.clone()));
                 assert_eq!(*known, (term, entry.data.clone()), "logs differ at {}/{}", entry.index, entry.term);
             }
@@ -277,7 +277,7 @@ impl Cluster {
     }
 
     /// Answers a fetch with at most 20 of the entries that were committed.
-    fn fetch(&mut self, id: MemberId, fetch: Fetch) {
+    fn fetch(&mut self, id: u64, fetch: Fetch) {
         let count = if self.members[&id].fails_fetches { 0 } else { 20 };
         let applied = self.members[&id].data.range(fetch.first..=fetch.last);
         let entries = applied.take(count).map(|(_, entry)| entry.clone()).collect();
@@ -285,7 +285,7 @@ impl Cluster {
     }
 
     /// Writes the next append to disk without notifying raft.
-    pub fn write(&mut self, id: MemberId) -> Option<AppendMark> {
+    pub fn write(&mut self, id: u64) -> Option<AppendMark> {
         let member = self.member(id);
         let append = member.waiting.pop_front()?;
         member.disk.write(&append);
@@ -293,7 +293,7 @@ impl Cluster {
     }
 
     /// Writes the next append and notifies raft.
-    pub fn write_and_ack(&mut self, id: MemberId) -> bool {
+    pub fn write_and_ack(&mut self, id: u64) -> bool {
         let Some(mark) = self.write(id) else {
             return false;
         };
@@ -302,7 +302,7 @@ impl Cluster {
     }
 
     /// Applies the next piece of work.
-    pub fn apply(&mut self, id: MemberId) -> bool {
+    pub fn apply(&mut self, id: u64) -> bool {
         let member = self.members.get_mut(&id).unwrap();
         let Some(work) = member.to_apply.pop_front() else {
             return false;
@@ -328,8 +328,8 @@ impl Cluster {
     /// Delivers the message at this index of the network queue.
     pub fn deliver(&mut self, at: usize) {
         let message = self.network.remove(at).unwrap();
-        let to = message.to;
-        if self.cut.contains(&(message.from, to)) || !self.members.contains_key(&to) {
+        let to = message.to.0;
+        if self.cut.contains(&(message.from.0, to)) || !self.members.contains_key(&to) {
             return;
         }
         let _ = self.on(to, |raft| raft.step(message));
@@ -373,19 +373,19 @@ impl Cluster {
         }
     }
 
-    pub fn elect(&mut self, id: MemberId) {
+    pub fn elect(&mut self, id: u64) {
         self.on(id, Raft::campaign);
         self.settle();
         assert_eq!(self.status(id).role, Role::Leader, "{id} was not elected");
     }
 
-    pub fn leader(&self) -> Option<MemberId> {
+    pub fn leader(&self) -> Option<u64> {
         let leading = |member: &&Member| member.raft.status().role == Role::Leader;
         let leader = self.members.values().filter(leading).max_by_key(|member| member.raft.status().term);
-        leader.map(|member| member.config.id)
+        leader.map(|member| member.config.id.0)
     }
 
-    pub fn isolate(&mut self, id: MemberId) {
+    pub fn isolate(&mut self, id: u64) {
         for other in self.ids() {
             self.cut.insert((id, other));
             self.cut.insert((other, id));
@@ -398,7 +398,7 @@ impl Cluster {
 
     /// Restarts a member. `kept` of the writes in flight reach the disk, and the Store falls back to `applied` or
     /// earlier.
-    pub fn crash(&mut self, id: MemberId, kept: usize, applied: Index) {
+    pub fn crash(&mut self, id: u64, kept: usize, applied: Index) {
         for _ in 0..kept {
             self.write(id);
         }
@@ -417,12 +417,12 @@ impl Cluster {
         member.incarnation += 1;
         let seed = member.config.seed + member.incarnation;
         member.raft = Raft::new(Config { seed, ..member.config }, restored(&member.disk, applied, state));
-        member.soft = SoftState { leader: 0, role: Role::Follower };
+        member.soft = SoftState { leader: MemberId::NONE, role: Role::Follower };
         self.pump(id);
     }
 
     /// Drops entries up to `index` from memory and disk.
-    pub fn compact(&mut self, id: MemberId, index: Index) {
+    pub fn compact(&mut self, id: u64, index: Index) {
         let member = self.member(id);
         if index > member.disk.before.0 && index <= member.applied {
             let state = member.configured.range(..=index).next_back().map(|(_, state)| state.clone());
@@ -432,7 +432,7 @@ impl Cluster {
     }
 
     /// The commands a member has applied, without the empty ones and the changes.
-    pub fn commands(&self, id: MemberId) -> Vec<String> {
+    pub fn commands(&self, id: u64) -> Vec<String> {
         let entries = self.members[&id].data.values();
         let normal = entries.filter(|entry| !entry.kind.is_change() && !entry.data.is_empty());
         normal.map(|entry| String::from_utf8_lossy(&entry.data).into_owned()).collect()
@@ -445,20 +445,25 @@ pub fn take_transcript(cluster: &mut Cluster) -> Vec<String> {
 }
 
 /// A message as a peer would send it.
-pub fn message(kind: MessageKind, from: MemberId, to: MemberId, term: Term) -> Message {
-    Message { from, term, ..Message::new(kind, to) }
+pub fn message(kind: MessageKind, from: u64, to: u64, term: u64) -> Message {
+    Message { from: MemberId(from), term: Term(term), ..Message::new(kind, MemberId(to)) }
 }
 
-pub fn entry(index: Index, term: Term, data: &str) -> Entry {
-    Entry { kind: EntryKind::Normal, term, index, data: Bytes::copy_from_slice(data.as_bytes()) }
+pub fn entry(index: u64, term: u64, data: &str) -> Entry {
+    Entry {
+        kind: EntryKind::Normal,
+        term: Term(term),
+        index: Index(index),
+        data: Bytes::copy_from_slice(data.as_bytes()),
+    }
 }
 
 /// Creates one of the voters `1..=size`, with a log of these terms and no entry applied.
-pub fn standalone(id: MemberId, size: u64, hard_state: HardState, terms: &[Term]) -> Raft {
-    let conf_state = ConfState { voters: (1..=size).collect(), ..ConfState::default() };
+pub fn standalone(id: u64, size: u64, hard_state: HardState, terms: &[u64]) -> Raft {
+    let conf_state = ConfState { voters: (1..=size).map(MemberId).collect(), ..ConfState::default() };
     let entries = terms.iter().zip(1..).map(|(term, index)| entry(index, *term, "x")).collect();
-    let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
-    Raft::new(config(id), Restored { hard_state, snapshot, entries, applied: 0 })
+    let snapshot = SnapshotMeta { index: Index(0), term: Term(0), conf_state };
+    Raft::new(config(id), Restored { hard_state, snapshot, entries, applied: Index(0) })
 }
 
 /// Drains the output, completing writes and applies immediately. Returns the outgoing messages.
@@ -507,7 +512,7 @@ fn check_durable(member: &Member, message: &Message) {
                 assert_eq!(disk.hard_state.vote, message.to, "grants a vote that is not durable");
             }
         }
-        MessageKind::AppResp if !message.reject && message.index > 0 => {
+        MessageKind::AppResp if !message.reject && message.index > Index(0) => {
             let later_term = member.raft.status().term > message.term;
             assert!(later_term || disk.last() >= message.index, "acknowledges what its disk does not hold");
         }
@@ -522,7 +527,7 @@ pub fn encode(change: &ConfChange) -> Bytes {
         bytes.push(change.transition as u8);
         for (kind, id) in &change.changes {
             bytes.push(*kind as u8);
-            bytes.push(*id as u8);
+            bytes.push(id.0 as u8);
         }
     }
     Bytes::from(bytes)
@@ -535,7 +540,7 @@ pub fn decode(bytes: &[u8]) -> ConfChange {
     let kind = |number: u8| ChangeKind::try_from(i32::from(number)).unwrap();
     ConfChange {
         transition: Transition::try_from(i32::from(*transition)).unwrap(),
-        changes: rest.chunks(2).map(|pair| (kind(pair[0]), MemberId::from(pair[1]))).collect(),
+        changes: rest.chunks(2).map(|pair| (kind(pair[0]), MemberId(pair[1].into()))).collect(),
     }
 }
 
@@ -546,7 +551,7 @@ pub fn describe(message: &Message) -> String {
     if message.reject {
         line += &format!(" rejected hint={}", message.reject_hint);
     }
-    if *commit > 0 {
+    if *commit > Index(0) {
         line += &format!(" commit={commit}");
     }
     if !message.entries.is_empty() {

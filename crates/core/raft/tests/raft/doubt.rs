@@ -17,7 +17,7 @@ fn after_damage(pre_vote: bool) -> (Cluster, (Index, Term)) {
     let lost = (before.last() + 1, before.hard_state.term);
     cluster.member(2).disk = before;
     cluster.heal();
-    (1..=3).for_each(|id| cluster.crash(id, 0, 0));
+    (1..=3).for_each(|id| cluster.crash(id, 0, Index(0)));
     (cluster, lost)
 }
 
@@ -25,7 +25,7 @@ fn after_damage(pre_vote: bool) -> (Cluster, (Index, Term)) {
 fn a_member_in_doubt_waits_for_the_one_that_has_its_lost_entry() {
     for pre_vote in [true, false] {
         let (mut cluster, _) = after_damage(pre_vote);
-        cluster.on(2, |raft| raft.doubt_tail((0, 0), WAIT));
+        cluster.on(2, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
         cluster.isolate(1);
         cluster.run(100);
         assert_eq!(cluster.leader(), None);
@@ -44,7 +44,7 @@ fn the_wait_counts_from_the_first_answer_and_ends_with_a_report() {
         // The harness forbids a leader without a committed entry.
         cluster.committed.remove(&lost);
         cluster.members.remove(&1);
-        cluster.on(2, |raft| raft.doubt_tail((0, 0), wait));
+        cluster.on(2, |raft| raft.doubt_tail((Index(0), Term(0)), wait));
         cluster.isolate(2);
         cluster.run(100);
         cluster.heal();
@@ -60,8 +60,8 @@ fn the_wait_counts_from_the_first_answer_and_ends_with_a_report() {
 fn the_wait_does_not_run_out_while_no_quorum_runs() {
     let mut cluster = Cluster::new(5);
     cluster.elect(1);
-    (1..=5).for_each(|id| cluster.crash(id, 0, 0));
-    cluster.on(1, |raft| raft.doubt_tail((0, 0), 50));
+    (1..=5).for_each(|id| cluster.crash(id, 0, Index(0)));
+    cluster.on(1, |raft| raft.doubt_tail((Index(0), Term(0)), 50));
     (3..=5).for_each(|id| cluster.isolate(id));
     cluster.run(200);
     assert_eq!(cluster.member(1).raft.doubt(), Doubt::Waiting);
@@ -79,9 +79,9 @@ fn any_members_may_be_torn_without_a_delay_if_all_return() {
             cluster.settle();
             cluster.heal();
             for id in 1..=size {
-                cluster.crash(id, 0, 0);
+                cluster.crash(id, 0, Index(0));
                 if torn >> (id - 1) & 1 == 1 {
-                    cluster.on(id, |raft| raft.doubt_tail((0, 0), WAIT));
+                    cluster.on(id, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
                 }
             }
             let term = cluster.status(1).term;
@@ -101,11 +101,11 @@ fn an_idle_leader_settles_the_doubt_of_a_voter_or_learner() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.add_empty(4);
-    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, 4));
+    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, MemberId(4)));
     cluster.run(3);
     for id in [2, 4] {
-        cluster.crash(id, 0, 0);
-        cluster.on(id, |raft| raft.doubt_tail((0, 0), WAIT));
+        cluster.crash(id, 0, Index(0));
+        cluster.on(id, |raft| raft.doubt_tail((Index(0), Term(0)), WAIT));
         cluster.run(2);
         assert_eq!((cluster.member(id).raft.doubt(), cluster.leader()), (Doubt::Settled, Some(1)));
     }
@@ -117,7 +117,7 @@ fn an_entry_that_every_voter_has_lost_is_reported_at_once() {
         let mut cluster = Cluster::new(3);
         cluster.elect(1);
         let Status { last, term, .. } = cluster.status(2);
-        (1..=3).for_each(|id| cluster.crash(id, 0, 0));
+        (1..=3).for_each(|id| cluster.crash(id, 0, Index(0)));
         for id in if others_elect { 2..=2 } else { 1..=3 } {
             cluster.on(id, |raft| raft.doubt_tail((last + 5, term), WAIT));
         }
@@ -129,10 +129,10 @@ fn an_entry_that_every_voter_has_lost_is_reported_at_once() {
 
 #[test]
 fn a_member_in_doubt_does_not_repeat_a_vote_that_it_may_have_lost() {
-    let mut raft = standalone(1, 3, HardState { term: 1, vote: 0, commit: 0 }, &[1]);
-    raft.doubt_tail((0, 0), WAIT);
+    let mut raft = standalone(1, 3, HardState { term: Term(1), vote: MemberId::NONE, commit: Index(0) }, &[1]);
+    raft.doubt_tail((Index(0), Term(0)), WAIT);
     let mut is_granted = |kind, from, term| {
-        raft.step(Message { index: 1, log_term: 1, ..message(kind, from, 1, term) }).unwrap();
+        raft.step(Message { index: Index(1), log_term: Term(1), ..message(kind, from, 1, term) }).unwrap();
         take_all(&mut raft).iter().any(|response| !response.reject)
     };
     assert!(!is_granted(MessageKind::PreVote, 2, 3));

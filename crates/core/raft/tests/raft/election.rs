@@ -5,7 +5,7 @@ use raft::MessageKind::*;
 use raft::*;
 
 fn at_term(term: Term) -> HardState {
-    HardState { term, vote: 0, commit: 0 }
+    HardState { term, vote: MemberId::NONE, commit: Index(0) }
 }
 
 #[test]
@@ -15,8 +15,8 @@ fn a_leader_is_elected_after_a_timeout() {
     cluster.run(25);
     let leader = cluster.leader().expect("a leader is elected after two election timeouts");
     for id in cluster.ids() {
-        assert_eq!(cluster.status(id).leader, leader);
-        assert_eq!(cluster.members[&id].soft.leader, leader);
+        assert_eq!(cluster.status(id).leader, MemberId(leader));
+        assert_eq!(cluster.members[&id].soft.leader, MemberId(leader));
     }
 }
 
@@ -34,8 +34,8 @@ fn a_single_member_leads_alone() {
 fn the_randomized_timeout_is_between_one_and_two_election_timeouts() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..200 {
-        let conf_state = ConfState { voters: vec![1, 2], ..ConfState::default() };
-        let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
+        let conf_state = ConfState { voters: [1, 2].map(MemberId).to_vec(), ..ConfState::default() };
+        let snapshot = SnapshotMeta { index: Index(0), term: Term(0), conf_state };
         let restored = Restored { snapshot, ..Restored::default() };
         let mut raft = Raft::new(Config { seed, ..config(1) }, restored);
         let ticks = (1..100).find(|_| {
@@ -50,10 +50,10 @@ fn the_randomized_timeout_is_between_one_and_two_election_timeouts() {
 
 #[test]
 fn a_non_voter_detects_a_silent_leader() {
-    let heartbeat = Message { from: 2, term: 3, ..Message::new(Heartbeat, 1) };
-    let as_learner = ConfState { voters: vec![2], learners: vec![1], ..ConfState::default() };
+    let heartbeat = Message { from: MemberId(2), term: Term(3), ..Message::new(Heartbeat, MemberId(1)) };
+    let as_learner = ConfState { voters: vec![MemberId(2)], learners: vec![MemberId(1)], ..ConfState::default() };
     for conf_state in [ConfState::default(), as_learner] {
-        let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
+        let snapshot = SnapshotMeta { index: Index(0), term: Term(0), conf_state };
         let mut raft = Raft::new(config(1), Restored { snapshot, ..Restored::default() });
         (0..30).for_each(|_| raft.tick());
         assert!(!raft.leader_is_silent(), "there is no leader");
@@ -63,7 +63,7 @@ fn a_non_voter_detects_a_silent_leader() {
             assert!(!raft.leader_is_silent(), "still within the election timeout");
             raft.tick();
             assert!(raft.leader_is_silent());
-            assert_eq!(raft.leader_id(), 2);
+            assert_eq!(raft.leader_id(), MemberId(2));
         }
     }
 }
@@ -80,7 +80,7 @@ fn with_pre_vote_an_isolated_member_causes_no_election() {
     cluster.heal();
     cluster.run(30);
     assert_eq!((cluster.leader(), cluster.status(1).term), (Some(1), term));
-    assert_eq!(cluster.status(3).leader, 1);
+    assert_eq!(cluster.status(3).leader, MemberId(1));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn without_pre_vote_a_stuck_member_recovers() {
     // Its response to the old leader's heartbeat carries the higher term, which causes a new election.
     let leader = cluster.leader().unwrap();
     assert!(cluster.status(leader).term > term);
-    assert!(cluster.ids().iter().all(|id| cluster.status(*id).leader == leader));
+    assert!(cluster.ids().iter().all(|id| cluster.status(*id).leader == MemberId(leader)));
 }
 
 #[test]
@@ -123,22 +123,22 @@ fn without_check_quorum_an_isolated_leader_does_not_step_down() {
 #[test]
 fn the_leader_lease_blocks_votes_except_for_a_transfer() {
     for kind in [Vote, PreVote] {
-        let mut raft = standalone(1, 3, at_term(2), &[1, 2]);
+        let mut raft = standalone(1, 3, at_term(Term(2)), &[1, 2]);
         raft.step(message(Heartbeat, 2, 1, 2)).unwrap();
         take_all(&mut raft);
         let mut request = message(kind, 3, 1, 9);
-        request.index = 5;
-        request.log_term = 8;
+        request.index = Index(5);
+        request.log_term = Term(8);
         raft.step(request.clone()).unwrap();
         assert_eq!(take_all(&mut raft), [], "the lease is not over");
-        assert_eq!(raft.status().term, 2);
+        assert_eq!(raft.status().term, Term(2));
         request.context = CAMPAIGN_TRANSFER.into();
         raft.step(request.clone()).unwrap();
         let responses = take_all(&mut raft);
         assert_eq!(responses.len(), 1);
         assert!(!responses[0].reject);
         // After an election timeout of silence the lease is over.
-        let mut raft = standalone(1, 3, at_term(2), &[1, 2]);
+        let mut raft = standalone(1, 3, at_term(Term(2)), &[1, 2]);
         raft.step(message(Heartbeat, 2, 1, 2)).unwrap();
         take_all(&mut raft);
         for _ in 0..10 {
@@ -146,53 +146,56 @@ fn the_leader_lease_blocks_votes_except_for_a_transfer() {
         }
         request.context = Default::default();
         raft.step(request).unwrap();
-        let granted = take_all(&mut raft).into_iter().any(|m| m.to == 3 && !m.reject && m.term == 9);
+        let granted = take_all(&mut raft).into_iter().any(|m| m.to == MemberId(3) && !m.reject && m.term == Term(9));
         assert!(granted);
     }
 }
 
 #[test]
 fn responses_carry_the_right_term() {
-    let mut raft = standalone(1, 3, at_term(5), &[1, 5]);
+    let mut raft = standalone(1, 3, at_term(Term(5)), &[1, 5]);
     // A stale pre-vote is rejected with our term, so that the sender can catch up.
     raft.step(message(PreVote, 2, 1, 3)).unwrap();
     let response = take_all(&mut raft).remove(0);
-    assert_eq!((response.kind, response.term, response.reject), (PreVoteResp, 5, true));
+    assert_eq!((response.kind, response.term, response.reject), (PreVoteResp, Term(5), true));
     // An old vote request is ignored.
     raft.step(message(Vote, 2, 1, 3)).unwrap();
     assert_eq!(take_all(&mut raft), []);
     // A granted pre-vote carries the term asked for and changes nothing here.
     let mut request = message(PreVote, 2, 1, 7);
-    (request.index, request.log_term) = (2, 5);
+    (request.index, request.log_term) = (Index(2), Term(5));
     raft.step(request.clone()).unwrap();
     let response = take_all(&mut raft).remove(0);
-    assert_eq!((response.term, response.reject, raft.status().term, raft.status().vote), (7, false, 5, 0));
+    assert_eq!(
+        (response.term, response.reject, raft.status().term, raft.status().vote),
+        (Term(7), false, Term(5), MemberId::NONE)
+    );
     // With a shorter log it is rejected, with our term.
-    request.index = 1;
+    request.index = Index(1);
     raft.step(request).unwrap();
     let response = take_all(&mut raft).remove(0);
-    assert_eq!((response.term, response.reject), (5, true));
+    assert_eq!((response.term, response.reject), (Term(5), true));
     // A leader of an old term receives the current term.
     raft.step(message(Heartbeat, 3, 1, 4)).unwrap();
     let response = take_all(&mut raft).remove(0);
-    assert_eq!((response.kind, response.term, response.index, response.reject), (AppResp, 5, 0, false));
+    assert_eq!((response.kind, response.term, response.index, response.reject), (AppResp, Term(5), Index(0), false));
 }
 
 #[test]
 fn one_vote_per_term_and_only_for_an_up_to_date_log() {
     let request = |from, log_term, index| Message { log_term, index, ..message(Vote, from, 1, 6) };
-    let mut raft = standalone(1, 3, at_term(5), &[1, 5]);
+    let mut raft = standalone(1, 3, at_term(Term(5)), &[1, 5]);
     let mut is_granted = |from, log_term, index| {
         raft.step(request(from, log_term, index)).unwrap();
         let response = take_all(&mut raft).remove(0);
-        assert_eq!((response.kind, response.term), (VoteResp, 6));
+        assert_eq!((response.kind, response.term), (VoteResp, Term(6)));
         !response.reject
     };
-    assert!(!is_granted(2, 4, 100), "an older last term");
-    assert!(!is_granted(2, 5, 1), "a shorter log");
-    assert!(is_granted(2, 5, 2));
-    assert!(!is_granted(3, 9, 9), "the vote is already cast");
-    assert!(is_granted(2, 5, 2), "the same answer to the same member");
+    assert!(!is_granted(2, Term(4), Index(100)), "an older last term");
+    assert!(!is_granted(2, Term(5), Index(1)), "a shorter log");
+    assert!(is_granted(2, Term(5), Index(2)));
+    assert!(!is_granted(3, Term(9), Index(9)), "the vote is already cast");
+    assert!(is_granted(2, Term(5), Index(2)), "the same answer to the same member");
 }
 
 #[test]
@@ -210,7 +213,7 @@ fn a_vote_is_sent_when_it_is_durable() {
     assert_eq!(cluster.network.len(), 2);
     cluster.deliver(0);
     cluster.deliver(0);
-    assert_eq!(cluster.status(2).vote, 1);
+    assert_eq!(cluster.status(2).vote, MemberId(1));
     assert!(cluster.network.is_empty(), "a grant waits for its write");
     cluster.write_and_ack(2);
     assert_eq!(cluster.network.len(), 1);
@@ -225,8 +228,8 @@ fn a_crash_before_the_self_vote_is_durable_sends_no_vote_requests() {
     cluster.on(1, Raft::campaign);
     cluster.settle();
     let term = cluster.status(1).term;
-    cluster.crash(1, 0, 0);
-    assert_eq!(cluster.status(1).term, term - 1);
+    cluster.crash(1, 0, Index(0));
+    assert_eq!(cluster.status(1).term, term.previous());
     assert!(cluster.transcript.iter().all(|line| !line.contains(" Vote ")));
 }
 
@@ -236,7 +239,7 @@ fn a_late_self_vote_counts_only_in_its_term() {
     cluster.member(1).hold_log = true;
     cluster.on(1, Raft::campaign);
     cluster.on(1, Raft::campaign);
-    assert_eq!(cluster.status(1).term, 3);
+    assert_eq!(cluster.status(1).term, Term(3));
     cluster.write_and_ack(1);
     assert_eq!(cluster.status(1).role, Role::Candidate, "the vote of term 2 is durable, that of term 3 is not");
     cluster.write_and_ack(1);
@@ -245,7 +248,7 @@ fn a_late_self_vote_counts_only_in_its_term() {
 
 #[test]
 fn a_candidate_that_loses_becomes_a_follower() {
-    let mut raft = standalone(1, 3, at_term(1), &[1]);
+    let mut raft = standalone(1, 3, at_term(Term(1)), &[1]);
     raft.campaign();
     take_all(&mut raft);
     for from in [2, 3] {
@@ -253,18 +256,18 @@ fn a_candidate_that_loses_becomes_a_follower() {
         response.reject = true;
         raft.step(response).unwrap();
     }
-    assert_eq!((raft.status().role, raft.status().term), (Role::Follower, 1));
+    assert_eq!((raft.status().role, raft.status().term), (Role::Follower, Term(1)));
 }
 
 #[test]
 fn only_responses_to_the_current_campaign_count() {
-    let mut raft = standalone(1, 5, at_term(1), &[1]);
+    let mut raft = standalone(1, 5, at_term(Term(1)), &[1]);
     raft.campaign();
     for from in [2, 3] {
         raft.step(message(PreVoteResp, from, 1, 2)).unwrap();
     }
     take_all(&mut raft);
-    assert_eq!((raft.status().role, raft.status().term), (Role::Candidate, 2));
+    assert_eq!((raft.status().role, raft.status().term), (Role::Candidate, Term(2)));
     for from in [4, 5] {
         raft.step(message(PreVoteResp, from, 1, 2)).unwrap();
     }
@@ -278,14 +281,14 @@ fn only_responses_to_the_current_campaign_count() {
 
 #[test]
 fn a_candidate_follows_the_leader_of_its_term() {
-    let mut raft = standalone(1, 3, at_term(1), &[1]);
+    let mut raft = standalone(1, 3, at_term(Term(1)), &[1]);
     raft.campaign();
     raft.step(message(PreVoteResp, 2, 1, 2)).unwrap();
     take_all(&mut raft);
     assert_eq!(raft.status().role, Role::Candidate);
     raft.step(message(Heartbeat, 3, 1, 2)).unwrap();
-    assert_eq!((raft.status().role, raft.status().leader), (Role::Follower, 3));
-    assert_eq!(raft.status().vote, 1, "the vote of this term is not forgotten");
+    assert_eq!((raft.status().role, raft.status().leader), (Role::Follower, MemberId(3)));
+    assert_eq!(raft.status().vote, MemberId(1), "the vote of this term is not forgotten");
 }
 
 #[test]
@@ -295,8 +298,8 @@ fn non_voters_do_not_campaign() {
     raft.campaign();
     assert_eq!(raft.status().role, Role::Follower);
     // A learner.
-    let conf_state = ConfState { voters: vec![1], learners: vec![2], ..ConfState::default() };
-    let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
+    let conf_state = ConfState { voters: vec![MemberId(1)], learners: vec![MemberId(2)], ..ConfState::default() };
+    let snapshot = SnapshotMeta { index: Index(0), term: Term(0), conf_state };
     let mut raft = Raft::new(config(2), Restored { snapshot, ..Restored::default() });
     for _ in 0..50 {
         raft.tick();
@@ -305,7 +308,7 @@ fn non_voters_do_not_campaign() {
     assert_eq!(raft.status().role, Role::Follower);
     // Bootstrapped, but the first entries are not applied.
     let mut cluster = Cluster::new(2);
-    cluster.crash(1, 0, 0);
+    cluster.crash(1, 0, Index(0));
     assert!(cluster.members[&1].raft.conf_state().voters.is_empty());
     cluster.on(1, Raft::campaign);
     assert_eq!(cluster.status(1).role, Role::Follower);
@@ -319,7 +322,7 @@ fn an_unapplied_committed_change_prevents_a_campaign() {
     cluster.add_empty(4);
     cluster.elect(1);
     cluster.member(2).hold_store = true;
-    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, 4));
+    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, MemberId(4)));
     cluster.settle();
     let status = cluster.status(2);
     assert!(status.commit > status.applied);
@@ -340,7 +343,7 @@ fn forgetting_the_leader_allows_an_election() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.on(2, Raft::forget_leader);
-    assert_eq!(cluster.status(2).leader, 0);
+    assert_eq!(cluster.status(2).leader, MemberId::NONE);
     cluster.on(2, Raft::campaign);
     cluster.on(3, Raft::forget_leader);
     cluster.settle();

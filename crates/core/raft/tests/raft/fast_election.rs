@@ -11,8 +11,8 @@ fn led(size: u64, adjust: impl Fn(&mut Config)) -> Cluster {
     cluster
 }
 
-fn report(cluster: &mut Cluster, to: &[MemberId], down: MemberId) {
-    to.iter().for_each(|id| cluster.on(*id, |raft| raft.report_down(down)));
+fn report(cluster: &mut Cluster, to: &[u64], down: u64) {
+    to.iter().for_each(|id| cluster.on(*id, |raft| raft.report_down(MemberId(down))));
 }
 
 /// Runs the subticks of this many ticks. Members whose timers expire in the same subtick campaign concurrently.
@@ -36,7 +36,7 @@ fn a_majority_elects_a_leader_within_a_tick_and_in_one_term() {
         report(&mut cluster, &Vec::from_iter(2..=size), 1);
         run_subticks(&mut cluster, 1);
         let leader = cluster.leader().unwrap();
-        assert_eq!(cluster.status(leader).term, term + 1, "{size} members, seed {seed}");
+        assert_eq!(cluster.status(leader).term, term.next(), "{size} members, seed {seed}");
         assert!(!needs_subticks(&cluster));
     }
 }
@@ -58,13 +58,13 @@ fn a_minority_deposes_no_leader_and_stops_after_an_election_timeout() {
 fn a_message_from_the_leader_cancels_a_report() {
     let mut cluster = led(3, |_| {});
     report(&mut cluster, &[2], 1);
-    assert_eq!(cluster.status(2).leader, NO_MEMBER);
+    assert_eq!(cluster.status(2).leader, MemberId::NONE);
     cluster.propose(1, "a").unwrap();
     cluster.settle();
     assert!(!needs_subticks(&cluster));
     report(&mut cluster, &[3], 1);
     run_subticks(&mut cluster, 2);
-    assert_eq!((cluster.leader(), cluster.status(2).leader), (Some(1), 1));
+    assert_eq!((cluster.leader(), cluster.status(2).leader), (Some(1), MemberId(1)));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_report_about_another_member_has_no_effect() {
     report(&mut cluster, &[1, 2], 3);
     report(&mut cluster, &[1], 1);
     assert!(!needs_subticks(&cluster));
-    assert_eq!((cluster.leader(), cluster.status(2).leader), (Some(1), 1));
+    assert_eq!((cluster.leader(), cluster.status(2).leader), (Some(1), MemberId(1)));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_report_has_no_effect_without_pre_vote_or_the_quorum_check() {
         let mut cluster = led(3, |config| (config.pre_vote, config.check_quorum) = (pre_vote, check_quorum));
         report(&mut cluster, &[2, 3], 1);
         assert!(!needs_subticks(&cluster));
-        assert_eq!(cluster.status(2).leader, 1);
+        assert_eq!(cluster.status(2).leader, MemberId(1));
     }
 }
 
@@ -122,13 +122,13 @@ fn a_split_vote_is_repeated_within_a_tick() {
     for (id, other) in [(2, 3), (3, 2)] {
         cluster.on(id, Raft::campaign);
         cluster.network.clear();
-        cluster.on(id, |raft| raft.step(message(MessageKind::PreVoteResp, other, id, term + 1))).unwrap();
+        cluster.on(id, |raft| raft.step(message(MessageKind::PreVoteResp, other, id, term.0 + 1))).unwrap();
     }
     cluster.settle();
     assert_eq!([2, 3].map(|id| cluster.status(id).role), [Role::Candidate; 2]);
     run_subticks(&mut cluster, 1);
     let leader = cluster.leader().unwrap();
-    assert_eq!(cluster.status(leader).term, term + 2);
+    assert_eq!(cluster.status(leader).term, term.next().next());
 }
 
 #[test]
@@ -143,5 +143,5 @@ fn a_candidate_waits_for_a_voter_with_a_slow_disk() {
     run_subticks(&mut cluster, 5);
     cluster.member(3).hold_log = false;
     cluster.settle();
-    assert_eq!((cluster.leader(), cluster.status(2).term), (Some(2), term + 1));
+    assert_eq!((cluster.leader(), cluster.status(2).term), (Some(2), term.next()));
 }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 const SEEDS: u64 = 400;
 const MESSAGES: usize = 150;
 /// The member that receives the random messages.
-const VICTIM: MemberId = 1;
+const VICTIM: u64 = 1;
 
 /// A number near `real`, or an extreme one.
 fn number(rng: &mut Rng, real: u64) -> u64 {
@@ -31,13 +31,21 @@ fn number(rng: &mut Rng, real: u64) -> u64 {
 }
 
 fn member(rng: &mut Rng) -> MemberId {
-    match rng.u32(0..20) {
+    MemberId(match rng.u32(0..20) {
         0 => 0,
         1 => u64::MAX,
         2 => 9,
         3 => VICTIM,
         _ => rng.u64(2..=3),
-    }
+    })
+}
+
+fn index_near(rng: &mut Rng, real: Index) -> Index {
+    Index(number(rng, real.0))
+}
+
+fn term_near(rng: &mut Rng, real: Term) -> Term {
+    Term(number(rng, real.0))
 }
 
 fn ids(rng: &mut Rng) -> Vec<MemberId> {
@@ -49,10 +57,10 @@ fn entries(rng: &mut Rng, after: Index, log_term: Term, status: &Status) -> Vec<
     let mut entries = Vec::new();
     for offset in 0..rng.u64(0..4) {
         let valid = rng.u32(0..6) > 0;
-        let index = if valid { after.wrapping_add(1 + offset) } else { number(rng, status.last) };
+        let index = if valid { Index(after.0.wrapping_add(1 + offset)) } else { index_near(rng, status.last) };
         term = match rng.u32(0..6) {
-            0 => number(rng, status.term),
-            1 => term.saturating_add(1).min(status.term),
+            0 => term_near(rng, status.term),
+            1 => Term(term.0.saturating_add(1)).min(status.term),
             _ => term,
         };
         let kind = [EntryKind::Normal, EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2];
@@ -73,49 +81,49 @@ fn random_message(rng: &mut Rng, raft: &Raft) -> Message {
         _ => [MessageKind::VoteResp, MessageKind::PreVoteResp][rng.usize(0..2)],
     };
     let near = if rng.bool() { status.last } else { status.commit };
-    let index = number(rng, near);
+    let index = index_near(rng, near);
     let known = raft.term_of(index).filter(|_| rng.u32(0..4) > 0);
-    let log_term = known.unwrap_or_else(|| number(rng, status.term));
+    let log_term = known.unwrap_or_else(|| term_near(rng, status.term));
     let term = match kind {
-        MessageKind::Prop | MessageKind::ReadIndex => rng.u64(0..8).saturating_sub(6),
-        _ => number(rng, status.term),
+        MessageKind::Prop | MessageKind::ReadIndex => Term(rng.u64(0..8).saturating_sub(6)),
+        _ => term_near(rng, status.term),
     };
     // Large jumps of the term are rare. Otherwise every run would soon reach the maximum.
     let term = match rng.u32(0..60) {
         0 => term,
-        1 => term.min(status.term + 1),
+        1 => term.min(status.term.next()),
         _ if matches!(kind, MessageKind::Prop | MessageKind::ReadIndex) => term,
         _ => term.min(status.term),
     };
     let mut input = Message {
         from: member(rng),
-        to: if rng.u32(0..30) > 0 { VICTIM } else { member(rng) },
+        to: if rng.u32(0..30) > 0 { MemberId(VICTIM) } else { member(rng) },
         term,
         log_term,
         index,
         entries: entries(rng, index, log_term, &status),
-        commit: number(rng, status.commit),
+        commit: index_near(rng, status.commit),
         vote: member(rng),
         reject: rng.bool(),
-        reject_hint: number(rng, status.last),
+        reject_hint: index_near(rng, status.last),
         context: match rng.u32(0..4) {
             0 => Bytes::new(),
             1 => Bytes::from_static(CAMPAIGN_TRANSFER),
             2 => Bytes::copy_from_slice(&number(rng, 3).to_le_bytes()),
             _ => Bytes::from_static(b"odd"),
         },
-        ..Message::new(kind, VICTIM)
+        ..Message::new(kind, MemberId(VICTIM))
     };
     if kind == MessageKind::Snap && rng.u32(0..8) > 0 {
         let valid = rng.bool();
         let conf_state = ConfState {
-            voters: if valid { vec![1, 2, 3] } else { ids(rng) },
+            voters: if valid { [1, 2, 3].map(MemberId).to_vec() } else { ids(rng) },
             learners: if valid { vec![] } else { ids(rng) },
             voters_outgoing: if valid { vec![] } else { ids(rng) },
             learners_next: if valid { vec![] } else { ids(rng) },
             auto_leave: !valid && rng.bool(),
         };
-        let meta = SnapshotMeta { index: number(rng, status.last), term: number(rng, status.term), conf_state };
+        let meta = SnapshotMeta { index: index_near(rng, status.last), term: term_near(rng, status.term), conf_state };
         input.snapshot = Some(Snapshot { meta, data: Bytes::new() });
     }
     input
@@ -140,7 +148,7 @@ impl Driver {
         while raft.has_work() {
             let mut out = Output::default();
             raft.take(&mut out);
-            assert!(out.messages.iter().all(|sent| sent.to != VICTIM && sent.to != NO_MEMBER));
+            assert!(out.messages.iter().all(|sent| sent.to != MemberId(VICTIM) && sent.to != MemberId::NONE));
             if let Some(append) = out.appends.last() {
                 raft.appended(append.mark);
             }
@@ -171,14 +179,19 @@ impl Driver {
 }
 
 fn in_role(role: Role, seed: u64) -> Raft {
-    let mut raft = cluster::standalone(VICTIM, 3, HardState { term: 2, vote: 0, commit: 2 }, &[1, 1, 2, 2]);
+    let mut raft = cluster::standalone(
+        VICTIM,
+        3,
+        HardState { term: Term(2), vote: MemberId::NONE, commit: Index(2) },
+        &[1, 1, 2, 2],
+    );
     let mut driver = Driver::default();
     if role != Role::Follower {
         raft.campaign();
         driver.settle(&mut raft);
     }
     if matches!(role, Role::Candidate | Role::Leader) {
-        raft.step(Message { term: 3, ..message(MessageKind::PreVoteResp, 2, VICTIM, 3) }).unwrap();
+        raft.step(Message { term: Term(3), ..message(MessageKind::PreVoteResp, 2, VICTIM, 3) }).unwrap();
         driver.settle(&mut raft);
     }
     if role == Role::Leader {
@@ -248,9 +261,9 @@ fn a_member_survives_random_messages() {
 }
 
 /// A message that contradicts the state of member `id`.
-fn contradiction(rng: &mut Rng, cluster: &Cluster, id: MemberId) -> Message {
+fn contradiction(rng: &mut Rng, cluster: &Cluster, id: u64) -> Message {
     let status = cluster.status(id);
-    let (unknown, term, last) = (9, status.term, status.last);
+    let (unknown, term, last) = (9, status.term.0, status.last);
     let conf_state = cluster.members[&id].raft.conf_state();
     let lacks_voters = ConfState { voters: vec![], ..conf_state.clone() };
     let snap = |meta| Message {
@@ -261,12 +274,12 @@ fn contradiction(rng: &mut Rng, cluster: &Cluster, id: MemberId) -> Message {
         0 => Message { commit: last + 1, ..message(MessageKind::Heartbeat, unknown, id, term + 1) },
         1 => message(MessageKind::Heartbeat, unknown, id, term),
         2 => Message { index: last + 1, ..message(MessageKind::AppResp, 1 + id % 3, id, u64::MAX) },
-        3 => Message { index: 1, log_term: term + 1, ..message(MessageKind::App, unknown, id, term + 1) },
-        4 => snap(SnapshotMeta { index: last + 5, term, conf_state: lacks_voters }),
-        5 => snap(SnapshotMeta { index: status.commit, term: term + 1, conf_state }),
+        3 => Message { index: Index(1), log_term: Term(term + 1), ..message(MessageKind::App, unknown, id, term + 1) },
+        4 => snap(SnapshotMeta { index: last + 5, term: Term(term), conf_state: lacks_voters }),
+        5 => snap(SnapshotMeta { index: status.commit, term: Term(term + 1), conf_state }),
         _ => {
-            let entries = vec![cluster::entry(last + 7, term, "gap")];
-            Message { index: last, log_term: term, entries, ..message(MessageKind::App, unknown, id, term + 1) }
+            let entries = vec![cluster::entry(last.0 + 7, term, "gap")];
+            Message { index: last, log_term: Term(term), entries, ..message(MessageKind::App, unknown, id, term + 1) }
         }
     }
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use raft::MessageKind::*;
 use raft::*;
 
-fn answered(cluster: &Cluster, id: MemberId, context: &Bytes) -> Option<Index> {
+fn answered(cluster: &Cluster, id: u64, context: &Bytes) -> Option<Index> {
     let read = cluster.members[&id].reads.iter().find(|read| read.context == *context);
     read.map(|read| read.index)
 }
@@ -20,7 +20,7 @@ fn leader_and_followers_read_what_is_committed() {
         let context = cluster.read(id).unwrap();
         assert_eq!(answered(&cluster, id, &context), None);
         cluster.settle();
-        assert_eq!(answered(&cluster, id, &context), Some(5));
+        assert_eq!(answered(&cluster, id, &context), Some(Index(5)));
     }
 }
 
@@ -93,7 +93,7 @@ fn a_late_answer_never_confirms_a_newer_read() {
 
 #[test]
 fn answers_of_another_term_confirm_nothing() {
-    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1]);
+    let mut raft = standalone(1, 3, HardState { term: Term(1), ..HardState::default() }, &[1]);
     let lead = |raft: &mut Raft, term| {
         raft.campaign();
         raft.step(message(PreVoteResp, 2, 1, term)).unwrap();
@@ -169,30 +169,30 @@ fn a_single_voter_answers_alone_but_not_before_its_first_commit() {
     assert_eq!(answered(&cluster, 1, &early), None);
     cluster.member(1).hold_log = false;
     cluster.settle();
-    assert_eq!(answered(&cluster, 1, &early), Some(2));
+    assert_eq!(answered(&cluster, 1, &early), Some(Index(2)));
     let context = cluster.read(1).unwrap();
-    assert_eq!(answered(&cluster, 1, &context), Some(2));
+    assert_eq!(answered(&cluster, 1, &context), Some(Index(2)));
 }
 
 #[test]
 fn a_removed_leader_does_not_answer_for_the_only_voter_left() {
     let mut cluster = Cluster::new(2);
     cluster.elect(1);
-    cluster.change(1, &ConfChange::simple(ChangeKind::Remove, 1));
+    cluster.change(1, &ConfChange::simple(ChangeKind::Remove, MemberId(1)));
     cluster.settle();
-    assert_eq!(cluster.status(1).voters, [2]);
+    assert_eq!(cluster.status(1).voters, [MemberId(2)]);
     cluster.isolate(1);
     let context = cluster.read(1).unwrap();
     cluster.run(3);
     assert_eq!(answered(&cluster, 1, &context), None);
-    assert_eq!(cluster.status(1).voters, [2]);
+    assert_eq!(cluster.status(1).voters, [MemberId(2)]);
 }
 
 #[test]
 fn reads_that_wait_for_a_removed_member_are_answered() {
     let mut cluster = Cluster::new(2);
     cluster.elect(1);
-    cluster.change(1, &ConfChange::simple(ChangeKind::Remove, 2));
+    cluster.change(1, &ConfChange::simple(ChangeKind::Remove, MemberId(2)));
     // Both members commit the change. Before it is applied, a read is requested and its heartbeat is lost.
     cluster.member(1).hold_store = true;
     cluster.settle();
@@ -201,7 +201,7 @@ fn reads_that_wait_for_a_removed_member_are_answered() {
     assert_eq!(answered(&cluster, 1, &context), None);
     cluster.member(1).hold_store = false;
     cluster.settle();
-    assert_eq!(cluster.status(1).voters, [1]);
+    assert_eq!(cluster.status(1).voters, [MemberId(1)]);
     assert!(answered(&cluster, 1, &context).is_some());
 }
 
@@ -210,7 +210,7 @@ fn a_learner_reads_through_the_leader() {
     let mut cluster = Cluster::new(3);
     cluster.add_empty(4);
     cluster.elect(1);
-    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, 4));
+    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, MemberId(4)));
     cluster.settle();
     cluster.run(2);
     let context = cluster.read(4).unwrap();
@@ -234,7 +234,7 @@ fn forwarded_reads_use_etcds_format() {
     cluster.elect(1);
     let context = cluster.read(2).unwrap();
     let request = cluster.network[0].clone();
-    assert_eq!((request.kind, request.from, request.to, request.term), (ReadIndex, 2, 1, 0));
+    assert_eq!((request.kind, request.from, request.to, request.term), (ReadIndex, MemberId(2), MemberId(1), Term(0)));
     assert_eq!(request.entries[0].data, context);
     cluster.deliver(0);
     let beat = cluster.network[0].clone();

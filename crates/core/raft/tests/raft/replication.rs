@@ -6,15 +6,15 @@ use raft::MessageKind::*;
 use raft::*;
 
 /// Member 1 of `size`, newly elected after a log with these terms. Its peers have acknowledged nothing yet.
-fn leading(size: u64, terms: &[Term], adjust: impl Fn(&mut Config)) -> Raft {
+fn leading(size: u64, terms: &[u64], adjust: impl Fn(&mut Config)) -> Raft {
     let mut config = Config { pre_vote: false, ..config(1) };
     adjust(&mut config);
-    let conf_state = ConfState { voters: (1..=size).collect(), ..ConfState::default() };
+    let conf_state = ConfState { voters: (1..=size).map(MemberId).collect(), ..ConfState::default() };
     let entries = terms.iter().zip(1..).map(|(term, index)| entry(index, *term, "x")).collect();
-    let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
+    let snapshot = SnapshotMeta { index: Index(0), term: Term(0), conf_state };
     let term = terms.last().copied().unwrap_or(1);
-    let hard_state = HardState { term, vote: 0, commit: 0 };
-    let mut raft = Raft::new(config, Restored { hard_state, snapshot, entries, applied: 0 });
+    let hard_state = HardState { term: Term(term), vote: MemberId::NONE, commit: Index(0) };
+    let mut raft = Raft::new(config, Restored { hard_state, snapshot, entries, applied: Index(0) });
     raft.campaign();
     take_all(&mut raft);
     for from in 2..=size {
@@ -24,8 +24,8 @@ fn leading(size: u64, terms: &[Term], adjust: impl Fn(&mut Config)) -> Raft {
     raft
 }
 
-fn ack(from: MemberId, term: Term, index: Index) -> Message {
-    Message { index, ..message(AppResp, from, 1, term) }
+fn ack(from: u64, term: u64, index: u64) -> Message {
+    Message { index: Index(index), ..message(AppResp, from, 1, term) }
 }
 
 fn data(text: &'static str) -> Vec<Bytes> {
@@ -104,11 +104,11 @@ fn messages_are_bounded_in_bytes_and_number() {
     take_all(&mut raft);
     raft.propose((0..20).map(|_| Bytes::from_static(b"0123456789")).collect()).unwrap();
     let to_two = |messages: Vec<Message>| -> Vec<usize> {
-        messages.iter().filter(|m| m.to == 2 && m.kind == App).map(|m| m.entries.len()).collect()
+        messages.iter().filter(|m| m.to == MemberId(2) && m.kind == App).map(|m| m.entries.len()).collect()
     };
     assert_eq!(to_two(take_all(&mut raft)), [2, 2, 2], "three messages of two entries");
-    let peer = raft.status().peers[&2].clone();
-    assert_eq!((peer.inflight_messages, peer.inflight_bytes, peer.paused, peer.next), (3, 60, true, 9));
+    let peer = raft.status().peers[&MemberId(2)].clone();
+    assert_eq!((peer.inflight_messages, peer.inflight_bytes, peer.paused, peer.next), (3, 60, true, Index(9)));
     // An acknowledgement in the middle of the second message frees the first.
     raft.step(ack(2, 2, 5)).unwrap();
     assert_eq!(to_two(take_all(&mut raft)), [2]);
@@ -127,7 +127,7 @@ fn in_flight_bytes_are_bounded() {
     raft.step(ack(2, 2, 2)).unwrap();
     take_all(&mut raft);
     raft.propose((0..20).map(|_| Bytes::from_static(b"0123456789")).collect()).unwrap();
-    let sent = take_all(&mut raft).iter().filter(|m| m.to == 2).count();
+    let sent = take_all(&mut raft).iter().filter(|m| m.to == MemberId(2)).count();
     assert_eq!(sent, 3, "the message that reaches the limit is still sent");
 }
 
@@ -141,7 +141,7 @@ fn a_probe_is_sent_once_per_heartbeat() {
     raft.step(message(HeartbeatResp, 2, 1, 2)).unwrap();
     let again = take_all(&mut raft);
     assert_eq!(again.len(), 1);
-    assert_eq!((again[0].to, again[0].index, again[0].entries.len()), (2, 1, 2));
+    assert_eq!((again[0].to, again[0].index, again[0].entries.len()), (MemberId(2), Index(1), 2));
 }
 
 #[test]
@@ -151,17 +151,17 @@ fn a_repeated_probe_is_small() {
     raft.propose(vec![Bytes::from(vec![0; 1_000]); 100]).unwrap();
     raft.step(message(HeartbeatResp, 2, 1, 2)).unwrap();
     let probe = take_all(&mut raft).remove(0);
-    assert_eq!((probe.index, probe.entries.len()), (1, 5), "the first entry of the term, and 4 kB");
-    raft.step(Message { index: 6, ..message(AppResp, 2, 1, 2) }).unwrap();
+    assert_eq!((probe.index, probe.entries.len()), (Index(1), 5), "the first entry of the term, and 4 kB");
+    raft.step(Message { index: Index(6), ..message(AppResp, 2, 1, 2) }).unwrap();
     assert_eq!(take_all(&mut raft)[0].entries.len(), 96);
 }
 
 /// Replicates until these logs agree. Returns the number of append messages.
-fn rounds_to_agree(leader: &[Term], follower: &[Term]) -> usize {
+fn rounds_to_agree(leader: &[u64], follower: &[u64]) -> usize {
     let mut raft = leading(3, leader, |_| {});
-    let mut message = take_all(&mut raft).into_iter().find(|m| m.to == 2).unwrap();
-    assert_eq!(message.index, leader.len() as u64);
-    let hard_state = HardState { term: *follower.last().unwrap(), ..HardState::default() };
+    let mut message = take_all(&mut raft).into_iter().find(|m| m.to == MemberId(2)).unwrap();
+    assert_eq!(message.index, Index(leader.len() as u64));
+    let hard_state = HardState { term: Term(*follower.last().unwrap()), ..HardState::default() };
     let mut follower = standalone(2, 3, hard_state, follower);
     let mut rounds = 0;
     while rounds < 10 {
@@ -173,11 +173,11 @@ fn rounds_to_agree(leader: &[Term], follower: &[Term]) -> usize {
         if done {
             break;
         }
-        message = take_all(&mut raft).into_iter().find(|m| m.to == 2).unwrap();
+        message = take_all(&mut raft).into_iter().find(|m| m.to == MemberId(2)).unwrap();
     }
     let last = raft.status().last;
     assert_eq!(follower.status().last, last);
-    assert!((1..=last).all(|index| follower.term_of(index) == raft.term_of(index)));
+    assert!(Index(1).through(last).all(|index| follower.term_of(index) == raft.term_of(index)));
     rounds
 }
 
@@ -196,10 +196,10 @@ fn stale_rejections_change_nothing() {
     take_all(&mut raft);
     raft.step(ack(2, 2, 4)).unwrap();
     take_all(&mut raft);
-    let late = Message { reject: true, reject_hint: 1, log_term: 1, ..ack(2, 2, 3) };
+    let late = Message { reject: true, reject_hint: Index(1), log_term: Term(1), ..ack(2, 2, 3) };
     raft.step(late).unwrap();
-    let peer = &raft.status().peers[&2];
-    assert_eq!((peer.matched, peer.next, peer.stream), (4, 5, Stream::Replicate));
+    let peer = &raft.status().peers[&MemberId(2)];
+    assert_eq!((peer.matched, peer.next, peer.stream), (Index(4), Index(5), Stream::Replicate));
 }
 
 #[test]
@@ -211,12 +211,12 @@ fn a_lost_message_is_sent_again() {
         cluster.propose(1, &number.to_string()).unwrap();
         cluster.settle();
     }
-    cluster.on(1, |raft| raft.report_unreachable(3));
-    assert_eq!(cluster.status(1).peers[&3].stream, Stream::Probe);
+    cluster.on(1, |raft| raft.report_unreachable(MemberId(3)));
+    assert_eq!(cluster.status(1).peers[&MemberId(3)].stream, Stream::Probe);
     cluster.heal();
     cluster.run(3);
     assert_eq!(cluster.commands(3).len(), 20);
-    assert_eq!(cluster.status(1).peers[&3].stream, Stream::Replicate);
+    assert_eq!(cluster.status(1).peers[&MemberId(3)].stream, Stream::Replicate);
 }
 
 /// Figure 8 of the raft paper: an entry of an older term, held by a majority, is not committed by counting.
@@ -224,24 +224,24 @@ fn a_lost_message_is_sent_again() {
 fn only_entries_of_the_leaders_own_term_are_counted() {
     let mut raft = leading(3, &[1, 2], |_| {});
     take_all(&mut raft);
-    assert_eq!(raft.status().term, 3);
+    assert_eq!(raft.status().term, Term(3));
     raft.step(ack(2, 3, 2)).unwrap();
     take_all(&mut raft);
-    assert_eq!(raft.status().commit, 0, "entry 2 is on a majority, but of term 2");
+    assert_eq!(raft.status().commit, Index(0), "entry 2 is on a majority, but of term 2");
     raft.step(ack(2, 3, 3)).unwrap();
-    assert_eq!(raft.status().commit, 3, "the leader's first entry commits all earlier ones");
+    assert_eq!(raft.status().commit, Index(3), "the leader's first entry commits all earlier ones");
 }
 
 #[test]
 fn a_follower_commits_only_matched_entries() {
-    let mut raft = standalone(1, 3, HardState { term: 1, ..HardState::default() }, &[1, 1, 1]);
-    let probe = Message { index: 1, log_term: 1, commit: 3, ..message(App, 2, 1, 1) };
+    let mut raft = standalone(1, 3, HardState { term: Term(1), ..HardState::default() }, &[1, 1, 1]);
+    let probe = Message { index: Index(1), log_term: Term(1), commit: Index(3), ..message(App, 2, 1, 1) };
     raft.step(probe).unwrap();
-    assert_eq!(raft.status().commit, 1, "entries 2 and 3 may differ from the leader's");
-    raft.step(Message { commit: 2, ..message(Heartbeat, 2, 1, 1) }).unwrap();
-    assert_eq!(raft.status().commit, 2);
-    raft.step(Message { commit: 1, ..message(Heartbeat, 2, 1, 1) }).unwrap();
-    assert_eq!(raft.status().commit, 2, "never backwards");
+    assert_eq!(raft.status().commit, Index(1), "entries 2 and 3 may differ from the leader's");
+    raft.step(Message { commit: Index(2), ..message(Heartbeat, 2, 1, 1) }).unwrap();
+    assert_eq!(raft.status().commit, Index(2));
+    raft.step(Message { commit: Index(1), ..message(Heartbeat, 2, 1, 1) }).unwrap();
+    assert_eq!(raft.status().commit, Index(2), "never backwards");
 }
 
 #[test]
@@ -249,11 +249,11 @@ fn heartbeats_limit_the_commit_to_the_matched_index() {
     let mut raft = leading(3, &[1], |_| {});
     take_all(&mut raft);
     raft.step(ack(2, 2, 2)).unwrap();
-    assert_eq!(raft.status().commit, 2);
+    assert_eq!(raft.status().commit, Index(2));
     take_all(&mut raft);
     raft.tick();
     let beats = take_all(&mut raft);
-    let commits: Vec<(MemberId, Index)> = beats.iter().map(|m| (m.to, m.commit)).collect();
+    let commits: Vec<(u64, u64)> = beats.iter().map(|m| (m.to.0, m.commit.0)).collect();
     assert_eq!(commits, [(2, 2), (3, 0)]);
 }
 
@@ -277,7 +277,7 @@ fn messages_that_contradict_themselves_are_refused() {
     let mut raft = leading(3, &[1], |_| {});
     take_all(&mut raft);
     let before = raft.status();
-    let good = Message { entries: vec![entry(3, 2, "a")], index: 2, log_term: 2, ..message(App, 2, 1, 9) };
+    let good = Message { entries: vec![entry(3, 2, "a")], index: Index(2), log_term: Term(2), ..message(App, 2, 1, 9) };
     let with = |act: fn(&mut Message)| {
         let mut bad = good.clone();
         act(&mut bad);
@@ -299,17 +299,17 @@ fn messages_that_contradict_themselves_are_refused() {
         (message(Prop, 2, 1, 0), Refused::Malformed),
         (message(ReadIndex, 2, 1, 0), Refused::Malformed),
         (message(Snap, 2, 1, 9), Refused::Malformed),
-        (ack(2, 2, 99), Refused::Contradiction(Contradiction::AckBeyondLog { index: 99, last: 2 })),
-        (with(|m| m.entries[0].index = 5), Refused::Malformed),
-        (with(|m| m.entries[0].term = 10), Refused::Malformed),
-        (with(|m| m.entries[0].term = 1), Refused::Malformed),
-        (with(|m| (m.index, m.entries[0].index) = (u64::MAX, 0)), Refused::Malformed),
+        (ack(2, 2, 99), Refused::Contradiction(Contradiction::AckBeyondLog { index: Index(99), last: Index(2) })),
+        (with(|m| m.entries[0].index = Index(5)), Refused::Malformed),
+        (with(|m| m.entries[0].term = Term(10)), Refused::Malformed),
+        (with(|m| m.entries[0].term = Term(1)), Refused::Malformed),
+        (with(|m| (m.index, m.entries[0].index) = (Index::MAX, Index(0))), Refused::Malformed),
     ];
     for (bad, reason) in cases {
         assert_eq!(raft.step(bad.clone()), Err(reason), "{bad:?}");
     }
     let mut after = raft.status();
-    after.peers.get_mut(&2).unwrap().recent_active = before.peers[&2].recent_active;
+    after.peers.get_mut(&MemberId(2)).unwrap().recent_active = before.peers[&MemberId(2)].recent_active;
     assert_eq!(after, before);
     assert!(!raft.has_work());
 }
@@ -319,7 +319,7 @@ fn learners_receive_entries_but_do_not_count_towards_the_quorum() {
     let mut cluster = Cluster::new(3);
     cluster.add_empty(4);
     cluster.elect(1);
-    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, 4));
+    cluster.change(1, &ConfChange::simple(ChangeKind::AddLearner, MemberId(4)));
     cluster.settle();
     cluster.run(2);
     cluster.propose(1, "a").unwrap();
@@ -331,6 +331,6 @@ fn learners_receive_entries_but_do_not_count_towards_the_quorum() {
     cluster.settle();
     assert_eq!(cluster.commands(4), ["a"]);
     let status = cluster.status(1);
-    assert_eq!(status.peers[&4].matched, status.last);
+    assert_eq!(status.peers[&MemberId(4)].matched, status.last);
     assert!(status.commit < status.last, "one voter and one learner are not a quorum");
 }

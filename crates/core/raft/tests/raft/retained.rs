@@ -64,7 +64,7 @@ fn a_slow_snapshot_is_followed_by_entries() {
     }
     assert_eq!(retained(&cluster), 300);
     cluster.network.push_back(snapshot);
-    cluster.on(1, |raft| raft.report_snapshot(3, true));
+    cluster.on(1, |raft| raft.report_snapshot(MemberId(3), SnapshotOutcome::Delivered));
     expect_caught_up(&mut cluster, 1);
 }
 
@@ -74,8 +74,8 @@ fn a_restart_after_the_snapshot_needs_no_second_one() {
     write_and_compact(&mut cluster, 20);
     cluster.isolate(3);
     cluster.on(3, |raft| raft.step(snapshot)).unwrap();
-    cluster.on(1, |raft| raft.report_snapshot(3, true));
-    cluster.on(1, |raft| raft.report_unreachable(3));
+    cluster.on(1, |raft| raft.report_snapshot(MemberId(3), SnapshotOutcome::Delivered));
+    cluster.on(1, |raft| raft.report_unreachable(MemberId(3)));
     cluster.run(RETAIN_TICKS - 5);
     write_and_compact(&mut cluster, 20);
     cluster.heal();
@@ -86,7 +86,7 @@ fn a_restart_after_the_snapshot_needs_no_second_one() {
 fn a_failed_snapshot_holds_nothing() {
     let (mut cluster, _) = sending_snapshot();
     write_and_compact(&mut cluster, 20);
-    cluster.on(1, |raft| raft.report_snapshot(3, false));
+    cluster.on(1, |raft| raft.report_snapshot(MemberId(3), SnapshotOutcome::Failed));
     cluster.on(1, Raft::tick);
     assert_eq!(retained(&cluster), 0);
     expect_caught_up(&mut cluster, 2);
@@ -125,7 +125,7 @@ fn entries_that_the_log_has_dropped_cause_a_snapshot() {
     write_and_compact(&mut cluster, 20);
     cluster.member(1).fails_fetches = true;
     cluster.network.push_back(snapshot);
-    cluster.on(1, |raft| raft.report_snapshot(3, true));
+    cluster.on(1, |raft| raft.report_snapshot(MemberId(3), SnapshotOutcome::Delivered));
     expect_caught_up(&mut cluster, 2);
 }
 
@@ -134,11 +134,11 @@ fn no_empty_probe_precedes_one_with_retained_entries() {
     let mut cluster = led_by_one();
     cluster.isolate(3);
     write_and_compact(&mut cluster, 20);
-    cluster.on(1, |raft| raft.report_unreachable(3));
+    cluster.on(1, |raft| raft.report_unreachable(MemberId(3)));
     cluster.heal();
-    let response = message(MessageKind::HeartbeatResp, 3, 1, cluster.status(1).term);
+    let response = message(MessageKind::HeartbeatResp, 3, 1, cluster.status(1).term.0);
     cluster.on(1, |raft| raft.step(response)).unwrap();
-    let probes = cluster.network.iter().filter(|message| message.kind == MessageKind::App && message.to == 3);
+    let probes = cluster.network.iter().filter(|message| message.kind == MessageKind::App && message.to == MemberId(3));
     assert_eq!(probes.map(|probe| probe.entries.is_empty()).collect::<Vec<_>>(), [false]);
     expect_caught_up(&mut cluster, 0);
 }
@@ -148,7 +148,7 @@ fn a_broken_connection_releases_nothing() {
     let mut cluster = led_by_one();
     cluster.isolate(3);
     write_and_compact(&mut cluster, 20);
-    cluster.on(1, |raft| raft.report_unreachable(3));
+    cluster.on(1, |raft| raft.report_unreachable(MemberId(3)));
     cluster.run(1);
     assert_eq!(retained(&cluster), 20);
     cluster.heal();
@@ -166,13 +166,14 @@ fn a_long_entry_is_not_repeated_in_probes() {
         if is_compacted {
             write_and_compact(&mut cluster, 1);
         }
-        cluster.on(1, |raft| raft.report_unreachable(3));
+        cluster.on(1, |raft| raft.report_unreachable(MemberId(3)));
         cluster.heal();
         for _ in 0..5 {
-            let response = message(MessageKind::HeartbeatResp, 3, 1, cluster.status(1).term);
+            let response = message(MessageKind::HeartbeatResp, 3, 1, cluster.status(1).term.0);
             cluster.on(1, |raft| raft.step(response)).unwrap();
         }
-        let probes = cluster.network.iter().filter(|message| message.kind == MessageKind::App && message.to == 3);
+        let probes =
+            cluster.network.iter().filter(|message| message.kind == MessageKind::App && message.to == MemberId(3));
         assert_eq!(probes.map(|probe| probe.entries.len()).collect::<Vec<_>>(), [0; 5]);
         expect_caught_up(&mut cluster, 0);
     }

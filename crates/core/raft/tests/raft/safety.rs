@@ -33,7 +33,7 @@ fn run(chaos: &Chaos) -> Seen {
         let mut cluster = Cluster::with(chaos.voters, |config| {
             config.pre_vote = pre_vote;
             config.check_quorum = check_quorum;
-            config.seed = config.id * 1000 + seed;
+            config.seed = config.id.0 * 1000 + seed;
             config.message_bytes_max = 64;
             config.inflight_messages_max = 3;
             config.retain_ticks = [0, 30][seed as usize % 2];
@@ -73,7 +73,7 @@ fn count(seen: &mut Seen, cluster: &Cluster) {
         |patterns: &[&str]| cluster.transcript.iter().filter(|line| patterns.iter().all(|w| line.contains(w))).count();
     seen.commits += cluster.committed.len();
     seen.reads += cluster.members.values().map(|member| member.reads.len()).sum::<usize>();
-    seen.terms += cluster.members.values().map(|member| member.raft.status().term).max().unwrap_or(0);
+    seen.terms += cluster.members.values().map(|member| member.raft.status().term.0).max().unwrap_or(0);
     seen.rejections += count_messages(&["AppResp", "rejected"]);
     seen.snapshots += count_messages(&[" Snap "]);
     let longest = cluster.members.values().max_by_key(|member| member.applied).unwrap();
@@ -81,7 +81,7 @@ fn count(seen: &mut Seen, cluster: &Cluster) {
     seen.joint += longest.configured.values().filter(|state| !state.voters_outgoing.is_empty()).count();
 }
 
-fn any(cluster: &Cluster, rng: &mut Rng) -> MemberId {
+fn any(cluster: &Cluster, rng: &mut Rng) -> u64 {
     let ids = cluster.ids();
     ids[rng.usize(..ids.len())]
 }
@@ -109,7 +109,7 @@ fn one_step(cluster: &mut Cluster, rng: &mut Rng, step: u32, changes: bool) {
         }
         982..985 => {
             let to = any(cluster, rng);
-            cluster.on(id, |raft| raft.transfer_leader(to));
+            cluster.on(id, |raft| raft.transfer_leader(MemberId(to)));
         }
         985..988 => report(cluster, rng, id),
         _ if changes => propose_change(cluster, rng),
@@ -145,17 +145,17 @@ fn one_fault(cluster: &mut Cluster, rng: &mut Rng) {
     }
 }
 
-fn report(cluster: &mut Cluster, rng: &mut Rng, id: MemberId) {
+fn report(cluster: &mut Cluster, rng: &mut Rng, id: u64) {
     let to = any(cluster, rng);
-    let ok = rng.bool();
-    cluster.on(id, |raft| raft.report_snapshot(to, ok));
-    cluster.on(id, |raft| raft.report_unreachable(to));
-    cluster.on(id, |raft| raft.report_down(to));
+    let outcome = if rng.bool() { SnapshotOutcome::Delivered } else { SnapshotOutcome::Failed };
+    cluster.on(id, |raft| raft.report_snapshot(MemberId(to), outcome));
+    cluster.on(id, |raft| raft.report_unreachable(MemberId(to)));
+    cluster.on(id, |raft| raft.report_down(MemberId(to)));
     (0..rng.u32(..SUBTICKS_PER_TICK)).for_each(|_| cluster.on(id, Raft::subtick));
 }
 
 /// Writes a few appends and acknowledges either all of them or only the last. Also repeats an old acknowledgement.
-fn write_some(cluster: &mut Cluster, rng: &mut Rng, id: MemberId) {
+fn write_some(cluster: &mut Cluster, rng: &mut Rng, id: u64) {
     let mut marks = Vec::new();
     for _ in 0..rng.u32(1..4) {
         marks.extend(cluster.write(id));
@@ -175,7 +175,7 @@ fn propose_change(cluster: &mut Cluster, rng: &mut Rng) {
     let kinds =
         [ChangeKind::AddVoter, ChangeKind::AddVoter, ChangeKind::AddLearner, ChangeKind::Remove, ChangeKind::Update];
     let count = [1, 1, 2, 3][rng.usize(..4)];
-    let changes = (0..count).map(|_| (kinds[rng.usize(..kinds.len())], any(cluster, rng))).collect();
+    let changes = (0..count).map(|_| (kinds[rng.usize(..kinds.len())], MemberId(any(cluster, rng)))).collect();
     let transitions = [Transition::Auto, Transition::Auto, Transition::JointImplicit];
     let transition = transitions[rng.usize(..3)];
     let id = cluster.leader().unwrap_or(1);
@@ -185,18 +185,18 @@ fn propose_change(cluster: &mut Cluster, rng: &mut Rng) {
 /// Detects a deadlock of the protocol that etcd has too. Lagging voters need the votes of members with longer logs,
 /// which have already applied their own removal and do not campaign.
 fn is_deadlocked(cluster: &Cluster) -> bool {
-    let last = |id: &MemberId| {
+    let last = |id: &u64| {
         let raft = &cluster.members[id].raft;
         let index = raft.status().last;
         (raft.term_of(index).unwrap(), index)
     };
-    let could_win = |id: &MemberId| {
+    let could_win = |id: &u64| {
         let state = cluster.members[id].raft.conf_state();
         let wins = |voters: &[MemberId]| {
-            let yes = voters.iter().filter(|voter| last(id) >= last(voter)).count();
+            let yes = voters.iter().filter(|voter| last(id) >= last(&voter.0)).count();
             voters.is_empty() || yes > voters.len() / 2
         };
-        let may = state.voters.contains(id) || state.voters_outgoing.contains(id);
+        let may = state.voters.contains(&MemberId(*id)) || state.voters_outgoing.contains(&MemberId(*id));
         may && wins(&state.voters) && wins(&state.voters_outgoing)
     };
     !cluster.ids().iter().any(could_win)
@@ -208,7 +208,7 @@ fn recovers(cluster: &mut Cluster) -> bool {
         for id in cluster.ids() {
             // A driver always reports the result of sending a snapshot.
             for to in cluster.ids() {
-                cluster.on(id, |raft| raft.report_snapshot(to, false));
+                cluster.on(id, |raft| raft.report_snapshot(MemberId(to), SnapshotOutcome::Failed));
             }
         }
         cluster.settle();
@@ -220,7 +220,7 @@ fn recovers(cluster: &mut Cluster) -> bool {
         let status = cluster.status(leader);
         let state = cluster.members[&leader].raft.conf_state();
         let all_applied =
-            status.voters.iter().chain(&status.learners).all(|id| cluster.members[id].applied == status.last);
+            status.voters.iter().chain(&status.learners).all(|id| cluster.members[&id.0].applied == status.last);
         let answered =
             response.is_ok_and(|context| cluster.members[&leader].reads.iter().any(|read| read.context == context));
         if all_applied && answered && state.voters_outgoing.is_empty() {

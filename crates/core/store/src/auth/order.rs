@@ -45,11 +45,11 @@ fn quicksort<'a>(mut part: &'a mut [Permission], mut floor: Option<&'a [u8]>, mu
         part.swap(0, samples[1]);
         let pivot = part[0].key.clone();
         if floor == Some(&pivot[..]) {
-            let (equal, _) = partition(&mut part[1..], |key| key <= &pivot[..]);
+            let equal = partition(&mut part[1..], |key| key <= &pivot[..]).low;
             part = &mut part[1 + equal..];
             continue;
         }
-        let (below, unmoved) = partition(&mut part[1..], |key| key < &pivot[..]);
+        let Partition { low: below, unmoved } = partition(&mut part[1..], |key| key < &pivot[..]);
         part.swap(0, below);
         (was_balanced, was_partitioned) = (below.min(length - below) >= length / 8, unmoved);
         let (left, rest) = part.split_at_mut(below);
@@ -66,8 +66,15 @@ fn quicksort<'a>(mut part: &'a mut [Permission], mut floor: Option<&'a [u8]>, mu
     sort_stably(part);
 }
 
-/// Hoare's partition. Returns the number of low elements, and whether they were already at the front.
-fn partition(part: &mut [Permission], is_low: impl Fn(&[u8]) -> bool) -> (usize, bool) {
+struct Partition {
+    /// The number of low elements.
+    low: usize,
+    /// Whether they were already at the front.
+    unmoved: bool,
+}
+
+/// Hoare's partition.
+fn partition(part: &mut [Permission], is_low: impl Fn(&[u8]) -> bool) -> Partition {
     let (mut low, mut high, mut unmoved) = (0, part.len(), true);
     while low < high {
         if is_low(&part[low].key) {
@@ -79,7 +86,7 @@ fn partition(part: &mut [Permission], is_low: impl Fn(&[u8]) -> bool) -> (usize,
             unmoved = false;
         }
     }
-    (low, unmoved)
+    Partition { low, unmoved }
 }
 
 /// Swaps the three middle elements with ones that a xorshift generator picks.

@@ -34,6 +34,7 @@ use std::sync::Arc;
 pub(crate) use bulk::Builder;
 pub use head::{Head, Location};
 pub use range::KeyRange;
+use scan::Direction;
 pub use scan::Scan;
 
 use leaf::Leaf;
@@ -164,12 +165,12 @@ impl Keys {
 
     /// Walks over `range` in ascending order of keys.
     pub fn scan<'a>(&'a self, range: KeyRange<'a>) -> Scan<'a> {
-        Scan::new(&self.root, range, false)
+        Scan::new(&self.root, range, Direction::Forward)
     }
 
     /// Walks over `range` in descending order of keys.
     pub fn scan_back<'a>(&'a self, range: KeyRange<'a>) -> Scan<'a> {
-        Scan::new(&self.root, range, true)
+        Scan::new(&self.root, range, Direction::Backward)
     }
 
     /// The estimated memory use in bytes, including memory shared with clones.

@@ -12,6 +12,12 @@ use super::{
     tree::{Branch, Child, Edge},
 };
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    Forward,
+    Backward,
+}
+
 /// A scan over a range of keys, created by [`Keys::scan`](super::Keys::scan) or
 /// [`Keys::scan_back`](super::Keys::scan_back).
 ///
@@ -38,7 +44,8 @@ pub struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    pub(super) fn new(root: &'a Child, range: KeyRange<'a>, back: bool) -> Scan<'a> {
+    pub(super) fn new(root: &'a Child, range: KeyRange<'a>, direction: Direction) -> Scan<'a> {
+        let back = direction == Direction::Backward;
         let mut path = Vec::new();
         let leaf = descend(root, &mut path, |branch| match range {
             KeyRange::One(key) => branch.route(key),

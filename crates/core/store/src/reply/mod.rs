@@ -21,7 +21,7 @@ use proto::etcdserverpb;
 
 use crate::alarm::Alarm;
 use crate::fault::Fault;
-use crate::ids::{LeaseId, MemberId};
+use crate::ids::{LeaseId, MemberId, Term};
 use wire::{delimited_len, put_bytes, put_delimited, put_scalar, scalar_len};
 
 pub use auth::{AuthBody, AuthReply, LoginReply};
@@ -37,7 +37,7 @@ pub struct Header {
     /// The main revision of the store at the time of the response.
     pub revision: i64,
     /// The term of the last applied entry that the response reflects.
-    pub raft_term: u64,
+    pub raft_term: Term,
 }
 
 impl Header {
@@ -56,9 +56,9 @@ impl Header {
 
     fn body_len(&self) -> usize {
         scalar_len(1, self.cluster_id)
-            + scalar_len(2, self.member_id)
+            + scalar_len(2, self.member_id.0)
             + scalar_len(3, self.revision as u64)
-            + scalar_len(4, self.raft_term)
+            + scalar_len(4, self.raft_term.0)
     }
 
     /// The encoded length of the header, which is field 1 of every response.
@@ -69,9 +69,9 @@ impl Header {
     pub(crate) fn put_field(&self, out: &mut impl BufMut) {
         put_delimited(1, self.body_len(), out);
         put_scalar(1, self.cluster_id, out);
-        put_scalar(2, self.member_id, out);
+        put_scalar(2, self.member_id.0, out);
         put_scalar(3, self.revision as u64, out);
-        put_scalar(4, self.raft_term, out);
+        put_scalar(4, self.raft_term.0, out);
     }
 }
 
@@ -468,7 +468,7 @@ impl LeaseGrantReply {
 
 /// `AlarmMember`.
 fn alarm_len(alarm: &Alarm) -> usize {
-    scalar_len(1, alarm.member) + scalar_len(2, alarm.kind.0 as u64)
+    scalar_len(1, alarm.member.0) + scalar_len(2, alarm.kind.0 as u64)
 }
 
 impl AlarmReply {
@@ -481,7 +481,7 @@ impl AlarmReply {
         header.put_field(out);
         for alarm in &self.alarms {
             put_delimited(2, alarm_len(alarm), out);
-            put_scalar(1, alarm.member, out);
+            put_scalar(1, alarm.member.0, out);
             put_scalar(2, alarm.kind.0 as u64, out);
         }
     }

@@ -8,14 +8,14 @@ use super::key_value::KeyValueRef;
 use super::*;
 use crate::alarm::AlarmKind;
 
-const HEADER: Header = Header { cluster_id: u64::MAX - 5, member_id: 77, revision: 1000, raft_term: 3 };
+const HEADER: Header = Header { cluster_id: u64::MAX - 5, member_id: MemberId(77), revision: 1000, raft_term: Term(3) };
 
 fn header(revision: i64) -> Option<pb::ResponseHeader> {
     Some(pb::ResponseHeader {
         cluster_id: HEADER.cluster_id,
-        member_id: HEADER.member_id,
+        member_id: HEADER.member_id.0,
         revision,
-        raft_term: HEADER.raft_term,
+        raft_term: HEADER.raft_term.0,
     })
 }
 
@@ -125,8 +125,10 @@ fn plain_replies_leases_and_alarms() {
         Reply::LeaseGrant(LeaseGrantReply { revision: 12, id: -7, ttl_seconds: 60 }),
         pb::LeaseGrantResponse { header: header(12), id: -7, ttl: 60, error: String::new() },
     );
-    let alarms =
-        vec![Alarm { member: 0, kind: AlarmKind::CORRUPT }, Alarm { member: u64::MAX, kind: AlarmKind::NO_SPACE }];
+    let alarms = vec![
+        Alarm { member: MemberId::NONE, kind: AlarmKind::CORRUPT },
+        Alarm { member: MemberId(u64::MAX), kind: AlarmKind::NO_SPACE },
+    ];
     let messages = vec![
         pb::AlarmMember { member_id: 0, alarm: pb::AlarmType::Corrupt.into() },
         pb::AlarmMember { member_id: u64::MAX, alarm: pb::AlarmType::Nospace.into() },

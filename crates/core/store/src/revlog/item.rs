@@ -23,6 +23,7 @@
 use bytes::{BufMut, BytesMut};
 use prost::encoding::encoded_len_varint;
 
+use crate::ids::{Index, Term};
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
 
@@ -75,8 +76,8 @@ impl ItemKind {
 /// The start of every frame body: the store's position after the frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Prelude {
-    pub(crate) applied: u64,
-    pub(crate) term: u64,
+    pub(crate) applied: Index,
+    pub(crate) term: Term,
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
 }
@@ -88,7 +89,7 @@ impl Prelude {
     /// Encodes the prelude. `body_bytes` is the size of the body, including the prelude.
     pub(crate) fn encode(&self, body_bytes: usize) -> [u8; PRELUDE_BYTES] {
         let mut out = [0; PRELUDE_BYTES];
-        let numbers = [self.applied, self.term, self.revision as u64, self.compacted as u64];
+        let numbers = [self.applied.0, self.term.0, self.revision as u64, self.compacted as u64];
         out[..4].copy_from_slice(&(body_bytes as u32).to_le_bytes());
         for (slot, number) in out[4..].chunks_exact_mut(8).zip(numbers) {
             slot.copy_from_slice(&number.to_le_bytes());
@@ -105,7 +106,12 @@ impl Prelude {
             *number = u64::from_le_bytes(*slot.first_chunk()?);
         }
         let [applied, term, revision, compacted] = numbers;
-        let prelude = Prelude { applied, term, revision: revision as i64, compacted: compacted as i64 };
+        let prelude = Prelude {
+            applied: Index(applied),
+            term: Term(term),
+            revision: revision as i64,
+            compacted: compacted as i64,
+        };
         (size >= PRELUDE_BYTES).then_some((prelude, size))
     }
 }

@@ -16,11 +16,17 @@ use crate::revision::Revision;
 /// Set in [`Location::offset`] if the record attaches its key to a lease. Offsets are below 4 GiB.
 const LEASED: u64 = 1 << 32;
 
-/// The location of an item; `leased` when it attaches its key to a lease.
-pub(crate) fn location_of(segment: u32, offset: u64, size: usize, leased: bool) -> Location {
+/// The location of an item. It does not say whether the item attaches its key to a lease.
+pub(crate) fn location_of(segment: u32, offset: u64, size: usize) -> Location {
     assert!(offset < LEASED, "a segment is shorter than 4 GiB");
-    let offset = if leased { offset | LEASED } else { offset };
     Location { segment, offset, size_bytes: size as u32 }
+}
+
+impl Location {
+    /// Marks the record if it attaches its key to a lease.
+    pub(crate) fn leased_if(self, is_leased: bool) -> Location {
+        if is_leased { Location { offset: self.offset | LEASED, ..self } } else { self }
+    }
 }
 
 /// Whether the record at `location` attaches its key to a lease.

@@ -39,7 +39,7 @@ pub(crate) struct Found {
 impl Found {
     /// The location, which does not say whether the key has a lease.
     pub(crate) fn location(&self) -> Location {
-        location_of(self.id, self.entry.offset.into(), self.entry.size as usize, false)
+        location_of(self.id, self.entry.offset.into(), self.entry.size as usize)
     }
 }
 

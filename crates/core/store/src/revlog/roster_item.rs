@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 
 use super::item::{put_bytes, put_varint, take_bytes, take_varint};
+use crate::ids::MemberId;
 use crate::lineage::Lineage;
 use crate::roster::{self, Roster};
 
@@ -39,7 +40,7 @@ fn put_cluster(out: &mut BytesMut, roster: &Roster) {
     }
     put_varint(out, roster.removed().count() as u64);
     for id in roster.removed() {
-        put_varint(out, id);
+        put_varint(out, id.0);
     }
     put_bytes(out, roster.cluster_version().unwrap_or_default().as_bytes());
     put_bytes(out, &roster.downgrade().map(roster::downgrade_to_json).unwrap_or_default());
@@ -55,7 +56,7 @@ pub(crate) fn take_roster(mut body: &[u8]) -> Result<(Roster, Lineage), String> 
     }
     let mut removed = Vec::new();
     for _ in 0..take_varint(&mut body).ok_or_else(truncated)? {
-        removed.push(take_varint(&mut body).ok_or_else(truncated)?);
+        removed.push(MemberId(take_varint(&mut body).ok_or_else(truncated)?));
     }
     let version = take_bytes(&mut body).ok_or_else(truncated)?;
     let version = std::str::from_utf8(version).map_err(|error| error.to_string())?;

@@ -22,7 +22,7 @@ pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -
     if let Some(seconds) = unix_seconds {
         hash.update(seconds.to_string());
     }
-    first_eight(hash)
+    MemberId(first_eight(hash))
 }
 
 /// Derives a cluster's id from the ids of its initial members, in any order.
@@ -31,7 +31,7 @@ pub fn cluster_id(members: &[MemberId]) -> u64 {
     sorted.sort_unstable();
     let mut hash = Sha1::new();
     for id in sorted {
-        hash.update(id.to_be_bytes());
+        hash.update(id.0.to_be_bytes());
     }
     first_eight(hash)
 }
@@ -48,7 +48,7 @@ mod tests {
     fn ids_of_an_etcd_started_without_flags() {
         // Seen in the log of etcd 3.5.1 with its default flags.
         let id = member_id(&["http://localhost:2380".into()], "etcd-cluster", None);
-        assert_eq!(id, 0x8e9e_05c5_2164_694d);
+        assert_eq!(id, MemberId(0x8e9e_05c5_2164_694d));
         assert_eq!(cluster_id(&[id]), 0xcdf8_1819_4e3a_8c32);
     }
 
@@ -58,6 +58,6 @@ mod tests {
         let id = member_id(&[a.clone(), b.clone()], "t", None);
         assert_eq!(id, member_id(&[b.clone(), a.clone()], "t", None));
         assert_ne!(id, member_id(&[a, b], "t", Some(1_700_000_000)));
-        assert_eq!(cluster_id(&[1, 2]), cluster_id(&[2, 1]));
+        assert_eq!(cluster_id(&[1, 2].map(MemberId)), cluster_id(&[2, 1].map(MemberId)));
     }
 }

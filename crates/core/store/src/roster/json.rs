@@ -7,6 +7,7 @@ use proto::raftpb::ConfState;
 use serde::{Deserialize, Serialize};
 
 use super::{Downgrade, Member};
+use crate::ids::MemberId;
 
 /// Roster data that cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -80,7 +81,7 @@ fn is_none_or_empty(list: &Option<Vec<u64>>) -> bool {
 impl From<MemberJson> for Member {
     fn from(json: MemberJson) -> Member {
         Member {
-            id: json.id,
+            id: MemberId(json.id),
             peer_urls: json.peer_urls.unwrap_or_default(),
             is_learner: json.is_learner,
             name: json.name,
@@ -92,7 +93,7 @@ impl From<MemberJson> for Member {
 impl From<&Member> for MemberJson {
     fn from(member: &Member) -> MemberJson {
         MemberJson {
-            id: member.id,
+            id: member.id.0,
             peer_urls: Some(member.peer_urls.clone()),
             is_learner: member.is_learner,
             name: member.name.clone(),
@@ -113,6 +114,21 @@ pub(super) mod members {
 
     pub fn deserialize<'a, D: Deserializer<'a>>(input: D) -> Result<Vec<Member>, D::Error> {
         Ok(Vec::<MemberJson>::deserialize(input)?.into_iter().map(Member::from).collect())
+    }
+}
+
+/// Member ids as an array of numbers.
+pub(super) mod member_ids {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::MemberId;
+
+    pub fn serialize<S: Serializer>(ids: &[MemberId], out: S) -> Result<S::Ok, S::Error> {
+        out.collect_seq(ids.iter().map(|id| id.0))
+    }
+
+    pub fn deserialize<'a, D: Deserializer<'a>>(input: D) -> Result<Vec<MemberId>, D::Error> {
+        Ok(Vec::<u64>::deserialize(input)?.into_iter().map(MemberId).collect())
     }
 }
 
@@ -146,15 +162,22 @@ pub fn member_from_json(json: &[u8]) -> Result<Member, Malformed> {
     Ok(read::<MemberJson>("member", json)?.into())
 }
 
-/// Reads the context of a ConfChange: the member, whether it is promoted, and the limit on learners.
-pub(super) fn change_from_json(json: &[u8]) -> Result<(Member, bool, Option<usize>), Malformed> {
+/// The context of a ConfChange.
+pub(super) struct Change {
+    pub member: Member,
+    pub is_promotion: bool,
+    /// The proposer's limit on learners.
+    pub learners_max: Option<usize>,
+}
+
+pub(super) fn change_from_json(json: &[u8]) -> Result<Change, Malformed> {
     let change: ChangeJson = read("context of a configuration change", json)?;
     let learners_max = change.learners_max.as_u64().map(|max| usize::try_from(max).unwrap_or(usize::MAX));
-    Ok((change.member.into(), change.is_promote, learners_max))
+    Ok(Change { member: change.member.into(), is_promotion: change.is_promote, learners_max })
 }
 
 /// The context of the ConfChange that makes a learner a voter.
-pub fn promotion_to_json(id: u64) -> Vec<u8> {
+pub fn promotion_to_json(id: MemberId) -> Vec<u8> {
     #[derive(Serialize)]
     struct Promotion {
         #[serde(flatten)]
@@ -162,7 +185,7 @@ pub fn promotion_to_json(id: u64) -> Vec<u8> {
         #[serde(rename = "isPromote")]
         is_promote: bool,
     }
-    let member = MemberJson { id, peer_urls: None, is_learner: false, name: String::new(), client_urls: None };
+    let member = MemberJson { id: id.0, peer_urls: None, is_learner: false, name: String::new(), client_urls: None };
     write(&Promotion { member, is_promote: true })
 }
 

@@ -34,7 +34,7 @@ impl Member {
 impl From<&Member> for etcdserverpb::Member {
     fn from(member: &Member) -> Self {
         etcdserverpb::Member {
-            id: member.id,
+            id: member.id.0,
             name: member.name.clone(),
             peer_urls: member.peer_urls.clone(),
             client_urls: member.client_urls.clone(),

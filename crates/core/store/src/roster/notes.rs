@@ -12,6 +12,7 @@ const NOTES_MAX: usize = 32;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Notes {
     /// The successors that an operator has removed before they were added.
+    #[serde(with = "super::json::member_ids")]
     pub cancelled: Vec<MemberId>,
     /// The members whose addition other members may have accepted, because their `--max-learners` differed.
     #[serde(with = "super::json::members")]

@@ -60,8 +60,8 @@ fn a_cluster_grows_and_shrinks() {
     assert_eq!(roster.conf_state().learners, [2]);
 
     accepted(&mut roster, "update 2 bb", ChangeKind::Update);
-    assert!(roster.get(2).unwrap().is_learner, "an update does not promote");
-    assert_eq!(roster.get(2).unwrap().peer_urls, ["http://bb:2380"]);
+    assert!(roster.get(MemberId(2)).unwrap().is_learner, "an update does not promote");
+    assert_eq!(roster.get(MemberId(2)).unwrap().peer_urls, ["http://bb:2380"]);
     refused(&mut roster, "update 2 c", Refusal::PeerUrlExist);
     accepted(&mut roster, "update 2 bb", ChangeKind::Update);
     refused(&mut roster, "update 9 z", Refusal::MemberNotFound);
@@ -69,12 +69,12 @@ fn a_cluster_grows_and_shrinks() {
     accepted(&mut roster, "promote 2", ChangeKind::AddVoter);
     assert_eq!(roster.conf_state().voters, [1, 2, 3]);
     assert!(roster.conf_state().learners.is_empty());
-    assert_eq!(roster.get(2).unwrap().peer_urls, ["http://bb:2380"]);
+    assert_eq!(roster.get(MemberId(2)).unwrap().peer_urls, ["http://bb:2380"]);
 
     accepted(&mut roster, "remove 1", ChangeKind::Remove);
     refused(&mut roster, "remove 1", Refusal::MemberNotFound);
     refused(&mut roster, "add 1 a", Refusal::MemberNotFound);
-    assert!(roster.is_removed(1));
+    assert!(roster.is_removed(MemberId(1)));
     assert_eq!(roster.conf_state().voters, [2, 3]);
     accepted(&mut roster, "add 6 a", ChangeKind::AddVoter);
     assert_eq!(roster.to_wire().iter().map(|member| member.id).collect::<Vec<_>>(), [2, 3, 6]);
@@ -95,7 +95,7 @@ fn promotion_needs_a_quorum_of_started_voters() {
     let mut roster = Roster::default();
     accepted(&mut roster, "add 1 a", ChangeKind::AddVoter);
     assert!(!roster.can_promote_learner(), "one of two would have started: the promoted one");
-    roster.set_attributes(1, "one".into(), vec![]);
+    roster.set_attributes(MemberId(1), "one".into(), vec![]);
     assert!(roster.can_promote_learner());
     accepted(&mut roster, "add 2 b", ChangeKind::AddVoter);
     accepted(&mut roster, "learner 9 z", ChangeKind::AddLearner);
@@ -108,18 +108,18 @@ fn promotion_needs_a_quorum_of_started_voters() {
 fn attributes_version_and_downgrade_are_stored() {
     let mut roster = Roster::default();
     accepted(&mut roster, "add 1 a", ChangeKind::AddVoter);
-    assert!(roster.set_attributes(1, "one".into(), vec!["http://a:2379".into()]));
-    assert!(!roster.set_attributes(2, "two".into(), vec![]));
+    assert!(roster.set_attributes(MemberId(1), "one".into(), vec!["http://a:2379".into()]));
+    assert!(!roster.set_attributes(MemberId(2), "two".into(), vec![]));
     roster.set_cluster_version("3.7.0".into());
     roster.set_downgrade(Downgrade { target_version: "3.6.0".into(), enabled: true });
-    assert_eq!(roster.get(1).unwrap().name, "one");
+    assert_eq!(roster.get(MemberId(1)).unwrap().name, "one");
     assert_eq!(roster.cluster_version(), Some("3.7.0"));
     assert!(roster.downgrade().unwrap().enabled);
 }
 
 #[test]
 fn json_is_what_go_writes() {
-    let mut member = Member { id: 10276657743932975437, ..Member::default() };
+    let mut member = Member { id: MemberId(10276657743932975437), ..Member::default() };
     member.peer_urls = vec!["http://localhost:2380".into()];
     let fresh = r#"{"id":10276657743932975437,"peerURLs":["http://localhost:2380"]}"#;
     assert_eq!(member_to_json(&member), fresh.as_bytes());
@@ -132,7 +132,7 @@ fn json_is_what_go_writes() {
     assert_eq!(member_to_json(&member), full.as_bytes());
     assert_eq!(member_from_json(full.as_bytes()), Ok(member));
 
-    assert_eq!(promotion_to_json(7), br#"{"id":7,"peerURLs":null,"isPromote":true}"#);
+    assert_eq!(promotion_to_json(MemberId(7)), br#"{"id":7,"peerURLs":null,"isPromote":true}"#);
 
     let downgrade = Downgrade { target_version: "3.6.0".into(), enabled: true };
     let json = br#"{"target-version":"3.6.0","enabled":true}"#;
@@ -163,7 +163,7 @@ fn conf_change_v2_must_hold_a_single_change() {
     let one = ConfChangeSingle { r#type: ConfChangeType::ConfChangeRemoveNode.into(), node_id: 7 };
     let mut change = ConfChangeV2 { changes: vec![one], ..ConfChangeV2::default() };
     let command = Command::decode_v2(&change.encode_to_vec()).unwrap();
-    assert_eq!((command.kind, command.id), (ChangeKind::Remove, 7));
+    assert_eq!((command.kind, command.id), (ChangeKind::Remove, MemberId(7)));
     change.changes.push(one);
     assert!(Command::decode_v2(&change.encode_to_vec()).is_err());
 }

@@ -7,7 +7,7 @@ use disk::{Disk, LogKind, Lost, Scanned, SegmentHeader, SegmentPosition, Segment
 
 use super::chunk::{File, Piece, Twin};
 use crate::fault::Fault;
-use crate::ids::Index;
+use crate::ids::{Index, Term};
 use crate::revision::NEVER_COMPACTED;
 use crate::revlog::item::{Item, ItemKind, Prelude, take_varint};
 use crate::storage::{FRAME_CHECKPOINT, FRAME_PART, Name};
@@ -46,12 +46,19 @@ pub(super) struct Segment<F> {
     chain: Option<u32>,
     /// Whether it has the last item of a sweep.
     has_end: bool,
-    /// Its first intact prelude, and whether that belongs to the checkpoint.
-    prelude: Option<(Prelude, bool)>,
+    /// Its first intact prelude.
+    prelude: Option<FirstPrelude>,
     /// The entry of its last intact prelude.
     applied: Index,
     /// Whether the header or the frames confirm the salt.
     has_salt: bool,
+}
+
+#[derive(Clone, Copy)]
+struct FirstPrelude {
+    prelude: Prelude,
+    /// Whether it belongs to the checkpoint.
+    is_checkpoint: bool,
 }
 
 impl<D: Disk> Default for Copies<D> {
@@ -68,7 +75,7 @@ impl<D: Disk> Copies<D> {
     /// If a file cannot be read, or has a newer format.
     pub fn add(&mut self, name: &str, disk: &D, dir: &str) -> Result<Index, Fault> {
         let files = match disk.list(dir) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(0),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Index(0)),
             files => files.map_err(|error| Fault::disk(dir, error))?,
         };
         let names: Vec<Name> = files.iter().filter_map(|file| Name::parse(file)).collect();
@@ -82,7 +89,7 @@ impl<D: Disk> Copies<D> {
                 None => logs.push(vec![Segment { is_linked: is_first, ..segment }]),
             }
         }
-        let applied = logs.iter().flatten().map(|segment| segment.applied).max().unwrap_or(0);
+        let applied = logs.iter().flatten().map(|segment| segment.applied).max().unwrap_or(Index(0));
         for mut segments in logs {
             bound_snapshot(&mut segments);
             self.logs.push(LogCopy { name: name.to_owned(), disk: disk.clone(), segments, is_merged: false });
@@ -131,24 +138,28 @@ impl<D: Disk> Copies<D> {
         let (salt, has_salt) = (scanner.salt().unwrap_or(salt_of(name, seed)), scanner.salt().is_some());
         let file = Arc::new(File { file: scanner.file(), path, salt });
         let (mut is_original, mut has_end, mut origin, mut prelude) = (false, false, None, None);
-        let (mut is_from_snapshot, mut applied) = (false, 0);
+        let (mut is_from_snapshot, mut applied) = (false, Index(0));
         while let Some(scanned) = scanner.next()? {
             let twin = match &scanned {
                 Scanned::Frame(frame) if [FRAME_PART, FRAME_CHECKPOINT].contains(&frame.kind) => {
-                    Some((frame.offset..frame.offset + frame.body.len() as u64, false))
+                    let body = frame.offset..frame.offset + frame.body.len() as u64;
+                    Some(Twin { file: file.clone(), body, is_damaged: false })
                 }
                 Scanned::Gap(gap) if matches!(gap.lost, Lost::Body(_)) => {
-                    Some((gap.start + FRAME_HEADER_BYTES..gap.end, true))
+                    Some(Twin { file: file.clone(), body: gap.start + FRAME_HEADER_BYTES..gap.end, is_damaged: true })
                 }
                 _ => None,
             };
-            self.twins.extend(twin.map(|(body, is_damaged)| Twin { file: file.clone(), body, is_damaged }));
+            self.twins.extend(twin);
             let chunk = file.chunk(scanned, &[])?;
             is_original |= chunk.kind.is_some_and(|kind| kind != FRAME_PART);
             is_from_snapshot |= chunk.kind == Some(FRAME_PART) && name.generation == 0;
             if let Some(found) = chunk.prelude.filter(|_| is_original) {
                 applied = found.applied;
-                prelude.get_or_insert((found, chunk.kind == Some(FRAME_CHECKPOINT)));
+                prelude.get_or_insert(FirstPrelude {
+                    prelude: found,
+                    is_checkpoint: chunk.kind == Some(FRAME_CHECKPOINT),
+                });
                 self.compacted = self.compacted.max(found.compacted);
             }
             for piece in [chunk.pieces.first(), chunk.pieces.last()] {
@@ -208,9 +219,11 @@ fn bound_snapshot<F>(segments: &mut [Segment<F>]) {
         if !segment.is_original && segment.name.generation == 0 {
             (segment.floor, segment.ceiling) = (floor, ceiling);
         }
-        if let Some((Prelude { term, revision, compacted, .. }, is_checkpoint)) = segment.prelude {
+        if let Some(FirstPrelude { prelude: Prelude { term, revision, compacted, .. }, is_checkpoint }) =
+            segment.prelude
+        {
             // A restore that raises the revision keeps the rows that it marks as compacted.
-            let may_be_raised = term == 1 && revision == compacted;
+            let may_be_raised = term == Term(1) && revision == compacted;
             floor = if is_checkpoint && !may_be_raised { compacted } else { NEVER_COMPACTED };
             ceiling = Some(compacted);
         }

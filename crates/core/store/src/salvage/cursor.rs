@@ -26,7 +26,7 @@ pub struct Point {
 
 impl Point {
     /// The empty store.
-    pub const START: Point = Point::after(FIRST_REVISION, 0);
+    pub const START: Point = Point::after(FIRST_REVISION, Index(0));
 
     const fn after(main: i64, applied: Index) -> Point {
         Point { change: Revision { main, sub: u32::MAX }, applied: Some(applied) }

@@ -9,6 +9,7 @@ use super::catalog::Copies;
 use super::cursor::{Between, Content, Cursor, Point, Step};
 use super::deletions::{Deletions, Logs};
 use crate::fault::Fault;
+use crate::ids::{Index, Term};
 use crate::records::Record;
 use crate::revision::{FIRST_REVISION, NEVER_COMPACTED};
 use crate::revlog::item::{ITEM_HEADER_BYTES, Item, ItemKind, Prelude, kv_start_of};
@@ -73,7 +74,7 @@ impl<'a, D: Disk> Merge<'a, D> {
             cursors,
             revision,
             point: Point::START,
-            prelude: Prelude { applied: 0, term: 0, revision: FIRST_REVISION, compacted: NEVER_COMPACTED },
+            prelude: Prelude { applied: Index(0), term: Term(0), revision: FIRST_REVISION, compacted: NEVER_COMPACTED },
             prelude_log: 0,
             holes: Vec::new(),
             ceiling: NEVER_COMPACTED,
@@ -186,7 +187,7 @@ impl<'a, D: Disk> Merge<'a, D> {
         let last = self.prelude;
         let follows =
             prelude.applied > last.applied && prelude.term >= last.term && prelude.compacted >= last.compacted;
-        if !follows && prelude != last && last.applied > 0 {
+        if !follows && prelude != last && last.applied > Index(0) {
             return Err(self.diverged(self.prelude_log, log, format!("the state after entry {}", prelude.applied)));
         }
         (self.prelude, self.prelude_log) = (prelude, log);
@@ -207,7 +208,7 @@ impl<'a, D: Disk> Merge<'a, D> {
             }
             (self.proven_at, self.proven_log, self.unproven) = (step.to, log, None);
         } else if self.proven_at < step.to && !edits.is_empty() {
-            replay(self.unproven.get_or_insert_with(|| self.proven.clone()), edits, false, name)?;
+            replay(self.unproven.get_or_insert_with(|| self.proven.clone()), edits, *has_checkpoint, name)?;
         }
         Ok(())
     }

@@ -78,5 +78,5 @@ pub fn position<S: ReadAt>(source: S) -> Result<Position, Fault> {
         revision = revision.max(row?.revision.main);
     }
     let applied = number(&meta, name::CONSISTENT_INDEX)?.unwrap_or_default();
-    Ok(Position { applied, term: number(&meta, name::TERM)?.unwrap_or_default(), revision })
+    Ok(Position { applied: Index(applied), term: Term(number(&meta, name::TERM)?.unwrap_or_default()), revision })
 }

@@ -52,6 +52,8 @@ pub use metadata::Metadata;
 pub use read::Reader;
 pub use write::{Pair, Plan, WriteError, hash, pairs};
 
+pub use crate::records::RowSize;
+
 /// The state of an image, without its keys. `snapshot_data` is the raft snapshot data sent with it.
 pub(crate) fn state(
     metadata: Metadata,
@@ -101,7 +103,7 @@ pub fn lineage(snapshot_data: &[u8]) -> Option<Lineage> {
 /// [`Fault::Image`] if the image is invalid.
 pub fn conf_state<S: bolt::ReadAt>(source: S, snapshot_data: &[u8]) -> Result<ConfState, Fault> {
     let metadata = Reader::open(source)?.metadata().clone();
-    Ok(state(metadata, 0, 0, None, snapshot_data).roster.fitting_conf_state(None))
+    Ok(state(metadata, Index(0), Term(0), None, snapshot_data).roster.fitting_conf_state(None))
 }
 
 /// The hash chain of such a state, whose rows add `sum` to it.

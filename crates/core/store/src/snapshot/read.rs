@@ -17,7 +17,7 @@ use crate::alarm::{AlarmKind, Alarms};
 use crate::auth::{Auth, BYTES_MAX, Edit, NAME_BYTES_MAX};
 use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, TOMBSTONE_MARK};
-use crate::ids::LeaseId;
+use crate::ids::{Index, LeaseId, MemberId, Term};
 use crate::lease::{Leases, NO_LEASE};
 use crate::records::Record;
 use crate::reply::key_value::KeyValueRef;
@@ -58,14 +58,14 @@ impl<S: ReadAt> Reader<S> {
         Reader::open_with(source, |term| Ok(term.unwrap_or_default()))
     }
 
-    fn open_with(source: S, term: impl FnOnce(Option<u64>) -> Result<u64, Fault>) -> Result<Reader<S>, Fault> {
+    fn open_with(source: S, term: impl FnOnce(Option<Term>) -> Result<Term, Fault>) -> Result<Reader<S>, Fault> {
         let image = Image::open(source).map_err(fault)?;
         let meta = bucket(&image, name::META)?;
-        let term = term(number(&meta, name::TERM)?)?;
+        let term = term(number(&meta, name::TERM)?.map(Term))?;
         let finished = compaction(&meta, name::FINISHED_COMPACT)?;
         let compacted = compaction(&meta, name::SCHEDULED_COMPACT)?.max(finished);
         let metadata = Metadata {
-            applied: number(&meta, name::CONSISTENT_INDEX)?.unwrap_or(0),
+            applied: Index(number(&meta, name::CONSISTENT_INDEX)?.unwrap_or(0)),
             term,
             revision: compacted.max(FIRST_REVISION),
             compacted,
@@ -276,7 +276,7 @@ fn alarms<S: ReadAt>(image: &Image<S>) -> Result<Alarms, Fault> {
     for pair in pairs(image, name::ALARM)? {
         let (key, _) = pair?;
         let alarm = etcdserverpb::AlarmMember::decode(key).map_err(|error| malformed(format!("an alarm: {error}")))?;
-        alarms.activate(alarm.member_id, AlarmKind(alarm.alarm));
+        alarms.activate(MemberId(alarm.member_id), AlarmKind(alarm.alarm));
     }
     Ok(alarms)
 }
@@ -292,7 +292,7 @@ fn roster<S: ReadAt>(image: &Image<S>, meta: &Bucket<'_, S>) -> Result<Roster, F
         members.push(member);
     }
     let removed = pairs(image, name::MEMBERS_REMOVED)?.map(|pair| hexadecimal(&pair?.0));
-    let removed: Vec<u64> = removed.collect::<Result<_, Fault>>()?;
+    let removed: Vec<MemberId> = removed.collect::<Result<_, Fault>>()?;
     let cluster = image.bucket(name::CLUSTER).map_err(fault)?;
     let get = |key| cluster.as_ref().map_or(Ok(None), |bucket| bucket.get(key)).map_err(fault);
     let version = get(name::CLUSTER_VERSION)?.map(|value| text(&value)).transpose()?;
@@ -336,8 +336,10 @@ fn text(bytes: &[u8]) -> Result<String, Fault> {
     String::from_utf8(bytes.to_vec()).map_err(malformed)
 }
 
-fn hexadecimal(bytes: &[u8]) -> Result<u64, Fault> {
-    u64::from_str_radix(&text(bytes)?, 16).map_err(|_| malformed(format!("{bytes:?} is not the id of a member")))
+fn hexadecimal(bytes: &[u8]) -> Result<MemberId, Fault> {
+    u64::from_str_radix(&text(bytes)?, 16)
+        .map(MemberId)
+        .map_err(|_| malformed(format!("{bytes:?} is not the id of a member")))
 }
 
 fn malformed(what: impl ToString) -> Fault {

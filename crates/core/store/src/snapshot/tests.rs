@@ -5,6 +5,7 @@ use proto::raftpb::ConfState;
 use super::*;
 use crate::Fault;
 use crate::alarm::{AlarmKind, Alarms};
+use crate::ids::MemberId;
 use crate::lease::Leases;
 use crate::records::Record;
 use crate::reply::key_value::KeyValueRef;
@@ -55,10 +56,10 @@ fn metadata() -> Metadata {
         assert!(keys.iter().all(|key| leases.attach(id, key.as_bytes())));
     }
     let mut alarms = Alarms::default();
-    alarms.activate(0x20, AlarmKind::NO_SPACE);
-    alarms.activate(0, AlarmKind::CORRUPT);
+    alarms.activate(MemberId(0x20), AlarmKind::NO_SPACE);
+    alarms.activate(MemberId::NONE, AlarmKind::CORRUPT);
     let member = |id: u64, name: &str| Member {
-        id,
+        id: MemberId(id),
         peer_urls: vec![format!("http://{name}:2380")],
         is_learner: id == 3,
         name: name.into(),
@@ -66,13 +67,22 @@ fn metadata() -> Metadata {
     };
     let roster = Roster::restore(
         [member(0x20, "two"), member(0x100, "one"), member(3, "")],
-        [9, 0xabc],
+        [9, 0xabc].map(MemberId),
         Some("3.7.0".into()),
         Some(Downgrade { target_version: "3.6.0".into(), enabled: true }),
         ConfState { voters: vec![0x20, 0x100], learners: vec![3], ..ConfState::default() },
     );
     let (roster, alarms) = (Arc::new(roster), Arc::new(alarms));
-    Metadata { applied: 1000, term: 12, revision: 9, compacted: 5, leases, roster, alarms, auth: Arc::default() }
+    Metadata {
+        applied: Index(1000),
+        term: Term(12),
+        revision: 9,
+        compacted: 5,
+        leases,
+        roster,
+        alarms,
+        auth: Arc::default(),
+    }
 }
 
 fn stream(rows: &[Record]) -> impl Iterator<Item = Result<Record, Fault>> + '_ {
@@ -80,7 +90,11 @@ fn stream(rows: &[Record]) -> impl Iterator<Item = Result<Record, Fault>> + '_ {
 }
 
 fn image(metadata: &Metadata, rows: &[Record]) -> Vec<u8> {
-    let plan = Plan::new(metadata.clone(), rows.iter().map(|row| (row.tombstone, row.kv.len()))).unwrap();
+    let plan = Plan::new(
+        metadata.clone(),
+        rows.iter().map(|row| RowSize { is_deletion: row.tombstone, kv_bytes: row.kv.len() }),
+    )
+    .unwrap();
     let mut bytes = Vec::new();
     let mut sink = |piece: &[u8]| {
         bytes.extend_from_slice(piece);
@@ -139,7 +153,7 @@ fn an_image_round_trips() {
     assert_eq!(read_rows, given);
 
     let Metadata { applied, term, revision, compacted, leases, roster, alarms, .. } = read_metadata;
-    assert_eq!((applied, term, revision, compacted), (1000, 12, 9, 5));
+    assert_eq!((applied, term, revision, compacted), (Index(1000), Term(12), 9, 5));
     assert_eq!((roster, alarms), (metadata().roster, metadata().alarms));
     let summary = |leases: &Leases| -> Vec<_> {
         let keys = |lease: &crate::lease::Lease| lease.keys().cloned().collect::<Vec<_>>();
@@ -206,7 +220,7 @@ fn a_backup_needs_no_term() {
     // etcd 3.4 keeps no term.
     let old = bare(&[("key", &[]), ("meta", &[(b"consistent_index", &[0, 0, 0, 0, 0, 0, 0, 9])])]);
     refused(&old, "older than 3.5");
-    assert_eq!(Reader::open_backup(&old[..]).unwrap().metadata().applied, 9);
+    assert_eq!(Reader::open_backup(&old[..]).unwrap().metadata().applied, Index(9));
 }
 
 #[test]
@@ -231,7 +245,9 @@ fn invalid_and_unsupported_images_are_rejected() {
 
 #[test]
 fn a_sink_error_is_not_a_fault() {
-    let plan = Plan::new(metadata(), rows().iter().map(|row| (row.tombstone, row.kv.len()))).unwrap();
+    let plan =
+        Plan::new(metadata(), rows().iter().map(|row| RowSize { is_deletion: row.tombstone, kv_bytes: row.kv.len() }))
+            .unwrap();
     let broken = &mut |_: &[u8]| Err(std::io::ErrorKind::BrokenPipe.into());
     assert!(matches!(plan.write(stream(&rows()), broken), Err(WriteError::Sink(_))));
     let silent = &mut |_: &[u8]| Ok(());
@@ -243,7 +259,7 @@ fn a_sink_error_is_not_a_fault() {
 #[test]
 fn the_database_hash_ignores_the_position() {
     let number = hash(&metadata(), stream(&rows())).unwrap();
-    let later = Metadata { applied: 1001, term: 13, ..metadata() };
+    let later = Metadata { applied: Index(1001), term: Term(13), ..metadata() };
     assert_eq!(hash(&later, stream(&rows())).unwrap(), number);
     assert_ne!(hash(&Metadata { compacted: 4, ..metadata() }, stream(&rows())).unwrap(), number);
     assert_ne!(hash(&metadata(), stream(&rows()[1..])).unwrap(), number);

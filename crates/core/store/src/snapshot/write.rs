@@ -14,7 +14,7 @@ use crate::auth::Auth;
 use crate::fault::Fault;
 use crate::hash::{ROW_KEY_LENGTH, append_pair, row_key};
 use crate::ids::MemberId;
-use crate::records::Record;
+use crate::records::{Record, RowSize};
 use crate::revision::{NEVER_COMPACTED, Revision};
 use crate::roster::{conf_state_to_json, downgrade_to_json, member_to_json, storage_version};
 
@@ -46,13 +46,12 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Lays out the pages. `rows` says of each row whether it is a deletion, and how long its KeyValue is. The rows must
-    /// be in revision order, without compacted ones.
-    pub fn new(metadata: Metadata, rows: impl IntoIterator<Item = (bool, usize)>) -> Result<Plan, Fault> {
+    /// Lays out the pages. The rows must be in revision order, without compacted ones.
+    pub fn new(metadata: Metadata, rows: impl IntoIterator<Item = RowSize>) -> Result<Plan, Fault> {
         let mut planner = bolt::Planner::new();
         let plan_rows = |planner: &mut bolt::Planner| {
             let mut rows = rows.into_iter();
-            Ok(rows.try_for_each(|(tombstone, bytes)| planner.entry(ROW_KEY_LENGTH + usize::from(tombstone), bytes))?)
+            Ok(rows.try_for_each(|row| planner.entry(ROW_KEY_LENGTH + usize::from(row.is_deletion), row.kv_bytes))?)
         };
         match walk_with(&metadata, plan_rows, &mut planner) {
             Ok(()) => Ok(Plan { metadata, pages: planner.finish() }),
@@ -228,7 +227,7 @@ type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn alarms(metadata: &Metadata) -> Pairs {
     let encode = |alarm: crate::alarm::Alarm| {
-        let message = etcdserverpb::AlarmMember { member_id: alarm.member, alarm: alarm.kind.0 };
+        let message = etcdserverpb::AlarmMember { member_id: alarm.member.0, alarm: alarm.kind.0 };
         (message.encode_to_vec(), Vec::new())
     };
     metadata.alarms.iter().map(encode).collect()
@@ -283,8 +282,8 @@ fn hexadecimal(id: MemberId) -> Vec<u8> {
 fn meta(metadata: &Metadata) -> Pairs {
     let mut pairs = Pairs::new();
     let mut put = |key: &[u8], value: &[u8]| pairs.insert(key.to_vec(), value.to_vec());
-    put(name::CONSISTENT_INDEX, &metadata.applied.to_be_bytes());
-    put(name::TERM, &metadata.term.to_be_bytes());
+    put(name::CONSISTENT_INDEX, &metadata.applied.0.to_be_bytes());
+    put(name::TERM, &metadata.term.0.to_be_bytes());
     put(name::CONF_STATE, &conf_state_to_json(metadata.roster.conf_state()));
     if metadata.compacted > NEVER_COMPACTED {
         let (row, _) = row_key(Revision { main: metadata.compacted, sub: 0 }, false);

@@ -30,7 +30,7 @@ impl<D: Disk> Default for Background<D> {
     fn default() -> Background<D> {
         Background {
             sweep: None,
-            compacted_by: 0,
+            compacted_by: Index(0),
             backoff: None,
             aborted_sweeps: 0,
             is_defragmenting: false,

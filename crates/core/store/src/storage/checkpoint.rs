@@ -9,7 +9,7 @@ use bytes::{Buf, BufMut, BytesMut};
 use crate::alarm::{AlarmKind, Alarms};
 use crate::auth::Edit;
 use crate::chain::{self, Chain};
-use crate::ids::LeaseId;
+use crate::ids::{LeaseId, MemberId};
 use crate::lease::Leases;
 use crate::revlog::item::{Item, ItemKind, encode_item, put_varint, take_varint};
 use crate::revlog::roster_item::{put_roster, take_roster};
@@ -60,7 +60,7 @@ pub(crate) fn put_lease_revoked(out: &mut BytesMut, id: LeaseId) {
 /// The body of [`ItemKind::Alarms`].
 pub(crate) fn put_alarms(out: &mut BytesMut, alarms: &Alarms) {
     for alarm in alarms.iter() {
-        put_varint(out, alarm.member);
+        put_varint(out, alarm.member.0);
         put_varint(out, alarm.kind.0 as u64);
     }
 }
@@ -112,7 +112,7 @@ fn take_alarms(mut body: &[u8]) -> Option<Alarms> {
     while !body.is_empty() {
         let member = take_varint(&mut body)?;
         let kind = AlarmKind(take_varint(&mut body)? as i32);
-        alarms.activate(member, kind);
+        alarms.activate(MemberId(member), kind);
     }
     Some(alarms)
 }
@@ -129,7 +129,7 @@ mod tests {
         state.leases.restore(7, 60, 0);
         state.leases.restore(-9, 9_000_000_000, 31);
         let member = |id: u64| Member {
-            id,
+            id: MemberId(id),
             peer_urls: vec![format!("http://m{id}:2380"), "http://\u{e9}:1".into()],
             is_learner: id == 2,
             name: format!("m{id}"),
@@ -138,10 +138,11 @@ mod tests {
         let downgrade = Downgrade { target_version: "3.6.0".into(), enabled: true };
         let conf_state = ConfState { voters: vec![1], learners: vec![2], ..ConfState::default() };
         let version = Some("3.7.0".to_owned());
-        let roster = Roster::restore([member(1), member(2)], [u64::MAX], version, Some(downgrade), conf_state);
+        let roster =
+            Roster::restore([member(1), member(2)], [MemberId(u64::MAX)], version, Some(downgrade), conf_state);
         state.roster = Arc::new(roster);
-        Arc::make_mut(&mut state.alarms).activate(1, AlarmKind::NO_SPACE);
-        Arc::make_mut(&mut state.alarms).activate(0, AlarmKind(9));
+        Arc::make_mut(&mut state.alarms).activate(MemberId(1), AlarmKind::NO_SPACE);
+        Arc::make_mut(&mut state.alarms).activate(MemberId::NONE, AlarmKind(9));
 
         let mut out = BytesMut::new();
         encode_state(&mut out, &state, 5);

@@ -10,6 +10,7 @@ use disk::{Disk, LogKind, SegmentHeader, SegmentWriter};
 use super::frame::{FRAME_PART, append};
 use crate::chain;
 use crate::fault::Fault;
+use crate::ids::{Index, Term};
 use crate::keys::Location;
 use crate::reply::key_value::KeyValueRef;
 use crate::revision::Revision;
@@ -98,7 +99,7 @@ impl<D: Disk> Part<D> {
     ) -> Result<Location, Fault> {
         let offset = self.next_offset();
         let (_, size, kv_start) = encode_change(&mut self.body, tombstone, revision, previous, kv);
-        let location = location_of(self.log.active.id, offset, size, kv.lease != 0);
+        let location = location_of(self.log.active.id, offset, size).leased_if(kv.lease != 0);
         self.log.active.add_sum(chain::change(tombstone, revision, &self.body[kv_start..]));
         self.log.push(revision, tombstone, previous, location);
         self.flush_if(FRAME_BYTES)?;
@@ -170,7 +171,7 @@ impl<D: Disk> Part<D> {
 
     fn flush(&mut self) -> Result<(), Fault> {
         // A part does not correspond to a position of the store, so its prelude is zero.
-        let prelude = Prelude { applied: 0, term: 0, revision: 0, compacted: 0 }.encode(self.body.len());
+        let prelude = Prelude { applied: Index(0), term: Term(0), revision: 0, compacted: 0 }.encode(self.body.len());
         self.body[..PRELUDE_BYTES].copy_from_slice(&prelude);
         bind_items(&mut self.body, self.log.active.salt, self.segment.len() + FRAME_HEADER_BYTES);
         append(&mut self.segment, &self.log.active.path, FRAME_PART, &self.body)?;

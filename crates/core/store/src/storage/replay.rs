@@ -182,7 +182,7 @@ impl Replay {
                         format!("revision {:?} is above the revision of its frame", change.revision),
                     ));
                 }
-                let location = location_of(log.active.id, at, item.size, change.kv_fields.lease != 0);
+                let location = location_of(log.active.id, at, item.size).leased_if(change.kv_fields.lease != 0);
                 log.push(change.revision, change.tombstone, change.previous, location);
                 log.active.add_sum(chain::change(change.tombstone, change.revision, change.kv));
                 if change.revision.main > self.indexed_revision {

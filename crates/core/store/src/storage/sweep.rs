@@ -270,10 +270,18 @@ fn next_run<D: Disk>(writer: &Writer<D>) -> Option<Run> {
 /// The first run of sealed segments that is worth rewriting and whose live records fit in `free` bytes. Runs of dead
 /// segments take priority.
 fn choose<D: Disk>(writer: &Writer<D>, free: Option<u64>) -> Option<Run> {
-    choose_of(writer, free, true).or_else(|| choose_of(writer, free, false))
+    choose_of(writer, free, Candidates::Dead).or_else(|| choose_of(writer, free, Candidates::All))
 }
 
-fn choose_of<D: Disk>(writer: &Writer<D>, free: Option<u64>, only_dead: bool) -> Option<Run> {
+/// The segments that a sweep may choose from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Candidates {
+    Dead,
+    All,
+}
+
+fn choose_of<D: Disk>(writer: &Writer<D>, free: Option<u64>, candidates: Candidates) -> Option<Run> {
+    let only_dead = candidates == Candidates::Dead;
     let sealed = &writer.log.sealed;
     let full = writer.layout.segment_bytes;
     let fits = |live: u64| free.is_none_or(|free| needs_bytes(live) + reserve_bytes(writer, only_dead) <= free);

@@ -178,7 +178,7 @@ fn a_name_that_is_not_utf_8_stops_the_member_only_if_the_caller_may_add_it() {
     const ADD_ROLE: &[u8] = b"\x82\x4b\x03\x0a\x01\xff";
     let (mut store, ann) = protected(Vec::new());
     let mut add_as = |caller: Caller| {
-        let mut entry = entry(store.applied().0 + 1, by(&caller, request()));
+        let mut entry = entry(store.applied().0.0 + 1, by(&caller, request()));
         entry.data = [&entry.data, ADD_ROLE].concat().into();
         assert!(store::check_decodable(&entry).is_err(), "a leader keeps it out of the log");
         store.apply(&[entry], &|_| true).map(|mut applied| applied.outcomes.remove(0).1)

@@ -7,7 +7,7 @@ use proto::authpb::permission::Type::{Read, Write};
 use proto::authpb::{Role, User};
 use proto::etcdserverpb::InternalRaftRequest as Request;
 use store::auth::Operation;
-use store::{Refusal, RestoredCluster, Store};
+use store::{Index, Refusal, RestoredCluster, Store, Term};
 
 fn content(store: &Store<SimDisk>) -> (bool, u64, Vec<User>, Vec<Role>) {
     let view = store.view();
@@ -73,7 +73,7 @@ fn installing_importing_and_restoring_keep_permissions() {
         match way {
             "install" => store.install_with(&image[..], view.applied(), view.term(), view.conf_state(), &data),
             "import" => store.import(&image[..], view.roster().clone(), view.term()),
-            _ => store.restore(&image[..], &RestoredCluster { index: 1, term: 1, ..Default::default() }),
+            _ => store.restore(&image[..], &RestoredCluster { index: Index(1), term: Term(1), ..Default::default() }),
         }
         .unwrap();
         let check = |store: Store<SimDisk>| {

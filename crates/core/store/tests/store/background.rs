@@ -194,7 +194,7 @@ fn replies_and_leases_need_no_read_while_entries_are_applied() {
     let (commands, mut replies) = ([txn, leased("c", 0), revoke(2)], Vec::new());
     let bytes = bytes_read_by(&disk, || {
         for command in &commands {
-            let entries = [entry(store.applied().0 + 1, command.clone())];
+            let entries = [entry(store.applied().0.0 + 1, command.clone())];
             replies.push(store.apply_for(&entries, &|_| Interest::Response).unwrap().outcomes.remove(0).1.unwrap());
         }
     });

@@ -3,7 +3,7 @@
 
 use crate::support::*;
 use disk::SimDisk;
-use store::{Entry, Store};
+use store::{Entry, Index, Store, Term};
 
 const DIR: &str = "store";
 
@@ -77,7 +77,7 @@ fn a_snapshot_carries_the_chain_and_is_verified_against_it() {
     let refused = rejecting.install_with(&damaged[..], view.applied(), view.term(), view.conf_state(), &snapshot_data);
     assert!(refused.unwrap_err().to_string().contains("the hash of the keys differs from the sender's"));
     assert!(store::snapshot::check(&damaged[..], &snapshot_data).is_err());
-    assert_eq!(rejecting.applied().0, 0, "the store is unchanged");
+    assert_eq!(rejecting.applied().0, Index(0), "the store is unchanged");
 }
 
 #[test]
@@ -125,7 +125,9 @@ fn one_different_byte_changes_the_chain_permanently() {
 fn restores_have_one_origin_only_if_they_have_the_same_data() {
     let restore = |image: &[u8], bump| {
         let (disk, mut store) = new();
-        store.restore(image, &store::RestoredCluster { index: 1, term: 1, bump, ..Default::default() }).unwrap();
+        store
+            .restore(image, &store::RestoredCluster { index: Index(1), term: Term(1), bump, ..Default::default() })
+            .unwrap();
         let lineage = store.view().lineage().clone();
         let view = reopened(&disk, store).view();
         assert_eq!(view.lineage(), &lineage);

@@ -6,7 +6,7 @@ use crate::support::model::Model;
 use crate::support::random::random_command;
 use crate::support::*;
 use disk::{SimDisk, SimFaults};
-use store::{Entry, Fault, Settings, Store};
+use store::{Entry, Fault, Index, Settings, Store, Term};
 
 enum Step {
     Apply(Vec<Entry>),
@@ -15,13 +15,13 @@ enum Step {
     Defragment,
     Index,
     /// An image with its index and term.
-    Install(Vec<u8>, u64, u64),
+    Install(Vec<u8>, Index, Term),
 }
 
 /// The steps, each with the applied index before and after it, and the model after each entry.
 struct Workload {
     settings: Settings,
-    steps: Vec<(u64, Step, u64)>,
+    steps: Vec<(Index, Step, Index)>,
     models: Vec<Model>,
     operations: u64,
     swept: u64,
@@ -55,15 +55,15 @@ fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
                     let request = random_command(&mut rng, &model);
                     let _ = model.apply(&request);
                     models.push(model.clone());
-                    entries.push(entry(before + 1 + at, request));
+                    entries.push(entry(before.0 + 1 + at, request));
                 }
                 Step::Apply(entries)
             }
         };
         run_step(&mut store, &step).unwrap();
         let after = store.applied().0;
-        models.resize(after as usize + 1, model.clone());
-        models[after as usize] = model.clone();
+        models.resize(after.0 as usize + 1, model.clone());
+        models[after.0 as usize] = model.clone();
         steps.push((before, step, after));
     }
     let stats = store.stats();
@@ -72,12 +72,12 @@ fn generate(seed: u64, length: u64, settings: Settings) -> Workload {
 }
 
 /// Runs a step. Returns the durable index, if the step reports one.
-fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<u64>, Fault> {
+fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<Index>, Fault> {
     match step {
         Step::Apply(entries) => {
             store.apply(entries, &|_| false)?;
             // Some batches are flushed at once, others together with later ones.
-            if store.applied().0.is_multiple_of(3) { store.flush().map(|()| None) } else { Ok(None) }
+            if store.applied().0.0.is_multiple_of(3) { store.flush().map(|()| None) } else { Ok(None) }
         }
         Step::Sync => store.sync().map(Some),
         Step::Sweep(budget) => store.sweep(*budget).map(|_| None),
@@ -96,27 +96,33 @@ fn run_step(store: &mut Store<SimDisk>, step: &Step) -> Result<Option<u64>, Faul
     }
 }
 
-/// Resumes the workload at the applied index. Returns the last entry known durable, and whether the workload finished.
-fn resume(store: &mut Store<SimDisk>, workload: &Workload, mut durable: u64) -> (u64, bool) {
+struct Resumed {
+    /// The last entry that is known to be durable.
+    durable: Index,
+    has_ended: bool,
+}
+
+/// Resumes the workload at the applied index.
+fn resume(store: &mut Store<SimDisk>, workload: &Workload, mut durable: Index) -> Resumed {
     let applied = store.applied().0;
     let start = workload.steps.iter().position(|(before, ..)| *before >= applied).unwrap_or(workload.steps.len());
     // With short frames a step is several batches, and some of them may have survived.
     let begun = start.checked_sub(1).map(|at| &workload.steps[at]);
     if let Some((before, Step::Apply(entries), after)) = begun.filter(|(_, _, after)| *after > applied) {
         assert!(*before < applied && applied < *after);
-        let left = &entries[(applied - before) as usize..];
+        let left = &entries[(applied - *before) as usize..];
         if store.apply(left, &|_| false).is_err() {
-            return (durable, false);
+            return Resumed { durable, has_ended: false };
         }
     }
     for (before, step, _) in &workload.steps[start..] {
         assert_eq!(*before, store.applied().0);
         match run_step(store, step) {
-            Ok(more) => durable = durable.max(more.unwrap_or(0)),
-            Err(_) => return (durable, false),
+            Ok(more) => durable = durable.max(more.unwrap_or(Index(0))),
+            Err(_) => return Resumed { durable, has_ended: false },
         }
     }
-    (durable, true)
+    Resumed { durable, has_ended: true }
 }
 
 fn crash_at(workload: &Workload, seed: u64, operation: u64) {
@@ -124,8 +130,8 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     let disk = SimDisk::new(seed.wrapping_mul(1_000_003) + operation, faults);
     let settings = || workload.settings.clone();
     let (durable, created) = match Store::create(disk.clone(), DIR, settings()) {
-        Ok(mut store) => (resume(&mut store, workload, 0).0, true),
-        Err(_) => (0, false),
+        Ok(mut store) => (resume(&mut store, workload, Index(0)).durable, true),
+        Err(_) => (Index(0), false),
     };
     // Half of the crashes are power failures, the others only kill the process.
     let disk = if operation.is_multiple_of(2) { disk.restart() } else { disk.restart_process() };
@@ -140,18 +146,18 @@ fn crash_at(workload: &Workload, seed: u64, operation: u64) {
     let is_at_boundary = workload.steps.iter().any(|(before, _, after)| [*before, *after].contains(&applied));
     assert!(is_at_boundary || workload.settings.frame_bytes < 1_000, "recovery ends at a batch boundary");
     let mut rng = Rng::with_seed(operation);
-    let model = &workload.models[applied as usize];
+    let model = &workload.models[applied.0 as usize];
     assert_same(&store.view(), model, &mut rng);
     // Crash again while resuming.
     disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + 1 + operation % 23), ..SimFaults::default() });
-    let (more, ended) = resume(&mut store, workload, durable);
-    if !ended {
+    let Resumed { durable: more, has_ended } = resume(&mut store, workload, durable);
+    if !has_ended {
         drop(store);
         disk.restart();
         store = Store::open(disk.clone(), DIR, settings()).unwrap();
         assert!(store.applied().0 >= more, "operation {operation}, second crash");
-        assert_same(&store.view(), &workload.models[store.applied().0 as usize], &mut rng);
-        assert!(resume(&mut store, workload, 0).1);
+        assert_same(&store.view(), &workload.models[store.applied().0.0 as usize], &mut rng);
+        assert!(resume(&mut store, workload, Index(0)).has_ended);
     }
     disk.set_faults(SimFaults::default());
     let model = workload.models.last().unwrap();

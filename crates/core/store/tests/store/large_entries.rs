@@ -6,7 +6,7 @@ use disk::{
     Disk, DiskFile, OpenMode, SegmentHeader, SegmentPosition, SegmentReader, SegmentWriter, SimDisk, SimFaults,
 };
 use proto::etcdserverpb as pb;
-use store::{Settings, Store};
+use store::{Index, Settings, Store};
 
 const DIR: &str = "revisions";
 const KEYS: u64 = 120;
@@ -60,8 +60,8 @@ fn a_mass_deletion_survives_a_restart() {
         let mut store = with_keys(&disk, few_in_a_frame());
         let mut plain = with_keys(&plain_disk, Settings { frame_bytes: 1 << 20, ..few_in_a_frame() });
         let index = store.applied().0 + 1;
-        let one = store.apply(&[entry(index, change.clone())], &|_| true).unwrap();
-        let other = plain.apply(&[entry(index, change)], &|_| true).unwrap();
+        let one = store.apply(&[entry(index.0, change.clone())], &|_| true).unwrap();
+        let other = plain.apply(&[entry(index.0, change)], &|_| true).unwrap();
         assert_eq!(one, other);
         let kinds: Vec<u8> = frames(&disk).iter().map(|(kind, _)| *kind).collect();
         let unfinished = kinds.iter().filter(|kind| **kind == UNFINISHED).count();
@@ -89,7 +89,7 @@ fn a_crash_between_the_frames_leaves_none_of_them() {
         let mut store = with_keys(&disk, few_in_a_frame());
         let before = (store.applied().0, dump(&store));
         disk.set_faults(SimFaults { power_loss_at: Some(disk.operations() + 1 + seed % 14), ..SimFaults::default() });
-        let change = entry(before.0 + 1, delete("a", "z"));
+        let change = entry(before.0.0 + 1, delete("a", "z"));
         let done = store.apply(std::slice::from_ref(&change), &|_| false).and_then(|_| store.sync()).is_ok();
         drop(store);
         disk.kill();
@@ -168,7 +168,7 @@ fn batches_are_limited_by_the_size_of_their_changes() {
     let request = pb::InternalRaftRequest { put: Some(keeps), ..request() };
     let before = store.stats().frames;
     let applied = apply_all(&mut store, vec![request; 40]);
-    assert_eq!((applied.outcomes.len(), applied.events.len(), applied.index), (40, 40, 41));
+    assert_eq!((applied.outcomes.len(), applied.events.len(), applied.index), (40, 40, Index(41)));
     assert_eq!(store.stats().frames - before, 10, "four entries per frame");
     store.sync().unwrap();
     let lengths: Vec<u64> = frames(&disk).windows(2).map(|pair| pair[1].1 - pair[0].1).collect();

@@ -3,9 +3,9 @@
 use crate::support::*;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request;
-use store::{Header, ReadError, Store};
+use store::{Header, MemberId, ReadError, Store, Term};
 
-const HEADER: Header = Header { cluster_id: 2, member_id: 1, revision: 0, raft_term: 7 };
+const HEADER: Header = Header { cluster_id: 2, member_id: MemberId(1), revision: 0, raft_term: Term(7) };
 
 /// Keys with several versions, leases and common value prefixes. Some are deleted or recreated; old history is
 /// compacted.

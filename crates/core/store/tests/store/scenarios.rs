@@ -11,8 +11,8 @@ use proto::raftpb;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use store::{
-    AlarmKind, ChangeKind, ClusterChange, Entry, EntryKind, EventKind, Fault, LeaseChange, ReadError, Refusal, Reply,
-    Settings, Store,
+    AlarmKind, ChangeKind, ClusterChange, Entry, EntryKind, EventKind, Fault, Index, LeaseChange, MemberId, ReadError,
+    Refusal, Reply, Settings, Store, Term,
 };
 
 fn new_store() -> Store<disk::SimDisk> {
@@ -222,14 +222,14 @@ fn members_are_added_and_publish_their_attributes() {
     let change = |index: u64, kind: raftpb::ConfChangeType, id: u64, url: &str| {
         let context = format!(r#"{{"id":{id},"peerURLs":["{url}"]}}"#).into();
         let change = raftpb::ConfChange { id: 100 + index, r#type: kind.into(), node_id: id, context };
-        Entry { index, term: 1, kind: EntryKind::ConfChange, data: change.encode_to_vec().into() }
+        Entry { index: Index(index), term: Term(1), kind: EntryKind::ConfChange, data: change.encode_to_vec().into() }
     };
     let add = raftpb::ConfChangeType::ConfChangeAddNode;
     let entries = [
         change(1, add, 5, "http://a:1"),
         change(2, add, 6, "http://a:1"),
         change(3, add, 6, "http://b:1"),
-        Entry { index: 4, term: 1, kind: EntryKind::Normal, data: Bytes::new() },
+        Entry { index: Index(4), term: Term(1), kind: EntryKind::Normal, data: Bytes::new() },
     ];
     let applied = store.apply(&entries, &|_| true).unwrap();
     let refused = (102, Err(Refusal::PeerUrlExist));
@@ -238,9 +238,9 @@ fn members_are_added_and_publish_their_attributes() {
     assert!(matches!(&applied.outcomes[2], (103, Ok(Reply::MemberAdd(reply))) if reply.members.len() == 2));
     let changes: Vec<_> = applied.roster.iter().map(|change| (change.index, &change.change)).collect();
     assert!(
-        matches!(changes[0], (1, ClusterChange::Configuration(Some(change))) if change.kind == ChangeKind::AddVoter)
+        matches!(changes[0], (Index(1), ClusterChange::Configuration(Some(change))) if change.kind == ChangeKind::AddVoter)
     );
-    assert_eq!(changes[1], (2, &ClusterChange::Configuration(None)));
+    assert_eq!(changes[1], (Index(2), &ClusterChange::Configuration(None)));
     assert_eq!(changes.len(), 3);
 
     // The v2 request with which etcd 3.5 publishes member attributes and the cluster version.
@@ -257,20 +257,20 @@ fn members_are_added_and_publish_their_attributes() {
     }
     let legacy = |index: u64, path: &str, value: &str| {
         let request = Legacy { id: index, method: "PUT".into(), path: path.into(), value: value.into() };
-        Entry { index, term: 1, kind: EntryKind::Normal, data: request.encode_to_vec().into() }
+        Entry { index: Index(index), term: Term(1), kind: EntryKind::Normal, data: request.encode_to_vec().into() }
     };
     let attributes = r#"{"name":"five","clientURLs":["http://a:2"]}"#;
     let entries = [legacy(5, "/0/members/5/attributes", attributes), legacy(6, "/0/version", "3.5.0")];
     let applied = store.apply(&entries, &|_| true).unwrap();
     assert_eq!(applied.outcomes, [(5, Ok(Reply::Done)), (6, Ok(Reply::Done))]);
-    assert_eq!(applied.roster[0].change, ClusterChange::Attributes(5));
+    assert_eq!(applied.roster[0].change, ClusterChange::Attributes(MemberId(5)));
     store.sync().unwrap();
     drop(store);
 
     let store = Store::open(disk, "revisions", settings()).unwrap();
     let view = store.view();
-    assert_eq!((view.applied(), view.roster().cluster_version()), (6, Some("3.5.0")));
-    assert_eq!(view.roster().get(5).unwrap().name, "five");
+    assert_eq!((view.applied(), view.roster().cluster_version()), (Index(6), Some("3.5.0")));
+    assert_eq!(view.roster().get(MemberId(5)).unwrap().name, "five");
     assert_eq!(view.conf_state().voters, [5, 6]);
     assert_eq!(view.revision(), 1, "members are not keys");
 }
@@ -393,7 +393,7 @@ fn an_existing_store_cannot_be_created_again() {
     assert!(Store::open(disk.clone(), "revisions", settings()).is_err());
     let store = Store::create(disk.clone(), "revisions", settings()).unwrap();
     assert!(Store::exists(&disk, "revisions").unwrap());
-    assert_eq!((store.applied(), store.view().revision(), store.view().compacted()), ((0, 0), 1, -1));
+    assert_eq!((store.applied(), store.view().revision(), store.view().compacted()), ((Index(0), Term(0)), 1, -1));
     drop(store);
     assert!(Store::create(disk, "revisions", settings()).is_err(), "nothing is overwritten");
 }
@@ -408,9 +408,9 @@ fn an_invalid_image_leaves_the_store_unchanged() {
         let mut damaged = image.clone();
         damaged.truncate(length);
         let conf_state = raftpb::ConfState::default();
-        assert!(matches!(store.install(&damaged[..], 9, 9, conf_state), Err(Fault::Image(_))), "{length}");
+        assert!(matches!(store.install(&damaged[..], Index(9), Term(9), conf_state), Err(Fault::Image(_))), "{length}");
     }
-    assert_eq!((store.applied().0, store.view().revision()), (2, 3));
+    assert_eq!((store.applied().0, store.view().revision()), (Index(2), 3));
     for at in 0..100 {
         apply(&mut store, put(&format!("k{at}"), &"v".repeat(300))).unwrap();
     }

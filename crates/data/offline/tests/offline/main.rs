@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use disk::{OsDisk, SimDisk, SimFaults};
 use member::boot::{self, Start};
 use member::core::{Bounds, Config};
+use member::ids::{Index, MemberId, Term};
 use offline::{Error, Restore, Status, defrag, freshest, hash_kv, restore, status};
 use prost::Message;
 use proto::etcdserverpb as pb;
@@ -36,7 +37,7 @@ fn entry(index: u64, request: Request) -> Entry {
         Request::RequestDeleteRange(delete) => message.delete_range = Some(delete),
         other => panic!("unsupported request: {other:?}"),
     }
-    Entry { index, term: 1, kind: EntryKind::Normal, data: message.encode_to_vec().into() }
+    Entry { index: Index(index), term: Term(1), kind: EntryKind::Normal, data: message.encode_to_vec().into() }
 }
 
 /// A store with a key that was changed, one that was deleted, and a long one.
@@ -112,8 +113,8 @@ fn a_backup_becomes_a_member() {
     assert_eq!(member::migration::find(&OsDisk::new(&data).unwrap()).unwrap(), member::migration::Found::Nothing);
     assert_eq!(offline::Location::of(&data), offline::Location::Member(data.clone()));
     let opened = open(&data);
-    assert_eq!(opened.identity.member_id, restored.cluster.me);
-    assert_eq!(opened.store.applied(), (2, 1), "one entry for each initial member");
+    assert_eq!(opened.identity.member_id, MemberId(restored.cluster.me));
+    assert_eq!(opened.store.applied(), (Index(2), Term(1)), "one entry for each initial member");
     let view = opened.store.view();
     let original = small_store().view();
     assert_eq!(view.hash_kv(0).unwrap(), original.hash_kv(0).unwrap());

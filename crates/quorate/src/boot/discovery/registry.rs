@@ -8,6 +8,7 @@
 //! The cluster consists of the registrations that were created first.
 
 use config::InitialCluster;
+use member::ids::MemberId;
 use proto::mvccpb::KeyValue;
 
 /// The keys of a token, and this member's registration.
@@ -36,7 +37,7 @@ pub enum Step {
 
 impl Registry {
     /// `own` lists only this member.
-    pub fn new(token: &str, id: u64, own: &InitialCluster) -> Registry {
+    pub fn new(token: &str, id: MemberId, own: &InitialCluster) -> Registry {
         let key = |rest: &str| {
             let path = syntax::go::path::clean(format!("/_etcd/registry/{token}/{rest}").as_bytes());
             String::from_utf8_lossy(&path).into_owned()
@@ -131,7 +132,8 @@ mod tests {
         });
         let mut pairs: Vec<KeyValue> = pairs.collect();
         pairs.reverse();
-        Registry::new("/t/", 0xa, &InitialCluster::parse("a=http://a:1").unwrap()).step(size, &registrations(pairs))
+        Registry::new("/t/", MemberId(0xa), &InitialCluster::parse("a=http://a:1").unwrap())
+            .step(size, &registrations(pairs))
     }
 
     #[test]
@@ -146,7 +148,7 @@ mod tests {
 
     #[test]
     fn two_members_with_one_url_do_not_overwrite_each_other_forever() {
-        let registry = Registry::new("t", 0xa, &InitialCluster::parse("a=http://a:1").unwrap());
+        let registry = Registry::new("t", MemberId(0xa), &InitialCluster::parse("a=http://a:1").unwrap());
         let rival = Registration { value: "b=http://a:1".to_owned(), ..registry.own.clone() };
         let refusal = Registry { has_registered: true, ..registry }.step(3, &[rival]).unwrap_err();
         assert!(refusal.contains("same name or URL as b=http://a:1"), "{refusal}");

@@ -22,6 +22,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use member::boot::Start;
 use member::boot::repair::Contents;
 use member::history::Card;
+use member::ids::MemberId;
 use member::log::Identity;
 use member::rejoin::{self, Data, Objection, Refusal, Request, Step};
 use net::Dialer;
@@ -215,7 +216,7 @@ impl<'a> Requester<'a> {
     ///
     /// # Errors
     /// If this member's URLs are in use, or its ports cannot be opened.
-    async fn ask(&self, survey: &Survey, request: &Request) -> Result<Result<u64, RejoinError>, StartError> {
+    async fn ask(&self, survey: &Survey, request: &Request) -> Result<Result<MemberId, RejoinError>, StartError> {
         // This process serves no member list yet, so an answer at its own URLs comes from the member that it would have
         // removed.
         if let Some((url, _)) = Survey::take(self.dialer, &self.own_urls).await.lists.first() {
@@ -229,7 +230,7 @@ impl<'a> Requester<'a> {
     }
 
     /// Asks all peers in `survey`. Returns the leader's answer, or else the most specific error.
-    async fn ask_all(&self, callback: &Callback, survey: &Survey, request: &Request) -> Result<u64, RejoinError> {
+    async fn ask_all(&self, callback: &Callback, survey: &Survey, request: &Request) -> Result<MemberId, RejoinError> {
         let timeout = 2 * member::limits::request_timeout(self.config.election_timeout);
         let mut answers: FuturesUnordered<_> = (survey.lists.iter())
             .map(|(url, list)| peer::request_rejoin(self.dialer, callback, url, list.id, request.clone(), timeout))
@@ -281,7 +282,7 @@ impl<'a> Requester<'a> {
     }
 
     /// `survey` has a list, because an id comes only from a peer in it.
-    fn plan(&self, member_id: u64, survey: &Survey) -> Plan {
+    fn plan(&self, member_id: MemberId, survey: &Survey) -> Plan {
         let (_, list) = &survey.lists[0];
         let identity = Identity { member_id, cluster_id: list.id };
         let join_members = survey.members().filter(|member| !member.is_at(&self.own_urls)).cloned().collect();
@@ -299,11 +300,11 @@ impl<'a> Requester<'a> {
                      it yourself, run `etcdctl member replace {member_id:x} {}`, and start it again",
                     syntax::shell_word(&urls)
                 );
-                StartError::DataLost { member_id, message }
+                StartError::DataLost { member_id: member_id.0, message }
             }
             (None, Some(member_id)) if *error == Refusal::NotMember.into() => {
                 let message = format!("{start}; the member has been permanently removed from the cluster: {add}");
-                StartError::Removed { member_id, message }
+                StartError::Removed { member_id: member_id.0, message }
             }
             (None, _) => {
                 StartError::Join(format!("{start}; cannot rejoin at {urls}: {error}. For a new member, {add}"))

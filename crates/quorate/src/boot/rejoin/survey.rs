@@ -2,6 +2,7 @@
 
 use crate::boot::refusals::PEER_TIMEOUT;
 use futures_util::future::join_all;
+use member::ids::MemberId;
 use member::rejoin::Report;
 use net::Dialer;
 use peer::Cluster;
@@ -41,7 +42,7 @@ impl Survey {
     }
 
     /// Adds the removed ids to the lists. A peer that lists `own` is not asked, so a first start sends no more requests.
-    pub async fn reports(&self, dialer: &Dialer, own: Option<u64>) -> Vec<Report> {
+    pub async fn reports(&self, dialer: &Dialer, own: Option<MemberId>) -> Vec<Report> {
         join_all(self.lists.iter().map(|(url, list)| async move {
             let is_listed = list.members.iter().any(|member| Some(member.id) == own);
             let removed = if is_listed { Vec::new() } else { peer::fetch_removed(dialer, url, PEER_TIMEOUT).await };

@@ -17,6 +17,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use member::Fault;
 use member::boot::repair::{self, Options, Report};
 use member::boot::{self, dirs};
+use member::ids::Index;
 use member::log::Identity;
 use net::Dialer;
 use peer::{ImageBody, ImageError, ImageRequest};
@@ -75,7 +76,7 @@ pub async fn fetch(
     dialer: &Dialer,
     disk: &OsDisk,
     options: &Options,
-    (Identity { member_id, cluster_id }, index_min): (Identity, u64),
+    (Identity { member_id, cluster_id }, index_min): (Identity, Index),
     urls: &[String],
 ) -> Result<Report, FetchError> {
     let peer_urls = syntax::url::to_strings(&config.initial_advertise_peer_urls);
@@ -165,9 +166,14 @@ impl Fetch<'_> {
         };
         let (snapshot, body) = timeout(step_timeout, opening).await??;
         let (index, bytes) = (snapshot.meta.index, body.left_bytes());
-        tracing::info!("remote-peer-url" = url, "snapshot-index" = index, bytes, "receiving a snapshot for the repair");
+        tracing::info!(
+            "remote-peer-url" = url,
+            "snapshot-index" = index.0,
+            bytes,
+            "receiving a snapshot for the repair"
+        );
         // The name is constant, so that interrupted starts leave at most one file.
-        let (part, file) = boot::begin_snapshot(self.disk, 0, 0)?;
+        let (part, file) = boot::begin_snapshot(self.disk, Index(0), 0)?;
         // The snapshot and the store that is built from it exist together.
         if self.disk.free_bytes(dirs::SNAPSHOTS)?.is_some_and(|free| free / 2 < bytes)
             && repair::free_space(self.disk, &store::snapshot::lineage(&snapshot.data).unwrap_or_default())?

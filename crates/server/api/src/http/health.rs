@@ -65,14 +65,16 @@ fn alarm_reason(alarms: &Alarms, excluded: &[String]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use member::ids::MemberId;
+
     use super::*;
 
     #[test]
     fn alarms_can_be_excluded() {
         let mut alarms = Alarms::default();
         assert_eq!(alarm_reason(&alarms, &[]), None);
-        alarms.activate(3, AlarmKind::NO_SPACE);
-        alarms.activate(4, AlarmKind::CORRUPT);
+        alarms.activate(MemberId(3), AlarmKind::NO_SPACE);
+        alarms.activate(MemberId(4), AlarmKind::CORRUPT);
         assert_eq!(alarm_reason(&alarms, &[]).as_deref(), Some("ALARM NOSPACE"));
         let excluded = ["NOSPACE".to_owned()];
         assert_eq!(alarm_reason(&alarms, &excluded).as_deref(), Some("ALARM CORRUPT"));

@@ -52,7 +52,7 @@ pub enum Listener {
 pub struct Site {
     listener: Listener,
     handle: Handle,
-    is_tls: bool,
+    transport: Transport,
     client: Client,
     /// `None` if the gateway is disabled (`--enable-grpc-gateway=false`).
     gateway: Option<Gateway>,
@@ -60,9 +60,15 @@ pub struct Site {
     console: Option<Gateway>,
 }
 
+/// Whether a connection is encrypted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Transport {
+    Plain,
+    Tls,
+}
+
 impl Site {
-    /// `is_tls` is whether the connection uses TLS.
-    pub fn new(listener: Listener, handle: Handle, client: &Client, is_tls: bool) -> Site {
+    pub fn new(listener: Listener, handle: Handle, client: &Client, transport: Transport) -> Site {
         let has_gateway = listener == Listener::Client && handle.settings().enable_grpc_gateway;
         // As in etcd, only a token identifies a client of `/v3/`.
         let anonymous =
@@ -70,7 +76,7 @@ impl Site {
         let gateway = has_gateway.then(|| services::gateway(&handle, anonymous(), serve_non_grpc));
         let browser = || Client { is_console: true, ..client.clone() };
         let console = handle.settings().enable_console.then(|| services::gateway(&handle, browser(), serve_non_grpc));
-        Site { listener, handle, is_tls, client: client.clone(), gateway, console }
+        Site { listener, handle, transport, client: client.clone(), gateway, console }
     }
 
     /// Handles one request.
@@ -83,7 +89,7 @@ impl Site {
             };
         }
         let settings = self.handle.settings();
-        if !self.is_tls
+        if self.transport == Transport::Plain
             && let Some(refusal) = hosts::refuse(&settings.host_whitelist, &head)
         {
             return self.refuse(refusal);
@@ -142,7 +148,7 @@ pub(crate) fn serve_non_grpc(
     client: Client,
     request: Request<HttpBody>,
 ) -> BoxFuture<'static, Response<HttpBody>> {
-    Box::pin(async move { Site::new(Listener::Client, handle, &client, true).answer(request).await })
+    Box::pin(async move { Site::new(Listener::Client, handle, &client, Transport::Tls).answer(request).await })
 }
 
 async fn page(listener: Listener, handle: &Handle, head: &Parts) -> Response<Bytes> {

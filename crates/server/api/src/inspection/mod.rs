@@ -10,6 +10,7 @@ pub(crate) mod samples;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
+use member::ids::MemberId;
 use net::blocking;
 use node::Handle;
 use prost::Message;
@@ -50,10 +51,10 @@ pub fn serve_inspection(handle: Handle) -> BoxFuture<'static, ()> {
 pub(crate) async fn survey(handle: &Handle, is_local: bool) -> Vec<MemberSurvey> {
     let observe = async |mut member: MemberSurvey| {
         let sent = inspect::seconds(SystemTime::now());
-        if member.id == handle.settings().member_id {
+        if MemberId(member.id) == handle.settings().member_id {
             member.observation = Some(observation::observe(handle.clone()).await);
         } else if !is_local {
-            match ask::<Observation>(handle, member.id, &PeerRequest::default()).await {
+            match ask::<Observation>(handle, MemberId(member.id), &PeerRequest::default()).await {
                 Ok(Some(other)) if other.id != member.id => member.error = "another member has its peer URL".to_owned(),
                 Ok(observation) => member.observation = observation,
                 Err(error) => member.error = error,
@@ -72,11 +73,11 @@ pub(crate) async fn survey(handle: &Handle, is_local: bool) -> Vec<MemberSurvey>
 pub(crate) async fn activity(handle: &Handle, request: ActivityRequest, user: &str) -> ActivityResponse {
     let of_member = async |member: MemberSurvey| {
         let user = user.to_owned();
-        if member.id == handle.settings().member_id {
+        if MemberId(member.id) == handle.settings().member_id {
             let handle = handle.clone();
             return blocking(move || activity::of_member(&handle, request, &user)).await;
         }
-        let answer = ask(handle, member.id, &PeerRequest { activity: Some(request), user }).await;
+        let answer = ask(handle, MemberId(member.id), &PeerRequest { activity: Some(request), user }).await;
         answer.ok().flatten().unwrap_or(ActivityResponse { missing: vec![member.name], ..Default::default() })
     };
     activity::merge(join_all(members(handle).into_iter().map(of_member)).await)
@@ -86,7 +87,7 @@ fn members(handle: &Handle) -> Vec<MemberSurvey> {
     inspect::members_of(handle.view().roster().to_wire())
 }
 
-async fn ask<M: Message + Default>(handle: &Handle, id: u64, request: &PeerRequest) -> Result<Option<M>, String> {
+async fn ask<M: Message + Default>(handle: &Handle, id: MemberId, request: &PeerRequest) -> Result<Option<M>, String> {
     let answer = tokio::time::timeout(PEER_TIMEOUT, handle.peers().inspect(id, request)).await;
     let answer = answer.map_err(|_| format!("no answer within {} ms", PEER_TIMEOUT.as_millis()))?;
     let answer: Option<Bytes> = answer.map_err(|error| error.to_string())?;

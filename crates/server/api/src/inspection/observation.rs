@@ -3,9 +3,10 @@
 use super::backups;
 use crate::{metrics, status};
 use locks::Mutex;
+use member::ids::MemberId;
 use node::Handle;
 use proto::quoratepb::{Counters, Observation, Setup};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime};
 
 /// The counters are kept at this interval, so that findings cover only the last 15 minutes.
@@ -18,12 +19,18 @@ struct Readings(Mutex<VecDeque<Counters>>);
 
 /// The observation, with what only Quorate knows about its peers.
 pub(super) async fn observe(handle: Handle) -> Observation {
-    let (tls_errors, rejections) = (handle.peers().tls_errors(), handle.peers().rejections().await);
-    let comparisons = handle.comparisons().clone();
+    let (tls_errors, rejections) =
+        (by_number(handle.peers().tls_errors()), by_number(handle.peers().rejections().await));
+    let comparisons = by_number(handle.comparisons().clone());
     let (other_histories, is_unconfirmed) = (handle.other_histories(), !handle.is_confirmed());
-    let awaited = handle.peers().awaited();
+    let awaited = handle.peers().awaited().into_iter().map(|id| id.0).collect();
     let read = net::blocking(move || read(&handle)).await;
     Observation { tls_errors, rejections, comparisons, other_histories, is_unconfirmed, awaited, ..read }
+}
+
+/// A map with the keys of its protobuf message.
+fn by_number<T>(by_member: BTreeMap<MemberId, T>) -> BTreeMap<u64, T> {
+    by_member.into_iter().map(|(id, value)| (id.0, value)).collect()
 }
 
 /// Takes a few milliseconds.

@@ -59,19 +59,30 @@ thread_local! {
     static SECOND: Cell<Option<Second>> = const { Cell::new(None) };
 }
 
-/// For a call that ends now: its weight if it is to be a sample, and whether it is to be recorded as slow.
-pub(crate) fn draw(now: Instant, is_slow: bool) -> (Option<u32>, bool) {
+/// How a call is recorded.
+pub(crate) struct Drawn {
+    /// Its weight, if it is a sample.
+    pub weight: Option<u32>,
+    /// Whether it is kept among the slow calls.
+    pub is_slow: bool,
+}
+
+/// Decides about a call that ends now.
+pub(crate) fn draw(now: Instant, is_slow: bool) -> Drawn {
     let current = SECOND.get().filter(|second| now < second.end);
     let Second { end, calls, slow_calls } =
         current.unwrap_or_else(|| Second { end: now + Duration::from_secs(1), calls: 0, slow_calls: 0 });
     SECOND.set(Some(Second { end, calls: calls + 1, slow_calls: slow_calls + u32::from(is_slow) }));
     let weight = 1 + calls / CALLS_PER_WEIGHT;
-    ((fastrand::u32(..weight) == 0).then_some(weight), is_slow && slow_calls < SLOW_PER_SECOND_MAX)
+    Drawn {
+        weight: (fastrand::u32(..weight) == 0).then_some(weight),
+        is_slow: is_slow && slow_calls < SLOW_PER_SECOND_MAX,
+    }
 }
 
 impl Samples {
     /// Records a call that was drawn, was slow, or both.
-    pub(crate) fn record(&self, sample: Sample, weight: Option<u32>, is_slow: bool) {
+    pub(crate) fn record(&self, sample: Sample, Drawn { weight, is_slow }: Drawn) {
         let sample = Arc::new(sample);
         if is_slow {
             let mut slow = self.slow.lock();
@@ -114,13 +125,14 @@ mod tests {
     fn few_calls_are_counted_exactly_and_many_are_estimated_from_few_samples() {
         fastrand::seed(1);
         let start = Instant::now();
-        let weights =
-            |second, calls| (0..calls).filter_map(|_| draw(start + Duration::from_secs(second), false).0).collect();
+        let weights = |second, calls| {
+            (0..calls).filter_map(|_| draw(start + Duration::from_secs(second), false).weight).collect()
+        };
         let many: Vec<u32> = weights(0, 100_000);
         assert!(many.len() < 700, "{}", many.len());
         assert!(many.iter().sum::<u32>().abs_diff(100_000) < 25_000);
         assert_eq!(weights(1, 64), [1; 64]);
-        let slow = (0..1000).filter(|_| draw(start + Duration::from_secs(2), true).1);
+        let slow = (0..1000).filter(|_| draw(start + Duration::from_secs(2), true).is_slow);
         assert_eq!(slow.count(), SLOW_PER_SECOND_MAX as usize);
     }
 
@@ -140,7 +152,7 @@ mod tests {
                 client,
                 outcome: "",
             };
-            kept.record(sample, Some(1), true);
+            kept.record(sample, Drawn { weight: Some(1), is_slow: true });
         }
         let (samples, window) = kept.recent(at(10_000));
         assert_eq!((samples.len(), window), (SAMPLES_MAX, Duration::from_micros(100) * SAMPLES_MAX as u32));

@@ -1,7 +1,7 @@
 //! Serves an HTTP connection that is not gRPC.
 
 use crate::client::Client;
-use crate::http::{Listener, Site, console};
+use crate::http::{Listener, Site, Transport, console};
 use ::http::{Request, Response};
 use bytes::Bytes;
 use grpc::{Answer, Code, HttpBody, Inbound, Limits, Metadata, Method, Outbound, Service, Status};
@@ -41,7 +41,8 @@ pub(super) async fn serve(
     let Accepted { stream, first, is_http2 } = accepted;
     // As with Go's server, HTTP/2 needs TLS.
     let is_http2 = is_http2 && stream.is_tls();
-    let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&stream, &handle), stream.is_tls()));
+    let transport = if stream.is_tls() { Transport::Tls } else { Transport::Plain };
+    let site = Arc::new(Site::new(listener, handle.clone(), &Client::of(&stream, &handle), transport));
     let stream = Prefixed { first, stream, slot };
     let limits = Limits { serves_http: true, streams_max: HTTP2_STREAMS_MAX, ..Limits::default() };
     if is_http2 {

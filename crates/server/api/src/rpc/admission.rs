@@ -5,8 +5,10 @@
 
 use super::answer::{refused, status_of};
 use crate::metrics;
+use crate::metrics::CallKind;
 use grpc::{Code, Metadata, Status};
 use member::core::Status as CoreStatus;
+use member::ids::MemberId;
 use node::{Handle, Unavailable};
 use proto::etcdserverpb::RangeRequest;
 use store::Refusal;
@@ -56,13 +58,13 @@ impl Admission {
     }
 
     /// Counts the API version that the client reports.
-    pub(super) fn check_api_version(&self, metadata: &Metadata, stream: bool) -> Result<(), Status> {
+    pub(super) fn check_api_version(&self, metadata: &Metadata, kind: CallKind) -> Result<(), Status> {
         let version = match &metadata.client_api_version {
             None => "unknown",
             Some(bytes) => std::str::from_utf8(bytes)
                 .map_err(|_| Status::new(Code::InvalidArgument, "etcdserver: invalid client api version"))?,
         };
-        metrics::client_request(stream, version);
+        metrics::client_request(kind, version);
         Ok(())
     }
 
@@ -70,17 +72,27 @@ impl Admission {
         if self.handle.is_stopping() {
             return Err(status_of(&Unavailable::Stopped.into()));
         }
-        check_status(&self.handle.status(), metadata.require_leader, allowed_on_learner)
+        check_status(&self.handle.status(), Demands { require_leader: metadata.require_leader, allowed_on_learner })
     }
 }
 
+/// What a call needs of the member that serves it.
+#[derive(Clone, Copy)]
+struct Demands {
+    require_leader: bool,
+    allowed_on_learner: bool,
+}
+
 /// The checks that depend only on Core's status.
-fn check_status(core_status: &CoreStatus, require_leader: bool, allowed_on_learner: bool) -> Result<(), Status> {
+fn check_status(
+    core_status: &CoreStatus,
+    Demands { require_leader, allowed_on_learner }: Demands,
+) -> Result<(), Status> {
     if core_status.is_learner && !allowed_on_learner {
         return Err(Status::new(Code::FailedPrecondition, "etcdserver: rpc not supported for learner"));
     }
     // Clients of a leader that has exited reconnect at once, and give up their watches after this error.
-    if require_leader && core_status.leader == 0 && !core_status.is_replacing_leader {
+    if require_leader && core_status.leader == MemberId::NONE && !core_status.is_replacing_leader {
         return Err(status_of(&Unavailable::NoLeader.into()));
     }
     Ok(())
@@ -88,25 +100,33 @@ fn check_status(core_status: &CoreStatus, require_leader: bool, allowed_on_learn
 
 #[cfg(test)]
 mod tests {
+    use member::ids::MemberId;
+
     use super::*;
 
-    fn core_status(leader: u64, is_learner: bool) -> CoreStatus {
-        CoreStatus { leader, is_learner, ..CoreStatus::default() }
+    const PLAIN: Demands = Demands { require_leader: false, allowed_on_learner: false };
+
+    fn voter(leader: u64) -> CoreStatus {
+        CoreStatus { leader: MemberId(leader), ..CoreStatus::default() }
+    }
+
+    fn learner(leader: u64) -> CoreStatus {
+        CoreStatus { is_learner: true, ..voter(leader) }
     }
 
     #[test]
     fn learner_refuses_unsupported_calls() {
-        assert_eq!(check_status(&core_status(2, true), false, true), Ok(()));
-        let status = check_status(&core_status(2, true), false, false).unwrap_err();
+        assert_eq!(check_status(&learner(2), Demands { allowed_on_learner: true, ..PLAIN }), Ok(()));
+        let status = check_status(&learner(2), PLAIN).unwrap_err();
         assert_eq!(status.code(), Code::FailedPrecondition);
         assert_eq!(status.message(), "etcdserver: rpc not supported for learner");
     }
 
     #[test]
     fn missing_leader_refuses_only_calls_that_require_one() {
-        assert_eq!(check_status(&core_status(0, false), false, false), Ok(()));
-        assert_eq!(check_status(&core_status(2, false), true, false), Ok(()));
-        let status = check_status(&core_status(0, false), true, false).unwrap_err();
+        assert_eq!(check_status(&voter(0), PLAIN), Ok(()));
+        assert_eq!(check_status(&voter(2), Demands { require_leader: true, ..PLAIN }), Ok(()));
+        let status = check_status(&voter(0), Demands { require_leader: true, ..PLAIN }).unwrap_err();
         assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"));
     }
 }

@@ -15,6 +15,7 @@ use disk::OsDisk;
 use fair::{Flow, Grant};
 use grpc::{Answer, Code, LongMessage, Piece, Status, total_unsent_bytes};
 use node::shares::BUDGET_BYTES;
+use node::shares::Length;
 use node::{Handle, View, metrics};
 use proto::etcdserverpb::RangeRequest;
 use std::time::Instant;
@@ -77,7 +78,7 @@ pub(super) async fn measured(
         .range_view(Operation::Read { key: &request.key, range_end: &request.range_end })
         .await
         .map_err(|error| status_of(&error))?;
-    let measured = permit.read_reserved(is_long(&view, &request), &mut reservation, move || {
+    let measured = permit.read_reserved(Length::long_if(is_long(&view, &request)), &mut reservation, move || {
         let started = Instant::now();
         let range = view.long_range(&request);
         metrics::range_read(started.elapsed(), range.is_ok());
@@ -116,7 +117,7 @@ impl LongMessage for StreamedRange {
                 (range, piece)
             };
             let (range, piece) =
-                self.handle.shares().read_reserved(&self.flow, true, &mut self.reservation, read).await;
+                self.handle.shares().read_reserved(&self.flow, Length::Long, &mut self.reservation, read).await;
             self.range = Some(range);
             piece.map_err(|fault| failed(&self.handle, fault))
         })
@@ -158,8 +159,17 @@ fn is_small(bytes: usize) -> bool {
     bytes <= INLINE_BYTES_MIN || (bytes <= INLINE_BYTES_MAX / 8 && inline_bytes_max() == INLINE_BYTES_MAX)
 }
 
-/// Attaches a reservation to an encoded response. A call that `is_read` has changed nothing.
-pub(super) fn with_reservation(message: Bytes, reservation: Option<Grant>, is_read: bool) -> Answer {
+/// What a call has done by the time of its response.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    /// It has changed nothing.
+    Read,
+    Write,
+}
+
+/// Attaches a reservation to an encoded response.
+pub(super) fn with_reservation(message: Bytes, reservation: Option<Grant>, access: Access) -> Answer {
+    let is_read = access == Access::Read;
     match reservation {
         None => Answer::Whole(message),
         Some(mut reservation) => {
@@ -207,7 +217,7 @@ mod tests {
         let free = || BUDGET_BYTES - budget.used();
         let reservation = budget.acquire(&Flow::default(), BUDGET_BYTES).await;
         assert_eq!(free(), 0, "the peak size is reserved");
-        let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation), true);
+        let mut answer = with_reservation(Bytes::from(vec![7; PIECE_BYTES + 1]), Some(reservation), Access::Read);
         assert_eq!(free(), BUDGET_BYTES - PIECE_BYTES - 1, "only the encoded size is reserved");
         let Answer::Long(message) = &mut answer else { panic!("the response has a reservation") };
         let mut pieces = Vec::new();

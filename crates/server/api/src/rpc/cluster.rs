@@ -5,7 +5,8 @@ use super::audited;
 use super::gate::Permit;
 use bytes::Bytes;
 use grpc::Status;
-use node::{Error, Handle};
+use member::ids::MemberId;
+use node::{Error, Handle, NewRole};
 use proto::etcdserverpb::{
     Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
@@ -25,28 +26,29 @@ pub(super) async fn member_list(mut permit: Permit<'_>, request: MemberListReque
 pub(super) async fn member_add(permit: Permit<'_>, request: MemberAddRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
     let urls = peer_urls(&request.peer_urls)?;
-    let added = handle.add_member(urls, request.is_learner).await.map_err(|error| status_of(&error))?;
+    let role = if request.is_learner { NewRole::Learner } else { NewRole::Voter };
+    let added = handle.add_member(urls, role).await.map_err(|error| status_of(&error))?;
     audited::describe(handle, |details| details.text("member", &syntax::hex(added.member.id)));
     Ok(added.encode(&handle.header(0)).into())
 }
 
 pub(super) async fn member_remove(permit: Permit<'_>, request: MemberRemoveRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
-    members(handle, handle.remove_member(request.id).await)
+    members(handle, handle.remove_member(MemberId(request.id)).await)
 }
 
 pub(super) async fn member_update(permit: Permit<'_>, request: MemberUpdateRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
     // etcd does not validate these URLs, so "member not found" takes precedence over invalid URLs.
-    let is_known = handle.view().roster().get(request.id).is_some();
+    let is_known = handle.view().roster().get(MemberId(request.id)).is_some();
     let not_found = |status| if is_known { status } else { refused(Refusal::MemberNotFound) };
     let urls = peer_urls(&request.peer_urls).map_err(not_found)?;
-    members(handle, handle.update_member(request.id, urls).await)
+    members(handle, handle.update_member(MemberId(request.id), urls).await)
 }
 
 pub(super) async fn member_promote(permit: Permit<'_>, request: MemberPromoteRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
-    members(handle, handle.promote(request.id, permit.token()).await)
+    members(handle, handle.promote(MemberId(request.id), permit.token()).await)
 }
 
 fn members(handle: &Handle, members: Result<Vec<Member>, Error>) -> Result<Bytes, Status> {

@@ -10,6 +10,7 @@ use super::watch_long::Pieces;
 use bytes::Bytes;
 use grpc::{Code, Status};
 use member::hub::{EventKind, Response};
+use node::shares::Length;
 use node::{Error, Handle, Unavailable, View};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use proto::etcdserverpb::request_op::Request;
@@ -203,7 +204,8 @@ async fn oldest(actor: &Actor, view: View, queue: &Queue, revision: i64) -> Resu
         ..Default::default()
     };
     let (shares, is_long) = (actor.handle.shares(), is_long(&view, &request));
-    let found = shares.read_records(&actor.flow, is_long, &mut None, move || view.range(&request)).await;
+    let found =
+        shares.read_records(&actor.flow, Length::long_if(is_long), &mut None, move || view.range(&request)).await;
     Ok(found?.kvs.first().map(decoded))
 }
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use fair::{Flow, Grant};
 use grpc::{Agent, Answer, Code, Metadata, Status};
 use node::access::{Access, Credentials, Freshness, lasting};
+use node::shares::Length;
 use node::{Error, Handle, Origin, View};
 use prost::Message;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -203,30 +204,30 @@ impl<'a> Permit<'a> {
     /// See [`node::shares::Shares::read`].
     pub(super) fn read<T: Send + 'static>(
         &self,
-        is_long: bool,
+        length: Length,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = T> + Send {
-        self.handle().shares().read(self.flow(), is_long, work)
+        self.handle().shares().read(self.flow(), length, work)
     }
 
     /// See [`node::shares::Shares::read_reserved`].
     pub(super) fn read_reserved<T: Send + 'static>(
         &self,
-        is_long: bool,
+        length: Length,
         reservation: &mut Option<Grant>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = T> + Send {
-        self.handle().shares().read_reserved(self.flow(), is_long, reservation, work)
+        self.handle().shares().read_reserved(self.flow(), length, reservation, work)
     }
 
     /// See [`node::shares::Shares::read_records`].
     pub(super) fn read_records<T: Send + 'static>(
         &self,
-        is_long: bool,
+        length: Length,
         reservation: &mut Option<Grant>,
         work: impl Fn() -> T + Send + 'static,
     ) -> impl Future<Output = T> + Send {
-        self.handle().shares().read_records(self.flow(), is_long, reservation, work)
+        self.handle().shares().read_records(self.flow(), length, reservation, work)
     }
 
     /// Whether the client calls through the JSON gateway.

@@ -41,7 +41,8 @@ pub(super) async fn watch(
         outbound.send(encoded(&answer(status)))?;
         match status {
             ServingStatus::ServiceUnknown => pending().await,
-            _ => permit.handle().until_outage(status == ServingStatus::Serving).await,
+            _ if status == ServingStatus::Serving => permit.handle().until_outage().await,
+            _ => permit.handle().until_no_outage().await,
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::inspection;
 use bytes::Bytes;
 use grpc::Status;
 use node::Handle;
+use node::shares::Length;
 use prost::Message;
 use proto::etcdserverpb::ResponseHeader;
 use proto::quoratepb::{
@@ -52,7 +53,7 @@ pub(super) async fn usage(mut permit: Permit<'_>, request: UsageRequest) -> Resu
         }
         encoded(&UsageResponse { header, is_partial, ..usage.finish() })
     };
-    Ok(permit.read(is_long, add_up).await)
+    Ok(permit.read(Length::long_if(is_long), add_up).await)
 }
 
 pub(super) async fn survey(permit: Permit<'_>, request: SurveyRequest) -> Result<Bytes, Status> {

@@ -3,13 +3,14 @@
 use super::answer::{failed, linearizable, propose, read_error, refused, status_of};
 use super::audited;
 use super::budget::{
-    INLINE_BYTES_MAX, INLINE_BYTES_MIN, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range, reserve_response,
-    reserve_temporary, with_reservation,
+    Access, INLINE_BYTES_MAX, INLINE_BYTES_MIN, WORK_INLINE_MAX, inline_bytes_max, is_long, long_range,
+    reserve_response, reserve_temporary, with_reservation,
 };
 use super::gate::Permit;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use grpc::{Answer, Status};
+use node::shares::Length;
 use node::{Error, Handle, Response, View, metrics};
 use proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest,
@@ -64,7 +65,11 @@ async fn small_range(permit: &mut Permit<'_>, request: &RangeRequest) -> Result<
         return counted(handle, read);
     }
     let (reader, request) = (handle.clone(), Box::new(request.clone()));
-    counted(handle, Box::pin(permit.read_records(is_long, &mut None, move || read(&reader, &view, &request))).await)
+    counted(
+        handle,
+        Box::pin(permit.read_records(Length::long_if(is_long), &mut None, move || read(&reader, &view, &request)))
+            .await,
+    )
 }
 
 /// The encoded response if it is small, and the time that reading it took.
@@ -139,8 +144,8 @@ fn propose_with_budget<'a>(
         let mut reservation = reserve_response(&permit, bytes).await?;
         let reply = proposed.await.map_err(|error| status_of(&error))?;
         let encode = encode(handle.read_reply(permit.flow(), &mut reservation, reply).await)?;
-        let message = permit.read_reserved(bytes > INLINE_BYTES_MAX, &mut reservation, encode).await;
-        Ok(with_reservation(message, reservation, false))
+        let message = permit.read_reserved(Length::long_if(bytes > INLINE_BYTES_MAX), &mut reservation, encode).await;
+        Ok(with_reservation(message, reservation, Access::Write))
     });
     reserved.right_future()
 }
@@ -149,7 +154,7 @@ fn propose_with_budget<'a>(
 async fn deleted_bytes(permit: &Permit<'_>, request: DeleteRangeRequest) -> (usize, DeleteRangeRequest) {
     let view = permit.handle().view();
     let is_long = view.count(KeyRange::from_wire(&request.key, &request.range_end)) > WORK_INLINE_MAX;
-    permit.read(is_long, move || (view.deleted_bytes(&request), request)).await
+    permit.read(Length::long_if(is_long), move || (view.deleted_bytes(&request), request)).await
 }
 
 /// Estimates the response size of a txn, and passes the request back.
@@ -161,7 +166,7 @@ async fn txn_bytes(permit: &Permit<'_>, request: TxnRequest) -> Result<(usize, T
     let view = handle.view();
     let is_long = view.txn_work(&request) > WORK_INLINE_MAX;
     let estimate = move || (view.txn_response_bytes(&request), request);
-    let (bytes, request) = permit.read_reserved(is_long, &mut reservation, estimate).await;
+    let (bytes, request) = permit.read_reserved(Length::long_if(is_long), &mut reservation, estimate).await;
     Ok((bytes.map_err(|fault| failed(handle, fault))?, request))
 }
 
@@ -178,10 +183,10 @@ async fn read_only_txn(mut permit: Permit<'_>, request: TxnRequest) -> Result<An
     let is_long = bytes > INLINE_BYTES_MAX || view.txn_work(&request) > WORK_INLINE_MAX;
     let (compares, header) = (request.compare.len(), handle.header(view.revision()));
     let read = move || view.txn(&request).map(|reply| (reply.responses.len(), Bytes::from(reply.encode(&header))));
-    let outcome = permit.read_records(is_long, &mut reservation, read).await;
+    let outcome = permit.read_records(Length::long_if(is_long), &mut reservation, read).await;
     let (ranges, message) = outcome.map_err(|error| read_error(handle, error))?;
     metrics::txn_read(compares + ranges);
-    Ok(with_reservation(message, reservation, true))
+    Ok(with_reservation(message, reservation, Access::Read))
 }
 
 pub(super) async fn compact(permit: Permit<'_>, request: CompactionRequest) -> Result<Bytes, Status> {

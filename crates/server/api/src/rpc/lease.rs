@@ -2,7 +2,7 @@
 
 use super::answer::{encoded, propose, status_of, wire_header};
 use super::audited;
-use super::budget::{reserve_temporary, with_reservation};
+use super::budget::{Access, reserve_temporary, with_reservation};
 use super::gate::{Guarded, Permit, Unchecked};
 use super::streams::Responses;
 use super::traced;
@@ -12,6 +12,7 @@ use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
 use grpc::{Answer, Status};
 use net::ELEMENTS_INLINE_MAX;
+use node::shares::Length;
 use node::{Error, Handle};
 use proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
@@ -119,7 +120,9 @@ pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiv
     let count = view.lease(request.id).filter(|_| request.keys).map_or(0, Lease::key_count);
     // A follower holds each key twice: in the leader's response and in its own.
     let of_keys = move |lease: &Lease| lease.keys().take(count).map(|key| 2 * key.len() + ELEMENT_BYTES).sum();
-    let bytes = permit.read(count > ELEMENTS_INLINE_MAX, move || view.lease(request.id).map_or(0, of_keys)).await;
+    let bytes = permit
+        .read(Length::long_if(count > ELEMENTS_INLINE_MAX), move || view.lease(request.id).map_or(0, of_keys))
+        .await;
     let mut reservation = reserve_temporary(&permit, bytes).await;
     let found =
         handle.time_to_live(permit.flow(), request.id, request.keys).await.map_err(|error| status_of(&error))?;
@@ -133,8 +136,8 @@ pub(super) async fn time_to_live(mut permit: Permit<'_>, request: LeaseTimeToLiv
         keys: found.keys,
     };
     let is_long = response.keys.len() > ELEMENTS_INLINE_MAX;
-    let response = permit.read_reserved(is_long, &mut reservation, move || encoded(&response)).await;
-    Ok(with_reservation(response, reservation, true))
+    let response = permit.read_reserved(Length::long_if(is_long), &mut reservation, move || encoded(&response)).await;
+    Ok(with_reservation(response, reservation, Access::Read))
 }
 
 /// Checks the keys that the leader has reported. Some may have been attached after the permit was issued.
@@ -156,9 +159,10 @@ pub(super) async fn leases(permit: Permit<'_>, _: LeaseLeasesRequest) -> Result<
     let mut reservation = reserve_temporary(&permit, bytes).await;
     let leases = handle.leases(permit.flow()).await.map_err(|error| status_of(&error))?;
     let header = handle.header(handle.revision());
-    let response = permit.read_reserved(leases.len() > ELEMENTS_INLINE_MAX, &mut reservation, move || {
-        let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
-        encoded(&LeaseLeasesResponse { header: Some(wire_header(&header)), leases })
-    });
-    Ok(with_reservation(response.await, reservation, true))
+    let response =
+        permit.read_reserved(Length::long_if(leases.len() > ELEMENTS_INLINE_MAX), &mut reservation, move || {
+            let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
+            encoded(&LeaseLeasesResponse { header: Some(wire_header(&header)), leases })
+        });
+    Ok(with_reservation(response.await, reservation, Access::Read))
 }

@@ -5,6 +5,8 @@ use super::gate::Permit;
 use crate::metrics;
 use bytes::Bytes;
 use grpc::{Code, Status};
+use member::ids::MemberId;
+use node::shares::Length;
 use proto::etcdserverpb::downgrade_request::DowngradeAction;
 use proto::etcdserverpb::{
     AlarmRequest, DefragmentRequest, DefragmentResponse, DowngradeRequest, DowngradeResponse, HashKvRequest,
@@ -28,8 +30,8 @@ pub(super) async fn hash(permit: Permit<'_>, _: HashRequest) -> Result<Bytes, St
     let view = handle.view();
     let header = handle.header(view.revision());
     let started = Instant::now();
-    let hash = permit.read(true, move || view.hash()).await.map_err(|fault| failed(handle, fault))?;
-    metrics::hashed(started, false);
+    let hash = permit.read(Length::Long, move || view.hash()).await.map_err(|fault| failed(handle, fault))?;
+    metrics::hashed(started);
     Ok(encoded(&HashResponse { header: Some(wire_header(&header)), hash }))
 }
 
@@ -39,8 +41,9 @@ pub(super) async fn hash_kv(permit: Permit<'_>, request: HashKvRequest) -> Resul
     let header = handle.header(view.revision());
     let revision = request.revision;
     let started = Instant::now();
-    let hashed = permit.read(true, move || view.hash_kv(revision)).await.map_err(|error| read_error(handle, error))?;
-    metrics::hashed(started, true);
+    let hashed =
+        permit.read(Length::Long, move || view.hash_kv(revision)).await.map_err(|error| read_error(handle, error))?;
+    metrics::hashed_to_revision(started);
     Ok(encoded(&HashKvResponse {
         header: Some(wire_header(&header)),
         hash: hashed.hash,
@@ -52,7 +55,7 @@ pub(super) async fn hash_kv(permit: Permit<'_>, request: HashKvRequest) -> Resul
 /// As in etcd, the response has no header.
 pub(super) async fn move_leader(permit: Permit<'_>, request: MoveLeaderRequest) -> Result<Bytes, Status> {
     let handle = permit.handle();
-    handle.move_leader(request.target_id).await.map_err(|error| status_of(&error))?;
+    handle.move_leader(MemberId(request.target_id)).await.map_err(|error| status_of(&error))?;
     Ok(encoded(&MoveLeaderResponse::default()))
 }
 

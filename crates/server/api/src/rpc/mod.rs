@@ -44,6 +44,7 @@ mod watch_wire;
 mod tests;
 
 use crate::client::Client;
+use crate::metrics::CallKind;
 use admission::Admission;
 use answer::{decode, status_of};
 use bytes::Bytes;
@@ -147,7 +148,7 @@ impl Router {
 
     /// Admits a unary call and starts it. This is not `async`, to keep the request out of the future of every call.
     fn start<'a>(&'a self, path: &'static str, metadata: &'a Metadata, message: Bytes) -> Result<Started<'a>, Status> {
-        self.admission.check_api_version(metadata, false)?;
+        self.admission.check_api_version(metadata, CallKind::Unary)?;
         self.admission.check_not_corrupt(path)?;
         let pending = match table::row(path) {
             Some(Row::Range(start)) => {
@@ -203,7 +204,7 @@ impl Router {
         if failover::applies(handle, metadata) {
             self.check_outage(path, metadata, None).await?;
         }
-        self.admission.check_api_version(metadata, true)?;
+        self.admission.check_api_version(metadata, CallKind::Stream)?;
         self.admission.check(metadata, path == path::SNAPSHOT)?;
         self.admission.check_not_corrupt(path)?;
         let Some(Row::Stream(start)) = table::row(path) else { return Err(unknown(path)) };

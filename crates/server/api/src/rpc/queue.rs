@@ -24,6 +24,7 @@ use bytes::Bytes;
 use fair::Grant;
 use grpc::{Code, Status};
 use member::hub::Response;
+use node::shares::Length;
 use node::{Error, Unavailable, View};
 use prost::Message;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -143,7 +144,7 @@ async fn run_candidate(
             let acquired = Acquired { key: key.clone(), created: *created, lease: *lease, revision };
             // An existing key stays, because an earlier call may have acquired it.
             if sender.send(Ok(acquired)).is_err() && entry.is_new {
-                leave(&actor, &entry, true).await;
+                leave(&actor, &entry, LEAVE_RETRIES_MAX).await;
             }
         }
         // The key stays. A deletion could take effect after the client has acquired it through another member.
@@ -152,7 +153,7 @@ async fn run_candidate(
             entry.session.discard(&actor).await;
         }
         Err(status) => {
-            leave(&actor, &entry, sender.is_closed()).await;
+            leave(&actor, &entry, if sender.is_closed() { LEAVE_RETRIES_MAX } else { 0 }).await;
             drop(sender.send(Err(status)));
         }
     }
@@ -328,7 +329,7 @@ async fn predecessor(actor: &Actor, view: View, entry: &Entry) -> Option<Predece
         let (key, created) = view.created_before(queue.keys(), before)?;
         Some(Predecessor { key, created, seen: view.revision() })
     };
-    actor.handle.shares().read(&actor.flow, is_long, find).await
+    actor.handle.shares().read(&actor.flow, Length::long_if(is_long), find).await
 }
 
 /// Fails if the entry's key was deleted or recreated.
@@ -380,13 +381,13 @@ async fn until_deleted(actor: &Actor, keys: &[&Bytes], from: i64) -> Result<(), 
 /// A client that retries with the same lease gets the same key, and may already have acquired it. The key is therefore
 /// deleted unconditionally only if this call created it, and only on the first attempt. In all other cases it is
 /// deleted only while it has a predecessor.
-async fn leave(actor: &Actor, entry: &Entry, is_disconnected: bool) {
+async fn leave(actor: &Actor, entry: &Entry, retries: usize) {
     let actor = &actor.as_member();
     // Revoking the lease deletes the key, unless the key has been overwritten.
     entry.session.discard(actor).await;
     let own = (&entry.key, entry.created);
     let mut seen = entry.created;
-    for attempt in 0..=if is_disconnected { LEAVE_RETRIES_MAX } else { 0 } {
+    for attempt in 0..=retries {
         if attempt > 0 {
             // The failed deletion may still be applied, or the lease may expire.
             let gone = timeout(LEAVE_PAUSE, until_deleted(actor, &[&entry.key], seen + 1)).await;

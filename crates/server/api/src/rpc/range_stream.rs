@@ -13,6 +13,7 @@ use super::watch_wire::{delimited_len, put_delimited};
 use bytes::{BufMut, Bytes};
 use fair::Grant;
 use grpc::{Code, Limits, Status};
+use node::shares::Length;
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use store::auth::Operation;
@@ -48,7 +49,7 @@ pub(super) async fn range_stream(
     // Validate the revision and count the keys before sending the first part.
     let (counting, count) = (view.clone(), RangeRequest { count_only: true, ..request.clone() });
     let counted = permit
-        .read(is_long(&view, &count), move || counting.range(&count))
+        .read(Length::long_if(is_long(&view, &count)), move || counting.range(&count))
         .await
         .map_err(|error| read_error(handle, error))?;
     loop {
@@ -58,7 +59,10 @@ pub(super) async fn range_stream(
             let (view, request, keys_max) = (view.clone(), request.clone(), keys_max.min(left));
             let is_short = keys_max <= FIRST_PART_KEYS && request.revision <= 0;
             let read = move || view.range_part(&request, &from, keys_max, PART_BYTES);
-            permit.read_records(!is_short, &mut None, read).await.map_err(|error| read_error(handle, error))?
+            permit
+                .read_records(Length::long_if(!is_short), &mut None, read)
+                .await
+                .map_err(|error| read_error(handle, error))?
         };
         left -= kvs.len();
         outbound.ready().await?;
@@ -88,7 +92,7 @@ async fn sorted(mut permit: Permit<'_>, request: RangeRequest, outbound: Respons
             let kvs = range.next_sorted(PART_BYTES);
             (range, kvs)
         };
-        (range, kvs) = permit.read_reserved(true, &mut reservation, read).await;
+        (range, kvs) = permit.read_reserved(Length::Long, &mut reservation, read).await;
         let kvs = kvs.map_err(|fault| failed(handle, fault))?;
         // The sorted keys are not kept for a client that has stopped reading.
         let delays_others = || reservation.as_ref().is_some_and(Grant::delays_others);

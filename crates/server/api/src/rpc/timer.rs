@@ -49,14 +49,14 @@ impl Timer<'_> {
         if took > threshold || level::is_debug() {
             self.report(took, answer);
         }
-        let (weight, is_slow) = samples::draw(now, took > threshold);
-        if is_slow || weight.is_some() {
-            self.sample(took, answer, weight, is_slow);
+        let drawn = samples::draw(now, took > threshold);
+        if drawn.is_slow || drawn.weight.is_some() {
+            self.sample(took, answer, drawn);
         }
     }
 
     #[cold]
-    fn sample(&self, took: Duration, answer: Option<&Result<Answer, Status>>, weight: Option<u32>, is_slow: bool) {
+    fn sample(&self, took: Duration, answer: Option<&Result<Answer, Status>>, drawn: samples::Drawn) {
         let method = &METHODS[usize::from(self.index)];
         // These wait for other clients or members by design.
         if matches!(method.path, path::LOCK | path::ELECTION_CAMPAIGN | path::SURVEY | path::ACTIVITY) {
@@ -78,7 +78,7 @@ impl Timer<'_> {
             client: self.client.last_flow().to_string(),
             outcome: code.name(),
         };
-        self.handle.extension::<Samples>().record(sample, weight, is_slow);
+        self.handle.extension::<Samples>().record(sample, drawn);
     }
 
     #[cold]

@@ -111,13 +111,14 @@ pub(super) fn put_delimited(field: u32, length: usize, out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use member::ids::{MemberId, Term};
     use prost::Message;
     use proto::etcdserverpb::WatchResponse;
     use proto::mvccpb::{Event, KeyValue};
 
     #[test]
     fn encoding_matches_protobuf() {
-        let header = Header { cluster_id: 7, member_id: 8, revision: 900, raft_term: 2 };
+        let header = Header { cluster_id: 7, member_id: MemberId(8), revision: 900, raft_term: Term(2) };
         let kv = |key: &'static str| KeyValue { key: key.into(), mod_revision: 5, version: 300, ..Default::default() };
         let bytes = |key| Bytes::from(kv(key).encode_to_vec());
         let delivered = |kind, key, previous: Option<&'static str>| Delivered {

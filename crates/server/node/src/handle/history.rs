@@ -1,6 +1,7 @@
 //! What this member knows about its history and those of its peers.
 
 use super::Handle;
+use member::ids::MemberId;
 use proto::quoratepb::OtherHistory;
 use std::sync::atomic::Ordering;
 use store::roster::Member;
@@ -13,9 +14,10 @@ impl Handle {
         let others = self.0.peers.other_histories().into_iter();
         // A member that has never run in a restored history may have a later backup. An initial member that shows no
         // revision runs etcd, and may have done so in this history.
-        let is_unproven = |other: &OtherHistory| other.revision == 0 && view.roster().get(other.id).is_some();
-        let is_older =
-            |other: &OtherHistory| !view.lineage().is_restored() && !is_known(other.id) && !is_unproven(other);
+        let is_unproven = |other: &OtherHistory| other.revision == 0 && view.roster().get(MemberId(other.id)).is_some();
+        let is_older = |other: &OtherHistory| {
+            !view.lineage().is_restored() && !is_known(MemberId(other.id)) && !is_unproven(other)
+        };
         others.map(|other| OtherHistory { is_older: is_older(&other), ..other }).collect()
     }
 

@@ -5,6 +5,7 @@ use crate::run::keeper_loop::KeeperInput;
 use bytes::Bytes;
 use fair::Flow;
 use futures_util::future::try_join_all;
+use member::ids::MemberId;
 use member::keeper::clock::reported_ttl;
 use member::keeper::{Millis, NotLeading, Remaining};
 use net::ELEMENTS_INLINE_MAX;
@@ -44,7 +45,7 @@ impl Handle {
                     Err(Error::Unavailable(Unavailable::NotLeader)) => {}
                     renewed => return renewed,
                 }
-            } else if leader != 0 {
+            } else if leader != MemberId::NONE {
                 // Renewals do not wait behind requests for the remaining time.
                 let flow = &flow.in_group("renewals");
                 let renew = |id: i64| async move {
@@ -117,7 +118,7 @@ impl Handle {
                     Err(Error::Unavailable(Unavailable::NotLeader)) => {}
                     reply => return reply,
                 }
-            } else if leader != 0
+            } else if leader != MemberId::NONE
                 && let Some(Ok(left)) =
                     self.forward(flow, leader, deadline, self.0.peers.lease_time_to_live(leader, id, keys)).await
             {
@@ -183,7 +184,7 @@ impl Handle {
     async fn forward<T>(
         &self,
         flow: &Flow,
-        leader: u64,
+        leader: MemberId,
         deadline: Instant,
         request: impl Future<Output = T>,
     ) -> Option<T> {
@@ -198,7 +199,7 @@ impl Handle {
 
     /// Waits for a response from `leader`. Returns `None` if the leader changes first, because a paused process may not
     /// respond for a long time.
-    pub(crate) async fn unless_leader_changes<T>(&self, leader: u64, reply: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn unless_leader_changes<T>(&self, leader: MemberId, reply: impl Future<Output = T>) -> Option<T> {
         let mut changes = self.status_changes();
         let leader_changed = async {
             // The channel closes at shutdown, which is reported to the client separately.
@@ -210,8 +211,8 @@ impl Handle {
         }
     }
 
-    /// Pauses after a failed request to the leader `tried`, which is 0 if there was no leader.
-    pub(super) async fn wait_before_retry(&self, tried: u64, deadline: Instant) -> Result<(), Error> {
+    /// Pauses after a failed request to the leader `tried`, which is [`MemberId::NONE`] if there was no leader.
+    pub(super) async fn wait_before_retry(&self, tried: MemberId, deadline: Instant) -> Result<(), Error> {
         if Instant::now() + RETRY_INTERVAL > deadline {
             let reason = if self.has_leader() { Unavailable::Timeout } else { Unavailable::NoLeader };
             return Err(reason.into());

@@ -3,6 +3,7 @@
 use super::{Error, Handle, Unavailable};
 use crate::run::store_worker::StoreJob;
 use locks::MutexGuard;
+use member::ids::MemberId;
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::DowngradeInfoSetRequest;
 use proto::quoratepb::KeyComparison;
@@ -41,7 +42,7 @@ impl Handle {
     }
 
     /// For each peer, whether it has the keys that this member has inherited.
-    pub fn comparisons(&self) -> MutexGuard<'_, BTreeMap<u64, KeyComparison>> {
+    pub fn comparisons(&self) -> MutexGuard<'_, BTreeMap<MemberId, KeyComparison>> {
         self.0.comparisons.lock()
     }
 

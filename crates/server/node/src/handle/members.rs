@@ -17,15 +17,25 @@ use store::{MemberAddReply, Refusal, Reply};
 /// A member counts as healthy after it has been connected for this long, as in etcd.
 const HEALTHY_AFTER: Duration = Duration::from_secs(5);
 
+/// The role in which a member is added.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NewRole {
+    /// It counts for the quorum at once.
+    Voter,
+    /// It only receives entries until it is promoted.
+    Learner,
+}
+
 impl Handle {
     /// Adds a member with these peer URLs. Returns it and the new member list.
     ///
     /// # Errors
     /// If the quorum would be at risk (`--strict-reconfig-check`), a URL belongs to another member, or the learner
     /// limit is reached.
-    pub async fn add_member(&self, peer_urls: Vec<String>, is_learner: bool) -> Result<MemberAddReply, Error> {
+    pub async fn add_member(&self, peer_urls: Vec<String>, role: NewRole) -> Result<MemberAddReply, Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
         let id = roster::identity::member_id(&peer_urls, "", Some(now.cast_signed()));
+        let is_learner = role == NewRole::Learner;
         let member = Member { id, peer_urls, is_learner, ..Member::default() };
         self.check_addition(&member)?;
         let kind = if is_learner { Kind::ConfChangeAddLearnerNode } else { Kind::ConfChangeAddNode };
@@ -174,7 +184,7 @@ impl Handle {
             let leader = self.status().leader;
             let answer = if leader == self.0.settings.member_id {
                 self.promote_as_leader(id).await
-            } else if token.is_none() && leader != 0 && self.is_auth_enabled() {
+            } else if token.is_none() && leader != MemberId::NONE && self.is_auth_enabled() {
                 // A client's certificate cannot be forwarded.
                 return Err(Unavailable::NotLeader.into());
             } else {
@@ -188,7 +198,7 @@ impl Handle {
                 }
                 answer => return answer,
             }
-            may_be_promoted |= leader != 0;
+            may_be_promoted |= leader != MemberId::NONE;
             self.wait_before_retry(leader, deadline).await?;
         }
     }
@@ -200,7 +210,8 @@ impl Handle {
         id: MemberId,
         token: Option<Bytes>,
     ) -> Result<Vec<etcdserverpb::Member>, Error> {
-        let forwarded = async { if leader == 0 { None } else { Some(self.0.peers.promote(leader, id, token).await) } };
+        let forwarded =
+            async { if leader == MemberId::NONE { None } else { Some(self.0.peers.promote(leader, id, token).await) } };
         Err(match self.unless_leader_changes(leader, forwarded).await.flatten() {
             None => Unavailable::NotLeader.into(),
             Some(Ok(members)) => return Ok(members),
@@ -262,7 +273,7 @@ impl Handle {
 }
 
 fn encoded_change(request: RequestId, kind: Kind, id: MemberId, context: Vec<u8>) -> Bytes {
-    let change = raftpb::ConfChange { id: request, r#type: kind.into(), node_id: id, context: context.into() };
+    let change = raftpb::ConfChange { id: request, r#type: kind.into(), node_id: id.0, context: context.into() };
     change.encode_to_vec().into()
 }
 

@@ -3,6 +3,7 @@
 
 use super::{Handle, Unavailable};
 use member::core::Status;
+use member::ids::MemberId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -70,9 +71,14 @@ impl Handle {
         }
     }
 
-    /// Waits until there is an [outage](Handle::outage), or until there is none.
-    pub async fn until_outage(&self, is_present: bool) {
-        self.until_diversion(|_| self.outage().is_some() == is_present).await;
+    /// Waits until there is an [outage](Handle::outage).
+    pub async fn until_outage(&self) {
+        self.until_diversion(|_| self.outage().is_some()).await;
+    }
+
+    /// Waits until there is no [outage](Handle::outage).
+    pub async fn until_no_outage(&self) {
+        self.until_diversion(|_| self.outage().is_none()).await;
     }
 
     /// Waits for a leader, for as long as a stream that requires one would have lasted.
@@ -85,14 +91,14 @@ impl Handle {
 
     /// Waits until a leader is known, or the member stops.
     pub async fn until_leader(&self) {
-        drop(self.status_changes().wait_for(|status| status.leader != 0).await);
+        drop(self.status_changes().wait_for(|status| status.leader != MemberId::NONE).await);
     }
 
     /// Waits until an outage has lasted for the request timeout.
     pub async fn until_long_outage(&self) {
-        self.until_outage(true).await;
-        while timeout(self.0.settings.request_timeout, self.until_outage(false)).await.is_ok() {
-            self.until_outage(true).await;
+        self.until_outage().await;
+        while timeout(self.0.settings.request_timeout, self.until_no_outage()).await.is_ok() {
+            self.until_outage().await;
         }
     }
 
@@ -100,7 +106,7 @@ impl Handle {
     /// repeat a request.
     pub async fn outage_after_start(&self) -> Option<Unavailable> {
         if self.outage()? == Unavailable::Starting {
-            let _ = Box::pin(timeout(self.0.settings.request_timeout, self.until_outage(false))).await;
+            let _ = Box::pin(timeout(self.0.settings.request_timeout, self.until_no_outage())).await;
         }
         self.outage()
     }
@@ -140,12 +146,19 @@ impl Handle {
         let leader_timeout = require_leader.then(|| NO_LEADER_TIMEOUTS * self.0.settings.election_timeout);
         stream_end_reason(self.status_changes(), leader_timeout).await
     }
+
+    /// Resolves when the member stops, which ends even a stream that requires no leader.
+    pub async fn until_streams_end(&self) {
+        stream_end_reason(self.status_changes(), None).await;
+    }
 }
 
 async fn stream_end_reason(mut changes: watch::Receiver<Arc<Status>>, leader_timeout: Option<Duration>) -> Unavailable {
     // Core drops the sender at shutdown. The last value remains readable after that.
-    while changes.wait_for(|status| leader_timeout.is_some() && status.leader == 0).await.is_ok() {
-        match timeout(leader_timeout.unwrap_or_default(), changes.wait_for(|status| status.leader != 0)).await {
+    while changes.wait_for(|status| leader_timeout.is_some() && status.leader == MemberId::NONE).await.is_ok() {
+        match timeout(leader_timeout.unwrap_or_default(), changes.wait_for(|status| status.leader != MemberId::NONE))
+            .await
+        {
             Ok(Ok(_)) => {}
             Ok(Err(_)) => return Unavailable::Stopped,
             Err(_) => return Unavailable::NoLeader,
@@ -162,7 +175,8 @@ mod tests {
     async fn streams_end_at_shutdown_with_or_without_a_leader() {
         for leader in [0, 1] {
             for leader_timeout in [None, Some(Duration::from_secs(60))] {
-                let (sender, changes) = watch::channel(Arc::new(Status { leader, ..Status::default() }));
+                let (sender, changes) =
+                    watch::channel(Arc::new(Status { leader: MemberId(leader), ..Status::default() }));
                 let mut end = std::pin::pin!(stream_end_reason(changes, leader_timeout));
                 tokio::select! {
                     biased;

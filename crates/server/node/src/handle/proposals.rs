@@ -3,10 +3,11 @@
 use super::{DISK_FULL_TIMEOUT, Error, Handle, Unavailable, v2_expiry};
 use crate::metrics;
 use crate::run::waiters::{ProposalAnswer, Ticket};
+use crate::shares::Length;
 use crate::shares::write_cost;
 use fair::{Flow, Grant, Scheduler};
 use member::core::{Input, Proposal, Rejection};
-use member::ids::RequestId;
+use member::ids::{MemberId, RequestId};
 use prost::Message;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::pin::pin;
@@ -140,7 +141,8 @@ impl Handle {
     pub async fn read_reply(&self, flow: &Flow, reservation: &mut Option<Grant>, reply: Reply) -> Result<Reply, Error> {
         let Reply::Unread(_, unread) = &reply else { return Ok(reply) };
         let is_long = unread.count() > INLINE_RECORDS_MAX || unread.size_bytes() > INLINE_READ_BYTES_MAX;
-        let read = self.shares().read_records(flow, is_long, reservation, move || reply.clone().read()).await;
+        let read =
+            self.shares().read_records(flow, Length::long_if(is_long), reservation, move || reply.clone().read()).await;
         read.map_err(|fault| self.fail(fault))
     }
 
@@ -232,7 +234,7 @@ impl Handle {
             let grant = scheduler.acquire(flow, cost).await;
             if !self.has_leader() && !self.is_stopping() {
                 // Core would hold the proposal beyond the timeout of its request.
-                let _stopped = self.status_changes().wait_for(|status| status.leader != 0).await.is_err();
+                let _stopped = self.status_changes().wait_for(|status| status.leader != MemberId::NONE).await.is_err();
             }
             grant
         });
@@ -357,7 +359,7 @@ impl Handle {
     /// Raises this member's NOSPACE alarm, unless another request is already doing so.
     async fn raise_no_space(&self, quota: u64, cost: u64) -> Result<(), Error> {
         if let Ok(_raising) = self.0.raising_alarm.try_lock() {
-            let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id, alarm: 1 };
+            let alarm = AlarmRequest { action: 1, member_id: self.0.settings.member_id.0, alarm: 1 };
             let raise = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
             self.record_over_quota(cost);
             tracing::warn!(quota_size_bytes = quota, "message exceeded backend quota; raising alarm");

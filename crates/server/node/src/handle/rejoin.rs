@@ -6,7 +6,6 @@ use member::rejoin::{self, Change, Decision, Leader, Refusal, Request};
 use peer::RejoinError;
 use std::time::Instant;
 use store::AlarmKind;
-use syntax::hex;
 
 /// The decisions for one request: remove, add, answer.
 const DECISIONS_MAX: usize = 3;
@@ -27,8 +26,8 @@ impl Handle {
             if let Change::Remove { old, successor } = &change {
                 *last = Some(Instant::now());
                 tracing::warn!(
-                    "removed-member-id" = %hex(*old),
-                    "added-member-id" = %hex(successor.id),
+                    "removed-member-id" = %old.hex(),
+                    "added-member-id" = %successor.id.hex(),
                     "peer-urls" = ?successor.peer_urls,
                     "replacing a member that has lost its data"
                 );
@@ -44,9 +43,9 @@ impl Handle {
 
     fn check_leads(&self) -> Result<(), RejoinError> {
         match self.status().leader {
-            0 => Err(RejoinError::NoLeader),
+            MemberId::NONE => Err(RejoinError::NoLeader),
             leader if leader == self.0.settings.member_id => Ok(()),
-            leader => Err(RejoinError::NotLeader(leader)),
+            leader => Err(RejoinError::NotLeader(leader.0)),
         }
     }
 

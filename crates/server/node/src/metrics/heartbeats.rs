@@ -56,12 +56,14 @@ pub fn sending(messages: &[Message]) {
 
 #[cfg(test)]
 mod tests {
+    use member::ids::MemberId;
+
     use super::*;
 
     #[test]
     fn a_late_round_counts_for_each_member() {
         let heartbeats = Heartbeats::new(&Registry::default());
-        let message = |kind| Message::new(kind, 2);
+        let message = |kind| Message::new(kind, MemberId(2));
         let round = [MessageKind::Heartbeat, MessageKind::App, MessageKind::Heartbeat].map(message);
         heartbeats.ticked(false);
         heartbeats.sending(&round);

@@ -1,5 +1,6 @@
 //! Request metrics by type: total latency, apply latency and failed proposals.
 
+use member::ids::Index;
 use prometheus::{IntCounter, IntGauge};
 use prost::encoding::{decode_key, skip_field};
 use std::sync::{Arc, LazyLock};
@@ -130,6 +131,13 @@ pub struct Pending {
     is_answered: bool,
 }
 
+/// The label `success`, as the column of a table of histograms.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Failure = 0,
+    Success = 1,
+}
+
 impl Pending {
     /// Records the start of a proposal.
     pub fn begin(request: &[u8]) -> Pending {
@@ -140,7 +148,7 @@ impl Pending {
     /// Records that the proposal was applied.
     pub fn applied(mut self) {
         self.is_answered = true;
-        self.observe(true);
+        self.observe(Outcome::Success);
     }
 
     /// Records that the request was not proposed, or that the member is stopping. That is no failure.
@@ -148,8 +156,8 @@ impl Pending {
         self.is_answered = true;
     }
 
-    fn observe(&self, success: bool) {
-        REQUESTS.seconds[self.kind][usize::from(success)].observe(self.started.elapsed());
+    fn observe(&self, outcome: Outcome) {
+        REQUESTS.seconds[self.kind][outcome as usize].observe(self.started.elapsed());
     }
 }
 
@@ -158,7 +166,7 @@ impl Drop for Pending {
         REQUESTS.pending.dec();
         if !self.is_answered {
             REQUESTS.failed.inc();
-            self.observe(false);
+            self.observe(Outcome::Failure);
         }
     }
 }
@@ -214,10 +222,10 @@ impl Drop for ReadTimer {
 impl Requests {
     /// Records a batch of applied entries, each with its share of the time. `refused` lists, in ascending order, the
     /// indexes of the entries that had no effect.
-    pub(super) fn applied(&self, took: Duration, entries: &[Entry], refused: &[u64], slow: Duration) {
+    pub(super) fn applied(&self, took: Duration, entries: &[Entry], refused: &[Index], slow: Duration) {
         let each = took / u32::try_from(entries.len()).unwrap_or(u32::MAX).max(1);
-        let add = |(kind, success): (usize, bool), times: u64| {
-            self.applying[kind][usize::from(success)].observe_times(each, times);
+        let add = |(kind, outcome): (usize, Outcome), times: u64| {
+            self.applying[kind][outcome as usize].observe_times(each, times);
             if kind == COMPACTION {
                 self.index_compaction.observe_times(each, times);
             }
@@ -229,7 +237,8 @@ impl Requests {
         let mut run = None;
         let mut times = 0;
         for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty()) {
-            let key = (row_of(&entry.data), refused.binary_search(&entry.index).is_err());
+            let outcome = if refused.binary_search(&entry.index).is_ok() { Outcome::Failure } else { Outcome::Success };
+            let key = (row_of(&entry.data), outcome);
             if let Some(before) = run.replace(key).filter(|before| *before != key) {
                 add(before, std::mem::take(&mut times));
             }
@@ -249,6 +258,7 @@ impl Requests {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use member::ids::Term;
     use prost::Message;
     use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
 
@@ -275,10 +285,17 @@ mod tests {
     fn entries_share_the_time_of_their_batch() {
         let registry = Registry::default();
         let requests = Requests::new(&registry);
-        let entry = |index, data: &'static [u8]| Entry { index, term: 1, kind: EntryKind::Normal, data: data.into() };
+        let entry =
+            |index, data: &'static [u8]| Entry { index, term: Term(1), kind: EntryKind::Normal, data: data.into() };
         let (put, compaction) = (&[0x22, 0x00], &[0x3a, 0x00]);
-        let entries = [entry(1, put), entry(2, put), entry(3, put), entry(4, compaction), entry(5, b"")];
-        requests.applied(Duration::from_secs(1), &entries, &[2], Duration::from_millis(100));
+        let entries = [
+            entry(Index(1), put),
+            entry(Index(2), put),
+            entry(Index(3), put),
+            entry(Index(4), compaction),
+            entry(Index(5), b""),
+        ];
+        requests.applied(Duration::from_secs(1), &entries, &[Index(2)], Duration::from_millis(100));
         let shown: Vec<_> = registry.families().into_iter().filter(|family| family.name().contains("apply")).collect();
         let count = |label: &str, success: &str| {
             let rows = shown.iter().flat_map(|family| family.get_metric());

@@ -5,18 +5,19 @@ use crate::repairs::Kind;
 use crate::settings::Settings;
 use disk::OsDisk;
 use member::core::{Stall, Status, TransferReason};
+use member::ids::MemberId;
 use prometheus::{IntCounter, IntGaugeVec};
 use store::View;
 use store::keys::KeyRange;
-use syntax::{hex, version};
+use syntax::version;
 use telemetry::metrics::{raise, saturating_i64};
 
 /// Sets them for a scrape.
 pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings, other_histories: usize) {
     let table = &*TABLE;
-    let me = hex(settings.member_id);
+    let me = settings.member_id.hex();
 
-    table.has_leader.set(i64::from(status.leader != 0));
+    table.has_leader.set(i64::from(status.leader != MemberId::NONE));
     table.is_leader.set(i64::from(status.leader == status.id));
     table.is_learner.set(i64::from(status.is_learner));
     set(&table.leader_changes, status.leader_changes);
@@ -26,8 +27,8 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings,
         table.stalled.with_label_values(&[stall.label()]).set(i64::from(status.stall == Some(stall)));
     }
     set(&table.reads_failed, status.lost_rounds);
-    table.proposals_applied.set(saturating_i64(status.applied));
-    table.proposals_committed.set(saturating_i64(status.commit));
+    table.proposals_applied.set(saturating_i64(status.applied.0));
+    table.proposals_committed.set(saturating_i64(status.commit.0));
     table.quota.set(settings.quota_bytes.map_or(0, saturating_i64));
     set_info(&table.server_id, &[&me]);
     set_info(&table.server_version, &[version::SERVER]);
@@ -55,7 +56,7 @@ pub(crate) fn refresh(status: &Status, view: &View<OsDisk>, settings: &Settings,
     }
     table.alarms.reset();
     for alarm in view.alarms().iter() {
-        table.alarms.with_label_values(&[hex(alarm.member), alarm.kind.to_string()]).set(1);
+        table.alarms.with_label_values(&[alarm.member.hex(), alarm.kind.to_string()]).set(1);
     }
 }
 

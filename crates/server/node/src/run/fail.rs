@@ -279,7 +279,7 @@ impl Fatal {
                 tracing::error!(%error, "cannot record the rollback; do not restart this member with its data");
             }
         });
-        self.stop(Fault::RolledBack { id });
+        self.stop(Fault::RolledBack { id: id.0 });
     }
 
     /// Halts the member because the current thread is panicking.

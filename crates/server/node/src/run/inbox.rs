@@ -287,6 +287,7 @@ impl Inbox {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use member::ids::{Index, MemberId, Term};
     use raft::{Entry, EntryKind};
     use std::sync::{Arc, mpsc};
 
@@ -316,14 +317,14 @@ mod tests {
     #[test]
     fn messages_except_votes_and_heartbeats_are_bounded_by_count_and_by_bytes() {
         let large = Bytes::from(vec![0; 1 << 20]);
-        let entry = Entry { index: 1, term: 1, kind: EntryKind::Normal, data: large };
-        let append = Message { entries: vec![entry], ..Message::new(MessageKind::App, 2) };
+        let entry = Entry { index: Index(1), term: Term(1), kind: EntryKind::Normal, data: large };
+        let append = Message { entries: vec![entry], ..Message::new(MessageKind::App, MemberId(2)) };
         let inbox = Inbox::default();
         for _ in 0..100 {
             inbox.message(append.clone());
         }
         assert_eq!(inbox.combiner.lock().batch.messages.len(), limits::MESSAGE_BYTES_MAX >> 20);
-        inbox.message(Message::new(MessageKind::Vote, 2));
+        inbox.message(Message::new(MessageKind::Vote, MemberId(2)));
         assert_eq!(inbox.combiner.lock().batch.messages.len(), (limits::MESSAGE_BYTES_MAX >> 20) + 1);
     }
 
@@ -357,7 +358,7 @@ mod tests {
         let inbox = Inbox::default();
         inbox.open(Box::new(FakeCore(Batch::default(), |_| true, true)));
         assert!(!inbox.needs_subticks());
-        inbox.report(Input::Down(2));
+        inbox.report(Input::Down(MemberId(2)));
         assert_eq!(inbox.wait(Instant::now()), Wakeup::HandedOver);
         inbox.run();
         assert!(inbox.needs_subticks());

@@ -6,7 +6,6 @@ use member::core::Input;
 use member::log::LogReader;
 use raft::Fetch;
 use std::sync::mpsc::Receiver;
-use syntax::hex;
 
 /// Executes fetches until Core is dropped. Raft has at most one fetch outstanding for each peer.
 pub fn drive(mut reader: LogReader<OsDisk>, fetches: &Receiver<Fetch>, inbox: &Inbox) {
@@ -15,8 +14,8 @@ pub fn drive(mut reader: LogReader<OsDisk>, fetches: &Receiver<Fetch>, inbox: &I
         if !read.as_ref().is_ok_and(|entries| !entries.is_empty()) {
             let reason = "the entries that it needs exceeded the limit on disk space for members that catch up";
             tracing::warn!(
-                "remote-peer-id" = %hex(fetch.to),
-                index = fetch.first,
+                "remote-peer-id" = %fetch.to.hex(),
+                index = fetch.first.0,
                 reason = read.as_ref().err().map_or(reason.to_owned(), ToString::to_string),
                 "a member cannot catch up from the write-ahead log, and needs a snapshot"
             );

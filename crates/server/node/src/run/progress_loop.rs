@@ -12,6 +12,7 @@ use member::boot::progress::{self, Progress};
 use member::boot::tail;
 use member::core::Status;
 use member::history::{Lineage, saved};
+use member::ids::Index;
 use member::log::Identity;
 use raft::Doubt;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -79,7 +80,7 @@ impl Context {
             return Ok(());
         }
         let progress = Progress::of(&self.disk, self.identity, &self.view.load());
-        if progress.applied.0 > 0 && *written != Some(progress) {
+        if progress.applied.0 > Index(0) && *written != Some(progress) {
             let started = Instant::now();
             progress.write(&self.disk)?;
             crate::metrics::disk::committed(started);

@@ -4,6 +4,7 @@
 //! suppressed lines.
 
 use member::core::{InvalidMessage, Stall, Status, Transfer, TransferReason};
+use member::ids::{MemberId, Term};
 use raft::Doubt;
 use std::time::{Duration, Instant};
 use telemetry::logging::throttle::Throttle;
@@ -25,7 +26,7 @@ impl RaftLogger {
     /// Logs a refused message, unless the rate limit suppresses it.
     pub fn on_invalid_message(&mut self, InvalidMessage { from, kind, why }: &InvalidMessage, now: Instant) {
         let Some(suppressed) = self.0.due("invalid-message", now) else { return };
-        let from = syntax::hex(*from);
+        let from = from.hex();
         tracing::warn!("remote-peer-id" = %from, ?kind, reason = %why, "suppressed-lines" = suppressed, "refused a Raft message");
     }
 }
@@ -39,24 +40,24 @@ pub fn on_doubt(doubt: Doubt) {
         ),
         Doubt::Settled => tracing::info!("the write-ahead log has all committed entries"),
         Doubt::Abandoned(index) => tracing::error!(
-            "after-index" = index,
+            "after-index" = index.0,
             "acknowledged writes may be lost: no peer has supplied the end of the write-ahead log. Keep the data of \
              any member that is down (docs/guides/repair.md, \"The end of a log is lost\")"
         ),
     }
 }
 
-/// Logs a change from the leader `before` (0: none). The lines match etcd's, because operators search for them.
-pub fn on_leader(before: u64, status: &Status) {
+/// Logs a change from the leader `before`, if any. The lines match etcd's, because operators search for them.
+pub fn on_leader(before: MemberId, status: &Status) {
     let Some(message) = leader_message(status.id, (before, status.leader), status.term) else { return };
     let (me, term) = (status.id, status.term);
     match status.leader {
         leader if leader == me => tracing::info!(logger = "raft", "{me:x} became leader at term {term}"),
-        0 if before != me => {}
+        MemberId::NONE if before != me => {}
         _ => tracing::info!(logger = "raft", "{me:x} became follower at term {term}"),
     }
     match status.leader {
-        0 => tracing::warn!(logger = "raft", "{message}"),
+        MemberId::NONE => tracing::warn!(logger = "raft", "{message}"),
         _ => tracing::info!(logger = "raft", "{message}"),
     }
 }
@@ -73,7 +74,7 @@ pub fn on_transfer(Transfer { to, reason, .. }: Transfer) {
         TransferReason::Requested => "a client has requested it",
         TransferReason::Shutdown => "this member is shutting down",
     };
-    let (to, label) = (syntax::hex(to), reason.label());
+    let (to, label) = (to.hex(), reason.label());
     match reason.is_fault() {
         true => tracing::warn!("transferee-member-id" = to, reason = label, "transferring leadership: {cause}"),
         false => tracing::info!("transferee-member-id" = to, reason = label, "transferring leadership: {cause}"),
@@ -88,11 +89,11 @@ pub fn on_stall(stall: Option<Stall>) {
     }
 }
 
-fn leader_message(me: u64, (before, after): (u64, u64), term: u64) -> Option<String> {
+fn leader_message(me: MemberId, (before, after): (MemberId, MemberId), term: Term) -> Option<String> {
     match (before, after) {
         _ if before == after => None,
-        (0, _) => Some(format!("raft.node: {me:x} elected leader {after:x} at term {term}")),
-        (_, 0) => Some(format!("raft.node: {me:x} lost leader {before:x} at term {term}")),
+        (MemberId::NONE, _) => Some(format!("raft.node: {me:x} elected leader {after:x} at term {term}")),
+        (_, MemberId::NONE) => Some(format!("raft.node: {me:x} lost leader {before:x} at term {term}")),
         _ => Some(format!("raft.node: {me:x} changed leader from {before:x} to {after:x} at term {term}")),
     }
 }
@@ -103,11 +104,17 @@ mod tests {
 
     #[test]
     fn leader_changes_are_logged_once_with_etcds_messages() {
-        let message = |before, after| leader_message(0xa1, (before, after), 7);
-        assert_eq!(message(0, 0xb2).as_deref(), Some("raft.node: a1 elected leader b2 at term 7"));
-        assert_eq!(message(0xb2, 0xa1).as_deref(), Some("raft.node: a1 changed leader from b2 to a1 at term 7"));
-        assert_eq!(message(0xa1, 0).as_deref(), Some("raft.node: a1 lost leader a1 at term 7"));
-        assert_eq!(message(5, 5), None);
-        assert_eq!(message(0, 0), None);
+        let message = |before, after| leader_message(MemberId(0xa1), (before, after), Term(7));
+        assert_eq!(
+            message(MemberId::NONE, MemberId(0xb2)).as_deref(),
+            Some("raft.node: a1 elected leader b2 at term 7")
+        );
+        assert_eq!(
+            message(MemberId(0xb2), MemberId(0xa1)).as_deref(),
+            Some("raft.node: a1 changed leader from b2 to a1 at term 7")
+        );
+        assert_eq!(message(MemberId(0xa1), MemberId::NONE).as_deref(), Some("raft.node: a1 lost leader a1 at term 7"));
+        assert_eq!(message(MemberId(5), MemberId(5)), None);
+        assert_eq!(message(MemberId::NONE, MemberId::NONE), None);
     }
 }

@@ -27,16 +27,25 @@ struct State {
 #[derive(Debug, Default)]
 pub struct ReadGroups(Mutex<State>);
 
+/// What a read round confirms.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Round {
+    /// That this member has applied all that was committed.
+    Read,
+    /// Also that it leads.
+    AsLeader,
+}
+
 impl ReadGroups {
     /// Adds a read to the open group of its kind. If there is none, creates one and returns its id, which the caller must
     /// submit to Core.
-    pub fn join(&self, as_leader: bool, next_id: impl FnOnce() -> ReadId) -> (Group, Option<ReadId>) {
+    pub fn join(&self, round: Round, next_id: impl FnOnce() -> ReadId) -> (Group, Option<ReadId>) {
         let mut state = self.lock();
-        if let Some(group) = &state.open[usize::from(as_leader)] {
+        if let Some(group) = &state.open[round as usize] {
             return (group.clone(), None);
         }
         let (group, id) = (Group::default(), next_id());
-        state.open[usize::from(as_leader)] = Some(group.clone());
+        state.open[round as usize] = Some(group.clone());
         state.waiting.insert(id, group.clone());
         (group, Some(id))
     }
@@ -74,9 +83,10 @@ mod tests {
     #[test]
     fn a_read_never_joins_a_sealed_group_or_one_of_the_other_kind() {
         let groups = ReadGroups::default();
-        let joined = [groups.join(false, || 1), groups.join(false, || 2), groups.join(true, || 3)];
+        let joined =
+            [groups.join(Round::Read, || 1), groups.join(Round::Read, || 2), groups.join(Round::AsLeader, || 3)];
         groups.seal();
-        let (later, id) = groups.join(false, || 4);
+        let (later, id) = groups.join(Round::Read, || 4);
         assert_eq!((joined.each_ref().map(|(_, id)| *id), id), ([Some(1), None, Some(3)], Some(4)));
 
         groups.answer(1, Ok(()));

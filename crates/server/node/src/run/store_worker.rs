@@ -128,13 +128,14 @@ impl Worker {
             StoreJob::Apply(Apply::Restore(meta)) => self.restore(&meta),
             StoreJob::Synced(sync) => {
                 self.driver.synced(&sync);
-                tracing::info!(snapshot_index = sync.1, "saved snapshot to disk");
+                tracing::info!(snapshot_index = sync.1.0, "saved snapshot to disk");
                 Ok(())
             }
             StoreJob::Swept(step, took) => self.finish_sweep(*step, took),
             StoreJob::Adopt(Adoption { base, index, link }) => {
                 if self.driver.store_mut().adopt_chain(base, index, link) {
-                    tracing::info!(index, base = %format!("{base:x}"), "adopted the hash chain of the other members");
+                    let base = format!("{base:x}");
+                    tracing::info!(index = index.0, base = %base, "adopted the hash chain of the other members");
                     self.context.view.store(Arc::new(self.driver.store().view()));
                 }
                 Ok(())
@@ -193,7 +194,7 @@ impl Worker {
     }
 
     fn restore(&mut self, meta: &raft::SnapshotMeta) -> Result<(), Fault> {
-        tracing::info!(index = meta.index, term = meta.term, "applying snapshot");
+        tracing::info!(index = meta.index.0, term = meta.term.0, "applying snapshot");
         let _applying = crate::metrics::InFlight::applying_snapshot();
         let Worker { driver, context, .. } = self;
         let keep = || boot::keep_before_snapshot(&context.disk, &driver.store().view(), meta.index);
@@ -205,7 +206,7 @@ impl Worker {
         let install = || boot::install(&context.disk, driver.store_mut(), meta);
         context.fatal.retry_while_full(LogKind::Revisions, install)?;
         driver.replaced(meta.index);
-        tracing::info!(index = meta.index, "applied snapshot");
+        tracing::info!(index = meta.index.0, "applied snapshot");
         Ok(())
     }
 
@@ -388,6 +389,7 @@ mod tests {
     use super::*;
     use crate::run::hub_queue;
     use crate::scratch::scratch_disk;
+    use member::ids::{Index, MemberId, Term};
     use member::store_driver::SyncRule;
     use prost::Message;
     use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest, PutRequest};
@@ -413,7 +415,7 @@ mod tests {
             possible_loss: Arc::default(),
             slow_threshold: Duration::MAX,
         };
-        Worker::new(StoreDriver::new(store, 1, 0, SyncRule::after(10_000)), context)
+        Worker::new(StoreDriver::new(store, MemberId(1), Index(0), SyncRule::after(10_000)), context)
     }
 
     /// A job that applies one put at the next index.
@@ -426,7 +428,7 @@ mod tests {
     fn next(worker: &Worker, request: InternalRaftRequest) -> StoreJob {
         let (applied, _) = worker.driver.store().applied();
         let data = request.encode_to_vec().into();
-        let entry = store::Entry { index: applied + 1, term: 1, kind: store::EntryKind::Normal, data };
+        let entry = store::Entry { index: applied + 1, term: Term(1), kind: store::EntryKind::Normal, data };
         StoreJob::Apply(Apply::Entries(vec![entry]))
     }
 

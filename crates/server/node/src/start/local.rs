@@ -10,11 +10,13 @@ use bytes::Bytes;
 use disk::{Disk, DiskFile, OsDisk};
 use locks::Mutex;
 use member::boot::{self, ReceivedSnapshots};
-use member::core::{Input, Status};
+use member::core::{Input, Process, Status};
 use member::history::{AtStart, Card};
+use member::ids::{Index, MemberId};
 use peer::{
     BoxFuture, HashKv, LeaseError, Local, PromoteError, RejoinError, RemainingLease, SnapshotBody, SnapshotSink,
 };
+use raft::SnapshotOutcome;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,7 +37,7 @@ pub struct LocalMember {
     /// Locked while snapshot files are renamed or removed.
     pub received: Arc<Mutex<ReceivedSnapshots>>,
     /// The peers that have reported that this member was removed.
-    pub removed: tokio::sync::watch::Sender<std::collections::BTreeSet<u64>>,
+    pub removed: tokio::sync::watch::Sender<std::collections::BTreeSet<MemberId>>,
     /// Set during the first start if a peer reports that this member has run before. Holds the peer's URL and its
     /// record of this member.
     pub has_run: tokio::sync::watch::Sender<Option<(String, Member)>>,
@@ -64,34 +66,34 @@ impl Local for LocalMember {
         self.log.write_after(|| self.inbox.gather(work));
     }
 
-    fn unreachable(&self, id: u64) {
+    fn unreachable(&self, id: MemberId) {
         self.inbox.report(Input::Unreachable(id));
     }
 
-    fn down(&self, id: u64) {
+    fn down(&self, id: MemberId) {
         // Requests are processed after messages, so the peer's last messages do not cancel this. If the queue is full,
         // the transport repeats the report.
         let _ = self.inbox.request(Input::Down(id));
     }
 
-    fn up(&self, id: u64, is_same_process: bool) {
+    fn up(&self, id: MemberId, process: Process) {
         // It stays in order with the reports of `down`, which also expire by themselves.
-        let _ = self.inbox.request(Input::Up(id, is_same_process));
+        let _ = self.inbox.request(Input::Up { from: id, process });
     }
 
     fn receiving(&self) {
         self.inbox.report(Input::Receiving);
     }
 
-    fn cannot_forward(&self, id: u64) {
+    fn cannot_forward(&self, id: MemberId) {
         self.inbox.report(Input::CannotForward(id));
     }
 
-    fn snapshot_sent(&self, id: u64, ok: bool) {
-        self.inbox.report(Input::SnapshotSent(id, ok));
+    fn snapshot_sent(&self, id: MemberId, outcome: SnapshotOutcome) {
+        self.inbox.report(Input::SnapshotSent { to: id, outcome });
     }
 
-    fn removed(&self, by: u64) {
+    fn removed(&self, by: MemberId) {
         self.removed.send_if_modified(|reporters| reporters.insert(by));
     }
 
@@ -120,11 +122,11 @@ impl Local for LocalMember {
         })
     }
 
-    fn trusted_index(&self) -> Option<u64> {
+    fn trusted_index(&self) -> Option<Index> {
         self.handle.upgrade().ok().filter(|handle| !handle.is_corrupt()).map(|handle| handle.view().applied())
     }
 
-    fn receive_snapshot(&self, index: u64, metadata: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
+    fn receive_snapshot(&self, index: Index, metadata: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
         // Two peers may send a snapshot with the same index, so each transfer gets its own file.
         let number = self.parts.fetch_add(1, Ordering::Relaxed);
         let (part, file) = boot::begin_snapshot(&self.disk, index, number)?;
@@ -132,11 +134,11 @@ impl Local for LocalMember {
         Ok(Box::new(SnapshotFile { disk, file, part, index, metadata, received, length: 0, is_complete: false }))
     }
 
-    fn discard_snapshot(&self, index: u64) {
+    fn discard_snapshot(&self, index: Index) {
         let applied = self.view().applied();
         let mut received = self.received.lock();
         if let Err(error) = received.discard(&self.disk, index, applied) {
-            tracing::warn!(index, error = %error, "cannot remove an obsolete snapshot");
+            tracing::warn!(index = index.0, error = %error, "cannot remove an obsolete snapshot");
         }
     }
 
@@ -151,15 +153,15 @@ impl Local for LocalMember {
         card
     }
 
-    fn is_removed(&self, id: u64) -> bool {
+    fn is_removed(&self, id: MemberId) -> bool {
         self.view().roster().is_removed(id)
     }
 
-    fn removed_ids(&self) -> Vec<u64> {
+    fn removed_ids(&self) -> Vec<MemberId> {
         self.view().roster().removed().collect()
     }
 
-    fn rejoin(&self, request: member::rejoin::Request) -> BoxFuture<Result<u64, RejoinError>> {
+    fn rejoin(&self, request: member::rejoin::Request) -> BoxFuture<Result<MemberId, RejoinError>> {
         let handle = self.handle.upgrade().map_err(|error| RejoinError::Failed(error.to_string()));
         Box::pin(async move { handle?.rejoin(request).await })
     }
@@ -179,7 +181,7 @@ impl Local for LocalMember {
 
     fn promote(
         &self,
-        id: u64,
+        id: MemberId,
         token: Option<Bytes>,
     ) -> BoxFuture<Result<Vec<proto::etcdserverpb::Member>, PromoteError>> {
         let handle = self.handle.clone();
@@ -243,7 +245,7 @@ struct SnapshotFile {
     disk: OsDisk,
     file: disk::OsFile,
     part: String,
-    index: u64,
+    index: Index,
     received: Arc<Mutex<ReceivedSnapshots>>,
     /// The data of the snapshot message that accompanied the file.
     metadata: Bytes,
@@ -294,15 +296,22 @@ fn lease_error(error: &Error) -> LeaseError {
 
 #[cfg(test)]
 mod tests {
+    use member::ids::Term;
+
     use super::*;
     use crate::scratch::scratch_disk;
 
     /// A member that has applied three entries.
     fn local(disk: &OsDisk) -> LocalMember {
         let mut store = store::Store::create(disk.clone(), boot::dirs::STORE, store::Settings::default()).unwrap();
-        let entry = |index| store::Entry { index, term: 1, kind: store::EntryKind::Normal, data: Bytes::new() };
+        let entry = |index| store::Entry {
+            index: Index(index),
+            term: Term(1),
+            kind: store::EntryKind::Normal,
+            data: Bytes::new(),
+        };
         store.apply(&[1, 2, 3].map(entry), &|_| true).unwrap();
-        let identity = member::log::Identity { cluster_id: 1, member_id: 2 };
+        let identity = member::log::Identity { cluster_id: 1, member_id: MemberId(2) };
         let log = member::log::Log::create(disk.clone(), boot::dirs::LOG, identity, 1 << 20).unwrap();
         let inbox: Arc<Inbox> = Arc::default();
         LocalMember {
@@ -323,7 +332,7 @@ mod tests {
 
     fn receive(local: &LocalMember, index: u64) {
         let SnapshotBody { data, write, .. } = local.snapshot().unwrap();
-        let mut sink = local.receive_snapshot(index, data).unwrap();
+        let mut sink = local.receive_snapshot(Index(index), data).unwrap();
         write(&mut |bytes| sink.write(bytes)).unwrap();
         sink.finish().unwrap();
     }
@@ -341,16 +350,16 @@ mod tests {
         }
         let both = ["0000000000000009.snap.db", "0000000000000009.snap.v2"];
         assert_eq!(files(&local), both);
-        local.discard_snapshot(9);
+        local.discard_snapshot(Index(9));
         assert_eq!(files(&local), both, "the snapshot was received twice");
-        local.discard_snapshot(9);
+        local.discard_snapshot(Index(9));
         assert_eq!(files(&local), [""; 0]);
         // A snapshot at or below the applied index is never installed, however often it was received.
         for _ in 0..2 {
             receive(&local, 3);
         }
         assert_eq!(files(&local).len(), 2);
-        local.discard_snapshot(3);
+        local.discard_snapshot(Index(3));
         assert_eq!(files(&local), [""; 0]);
     }
 
@@ -359,12 +368,12 @@ mod tests {
         let (_directory, disk) = &scratch_disk("halted");
         let local = local(disk);
         let SnapshotBody { data, write, .. } = local.snapshot().unwrap();
-        let mut sink = local.receive_snapshot(9, data.clone()).unwrap();
+        let mut sink = local.receive_snapshot(Index(9), data.clone()).unwrap();
         write(&mut |bytes| sink.write(bytes)).unwrap();
         Fatal::of_member(disk, Arc::default(), Arc::new(|_| {})).halt();
         sink.write(b"more").unwrap_err();
         sink.finish().unwrap_err();
-        assert!(local.receive_snapshot(10, data).is_err());
+        assert!(local.receive_snapshot(Index(10), data).is_err());
         assert_eq!(files(&local), [""; 0]);
     }
 
@@ -373,10 +382,10 @@ mod tests {
         let (_directory, disk) = &scratch_disk("unnamed");
         let local = local(disk);
         // A directory blocks the final name.
-        let path = boot::snapshot_path(9);
+        let path = boot::snapshot_path(Index(9));
         disk.create_dir(&path).unwrap();
         let SnapshotBody { data, write, .. } = local.snapshot().unwrap();
-        let mut sink = local.receive_snapshot(9, data).unwrap();
+        let mut sink = local.receive_snapshot(Index(9), data).unwrap();
         write(&mut |bytes| sink.write(bytes)).unwrap();
         sink.finish().unwrap_err();
         assert_eq!(files(&local), ["0000000000000009.snap.db"], "no metadata file or partial file remains");

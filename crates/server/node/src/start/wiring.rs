@@ -20,7 +20,7 @@ use locks::Mutex;
 use member::core::{Core, Status};
 use member::history::AtStart;
 use member::hub;
-use member::ids::{IdGenerator, Index};
+use member::ids::{IdGenerator, Index, MemberId};
 use member::log::{Log, LogReader};
 use member::store_driver::{StoreDriver, SyncRule};
 use net::Dialer;
@@ -66,7 +66,7 @@ pub struct Wiring {
     pub waiters: Arc<AllWaiters>,
     pub stopping: Arc<AtomicBool>,
     pub roster_changes: watch::Receiver<u64>,
-    pub removed: watch::Sender<std::collections::BTreeSet<u64>>,
+    pub removed: watch::Sender<std::collections::BTreeSet<MemberId>>,
     pub has_run: watch::Sender<Option<(String, Member)>>,
     pub fatal: Fatal,
     /// Each thread that writes files holds a receiver.

@@ -25,7 +25,7 @@ pub async fn drive(handle: Handle, store: Arc<StoreExecutor>) {
         while let Some(effect) = driver.next_effect(handle.view().alarms()) {
             match effect {
                 Effect::Undecided(index) => tracing::warn!(
-                    index,
+                    index = index.0,
                     "hash chains differ; waiting for unresponsive members to identify the corrupt one"
                 ),
                 Effect::Adopt(adoption) => {
@@ -36,7 +36,7 @@ pub async fn drive(handle: Handle, store: Arc<StoreExecutor>) {
                 Effect::Corrupt { member, index, alarm } => {
                     tracing::error!(
                         "member-id" = %format!("{member:x}"),
-                        index,
+                        index = index.0,
                         "member data differs from the majority; member id 0 means the corrupt member is unknown"
                     );
                     if let Some(alarm) = alarm

@@ -4,6 +4,7 @@ use super::markers::with_marker;
 use crate::handle::Handle;
 use disk::OsDisk;
 use member::boot::removal;
+use member::ids::{Index, MemberId};
 use member::{Fault, first_start};
 use proto::etcdserverpb::InternalRaftRequest;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -59,7 +60,7 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
         Attributes { name: name.to_owned(), client_urls: client_urls.iter().map(Url::to_string).collect() };
     let request = InternalRaftRequest {
         cluster_member_attr_set: Some(ClusterMemberAttrSetRequest {
-            member_id: handle.settings().member_id,
+            member_id: handle.settings().member_id.0,
             member_attributes: Some(attributes),
         }),
         ..InternalRaftRequest::default()
@@ -96,7 +97,7 @@ pub async fn publish(handle: &Handle, name: &str, client_urls: &[Url]) {
 
 /// Resolves when this member has replayed its log up to `committed` and has found no leader for some time. Never
 /// resolves for a member that has not been published before, because its data may be incomplete.
-pub async fn await_missing_quorum(handle: &Handle, committed: u64) {
+pub async fn await_missing_quorum(handle: &Handle, committed: Index) {
     let is_replayed = handle.roster_changes().wait_for(|_| handle.view().applied() >= committed).await.is_ok();
     let settings = handle.settings();
     let has_served = handle.view().roster().get(settings.member_id).is_some_and(|me| !me.client_urls.is_empty());
@@ -121,7 +122,7 @@ pub fn awaits_promotion(handle: &Handle) -> bool {
 /// Resolves when [`awaits_promotion`] is false, and Core knows that too.
 pub async fn await_promotion(handle: &Handle) {
     drop(handle.roster_changes().wait_for(|_| !awaits_promotion(handle)).await);
-    let is_voter = handle.view().conf_state().voters.contains(&handle.settings().member_id);
+    let is_voter = handle.view().voters().contains(&handle.settings().member_id);
     drop(handle.status_changes().wait_for(|status| !is_voter || !status.is_learner).await);
 }
 
@@ -140,7 +141,7 @@ pub async fn await_version(handle: &Handle) {
 pub async fn create_initial_links(
     handle: &Handle,
     mut changes: watch::Receiver<u64>,
-    committed: u64,
+    committed: Index,
     join_members: Vec<Member>,
 ) {
     if !join_members.is_empty() {
@@ -148,7 +149,7 @@ pub async fn create_initial_links(
     }
     let applied = changes.wait_for(|_| handle.view().applied() >= committed);
     if tokio::time::timeout(REPLAY_TIMEOUT, applied).await.is_err() {
-        tracing::debug!(committed, "committed entries are not applied yet; serving the peer port anyway");
+        tracing::debug!(committed = committed.0, "committed entries are not applied yet; serving the peer port anyway");
     }
     link(handle, handle.view().roster().members());
 }
@@ -190,7 +191,7 @@ fn link<'a>(handle: &Handle, members: impl Iterator<Item = &'a Member>) {
 
 /// Deletes the record of a removal. Call this when a quorum has accepted this member.
 pub async fn forget_removal(disk: OsDisk) {
-    with_marker(&disk, |disk| removal::record(disk, false)).await;
+    with_marker(&disk, removal::forget).await;
 }
 
 /// Resolves when this member has been removed from its cluster, and records and logs that.
@@ -198,7 +199,7 @@ pub async fn removed(
     handle: Handle,
     disk: OsDisk,
     mut changes: watch::Receiver<u64>,
-    reports: watch::Receiver<BTreeSet<u64>>,
+    reports: watch::Receiver<BTreeSet<MemberId>>,
 ) {
     let me = handle.settings().member_id;
     let applied = async { changes.wait_for(|_| handle.view().roster().is_removed(me)).await.is_ok() };
@@ -207,7 +208,7 @@ pub async fn removed(
         Some(reporters) = removal_reported(&handle, reports) => Some(hex_list(&reporters)),
         else => std::future::pending().await,
     };
-    let _ = tokio::time::timeout(RECORD_TIMEOUT, with_marker(&disk, |disk| removal::record(disk, true))).await;
+    let _ = tokio::time::timeout(RECORD_TIMEOUT, with_marker(&disk, removal::record)).await;
     let mistake = reporters
         .as_ref()
         .map(|_| "if that peer was started with --force-new-cluster by mistake, stop it and start this member again");
@@ -225,11 +226,14 @@ pub async fn removed(
 /// A peer that was started with `--force-new-cluster` reports all others as removed. A linearizable read refutes that,
 /// because it would have applied a committed removal. A member that has had no leader since its start does not try the
 /// read: members that return after their cluster was continued without them must not form a second one.
-async fn removal_reported(handle: &Handle, mut reports: watch::Receiver<BTreeSet<u64>>) -> Option<BTreeSet<u64>> {
+async fn removal_reported(
+    handle: &Handle,
+    mut reports: watch::Receiver<BTreeSet<MemberId>>,
+) -> Option<BTreeSet<MemberId>> {
     let mut refuted = BTreeSet::new();
     loop {
         let reporters = reports.wait_for(|reporters| *reporters != refuted).await.ok()?.clone();
-        let voters = handle.view().conf_state().voters;
+        let voters = handle.view().voters();
         let remaining = voters.iter().filter(|id| !reporters.contains(id)).count();
         if handle.status().leader_changes == 0 || remaining <= voters.len() / 2 {
             return Some(reporters);
@@ -254,6 +258,6 @@ async fn removal_reported(handle: &Handle, mut reports: watch::Receiver<BTreeSet
     }
 }
 
-fn hex_list(ids: &BTreeSet<u64>) -> String {
+fn hex_list(ids: &BTreeSet<MemberId>) -> String {
     ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(",")
 }

@@ -12,6 +12,7 @@ use super::markers::with_marker;
 use crate::handle::Handle;
 use disk::OsDisk;
 use member::boot::record_differing_keys;
+use member::ids::MemberId;
 use proto::quoratepb::KeyComparison;
 use proto::quoratepb::key_comparison::Outcome::{Different, Equal, Undecided};
 use std::collections::BTreeMap;
@@ -47,7 +48,7 @@ impl Peer {
     }
 }
 
-type Peers = BTreeMap<u64, Peer>;
+type Peers = BTreeMap<MemberId, Peer>;
 
 /// Runs until all peers have agreed or are removed. Members that are added later compare their own keys.
 pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
@@ -65,7 +66,7 @@ pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
     while peers.values().any(is_open) && !handle.is_stopping() {
         peers.retain(|id, _| handle.view().roster().get(*id).is_some());
         let is_connected = peers.iter().any(|(id, peer)| is_open(peer) && handle.peers().active_since(*id).is_some());
-        if !is_connected || handle.status().leader == 0 || handle.linearizable().await.is_err() {
+        if !is_connected || handle.status().leader == MemberId::NONE || handle.linearizable().await.is_err() {
             tokio::time::sleep(PAUSE_MIN).await;
             continue;
         }
@@ -114,7 +115,7 @@ async fn round(handle: &Handle, peers: &mut Peers) {
 }
 
 /// Whether the other voters have had their turns, and no quorum has the same keys. `votes` is about this member.
-fn needs_leader(peers: &Peers, leader: u64, votes: bool) -> bool {
+fn needs_leader(peers: &Peers, leader: MemberId, votes: bool) -> bool {
     let voters = || peers.iter().filter(|(id, peer)| **id != leader && peer.is_voter).map(|(_, peer)| peer);
     let all = voters().count() + 1 + usize::from(votes);
     let equal = voters().filter(|it| it.comparison.outcome() == Equal).count() + usize::from(votes);
@@ -126,9 +127,9 @@ fn has_same_hash(a: &KeyComparison, b: &KeyComparison) -> bool {
     a.hash.is_some() && a.hash == b.hash
 }
 
-fn record(peers: &mut Peers, id: u64, comparison: KeyComparison) {
+fn record(peers: &mut Peers, id: MemberId, comparison: KeyComparison) {
     let is_known = peers.values().any(|other| has_same_hash(&other.comparison, &comparison));
-    let (peer, id, revision) = (peers.entry(id).or_default(), syntax::hex(id), comparison.revision);
+    let (peer, id, revision) = (peers.entry(id).or_default(), id.hex(), comparison.revision);
     match comparison.outcome() {
         Equal => tracing::info!("remote-peer-id" = id, revision, "the keys of a peer equal this member's"),
         // The first difference may come from a restart of the peer between two requests.
@@ -148,7 +149,7 @@ fn record(peers: &mut Peers, id: u64, comparison: KeyComparison) {
     peer.comparison = comparison;
 }
 
-fn is_voter(handle: &Handle, id: u64) -> bool {
+fn is_voter(handle: &Handle, id: MemberId) -> bool {
     handle.view().roster().get(id).is_some_and(|member| !member.is_learner)
 }
 

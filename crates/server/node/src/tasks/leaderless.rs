@@ -4,8 +4,8 @@
 //! module changes no state.
 
 use crate::handle::Handle;
+use member::ids::MemberId;
 use std::time::{Duration, Instant};
-use syntax::hex;
 
 /// The number of election timeouts without a leader before the first log line.
 const GRACE_TIMEOUTS: u32 = 3;
@@ -62,18 +62,18 @@ fn log_unreachable(handle: &Handle, peer_urls: &[String], waited: Duration) {
     let waited = Duration::from_secs(waited.as_secs());
     let leader = handle.status().leader;
     let view = handle.view();
-    let voters = &view.conf_state().voters;
+    let voters = &view.voters();
     // A joining member has no configuration until a leader sends one. It knows only the members that it fetched at
     // startup.
     if voters.is_empty() {
         let others = handle.peers().members();
         let unreachable = unreachable_members(handle, &others);
         match leader {
-            0 => {
+            MemberId::NONE => {
                 tracing::warn!(?waited, "peer-urls" = ?peer_urls, lacking = ?unreachable, "no leader has reached this member yet")
             }
             _ => {
-                tracing::warn!(?waited, leader = hex(leader), "peer-urls" = ?peer_urls, lacking = ?unreachable, "the leader reached this member but has been unresponsive since");
+                tracing::warn!(?waited, leader = leader.hex(), "peer-urls" = ?peer_urls, lacking = ?unreachable, "the leader reached this member but has been unresponsive since");
             }
         }
         return;
@@ -82,19 +82,19 @@ fn log_unreachable(handle: &Handle, peer_urls: &[String], waited: Duration) {
     let unreachable = unreachable_members(handle, voters);
     let reachable = voters.len() - unreachable.len();
     let problem = match leader {
-        0 => "no leader",
+        MemberId::NONE => "no leader",
         _ => "the leader is unresponsive",
     };
     let message = match reachable >= needed {
         true => format!("{problem}, although enough members are reachable for a quorum"),
         false => format!("{problem}: too few members are reachable for a quorum"),
     };
-    let leader = (leader != 0).then(|| name_of(handle, leader));
+    let leader = (leader != MemberId::NONE).then(|| name_of(handle, leader));
     tracing::warn!(?waited, leader, voters = voters.len(), needed, answer = reachable, lacking = ?unreachable, "{message}");
 }
 
 /// The name of each unreachable member in `among`, with the reason.
-fn unreachable_members(handle: &Handle, among: &[u64]) -> Vec<String> {
+fn unreachable_members(handle: &Handle, among: &[MemberId]) -> Vec<String> {
     let me = handle.settings().member_id;
     let peers = handle.peers();
     let reason = |id| match peers.active_since(id) {
@@ -106,10 +106,10 @@ fn unreachable_members(handle: &Handle, among: &[u64]) -> Vec<String> {
 }
 
 /// A member's name, or its id while it has none.
-fn name_of(handle: &Handle, id: u64) -> String {
+fn name_of(handle: &Handle, id: MemberId) -> String {
     let view = handle.view();
     let member = view.roster().members().find(|member| member.id == id);
-    member.map(|member| member.name.clone()).filter(|name| !name.is_empty()).unwrap_or_else(|| hex(id))
+    member.map(|member| member.name.clone()).filter(|name| !name.is_empty()).unwrap_or_else(|| id.hex())
 }
 
 #[cfg(test)]

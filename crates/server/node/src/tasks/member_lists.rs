@@ -1,11 +1,11 @@
 //! Warns when the member list of a peer differs from this member's. Such members can disagree about the quorum.
 
 use crate::handle::Handle;
+use member::ids::MemberId;
 use net::http_client;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use store::roster::Member;
-use syntax::hex;
 use syntax::member_list::MemberList;
 
 /// The longest time between two comparisons. A change of the roster, such as the start of a member, also causes one.
@@ -32,7 +32,7 @@ pub async fn compare_member_lists(handle: Handle) {
             };
             if logged.insert(id, difference.clone()).as_ref() != Some(&difference) {
                 tracing::warn!(
-                    "remote-peer-id" = hex(id),
+                    "remote-peer-id" = id.hex(),
                     difference,
                     advice = "compare all lists with `etcdctl migration status`, and replace the member whose list is wrong; \
                          move its data aside and keep it",
@@ -46,7 +46,7 @@ pub async fn compare_member_lists(handle: Handle) {
 
 /// The lists of this member and of a peer. If they differ, both have applied the same changes of the membership.
 /// Returns `None` if that cannot be established.
-async fn current_lists(handle: &Handle, id: u64) -> Option<(MemberList, MemberList)> {
+async fn current_lists(handle: &Handle, id: MemberId) -> Option<(MemberList, MemberList)> {
     handle.peers().active_since(id)?;
     let urls = handle.view().roster().get(id)?.peer_urls.clone();
     for url in &urls {
@@ -78,5 +78,5 @@ async fn peer_list(handle: &Handle, url: &str) -> Option<MemberList> {
 }
 
 fn list_of<'a>(members: impl Iterator<Item = &'a Member>) -> MemberList {
-    members.map(|member| (member.id, member.peer_urls.clone(), member.is_learner)).collect()
+    members.map(|member| (member.id.0, member.peer_urls.clone(), member.is_learner)).collect()
 }

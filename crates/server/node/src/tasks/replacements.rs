@@ -7,7 +7,6 @@ use member::ids::MemberId;
 use member::rejoin;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use syntax::hex;
 
 /// The pause before each attempt. The request that removes a member usually adds its successor within this time.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -42,7 +41,7 @@ pub async fn complete_replacements(handle: Handle) {
         }
         for id in learners.into_iter().filter(|&id| handle.peers().active_since(id).is_some()) {
             match handle.promote_if_caught_up(id).await {
-                Ok(true) => tracing::info!("promoted-member-id" = %hex(id), "promoted the successor of a lost member"),
+                Ok(true) => tracing::info!("promoted-member-id" = %id.hex(), "promoted the successor of a lost member"),
                 Ok(false) => {}
                 Err(error) => tracing::debug!(%error, "the successor of a lost member was not promoted"),
             }

@@ -2,6 +2,7 @@
 
 use crate::handle::{Error, Handle, Unavailable, View};
 use crate::settings::Settings;
+use member::ids::{Index, MemberId};
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::time::Duration;
 use store::{AlarmKind, Refusal};
@@ -12,7 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Disarms this member's NOSPACE alarm when space is available again (`--auto-disarm-nospace`), unless an operator has
 /// raised it. `committed` is the commit index at startup; an earlier alarm is attributed to the quota. The leader also
 /// disarms the alarms of removed members.
-pub async fn auto_disarm_nospace(handle: Handle, committed: u64) {
+pub async fn auto_disarm_nospace(handle: Handle, committed: Index) {
     let mut changes = handle.roster_changes();
     if changes.wait_for(|_| handle.view().applied() >= committed).await.is_err() {
         return;
@@ -27,7 +28,8 @@ pub async fn auto_disarm_nospace(handle: Handle, committed: u64) {
     loop {
         let view = handle.view();
         let threshold = handle.disarm_threshold().filter(|_| is_raised(&view));
-        let removed: Vec<u64> = nospace_members(&view).filter(|member| view.roster().is_removed(*member)).collect();
+        let removed: Vec<MemberId> =
+            nospace_members(&view).filter(|member| view.roster().is_removed(*member)).collect();
         let in_use_bytes = view.size_in_use_bytes();
         drop(view);
         if threshold.is_none() && removed.is_empty() {
@@ -54,12 +56,12 @@ pub async fn auto_disarm_nospace(handle: Handle, committed: u64) {
 }
 
 /// The members with a NOSPACE alarm.
-fn nospace_members(view: &View) -> impl Iterator<Item = u64> + '_ {
+fn nospace_members(view: &View) -> impl Iterator<Item = MemberId> + '_ {
     view.alarms().iter().filter(|alarm| alarm.kind == AlarmKind::NO_SPACE).map(|alarm| alarm.member)
 }
 
-async fn disarm(handle: &Handle, member: u64) -> bool {
-    let request = AlarmRequest { action: 2, member_id: member, alarm: AlarmKind::NO_SPACE.0 };
+async fn disarm(handle: &Handle, member: MemberId) -> bool {
+    let request = AlarmRequest { action: 2, member_id: member.0, alarm: AlarmKind::NO_SPACE.0 };
     let request = InternalRaftRequest { alarm: Some(request), ..InternalRaftRequest::default() };
     let disarmed = handle.propose(request).await;
     match &disarmed {
@@ -75,7 +77,7 @@ async fn disarm(handle: &Handle, member: u64) -> bool {
 pub async fn promote_learners(handle: Handle) {
     let (mut changes, mut leaders) = (handle.roster_changes(), handle.status_changes());
     loop {
-        let learners: Vec<u64> = handle
+        let learners: Vec<MemberId> = handle
             .view()
             .roster()
             .members()

@@ -1,5 +1,7 @@
 //! Keeps the limit on writes in flight from lowering the rate of a cluster with slow disks or links, or lost messages.
 
+use member::ids::MemberId;
+
 use crate::handle::Handle;
 use crate::run::log_executor::LogExecutor;
 use crate::run::waiters::AllWaiters;
@@ -40,8 +42,8 @@ pub(crate) async fn maintain(handle: Handle, log: Arc<LogExecutor>, waiters: Arc
 
 /// The round trip to the nearest quorum, or to the leader if that is longer.
 fn round_trip(handle: &Handle) -> Duration {
-    let (links, voters) = (handle.peers().link_stats(), handle.view().conf_state().voters);
-    let to = |id: &u64| {
+    let (links, voters) = (handle.peers().link_stats(), handle.view().voters());
+    let to = |id: &MemberId| {
         handle.peers().active_since(*id)?;
         Duration::try_from_secs_f64(links.get(id)?.round_trips.minimum / 1e3).ok()
     };

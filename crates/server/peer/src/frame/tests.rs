@@ -2,12 +2,13 @@ use super::*;
 use raft::{ConfState, EntryKind, Snapshot, SnapshotMeta};
 
 fn entry(index: u64, term: u64, data: &[u8]) -> Entry {
-    Entry { kind: EntryKind::Normal, term, index, data: Bytes::copy_from_slice(data) }
+    Entry { kind: EntryKind::Normal, term: Term(term), index: Index(index), data: Bytes::copy_from_slice(data) }
 }
 
 fn append(index: u64, term: u64, log_term: u64, data: &[&[u8]]) -> Message {
-    let mut message = Message::new(MessageKind::App, 2);
-    (message.from, message.term, message.log_term, message.index, message.commit) = (1, term, log_term, index, index);
+    let mut message = Message::new(MessageKind::App, MemberId(2));
+    (message.from, message.term, message.log_term, message.index, message.commit) =
+        (MemberId(1), Term(term), Term(log_term), Index(index), Index(index));
     message.entries = data.iter().enumerate().map(|(at, data)| entry(index + 1 + at as u64, term, data)).collect();
     message
 }
@@ -31,7 +32,7 @@ fn collect(mut out: Pieces) -> Vec<u8> {
 
 /// Decodes the bytes in chunks of `step`.
 fn decode_all(kind: StreamKind, bytes: &[u8], step: usize) -> Result<Vec<Received>, FrameError> {
-    let mut decoder = Decoder::new(kind, 2, 1);
+    let mut decoder = Decoder::new(kind, MemberId(2), MemberId(1));
     let mut received = Vec::new();
     for part in bytes.chunks(step) {
         decoder.push(Bytes::copy_from_slice(part));
@@ -78,23 +79,24 @@ fn a_consecutive_append_uses_the_short_frame() {
 
 #[test]
 fn every_field_round_trips_on_the_message_stream() {
-    let mut snap = Message::new(MessageKind::Snap, 2);
-    (snap.from, snap.term) = (1, 7);
+    let mut snap = Message::new(MessageKind::Snap, MemberId(2));
+    (snap.from, snap.term) = (MemberId(1), Term(7));
     let conf_state = ConfState {
-        voters: vec![1, 2],
-        learners: vec![3],
-        voters_outgoing: vec![4],
-        learners_next: vec![5],
+        voters: [1, 2].map(MemberId).to_vec(),
+        learners: vec![MemberId(3)],
+        voters_outgoing: vec![MemberId(4)],
+        learners_next: vec![MemberId(5)],
         auto_leave: true,
     };
-    let meta = SnapshotMeta { index: 10, term: 6, conf_state };
+    let meta = SnapshotMeta { index: Index(10), term: Term(6), conf_state };
     snap.snapshot = Some(Snapshot { meta, data: Bytes::from_static(b"v2") });
-    let mut response = Message::new(MessageKind::AppResp, 2);
-    (response.from, response.term, response.log_term, response.index) = (1, u64::MAX, 3, 4);
-    (response.reject, response.reject_hint, response.commit, response.vote) = (true, 5, 6, 8);
+    let mut response = Message::new(MessageKind::AppResp, MemberId(2));
+    (response.from, response.term, response.log_term, response.index) =
+        (MemberId(1), Term(u64::MAX), Term(3), Index(4));
+    (response.reject, response.reject_hint, response.commit, response.vote) = (true, Index(5), Index(6), MemberId(8));
     response.context = Bytes::from_static(b"context");
-    let mut prop = Message::new(MessageKind::Prop, 2);
-    prop.from = 1;
+    let mut prop = Message::new(MessageKind::Prop, MemberId(2));
+    prop.from = MemberId(1);
     prop.entries = vec![Entry { kind: EntryKind::ConfChange, ..Entry::default() }];
 
     let messages = [snap, response, prop];
@@ -146,7 +148,7 @@ fn a_declared_length_above_the_limit_is_refused_at_once() {
 
 #[test]
 fn a_declared_length_within_the_limit_allocates_nothing() {
-    let mut decoder = Decoder::new(StreamKind::MsgApp, 2, 1);
+    let mut decoder = Decoder::new(StreamKind::MsgApp, MemberId(2), MemberId(1));
     decoder.push(Bytes::copy_from_slice(&[&[1][..], &FRAME_BYTES_MAX.to_be_bytes()].concat()));
     assert_eq!(decoder.next(), Ok(None));
     let State::Entries { message, left, .. } = &decoder.state else {
@@ -165,7 +167,7 @@ fn invalid_input_is_an_error() {
     assert_eq!(error.to_string(), "unknown message type 99");
 
     let mut gap = append(5, 3, 2, &[b"a", b"b"]);
-    gap.entries[1].index = 9;
+    gap.entries[1].index = Index(9);
     let error = decode_all(StreamKind::Message, &encode_all(StreamKind::Message, &[gap]), 9).unwrap_err();
     assert_eq!(error.to_string(), "append after index 5 has entry 9, expected 7");
 
@@ -196,7 +198,11 @@ fn truncated_and_corrupt_streams_do_not_panic() {
 fn large_entries_are_sent_without_a_copy() {
     let large = vec![1u8; SHARED_BYTES_MIN];
     // The entries of a proposal have no index and no term, so these fields are omitted.
-    let proposal = Message { from: 1, entries: vec![entry(0, 0, &large)], ..Message::new(MessageKind::Prop, 2) };
+    let proposal = Message {
+        from: MemberId(1),
+        entries: vec![entry(0, 0, &large)],
+        ..Message::new(MessageKind::Prop, MemberId(2))
+    };
     // The second append continues the first, and has the short form on the stream of appends.
     let messages = [append(6, 3, 2, &[b"a", &large, b""]), append(9, 3, 3, &[&large, b"", &large, b"b"]), proposal];
     for kind in StreamKind::ALL {
@@ -212,7 +218,7 @@ fn large_entries_are_sent_without_a_copy() {
 #[test]
 fn a_received_entry_does_not_keep_the_receive_buffer_alive() {
     let buffer = Bytes::from(encode_all(StreamKind::MsgApp, &[append(6, 3, 3, &[&[7; 4096]])]));
-    let mut decoder = Decoder::new(StreamKind::MsgApp, 2, 1);
+    let mut decoder = Decoder::new(StreamKind::MsgApp, MemberId(2), MemberId(1));
     decoder.push(buffer.clone());
     let Ok(Some(Received::Message(message))) = decoder.next() else { panic!("a message") };
     assert!(!buffer.as_ptr_range().contains(&message.entries[0].data.as_ptr()));
@@ -220,8 +226,8 @@ fn a_received_entry_does_not_keep_the_receive_buffer_alive() {
 
 #[test]
 fn the_bytes_after_a_snapshot_message_are_its_body() {
-    let mut snap = Message::new(MessageKind::Snap, 2);
-    snap.from = 1;
+    let mut snap = Message::new(MessageKind::Snap, MemberId(2));
+    snap.from = MemberId(1);
     snap.snapshot = Some(Snapshot::default());
     let mut decoder = Decoder::before_snapshot();
     decoder.push(framed(&snap));

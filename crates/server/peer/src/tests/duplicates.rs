@@ -68,15 +68,15 @@ impl LossyPeer {
 #[tokio::test]
 async fn a_proposal_whose_response_is_lost_is_not_sent_again() {
     let (one, mut other) = (node(1).await, lossy_peer().await);
-    one.peers.set_remotes(vec![(2, vec![other.url.clone()])]);
-    let build = |kind, index| Message { from: 1, index, ..Message::new(kind, 2) };
+    one.peers.set_remotes(vec![(MemberId(2), vec![other.url.clone()])]);
+    let build = |kind, index| Message { from: MemberId(1), index, ..Message::new(kind, MemberId(2)) };
     // Send more messages than there are workers, so that each has a used connection.
     for index in 0..24 {
-        one.send(build(MessageKind::HeartbeatResp, index));
-        while other.next(MessageKind::HeartbeatResp).await.index != index {}
+        one.send(build(MessageKind::HeartbeatResp, Index(index)));
+        while other.next(MessageKind::HeartbeatResp).await.index != Index(index) {}
     }
     for index in 100..124 {
-        one.send(Message { entries: vec![Entry::default()], ..build(MessageKind::Prop, index) });
-        assert_eq!(other.next(MessageKind::Prop).await.index, index, "a proposal arrived twice");
+        one.send(Message { entries: vec![Entry::default()], ..build(MessageKind::Prop, Index(index)) });
+        assert_eq!(other.next(MessageKind::Prop).await.index, Index(index), "a proposal arrived twice");
     }
 }

@@ -22,7 +22,7 @@ async fn the_read_only_endpoints_respond_like_etcd() {
         "{\"etcdserver\":\"3.7.4\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}"
     );
     assert_eq!(send_request(&two, "GET /downgrade/enabled", &[], "").await, (200, "true".to_owned()));
-    two.local.removed.lock().unwrap().insert(9);
+    two.local.removed.lock().unwrap().insert(MemberId(9));
     let failed = "failed linearized read: etcdserver: request timed out\n".to_owned();
     assert_eq!(send_request(&two, "GET /downgrade/enabled", &[], "").await, (500, failed));
     two.local.removed.lock().unwrap().clear();
@@ -62,12 +62,15 @@ async fn a_promotion_is_forwarded_to_the_leader() {
     }
     assert_eq!(send_request(&two, "GET /members/promote/2", &[], "").await, (405, "Method Not Allowed\n".to_owned()));
 
-    assert_eq!(one.peers.promote(2, 2, None).await, Ok(two.local.members()));
-    assert_eq!(one.peers.promote(2, 3, None).await, Err(PromoteError::NotLearner));
-    assert_eq!(one.peers.promote(2, 4, None).await, Err(PromoteError::NotReady));
-    assert_eq!(one.peers.promote(2, 6, None).await, Err(PromoteError::NotFound));
-    assert!(matches!(one.peers.promote(2, 5, None).await, Err(PromoteError::Other(_))));
-    assert!(matches!(one.peers.promote(7, 2, None).await, Err(PromoteError::Other(_))), "there is no such member");
+    assert_eq!(one.peers.promote(MemberId(2), MemberId(2), None).await, Ok(two.local.members()));
+    assert_eq!(one.peers.promote(MemberId(2), MemberId(3), None).await, Err(PromoteError::NotLearner));
+    assert_eq!(one.peers.promote(MemberId(2), MemberId(4), None).await, Err(PromoteError::NotReady));
+    assert_eq!(one.peers.promote(MemberId(2), MemberId(6), None).await, Err(PromoteError::NotFound));
+    assert!(matches!(one.peers.promote(MemberId(2), MemberId(5), None).await, Err(PromoteError::Other(_))));
+    assert!(
+        matches!(one.peers.promote(MemberId(7), MemberId(2), None).await, Err(PromoteError::Other(_))),
+        "there is no such member"
+    );
 }
 
 #[tokio::test]
@@ -75,17 +78,17 @@ async fn lease_requests_are_forwarded_to_the_leader() {
     let (one, two) = (node(1).await, node(2).await);
     one.set_peers(&[&two]);
     for _ in 0..3 {
-        assert_eq!(one.peers.lease_keep_alive(2, 1).await.unwrap(), 60);
+        assert_eq!(one.peers.lease_keep_alive(MemberId(2), 1).await.unwrap(), 60);
     }
-    assert_eq!(one.peers.lease_keep_alive(2, 99).await.unwrap(), 0, "no such lease");
-    assert!(matches!(one.peers.lease_keep_alive(2, 2).await, Err(ForwardError::ApplyTimeout)));
-    assert!(matches!(one.peers.lease_keep_alive(2, 3).await, Err(ForwardError::NotPrimary)));
-    assert!(matches!(one.peers.lease_keep_alive(7, 1).await, Err(ForwardError::NotPrimary)));
-    let left = one.peers.lease_time_to_live(2, 1, true).await.unwrap();
+    assert_eq!(one.peers.lease_keep_alive(MemberId(2), 99).await.unwrap(), 0, "no such lease");
+    assert!(matches!(one.peers.lease_keep_alive(MemberId(2), 2).await, Err(ForwardError::ApplyTimeout)));
+    assert!(matches!(one.peers.lease_keep_alive(MemberId(2), 3).await, Err(ForwardError::NotPrimary)));
+    assert!(matches!(one.peers.lease_keep_alive(MemberId(7), 1).await, Err(ForwardError::NotPrimary)));
+    let left = one.peers.lease_time_to_live(MemberId(2), 1, true).await.unwrap();
     assert_eq!(left, RemainingLease { ttl: 59, granted_ttl: 60, keys: vec![Bytes::from_static(b"k")] });
-    assert_eq!(one.peers.lease_time_to_live(2, 99, false).await.unwrap().ttl, -1);
+    assert_eq!(one.peers.lease_time_to_live(MemberId(2), 99, false).await.unwrap().ttl, -1);
     assert_eq!(
-        one.peers.transport.member(2).unwrap().idle_connections.lock().len(),
+        one.peers.transport.member(MemberId(2)).unwrap().idle_connections.lock().len(),
         1,
         "one connection served them all"
     );

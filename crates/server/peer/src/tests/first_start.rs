@@ -1,7 +1,7 @@
 //! Which messages a member accepts during its first start.
 
 use super::*;
-use member::first_start::Check;
+use member::first_start::{Check, Needs};
 
 /// In the mock's member list, the first member has run before, and the second has only been added.
 const HAS_RUN: u64 = 9372538179322589801;
@@ -10,7 +10,7 @@ const ADDED: u64 = 2;
 #[tokio::test]
 async fn a_new_member_accepts_messages_from_checked_peers() {
     let (one, mut two) = (node(1).await, node(ADDED).await);
-    two.peers.begin_first_start_check(Check::new(false));
+    two.peers.begin_first_start_check(Check::new(Needs::EachPeer));
     // A pipeline message from an unknown sender that cannot be checked.
     let posted = wire::encode(&message(MessageKind::Heartbeat, 1, ADDED, 4));
     assert_eq!(send_request(&two, "POST /raft", VALID_HEADERS, posted).await.0, 204);
@@ -18,16 +18,16 @@ async fn a_new_member_accepts_messages_from_checked_peers() {
     assert_eq!(send_request(&two, "POST /raft/snapshot", VALID_HEADERS, snapshot).await.0, 503);
     two.set_peers(&[&one]);
     one.set_peers(&[&two]);
-    until("the peer is checked", async || two.peers.transport.sender_filter.accepts(1).then_some(())).await;
+    until("the peer is checked", async || two.peers.transport.sender_filter.accepts(MemberId(1)).then_some(())).await;
     one.wait_for_streams(&two).await;
     one.send(message(MessageKind::Heartbeat, 1, ADDED, 5));
-    assert_eq!(two.delivered().await.index, 5, "the earlier messages were dropped");
+    assert_eq!(two.delivered().await.index, Index(5), "the earlier messages were dropped");
 }
 
 #[tokio::test]
 async fn a_member_that_has_run_is_notified_and_drops_messages() {
     let (one, mut lost) = (node(1).await, node(HAS_RUN).await);
-    lost.peers.begin_first_start_check(Check::new(false));
+    lost.peers.begin_first_start_check(Check::new(Needs::EachPeer));
     lost.set_peers(&[&one]);
     lost.expect(Event::HasRun(one.url.clone())).await;
     for (index, ends_check) in [(5, false), (6, true)] {
@@ -37,7 +37,7 @@ async fn a_member_that_has_run_is_notified_and_drops_messages() {
         let posted = wire::encode(&message(MessageKind::Heartbeat, 1, HAS_RUN, index));
         assert_eq!(send_request(&lost, "POST /raft", VALID_HEADERS, &posted).await.0, 204);
     }
-    assert_eq!(lost.delivered().await.index, 6, "the earlier message was dropped");
+    assert_eq!(lost.delivered().await.index, Index(6), "the earlier message was dropped");
 }
 
 #[tokio::test]
@@ -46,9 +46,12 @@ async fn a_restored_member_hears_a_peer_that_has_moved() {
     for header in [("x-peerurls", moved.url.as_str()), ("x-quorate-history", &card)] {
         let (restored, closed) = (node(ADDED).await, Ports::reserve());
         restored.peers.transport.sender_filter.begin_after_restore();
-        restored.peers.set_remotes([(1, vec![format!("http://127.0.0.1:{}", closed.port(0))])].into());
+        restored.peers.set_remotes([(MemberId(1), vec![format!("http://127.0.0.1:{}", closed.port(0))])].into());
         let (headers, posted) = ([VALID_HEADERS, &[header]].concat(), message(MessageKind::Heartbeat, 1, ADDED, 4));
         assert_eq!(send_request(&restored, "POST /raft", &headers, wire::encode(&posted)).await.0, 204);
-        until("the peer is checked", async || restored.peers.transport.sender_filter.accepts(1).then_some(())).await;
+        until("the peer is checked", async || {
+            restored.peers.transport.sender_filter.accepts(MemberId(1)).then_some(())
+        })
+        .await;
     }
 }

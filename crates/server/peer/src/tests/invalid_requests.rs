@@ -14,7 +14,7 @@ fn replacing(old: &str, new: &'static str) -> Box<Headers> {
 async fn refused_peers_get_etcds_responses() {
     let (one, two) = (node(1).await, node(2).await);
     two.set_peers(&[&one]);
-    two.local.removed.lock().unwrap().insert(9);
+    two.local.removed.lock().unwrap().insert(MemberId(9));
     let other_cluster = replacing("c1", "c2");
     let too_new = replacing("3.0.0", "3.8.0");
     let to_me = [VALID_HEADERS, &[("x-raft-to", "2")]].concat();
@@ -37,17 +37,17 @@ async fn refused_peers_get_etcds_responses() {
         assert_eq!(send_request(&two, line, headers, "").await, (status, body.to_owned()), "{line}");
     }
     let has_link = |id| two.peers.transport.remotes.load().unlisted.iter().any(|sender| sender.id == id);
-    assert!(has_link(0x77), "the sender has a link now");
-    assert!(!has_link(1));
+    assert!(has_link(MemberId(0x77)), "the sender has a link now");
+    assert!(!has_link(MemberId(1)));
     // Invented ids cannot lock out a real sender.
     for id in 0x1000..0x1000 + UNLISTED_MAX {
         let line = format!("GET /raft/stream/message/{id:x}");
         assert_eq!(send_request(&two, &line, &sender, "").await.0, 404);
     }
     assert_eq!(two.peers.transport.remotes.load().unlisted.len(), UNLISTED_MAX);
-    assert!(!has_link(0x77), "the oldest sender is evicted");
+    assert!(!has_link(MemberId(0x77)), "the oldest sender is evicted");
     assert_eq!(send_request(&two, "GET /raft/stream/message/77", &sender, "").await.0, 404);
-    assert!(has_link(0x77), "the sender is added again");
+    assert!(has_link(MemberId(0x77)), "the sender is added again");
 }
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn malformed_bodies_are_refused() {
     // MsgHeartbeat from 1 to 5.
     let (status, body) = post("POST /raft", "\x08\x08\x10\x05\x18\x01").await;
     assert_eq!((status, body.as_str()), (403, "{\"message\":\"cannot process message to mismatch member\"}"));
-    two.local.removed.lock().unwrap().insert(1);
+    two.local.removed.lock().unwrap().insert(MemberId(1));
     let (status, body) = post("POST /raft", "\x08\x08\x10\x02\x18\x01").await;
     assert_eq!((status, body.as_str()), (403, "{\"message\":\"cannot process message from removed member\"}"));
     assert_eq!(post("POST /leases", "\x7f\x7f").await.0, 400);

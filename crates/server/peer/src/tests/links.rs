@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use member::ids::Term;
+use raft::SnapshotOutcome;
+
 use super::*;
 
 #[tokio::test]
@@ -12,7 +15,7 @@ async fn two_members_exchange_messages() {
     two.set_peers(&[&one]);
     one.wait_for_streams(&two).await;
     two.wait_for_streams(&one).await;
-    assert!(one.peers.active_since(2).is_some() && one.peers.active_since(3).is_none());
+    assert!(one.peers.active_since(MemberId(2)).is_some() && one.peers.active_since(MemberId(3)).is_none());
 
     // Appends keep their order, whatever their size; so do other messages.
     let sizes = [10, 0, 100_000, 3, 2_000_000, 1];
@@ -29,7 +32,7 @@ async fn two_members_exchange_messages() {
         assert_eq!(one.delivered().await, message(MessageKind::AppResp, 2, 1, index));
     }
     for (&id, remote) in &one.peers.transport.remotes.load().members {
-        assert_eq!(id, 2);
+        assert_eq!(id, MemberId(2));
         assert!(remote.counters.sent_bytes.load(Ordering::Relaxed) > 2_100_000);
     }
 }
@@ -46,24 +49,24 @@ async fn without_a_stream_a_message_uses_the_pipeline() {
     while seen.len() < 20 {
         seen.insert(two.delivered().await.index);
     }
-    assert_eq!(seen, (0..20).collect());
+    assert_eq!(seen, (0..20).map(Index).collect());
     // The second member has learned the sender's URL and can respond.
     let mut one = one;
     two.send(message(MessageKind::AppResp, 2, 1, 9));
-    assert_eq!(one.delivered().await.index, 9);
+    assert_eq!(one.delivered().await.index, Index(9));
 }
 
 #[tokio::test]
 async fn a_member_that_is_listed_twice_keeps_its_first_link() {
     let (one, two) = (node(1).await, node(2).await);
-    one.peers.set_remotes(vec![(2, vec![two.url.clone()]), (2, Vec::new())]);
-    assert_eq!(one.peers.transport.member(2).unwrap().url(), Some(two.url.clone()));
+    one.peers.set_remotes(vec![(MemberId(2), vec![two.url.clone()]), (MemberId(2), Vec::new())]);
+    assert_eq!(one.peers.transport.member(MemberId(2)).unwrap().url(), Some(two.url.clone()));
 }
 
 /// A proposal that only the leader of term 3 may append.
 fn bound(from: u64, to: u64, index: u64) -> Message {
     let mut message = message(MessageKind::Prop, from, to, index);
-    (message.term, message.entries) = (0, vec![Entry::default()]);
+    (message.term, message.entries) = (Term(0), vec![Entry::default()]);
     message
 }
 
@@ -79,11 +82,11 @@ async fn a_bound_proposal_is_sent_only_to_a_peer_that_respects_its_term() {
     one.send(bound(1, 2, 2));
     assert_eq!(two.delivered().await, bound(1, 2, 2));
     // A stream that was dialled without the header, as etcd does.
-    let remote = one.peers.transport.member(2).unwrap();
+    let remote = one.peers.transport.member(MemberId(2)).unwrap();
     let (_outbox, mut inbox) = remote.attach(StreamKind::Message, false);
     one.send(bound(1, 2, 3));
     one.expect(Event::Unreachable(2)).await;
-    let unbound = Message { log_term: 0, ..bound(1, 2, 4) };
+    let unbound = Message { log_term: Term(0), ..bound(1, 2, 4) };
     one.send(unbound.clone());
     assert_eq!(inbox.next().await, Some(unbound));
 }
@@ -104,16 +107,16 @@ async fn a_restarted_member_is_reconnected() {
     one.wait_for_streams(&two).await;
     two.wait_for_streams(&one).await;
     one.send(append(1, 2, 7, 10));
-    assert_eq!(two.delivered().await.index, 7);
+    assert_eq!(two.delivered().await.index, Index(7));
     two.send(message(MessageKind::AppResp, 2, 1, 8));
-    assert_eq!(one.delivered().await.index, 8);
+    assert_eq!(one.delivered().await.index, Index(8));
 }
 
 #[tokio::test]
 async fn a_full_queue_drops_and_reports() {
     let (mut one, two) = (node(1).await, node(2).await);
     one.set_peers(&[&two]);
-    let remote = one.peers.transport.member(2).unwrap();
+    let remote = one.peers.transport.member(MemberId(2)).unwrap();
     // A stream whose queue is never drained.
     let (_outbox, _inbox) = remote.attach(StreamKind::Message, false);
     let mut burst: Vec<Message> =
@@ -125,18 +128,18 @@ async fn a_full_queue_drops_and_reports() {
     // The port is closed: the pipeline fails and reports it.
     drop(two);
     let ports = Ports::reserve();
-    one.peers.set_remotes(vec![(3, vec![format!("http://127.0.0.1:{}", ports.port(0))])]);
+    one.peers.set_remotes(vec![(MemberId(3), vec![format!("http://127.0.0.1:{}", ports.port(0))])]);
     one.send(message(MessageKind::Heartbeat, 1, 3, 0));
     one.expect(Event::Unreachable(3)).await;
     // Messages to an unknown member are dropped. A snapshot must be reported as failed, or raft would wait for it.
     one.send(message(MessageKind::Heartbeat, 1, 99, 0));
     one.send(message(MessageKind::Snap, 1, 99, 0));
-    one.expect(Event::SnapshotSent(99, false)).await;
+    one.expect(Event::SnapshotSent(99, SnapshotOutcome::Failed)).await;
 }
 
 #[test]
 fn other_messages_do_not_displace_proposals_from_the_pipeline() {
-    let (remote, _inbox) = crate::remote::Remote::new(2, Vec::new());
+    let (remote, _inbox) = crate::remote::Remote::new(MemberId(2), Vec::new());
     let queued = |kind| (0..1000).filter(|&index| remote.send(message(kind, 1, 2, index)) == Sent::Queued).count();
     assert_eq!((queued(MessageKind::AppResp), queued(MessageKind::Prop)), (64, 1000));
 }
@@ -147,7 +150,7 @@ async fn a_silent_stream_is_dialled_again() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let one = node_at(1, 0, None, timeouts).await;
-    one.peers.set_remotes(vec![(2, vec![url])]);
+    one.peers.set_remotes(vec![(MemberId(2), vec![url])]);
     // Each connection gets response headers and no data. The member must reconnect.
     let mut paths = Vec::new();
     let mut open = Vec::new();
@@ -183,8 +186,8 @@ async fn a_silent_stream_is_dialled_again() {
 async fn a_corrupt_stream_is_closed_and_counted() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let one = node(1).await;
-    one.peers.set_remotes(vec![(2, vec![format!("http://{}", listener.local_addr().unwrap())])]);
-    let remote = one.peers.transport.member(2).unwrap();
+    one.peers.set_remotes(vec![(MemberId(2), vec![format!("http://{}", listener.local_addr().unwrap())])]);
+    let remote = one.peers.transport.member(MemberId(2)).unwrap();
     let failures = || remote.counters.received_failures.load(Ordering::Relaxed);
     let deadline = Instant::now() + TIMEOUT;
     while failures() < 2 {
@@ -203,7 +206,7 @@ async fn a_corrupt_stream_is_closed_and_counted() {
 async fn a_removed_member_is_notified() {
     let (mut one, two) = (node(1).await, node(2).await);
     two.set_peers(&[&one]);
-    two.local.removed.lock().unwrap().insert(1);
+    two.local.removed.lock().unwrap().insert(MemberId(1));
     one.set_peers(&[&two]);
     one.expect(Event::Removed).await;
 }
@@ -216,6 +219,6 @@ async fn the_link_to_a_removed_member_is_stopped() {
     one.wait_for_streams(&two).await;
     one.peers.set_remotes(Vec::new());
     two.expect(Event::Unreachable(1)).await;
-    assert!(one.peers.transport.member(2).is_none());
-    assert!(one.peers.active_since(2).is_none());
+    assert!(one.peers.transport.member(MemberId(2)).is_none());
+    assert!(one.peers.active_since(MemberId(2)).is_none());
 }

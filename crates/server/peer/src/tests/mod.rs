@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use member::ids::Term;
 use proto::etcdserverpb::Member;
-use raft::{Entry, Snapshot, SnapshotMeta};
+use raft::{Entry, Snapshot, SnapshotMeta, SnapshotOutcome};
 use testkit::{Ports, TIMEOUT, http1, in_time, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -38,7 +39,7 @@ const VALID_HEADERS: &[(&str, &str)] = &[
 enum Event {
     Delivered(Message),
     Unreachable(u64),
-    SnapshotSent(u64, bool),
+    SnapshotSent(u64, SnapshotOutcome),
     /// The body is complete and is being made durable.
     SnapshotComplete(u64),
     SnapshotStored(u64, Vec<u8>),
@@ -58,9 +59,9 @@ thread_local! {
 /// A mock member that records the calls from the transport.
 struct Recorder {
     events: mpsc::UnboundedSender<Event>,
-    removed: Mutex<BTreeSet<u64>>,
+    removed: Mutex<BTreeSet<MemberId>>,
     /// The members that were reported down.
-    down: Mutex<BTreeSet<u64>>,
+    down: Mutex<BTreeSet<MemberId>>,
     /// The body of a snapshot. With `None`, producing it fails midway.
     state: Option<Vec<u8>>,
     /// Blocks the sync of the next snapshot until the test sends a signal.
@@ -76,7 +77,7 @@ impl Recorder {
 }
 
 struct Sink {
-    index: u64,
+    index: Index,
     bytes: Vec<u8>,
     finished: bool,
     slow_disk: Option<std::sync::mpsc::Receiver<()>>,
@@ -92,18 +93,18 @@ impl SnapshotSink for Sink {
     fn finish(mut self: Box<Self>) -> std::io::Result<()> {
         self.finished = true;
         if let Some(slow_disk) = self.slow_disk.take() {
-            self.events.send(Event::SnapshotComplete(self.index)).map_err(std::io::Error::other)?;
+            self.events.send(Event::SnapshotComplete(self.index.0)).map_err(std::io::Error::other)?;
             slow_disk.recv_timeout(TIMEOUT).map_err(std::io::Error::other)?;
         }
         let bytes = std::mem::take(&mut self.bytes);
-        self.events.send(Event::SnapshotStored(self.index, bytes)).map_err(std::io::Error::other)
+        self.events.send(Event::SnapshotStored(self.index.0, bytes)).map_err(std::io::Error::other)
     }
 }
 
 impl Drop for Sink {
     fn drop(&mut self) {
         if !self.finished {
-            let _ = self.events.send(Event::SnapshotAbandoned(self.index));
+            let _ = self.events.send(Event::SnapshotAbandoned(self.index.0));
         }
     }
 }
@@ -127,25 +128,25 @@ impl Local for Recorder {
             stuck.recv_timeout(TIMEOUT).unwrap();
         }
     }
-    fn unreachable(&self, id: u64) {
-        let _ = self.events.send(Event::Unreachable(id));
+    fn unreachable(&self, id: MemberId) {
+        let _ = self.events.send(Event::Unreachable(id.0));
     }
-    fn down(&self, id: u64) {
+    fn down(&self, id: MemberId) {
         self.down.lock().unwrap().insert(id);
     }
-    fn snapshot_sent(&self, id: u64, ok: bool) {
-        self.record(Event::SnapshotSent(id, ok));
+    fn snapshot_sent(&self, id: MemberId, outcome: SnapshotOutcome) {
+        self.record(Event::SnapshotSent(id.0, outcome));
     }
     fn has_run(&self, url: &str, _: store::roster::Member) {
         self.record(Event::HasRun(url.to_owned()));
     }
-    fn removed(&self, _by: u64) {
+    fn removed(&self, _by: MemberId) {
         self.record(Event::Removed);
     }
     fn snapshot(&self) -> std::io::Result<SnapshotBody> {
         let state = self.state.clone();
         Ok(SnapshotBody {
-            meta: SnapshotMeta { index: 42, term: 3, ..SnapshotMeta::default() },
+            meta: SnapshotMeta { index: Index(42), term: Term(3), ..SnapshotMeta::default() },
             data: Bytes::from_static(b"v2"),
             size_bytes: state.as_ref().map_or(0, |state| state.len() as u64),
             write: Box::new(move |sink| match state {
@@ -158,13 +159,13 @@ impl Local for Recorder {
             }),
         })
     }
-    fn receive_snapshot(&self, index: u64, message_data: Bytes) -> std::io::Result<Box<dyn SnapshotSink>> {
+    fn receive_snapshot(&self, index: Index, message_data: Bytes) -> std::io::Result<Box<dyn SnapshotSink>> {
         assert_eq!(message_data, "v2", "the message's data arrives with the snapshot");
         let slow_disk = self.slow_disk.lock().unwrap().take();
         Ok(Box::new(Sink { index, bytes: Vec::new(), finished: false, slow_disk, events: self.events.clone() }))
     }
-    fn discard_snapshot(&self, index: u64) {
-        self.record(Event::SnapshotDiscarded(index));
+    fn discard_snapshot(&self, index: Index) {
+        self.record(Event::SnapshotDiscarded(index.0));
     }
     fn members(&self) -> Vec<Member> {
         let named = Member {
@@ -177,7 +178,7 @@ impl Local for Recorder {
         let learner = Member { id: 2, peer_urls: vec!["http://b:1".to_owned()], is_learner: true, ..Member::default() };
         vec![named, learner]
     }
-    fn is_removed(&self, id: u64) -> bool {
+    fn is_removed(&self, id: MemberId) -> bool {
         self.removed.lock().unwrap().contains(&id)
     }
     fn cluster_version(&self) -> Option<String> {
@@ -193,12 +194,12 @@ impl Local for Recorder {
         let leads = self.removed.lock().unwrap().is_empty();
         Box::pin(std::future::ready(if leads { Ok(true) } else { Err("etcdserver: request timed out".to_owned()) }))
     }
-    fn promote(&self, id: u64, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
+    fn promote(&self, id: MemberId, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
         Box::pin(std::future::ready(match id {
-            2 => Ok(self.members()),
-            3 => Err(PromoteError::NotLearner),
-            4 => Err(PromoteError::NotReady),
-            5 => Err(PromoteError::Other("etcdserver: request timed out".to_owned())),
+            MemberId(2) => Ok(self.members()),
+            MemberId(3) => Err(PromoteError::NotLearner),
+            MemberId(4) => Err(PromoteError::NotReady),
+            MemberId(5) => Err(PromoteError::Other("etcdserver: request timed out".to_owned())),
             _ => Err(PromoteError::NotFound),
         }))
     }
@@ -259,7 +260,7 @@ async fn node_on(id: u64, port: u16, state: Option<Vec<u8>>, timeouts: Timeouts,
         slow_disk: Mutex::default(),
         stuck: Mutex::default(),
     });
-    let identity = Identity { member_id: id, cluster_id: CLUSTER, peer_urls: vec![url.clone()] };
+    let identity = Identity { member_id: MemberId(id), cluster_id: CLUSTER, peer_urls: vec![url.clone()] };
     let peers = Peers::new(identity, timeouts, local.clone(), runtimes, Dialer::default());
     let serving = tokio::spawn(peers.clone().serve(socket::Listener::Tcp(listener), None));
     Node { id, port, url, local, peers, events, serving }
@@ -267,7 +268,7 @@ async fn node_on(id: u64, port: u16, state: Option<Vec<u8>>, timeouts: Timeouts,
 
 impl Node {
     fn set_peers(&self, others: &[&Node]) {
-        self.peers.set_remotes(others.iter().map(|node| (node.id, vec![node.url.clone()])).collect());
+        self.peers.set_remotes(others.iter().map(|node| (MemberId(node.id), vec![node.url.clone()])).collect());
     }
 
     fn send(&self, message: Message) {
@@ -307,21 +308,21 @@ impl Node {
 
     /// Waits until both streams to the other member are open.
     async fn wait_for_streams(&self, to: &Node) {
-        let remote = self.peers.transport.member(to.id).unwrap();
+        let remote = self.peers.transport.member(MemberId(to.id)).unwrap();
         let are_open = || StreamKind::ALL.into_iter().all(|kind| remote.has_stream(kind));
         until("both streams are open", async || are_open().then_some(())).await;
     }
 }
 
 fn message(kind: MessageKind, from: u64, to: u64, index: u64) -> Message {
-    let mut message = Message::new(kind, to);
-    (message.from, message.term, message.log_term, message.index) = (from, 3, 3, index);
+    let mut message = Message::new(kind, MemberId(to));
+    (message.from, message.term, message.log_term, message.index) = (MemberId(from), Term(3), Term(3), Index(index));
     message
 }
 
 fn append(from: u64, to: u64, index: u64, data: usize) -> Message {
     let mut message = message(MessageKind::App, from, to, index);
-    let entry = Entry { term: 3, index: index + 1, data: Bytes::from(vec![1; data]), ..Entry::default() };
+    let entry = Entry { term: Term(3), index: Index(index + 1), data: Bytes::from(vec![1; data]), ..Entry::default() };
     message.entries = vec![entry];
     message
 }

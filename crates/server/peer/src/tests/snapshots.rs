@@ -1,5 +1,8 @@
 //! Complete and interrupted snapshot transfers.
 
+use member::ids::Term;
+use raft::SnapshotOutcome;
+
 use super::*;
 
 #[tokio::test]
@@ -7,8 +10,10 @@ async fn a_snapshot_is_stored_before_its_message_is_delivered() {
     let (mut one, mut two) = (node(1).await, node(2).await);
     one.set_peers(&[&two]);
     let mut wanted = message(MessageKind::Snap, 1, 2, 0);
-    wanted.snapshot =
-        Some(Snapshot { meta: SnapshotMeta { index: 40, term: 3, ..Default::default() }, ..Default::default() });
+    wanted.snapshot = Some(Snapshot {
+        meta: SnapshotMeta { index: Index(40), term: Term(3), ..Default::default() },
+        ..Default::default()
+    });
     one.send(wanted.clone());
     assert_eq!(two.next().await, Event::SnapshotStored(42, vec![5; 1_000_000]));
     let Event::Delivered(delivered) = two.next().await else {
@@ -17,10 +22,10 @@ async fn a_snapshot_is_stored_before_its_message_is_delivered() {
     let snapshot = delivered.snapshot.unwrap();
     assert_eq!(
         (snapshot.meta.index, &snapshot.data[..]),
-        (42, &b"v2"[..]),
+        (Index(42), &b"v2"[..]),
         "the snapshot has the current index, not the requested one"
     );
-    assert_eq!(one.next().await, Event::SnapshotSent(2, true));
+    assert_eq!(one.next().await, Event::SnapshotSent(2, SnapshotOutcome::Delivered));
 }
 
 #[tokio::test]
@@ -30,12 +35,12 @@ async fn a_truncated_snapshot_is_never_delivered() {
     let mut two = node_at(2, ports.port(0), None, test_timeouts()).await;
     one.set_peers(&[&two]);
     one.send(message(MessageKind::Snap, 1, 2, 0));
-    one.expect(Event::SnapshotSent(2, false)).await;
+    one.expect(Event::SnapshotSent(2, SnapshotOutcome::Failed)).await;
     assert_eq!(two.next().await, Event::SnapshotAbandoned(42));
     // An unreachable peer is also reported as a failure.
     two.stop().await;
     one.send(message(MessageKind::Snap, 1, 2, 0));
-    one.expect(Event::SnapshotSent(2, false)).await;
+    one.expect(Event::SnapshotSent(2, SnapshotOutcome::Failed)).await;
 }
 
 #[test]
@@ -47,7 +52,7 @@ fn the_receiver_has_more_time_to_verify_a_larger_snapshot() {
 /// The body of a request with a complete snapshot at index 42.
 fn snapshot_body(to: &Node) -> Vec<u8> {
     let mut snap = message(MessageKind::Snap, 1, to.id, 0);
-    let meta = SnapshotMeta { index: 42, term: 3, ..SnapshotMeta::default() };
+    let meta = SnapshotMeta { index: Index(42), term: Term(3), ..SnapshotMeta::default() };
     snap.snapshot = Some(Snapshot { meta, data: Bytes::from_static(b"v2") });
     [&frame::framed(&snap)[..], b"state"].concat()
 }

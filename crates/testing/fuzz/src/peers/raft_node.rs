@@ -2,6 +2,7 @@
 
 use super::stub::{ME, OTHERS, Received};
 use bytes::Bytes;
+use member::ids::{Index, MemberId, Term};
 use raft::{ConfChange, ConfState, Config, Entry, EntryKind, HardState, Output, Raft, Restored, SnapshotMeta};
 
 /// Delivers all messages to a follower with a short log in a three-member cluster. Installs snapshots in an empty
@@ -14,12 +15,17 @@ pub fn deliver(received: &Received) {
         return;
     }
     let conf_state = ConfState { voters: vec![ME, OTHERS[0], OTHERS[1]], ..ConfState::default() };
-    let snapshot = SnapshotMeta { index: 0, term: 0, conf_state };
-    let entry = |(term, index)| Entry { kind: EntryKind::Normal, term, index, data: Bytes::from_static(b"x") };
+    let snapshot = SnapshotMeta { index: Index(0), term: Term(0), conf_state };
+    let entry = |(term, index)| Entry {
+        kind: EntryKind::Normal,
+        term: Term(term),
+        index: Index(index),
+        data: Bytes::from_static(b"x"),
+    };
     let entries = [1, 1, 2, 2].into_iter().zip(1..).map(entry).collect();
-    let hard_state = HardState { term: 2, vote: 0, commit: 2 };
+    let hard_state = HardState { term: Term(2), vote: MemberId::NONE, commit: Index(2) };
     let config = Config { pre_vote: true, check_quorum: true, ..Config::new(ME, 1) };
-    let mut raft = Raft::new(config, Restored { hard_state, snapshot, entries, applied: 0 });
+    let mut raft = Raft::new(config, Restored { hard_state, snapshot, entries, applied: Index(0) });
     settle(&mut raft);
     for message in &received.messages {
         let commit = raft.status().commit;

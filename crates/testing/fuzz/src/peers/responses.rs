@@ -4,6 +4,7 @@ use super::entry_point::PeerRequest;
 use super::raft_node;
 use super::stub::{self, CLUSTER, OTHERS, Stub};
 use super::timeout::{TIMEOUT, with_timeout};
+use member::ids::Term;
 use net::Dialer;
 use raft::{Message, MessageKind, Snapshot};
 use std::sync::Arc;
@@ -79,7 +80,7 @@ pub async fn exchange(request: PeerRequest, bytes: &[u8]) {
 }
 
 async fn send_snapshot(stub: &Arc<Stub>, peers: &peer::Peers) {
-    let message = Message { from: stub::ME, term: 3, ..Message::new(MessageKind::Snap, OTHERS[0]) };
+    let message = Message { from: stub::ME, term: Term(3), ..Message::new(MessageKind::Snap, OTHERS[0]) };
     peers.send(std::iter::once(Message { snapshot: Some(Snapshot::default()), ..message }));
     stub.sent.subscribe().wait_for(Option::is_some).await.expect("the sender is alive");
 }

@@ -3,6 +3,7 @@
 use super::entry_point::{ENTRY_POINTS, EntryPoint, PeerRequest, number};
 use super::requests;
 use super::stub::{CLUSTER, ME, OTHERS};
+use member::ids::Index;
 use prost::Message as _;
 use proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -14,7 +15,7 @@ use store::chain::{Link, Report};
 
 /// Raft messages: a heartbeat and an append of one entry.
 fn messages() -> Vec<Message> {
-    let base = Message { to: ME, from: OTHERS[0], term: 2, commit: 2, ..Message::default() };
+    let base = Message { to: ME.0, from: OTHERS[0].0, term: 2, commit: 2, ..Message::default() };
     let entry = Entry { term: 2, index: 5, data: b"x".to_vec().into(), ..Entry::default() };
     vec![
         Message { r#type: MessageType::MsgHeartbeat.into(), ..base.clone() },
@@ -24,11 +25,11 @@ fn messages() -> Vec<Message> {
 
 /// A snapshot message followed by its image.
 fn snapshot(data: &[u8], image: &[u8]) -> Vec<u8> {
-    let conf_state = ConfState { voters: vec![ME, OTHERS[0], OTHERS[1]], ..ConfState::default() };
+    let conf_state = ConfState { voters: vec![ME.0, OTHERS[0].0, OTHERS[1].0], ..ConfState::default() };
     let metadata = Some(SnapshotMetadata { index: 50, term: 3, conf_state: Some(conf_state) });
     let snapshot = Some(Snapshot { metadata, data: data.to_vec().into() });
     let kind = MessageType::MsgSnap.into();
-    let message = Message { r#type: kind, to: ME, from: OTHERS[0], term: 3, snapshot, ..Message::default() };
+    let message = Message { r#type: kind, to: ME.0, from: OTHERS[0].0, term: 3, snapshot, ..Message::default() };
     let message = message.encode_to_vec();
     [&(message.len() as u64).to_be_bytes(), &message[..], image].concat()
 }
@@ -69,7 +70,8 @@ fn responses() -> Vec<(PeerRequest, Vec<u8>)> {
         ..LeaseTimeToLiveResponse::default()
     };
     let left = LeaseInternalResponse { lease_time_to_live_response: Some(left) };
-    let chain = Report { base: 1, links: vec![(5, Link { keys: 1, rest: 2 }), (6, Link { keys: 3, rest: 4 })] };
+    let chain =
+        Report { base: 1, links: vec![(Index(5), Link { keys: 1, rest: 2 }), (Index(6), Link { keys: 3, rest: 4 })] };
     let members =
         format!("[{{\"id\":{ME},\"peerURLs\":[\"http://a:1\"],\"name\":\"m\",\"clientURLs\":[\"http://a:2\"]}}]");
     vec![

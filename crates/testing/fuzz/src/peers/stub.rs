@@ -3,12 +3,13 @@
 use super::timeout::with_timeout;
 use bytes::Bytes;
 use locks::{Mutex, MutexGuard};
+use member::ids::{Index, MemberId, Term};
 use peer::{
     BoxFuture, HashKv, Identity, LeaseError, Local, Peers, PromoteError, RemainingLease, SnapshotBody, SnapshotSink,
     Timeouts,
 };
 use proto::etcdserverpb::Member;
-use raft::{Message, SnapshotMeta};
+use raft::{Message, SnapshotMeta, SnapshotOutcome};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +20,10 @@ use tokio::sync::watch;
 /// :23013) and its token, `doors`.
 pub const CLUSTER: u64 = 0x832d_3fb3_7aa0_e858;
 /// The ids of this member and its peers.
-pub const ME: u64 = 0x434f_a4dc_9dce_2411;
-pub const OTHERS: [u64; 2] = [0x58a2_f445_00be_70f3, 0x7793_2ddc_7287_c952];
+pub const ME: MemberId = MemberId(0x434f_a4dc_9dce_2411);
+pub const OTHERS: [MemberId; 2] = [MemberId(0x58a2_f445_00be_70f3), MemberId(0x7793_2ddc_7287_c952)];
 /// A removed member.
-const REMOVED: u64 = 0xdead;
+const REMOVED: MemberId = MemberId(0xdead);
 /// Longer than any input runs, so that timers cause no redials.
 const NEVER: Duration = Duration::from_secs(3_600);
 
@@ -110,38 +111,38 @@ impl Local for StubLocal {
         self.0.lock().messages.push(message);
     }
 
-    fn unreachable(&self, _: u64) {}
+    fn unreachable(&self, _: MemberId) {}
 
-    fn snapshot_sent(&self, _: u64, ok: bool) {
-        self.0.sent.send_replace(Some(ok));
+    fn snapshot_sent(&self, _: MemberId, outcome: SnapshotOutcome) {
+        self.0.sent.send_replace(Some(outcome == SnapshotOutcome::Delivered));
     }
 
-    fn removed(&self, _by: u64) {}
+    fn removed(&self, _by: MemberId) {}
 
     fn has_run(&self, _: &str, _: store::roster::Member) {}
 
     fn snapshot(&self) -> io::Result<SnapshotBody> {
         Ok(SnapshotBody {
-            meta: SnapshotMeta { index: 42, term: 3, ..SnapshotMeta::default() },
+            meta: SnapshotMeta { index: Index(42), term: Term(3), ..SnapshotMeta::default() },
             data: Bytes::from_static(b"beside"),
             size_bytes: 6,
             write: Box::new(|sink| sink(b"a body")),
         })
     }
 
-    fn receive_snapshot(&self, _: u64, metadata: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
+    fn receive_snapshot(&self, _: Index, metadata: Bytes) -> io::Result<Box<dyn SnapshotSink>> {
         self.0.open.send_modify(|open| *open += 1);
         Ok(Box::new(Sink { stub: self.0.clone(), metadata, bytes: Vec::new() }))
     }
 
-    fn discard_snapshot(&self, _: u64) {}
+    fn discard_snapshot(&self, _: Index) {}
 
     fn members(&self) -> Vec<Member> {
-        let member = |id| Member { id, name: "m".to_owned(), ..Member::default() };
+        let member = |MemberId(id)| Member { id, name: "m".to_owned(), ..Member::default() };
         [ME, OTHERS[0], OTHERS[1]].map(member).to_vec()
     }
 
-    fn is_removed(&self, id: u64) -> bool {
+    fn is_removed(&self, id: MemberId) -> bool {
         id == REMOVED
     }
 
@@ -153,7 +154,7 @@ impl Local for StubLocal {
         Box::pin(std::future::ready(Ok(true)))
     }
 
-    fn promote(&self, id: u64, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
+    fn promote(&self, id: MemberId, _: Option<Bytes>) -> BoxFuture<Result<Vec<Member>, PromoteError>> {
         Box::pin(std::future::ready(match id {
             ME => Err(PromoteError::NotLearner),
             id if id == OTHERS[0] => Err(PromoteError::NotReady),

@@ -4,6 +4,7 @@ use super::auth::accounts_of;
 use crate::check::record::{Held, Record};
 use crate::model::Model;
 use disk::SimDisk;
+use member::ids::Index;
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, RangeResponse};
 use store::{Header, View};
@@ -32,11 +33,11 @@ pub fn with_model(views: &[View<SimDisk>], model: &Model) {
 
 /// Compares the leases and alarms that members held at `index` with the model at that index. The end of a run cannot
 /// show a wrong lease, because all have expired by then.
-pub fn held_at(record: &Record, index: u64, model: &Model) {
+pub fn held_at(record: &Record, index: Index, model: &Model) {
     record.held.get(&index).into_iter().flatten().for_each(|held| compare_held(held, index, model));
 }
 
-fn compare_held(held: &Held, index: u64, model: &Model) {
+fn compare_held(held: &Held, index: Index, model: &Model) {
     assert_eq!(held.leases, model.leases, "a member's leases match the committed log at index {index}");
     assert_eq!(held.alarms, model.alarms, "a member's alarms match the committed log at index {index}");
 }

@@ -5,6 +5,7 @@
 
 use crate::model::{Accounts, LocalRequest, Model, User, may_keep_watching};
 use disk::SimDisk;
+use member::ids::Index;
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::BTreeMap;
 use store::auth::{Auth, AuthChange, Caller};
@@ -21,7 +22,7 @@ pub struct WatchPeriod {
     /// The watched range.
     pub read: LocalRequest,
     /// The first index.
-    pub from: u64,
+    pub from: Index,
 }
 
 /// What a member did or held at one applied index.
@@ -38,16 +39,16 @@ pub enum Observation {
     /// It answered a login with this auth revision.
     Login(u64),
     /// It reported these changes for the entries after this index.
-    Changes(u64, Vec<AuthChange>),
+    Changes(Index, Vec<AuthChange>),
 }
 
 /// The observations of all members by index.
 #[derive(Debug, Default)]
-pub struct Observations(BTreeMap<u64, Vec<Observation>>);
+pub struct Observations(BTreeMap<Index, Vec<Observation>>);
 
 impl Observations {
     /// Records an observation.
-    pub fn add(&mut self, index: u64, observation: Observation) {
+    pub fn add(&mut self, index: Index, observation: Observation) {
         self.0.entry(index).or_default().push(observation);
     }
 
@@ -88,11 +89,11 @@ impl Decisions {
 
 /// Follows the model through the committed log.
 pub struct Checker<'a> {
-    waiting: BTreeMap<u64, &'a [Observation]>,
+    waiting: BTreeMap<Index, &'a [Observation]>,
     /// The effect of each entry on tokens.
-    tokens: BTreeMap<u64, AuthChange>,
+    tokens: BTreeMap<Index, AuthChange>,
     /// Each state of users and roles so far, with the index at which it began.
-    states: Vec<(u64, Accounts)>,
+    states: Vec<(Index, Accounts)>,
     /// The decisions so far.
     pub decisions: Decisions,
 }
@@ -105,7 +106,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Notes a request that has succeeded in the model. Call it before [`Checker::at`] for the same index.
-    pub fn succeeded(&mut self, index: u64, request: InternalRaftRequest) {
+    pub fn succeeded(&mut self, index: Index, request: InternalRaftRequest) {
         let change = if let Some(login) = request.authenticate {
             AuthChange::LoggedIn { user: login.name, token_prefix: login.simple_token, index }
         } else if let Some(delete) = request.auth_user_delete {
@@ -124,7 +125,7 @@ impl<'a> Checker<'a> {
     ///
     /// # Panics
     /// If they differ.
-    pub fn at(&mut self, index: u64, model: &Model) {
+    pub fn at(&mut self, index: Index, model: &Model) {
         let accounts = &model.accounts;
         if self.states.last().is_none_or(|(_, last)| last != accounts) {
             self.states.push((index, accounts.clone()));
@@ -150,7 +151,7 @@ impl<'a> Checker<'a> {
                 }
                 Observation::Changes(after, changes) => {
                     let reported: Vec<_> = changes.iter().filter(|change| **change != AuthChange::Changed).collect();
-                    let expected: Vec<_> = self.tokens.range(after + 1..).map(|(_, change)| change).collect();
+                    let expected: Vec<_> = self.tokens.range(after.next()..).map(|(_, change)| change).collect();
                     assert_eq!(reported, expected, "the changes of tokens after index {after} up to {index}");
                     let has_changed = self.states.last().is_some_and(|(began, _)| began > after);
                     assert!(!has_changed || changes.contains(&AuthChange::Changed), "no change reported at {index}");

@@ -3,13 +3,14 @@
 //! compaction.
 
 use crate::check::record::Record;
+use member::ids::Index;
 use store::chain::Link;
 
 /// Records that a member has applied, replayed or installed the entry at `index`.
 ///
 /// # Panics
 /// If another member had a different chain at that index.
-pub fn applied(record: &mut Record, member: usize, index: u64, link: Link) {
+pub fn applied(record: &mut Record, member: usize, index: Index, link: Link) {
     let first = *record.links.entry(index).or_insert(link);
     assert_eq!(first.keys, link.keys, "member {member} differs in its keys after index {index}");
     assert_eq!(first.rest, link.rest, "member {member} differs in leases, roster or alarms after index {index}");

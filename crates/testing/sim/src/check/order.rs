@@ -4,14 +4,15 @@
 //! two of them. This checker inspects the state that those threads would see at the time of a response.
 
 use disk::SimDisk;
+use member::ids::Index;
 use store::{Refusal, Reply, View};
 
 /// What other threads would see of a member.
 pub struct Visible {
     /// The applied index of the published View.
-    pub published: u64,
+    pub published: Index,
     /// The applied index that Core knows.
-    pub reported: u64,
+    pub reported: Index,
     /// The number of leases that Keeper tracks.
     pub leases: usize,
 }

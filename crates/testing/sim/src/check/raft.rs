@@ -12,6 +12,7 @@
 use disk::SimDisk;
 use member::boot;
 use member::core::Core;
+use member::ids::{Index, MemberId, Term};
 use raft::{Append, EntryKind, HardState, Message, MessageKind, Role};
 use std::collections::BTreeMap;
 use store::Entry;
@@ -20,44 +21,44 @@ use store::Entry;
 #[derive(Debug, Default)]
 pub struct Logs {
     /// By member.
-    durable: BTreeMap<u64, DurableLog>,
+    durable: BTreeMap<MemberId, DurableLog>,
     /// The logs that members had when they lost their data. A leader may still count their acknowledgements.
-    forgotten: BTreeMap<u64, DurableLog>,
+    forgotten: BTreeMap<MemberId, DurableLog>,
     /// The candidate, by voter and term.
-    votes: BTreeMap<(u64, u64), u64>,
+    votes: BTreeMap<(MemberId, Term), MemberId>,
     /// The committed entries from index 1: the entry's term, and the term of the leader that committed it.
-    committed: Vec<(u64, u64)>,
+    committed: Vec<(Term, Term)>,
     /// Entries by index and term.
-    entries: BTreeMap<(u64, u64), (EntryKind, bytes::Bytes)>,
+    entries: BTreeMap<(Index, Term), (EntryKind, bytes::Bytes)>,
 }
 
 /// The durable state of one member's log.
 #[derive(Debug, Default)]
 pub struct DurableLog {
     /// The index before the first entry of `terms`.
-    before: u64,
-    terms: Vec<u64>,
-    term: u64,
-    vote: u64,
+    before: Index,
+    terms: Vec<Term>,
+    term: Term,
+    vote: MemberId,
     /// The highest index that the log held while the last batch was written. A later append in a batch may replace an
     /// earlier one.
-    reached: u64,
+    reached: Index,
     /// The first index that an interrupted write may have changed.
-    torn_from: Option<u64>,
+    torn_from: Option<Index>,
 }
 
 impl DurableLog {
-    fn last(&self) -> u64 {
+    fn last(&self) -> Index {
         self.before + self.terms.len() as u64
     }
 
     /// Whether the log holds this entry. Entries that a snapshot covers are committed and count as held.
-    fn holds(&self, index: u64, term: u64) -> bool {
+    fn holds(&self, index: Index, term: Term) -> bool {
         index <= self.before || self.terms.get((index - self.before - 1) as usize) == Some(&term)
     }
 
     fn apply_batch(&mut self, batch: &[Append]) {
-        self.reached = 0;
+        self.reached = Index(0);
         for append in batch {
             if let Some(snapshot) = &append.snapshot {
                 (self.before, self.terms) = (snapshot.index, Vec::new());
@@ -82,29 +83,38 @@ impl DurableLog {
 
 /// Records the initial entries of a cluster, which are committed without an election.
 pub fn begins(logs: &mut Logs, entries: usize) {
-    logs.committed = vec![(1, 0); entries];
+    logs.committed = vec![(Term(1), Term(0)); entries];
 }
 
 /// Records the start of a log write.
-pub fn writes(logs: &mut Logs, member: u64, batch: &[Append]) {
+pub fn writes(logs: &mut Logs, member: MemberId, batch: &[Append]) {
     let first = |append: &Append| match &append.snapshot {
-        Some(_) => Some(0),
+        Some(_) => Some(Index(0)),
         None => append.entries.first().map(|entry| entry.index),
     };
     let durable = logs.durable.entry(member).or_default();
-    durable.torn_from = batch.iter().filter_map(first).min().or(Some(u64::MAX));
+    durable.torn_from = batch.iter().filter_map(first).min().or(Some(Index::MAX));
 }
 
-/// Records the end of a write. `all` is true if the whole batch was written, and false if nothing was.
+/// How much of a batch the log has taken.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Written {
+    /// The write has succeeded.
+    All,
+    /// The disk is full.
+    Nothing,
+}
+
+/// Records the end of a write.
 ///
 /// # Panics
 /// If an entry differs from another one with the same index and term.
-pub fn wrote(logs: &mut Logs, member: u64, batch: &[Append], all: bool) {
+pub fn wrote(logs: &mut Logs, member: MemberId, batch: &[Append], written: Written) {
     let Logs { durable, entries, .. } = logs;
     let durable = durable.entry(member).or_default();
     durable.torn_from = None;
     // A write without a sync only updates the commit index.
-    if !all || !batch.iter().any(|append| append.must_sync) {
+    if written == Written::Nothing || !batch.iter().any(|append| append.must_sync) {
         return;
     }
     durable.apply_batch(batch);
@@ -123,26 +133,26 @@ pub fn wrote(logs: &mut Logs, member: u64, batch: &[Append], all: bool) {
 ///
 /// # Panics
 /// If its disk has unsynced data.
-pub fn is_durable(member: u64, disk: &SimDisk) {
+pub fn is_durable(member: MemberId, disk: &SimDisk) {
     let unsynced = disk.unsynced_in(boot::dirs::LOG);
     assert_eq!(unsynced, 0, "the log of {member:x} reports unsynced data as durable");
 }
 
 /// Records that a member has lost its log, or a part of it.
-pub fn forgets(logs: &mut Logs, member: u64) {
+pub fn forgets(logs: &mut Logs, member: MemberId) {
     if let Some(durable) = logs.durable.remove(&member) {
         logs.forgotten.entry(member).or_insert(durable);
     }
 }
 
 /// Returns the durable term of a member.
-pub fn term_of(logs: &Logs, member: u64) -> Option<u64> {
+pub fn term_of(logs: &Logs, member: MemberId) -> Option<Term> {
     logs.durable.get(&member).map(|durable| durable.term)
 }
 
 /// Records that a repair installs the image at this position. If the log has another entry there, the entries after it
 /// can never be committed, and may be dropped.
-pub fn installs(logs: &mut Logs, member: u64, index: u64, term: u64) {
+pub fn installs(logs: &mut Logs, member: MemberId, index: Index, term: Term) {
     if let Some(durable) = logs.durable.get_mut(&member).filter(|durable| !durable.holds(index, term)) {
         durable.torn_from = Some(index.min(durable.torn_from.unwrap_or(index)));
     }
@@ -152,15 +162,15 @@ pub fn installs(logs: &mut Logs, member: u64, index: u64, term: u64) {
 ///
 /// # Panics
 /// If durable data is missing.
-pub fn restarted(logs: &mut Logs, member: u64, core: &Core) {
+pub fn restarted(logs: &mut Logs, member: MemberId, core: &Core) {
     let status = core.raft_status();
     let before = logs.durable.remove(&member).unwrap_or_default();
-    let last_intact = before.last().min(before.torn_from.map_or(u64::MAX, |from| from.saturating_sub(1)));
-    for index in status.first.max(before.before + 1)..=last_intact {
+    let last_intact = before.last().min(before.torn_from.map_or(Index::MAX, |from| from.saturating_sub(1)));
+    for index in status.first.max(before.before + 1).through(last_intact) {
         let (is, was) = (core.term_at(index), before.terms[(index - before.before - 1) as usize]);
         assert_eq!(is, Some(was), "{member:x} has lost the entry at index {index} of its log, which was durable");
     }
-    let vote_kept = status.term == before.term && (before.vote == 0 || status.vote == before.vote);
+    let vote_kept = status.term == before.term && (before.vote == MemberId::NONE || status.vote == before.vote);
     assert!(
         status.term > before.term || vote_kept,
         "{member:x} has lost its durable state: term {} and vote {:x}, now {} and {:x}",
@@ -169,7 +179,7 @@ pub fn restarted(logs: &mut Logs, member: u64, core: &Core) {
         status.term,
         status.vote
     );
-    let terms = (status.first..=status.last).map(|index| core.term_at(index).expect("it is in memory")).collect();
+    let terms = status.first.through(status.last).map(|index| core.term_at(index).expect("it is in memory")).collect();
     let durable = DurableLog {
         before: status.first - 1,
         terms,
@@ -185,7 +195,7 @@ pub fn restarted(logs: &mut Logs, member: u64, core: &Core) {
 ///
 /// # Panics
 /// If it has a vote or acknowledgement that is not durable, or a second vote in a term.
-pub fn sends(logs: &mut Logs, member: u64, message: &Message) {
+pub fn sends(logs: &mut Logs, member: MemberId, message: &Message) {
     let durable = logs.durable.get(&member).expect("the sender has started");
     let voted = match message.kind {
         MessageKind::VoteResp if !message.reject => message.to,
@@ -220,7 +230,7 @@ pub fn sends(logs: &mut Logs, member: u64, message: &Message) {
 /// # Panics
 /// If the entry is of another term or not durable on a majority.
 pub fn commits(logs: &mut Logs, core: &Core) {
-    let (status, known) = (core.status(), logs.committed.len() as u64);
+    let (status, known) = (core.status(), Index(logs.committed.len() as u64));
     let commit = status.commit;
     if commit <= known || status.role != Role::Leader {
         return;
@@ -233,7 +243,7 @@ pub fn commits(logs: &mut Logs, core: &Core) {
         "{:x} leads term {term} and counts the entry at {commit} as committed, which is of another term",
         status.id
     );
-    let holds = |id: &&u64| {
+    let holds = |id: &&MemberId| {
         [&logs.durable, &logs.forgotten].iter().filter_map(|of| of.get(id)).any(|log| log.holds(commit, term))
     };
     let copies = status.voters.iter().filter(holds).count();
@@ -243,13 +253,14 @@ pub fn commits(logs: &mut Logs, core: &Core) {
         status.id,
         status.voters.len()
     );
-    let terms = (known + 1..=commit).map(|index| (core.term_at(index).expect("the leader has the entry"), term));
+    let terms =
+        known.next().through(commit).map(|index| (core.term_at(index).expect("the leader has the entry"), term));
     logs.committed.extend(terms);
 }
 
 /// Records an entry that `--force-new-cluster` has committed.
-pub fn force_commits(logs: &mut Logs, index: u64, term: u64) {
-    if index > logs.committed.len() as u64 {
+pub fn force_commits(logs: &mut Logs, index: Index, term: Term) {
+    if index > Index(logs.committed.len() as u64) {
         logs.committed.push((term, term));
     }
 }
@@ -261,7 +272,7 @@ pub fn force_commits(logs: &mut Logs, index: u64, term: u64) {
 pub fn leads(logs: &Logs, core: &Core) {
     let status = core.raft_status();
     let Some(place) = logs.committed.iter().rposition(|(_, by)| *by < status.term) else { return };
-    let (index, (term, _)) = (place as u64 + 1, logs.committed[place]);
+    let (index, (term, _)) = (Index(place as u64 + 1), logs.committed[place]);
     assert!(
         index < status.first || core.term_at(index) == Some(term),
         "{:x} leads term {} without the entry at {index} of term {term}, which was committed",
@@ -275,7 +286,7 @@ pub fn leads(logs: &Logs, core: &Core) {
 /// # Panics
 /// If no leader has committed it.
 pub fn applies(logs: &Logs, member: usize, entry: &Entry) {
-    let counted = logs.committed.get(entry.index as usize - 1).map(|(term, _)| *term);
+    let counted = logs.committed.get(entry.index.0 as usize - 1).map(|(term, _)| *term);
     assert_eq!(
         counted,
         Some(entry.term),

@@ -1,6 +1,8 @@
 //! Checks that a read returns the state at some index. For a linearizable read, that index is at least the highest one
 //! that clients knew when the read was sent.
 
+use member::ids::Index;
+
 use super::writes::same_bytes;
 use crate::check::record::{Read, Record};
 use crate::model::Model;
@@ -8,13 +10,13 @@ use std::collections::BTreeMap;
 
 /// Reads waiting for the model to reach their index.
 pub struct Reads<'a> {
-    waiting: BTreeMap<u64, Vec<&'a Read>>,
+    waiting: BTreeMap<Index, Vec<&'a Read>>,
 }
 
 impl<'a> Reads<'a> {
     /// All reads of a run.
     pub fn new(record: &'a Record) -> Reads<'a> {
-        let mut waiting: BTreeMap<u64, Vec<&Read>> = BTreeMap::new();
+        let mut waiting: BTreeMap<Index, Vec<&Read>> = BTreeMap::new();
         for read in &record.reads {
             assert!(
                 read.applied >= read.known_before,
@@ -29,7 +31,7 @@ impl<'a> Reads<'a> {
     }
 
     /// Checks the reads at `index` against the model at that index.
-    pub fn at(&mut self, index: u64, model: &Model) {
+    pub fn at(&mut self, index: Index, model: &Model) {
         for read in self.waiting.remove(&index).unwrap_or_default() {
             let expected = model.range(&read.request);
             match (&read.outcome, &expected) {

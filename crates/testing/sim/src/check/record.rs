@@ -9,6 +9,7 @@ use crate::check::revocations::Revocations;
 use crate::model::Model;
 use bytes::Bytes;
 use disk::SimDisk;
+use member::ids::{Index, MemberId, Term};
 use prost::Message;
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +20,11 @@ use store::{Entry, EntryKind, Header, Refusal, View};
 #[derive(Debug, Default)]
 pub struct Record {
     /// The initial index and state. Both are empty unless the cluster was restored from a backup.
-    pub initial: (u64, Model),
+    pub initial: (Index, Model),
     /// Committed entries by index, as first reported by any member.
-    pub committed: BTreeMap<u64, Entry>,
+    pub committed: BTreeMap<Index, Entry>,
     /// The log index of each committed request, by request id.
-    pub index_of: BTreeMap<u64, u64>,
+    pub index_of: BTreeMap<u64, Index>,
     /// The index at which each member applied each request.
     pub applied: Applied,
     /// Responses to writes by request id.
@@ -37,9 +38,9 @@ pub struct Record {
     /// The highest revision in any watch response.
     pub max_watch_revision: i64,
     /// The highest index that some client knows to be committed.
-    pub known: u64,
+    pub known: Index,
     /// (term, leader) pairs seen.
-    pub leaders: BTreeMap<u64, u64>,
+    pub leaders: BTreeMap<Term, MemberId>,
     /// When each lease was granted, or renewed, and its TTL: (at, seconds).
     pub leases: BTreeMap<i64, (u64, i64)>,
     /// The shortest tick of any member's clock.
@@ -55,7 +56,7 @@ pub struct Record {
     /// The users, roles and decisions of the members.
     pub auth: Observations,
     /// By index: what members held after a start, after a snapshot, and when the faults ended.
-    pub held: BTreeMap<u64, Vec<Held>>,
+    pub held: BTreeMap<Index, Vec<Held>>,
     /// The state of the raft checker.
     pub raft: Logs,
     /// The members that have lost data.
@@ -63,7 +64,7 @@ pub struct Record {
     /// The state of the revocation checker.
     pub ends: Revocations,
     /// The hash chain after each entry, from the first member that applied it.
-    pub links: BTreeMap<u64, Link>,
+    pub links: BTreeMap<Index, Link>,
     /// The peak queue sizes of any member.
     pub peak_queues: QueueSizes,
     /// Statistics.
@@ -183,7 +184,7 @@ pub struct Held {
     /// The TTL of each lease in seconds.
     pub leases: BTreeMap<i64, i64>,
     /// The kind and member of each alarm.
-    pub alarms: BTreeSet<(i32, u64)>,
+    pub alarms: BTreeSet<(i32, MemberId)>,
 }
 
 impl Held {
@@ -200,7 +201,7 @@ impl Held {
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The highest index known to be committed when the request was sent.
-    pub known_before: u64,
+    pub known_before: Index,
     /// The responding member and its term.
     pub header: Header,
     /// The encoded response, or the error.
@@ -214,9 +215,9 @@ pub struct Read {
     pub request: RangeRequest,
     /// The highest index known committed when the request was sent; 0 for a
     /// serializable read, which may be stale.
-    pub known_before: u64,
+    pub known_before: Index,
     /// The index of the View that answered.
-    pub applied: u64,
+    pub applied: Index,
     /// The responding member and its term.
     pub header: Header,
     /// The encoded response, or the error.
@@ -300,7 +301,7 @@ impl Record {
     }
 
     /// Records that a member's disk is wiped or rolled back.
-    pub fn loses_data(&mut self, member: u64) {
+    pub fn loses_data(&mut self, member: MemberId) {
         self.lost.insert(member);
         raft::forgets(&mut self.raft, member);
     }
@@ -309,7 +310,7 @@ impl Record {
     ///
     /// # Panics
     /// If that term already has a different leader.
-    pub fn leads(&mut self, term: u64, leader: u64) {
+    pub fn leads(&mut self, term: Term, leader: MemberId) {
         match self.leaders.insert(term, leader) {
             Some(other) => assert_eq!(other, leader, "two leaders in term {term}"),
             None => self.counts.elections += 1,

@@ -3,6 +3,7 @@
 
 use crate::model::Model;
 use crate::time::{Micros, REQUEST_TIMEOUT};
+use member::ids::{MemberId, Term};
 use proto::etcdserverpb::InternalRaftRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use store::LeaseChange;
@@ -11,9 +12,9 @@ use store::LeaseChange;
 #[derive(Debug, Default)]
 pub struct Revocations {
     /// By leader and lease: the last proposed revocation with an unknown outcome, and its time.
-    undecided: BTreeMap<((u64, u64), i64), (u64, Micros)>,
+    undecided: BTreeMap<((MemberId, Term), i64), (u64, Micros)>,
     /// The key in `undecided` of each proposal.
-    key_of: BTreeMap<u64, ((u64, u64), i64)>,
+    key_of: BTreeMap<u64, ((MemberId, Term), i64)>,
     /// The revocations that each incarnation of a member has reported.
     reported: BTreeSet<((usize, u32), i64)>,
     /// By lease: the request that revoked it.
@@ -26,7 +27,7 @@ pub struct Revocations {
 ///
 /// # Panics
 /// If it has proposed the same revocation in this term, and that proposal was neither rejected nor timed out.
-pub fn proposed(state: &mut Revocations, now: Micros, leader: (u64, u64), lease: i64, request: u64) {
+pub fn proposed(state: &mut Revocations, now: Micros, leader: (MemberId, Term), lease: i64, request: u64) {
     if let Some((before, since)) = state.undecided.insert((leader, lease), (request, now)) {
         // The member's clock may run 10 % fast.
         assert!(

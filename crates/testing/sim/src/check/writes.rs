@@ -3,6 +3,7 @@
 
 use crate::check::record::{Answer, Record};
 use crate::model::{AuthResponse, ModelResponse};
+use member::ids::Index;
 use prost::Message;
 use proto::etcdserverpb::{
     AuthEnableResponse, AuthRoleGetResponse, AuthStatusResponse, AuthUserListResponse, CompactionResponse,
@@ -12,7 +13,7 @@ use proto::etcdserverpb::{
 use store::{Header, Refusal};
 
 /// Checks the response to the request committed at `index`, if the client received one.
-pub fn check(record: &Record, id: u64, index: u64, response: &Result<ModelResponse, Refusal>) {
+pub fn check(record: &Record, id: u64, index: Index, response: &Result<ModelResponse, Refusal>) {
     let Some(answer) = record.answers.get(&id) else { return };
     assert_eq!(record.index_of[&id], index, "request {id:x} is in the log twice");
     assert!(
@@ -44,7 +45,7 @@ fn compare(place: &str, expected: &ModelResponse, answer: &Answer, bytes: &[u8])
 fn compare_auth(place: &str, header: Option<ResponseHeader>, expected: AuthResponse, by: &Header, bytes: &[u8]) {
     match expected {
         AuthResponse::Empty => same_bytes(place, &AuthEnableResponse { header }, by, bytes),
-        AuthResponse::Status(enabled, auth_revision) => {
+        AuthResponse::Status { enabled, revision: auth_revision } => {
             same_bytes(place, &AuthStatusResponse { header, enabled, auth_revision }, by, bytes);
         }
         AuthResponse::Names(users) => same_bytes(place, &AuthUserListResponse { header, users }, by, bytes),
@@ -82,7 +83,7 @@ pub fn same_bytes<M: HasHeader>(place: &str, expected: &M, by: &Header, bytes: &
     let mut expected = expected.clone();
     let revision = expected.header().as_ref().map_or(0, |header| header.revision);
     let (cluster_id, member_id, raft_term) = (by.cluster_id, by.member_id, by.raft_term);
-    *expected.header() = Some(ResponseHeader { cluster_id, member_id, revision, raft_term });
+    *expected.header() = Some(ResponseHeader { cluster_id, member_id: member_id.0, revision, raft_term: raft_term.0 });
     if expected.encode_to_vec() == bytes {
         return;
     }

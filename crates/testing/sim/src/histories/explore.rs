@@ -9,7 +9,7 @@ use super::operator::{Origin, Past};
 use super::options::Options;
 use super::record::Counts;
 use super::trail::hash_of;
-use super::world::{State, World};
+use super::world::{Load, State, World};
 use crate::failure::{Failure, catch};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -84,7 +84,7 @@ impl Setting {
         let mut world = World::new(state.clone());
         if self.schedule != Schedule::Outage && matches!(event, Event::Rollback(_)) {
             // Only a leader that has had an acknowledgement from the member can detect its rollback.
-            world.settle(false);
+            world.settle(Load::Idle);
             world.save();
             world.check_kept();
         }

@@ -3,11 +3,12 @@
 use super::machine::{Exit, is_at};
 use super::options::Mutant;
 use super::process::Process;
-use super::world::{Link, World};
+use super::world::{Link, OpenLinks, World};
 use member::core::Input;
 use member::first_start::{self, Answer};
 use member::history::Relation;
-use raft::{Message, MessageKind, Snapshot};
+use member::ids::MemberId;
+use raft::{Message, MessageKind, Snapshot, SnapshotOutcome};
 
 /// More messages than this between two ticks mean that two members answer each other forever. The rest is dropped.
 const BURST_MAX: usize = 2_000;
@@ -31,10 +32,10 @@ impl World {
     }
 
     /// Connects the members of which one calls the other. A refused one tries again at once.
-    pub fn connect_all(&mut self, checks_open: bool) {
+    pub fn connect_all(&mut self, open: OpenLinks) {
         for one in self.machines() {
             for other in one + 1..self.processes.len() {
-                if checks_open || !self.is_open(one, other) {
+                if open == OpenLinks::Recheck || !self.is_open(one, other) {
                     self.connect(one, other);
                 }
             }
@@ -94,7 +95,7 @@ impl World {
             let Some(own) = self.process(at).filter(|own| own.first_start.is_some()) else { return };
             let Some(peer) = self.reach(at, other) else { continue };
             let listed = own.peers().filter(|member| is_at(member, other)).map(|member| member.id);
-            let asked: Vec<u64> = listed
+            let asked: Vec<MemberId> = listed
                 .chain((peer.calls(at) && self.is_open(at, other)).then(|| peer.id()))
                 .filter(|id| !own.accepts(*id))
                 .collect();
@@ -117,7 +118,7 @@ impl World {
         }
     }
 
-    pub fn remember_run(&mut self, at: usize, disk: &disk::SimDisk, id: u64) {
+    pub fn remember_run(&mut self, at: usize, disk: &disk::SimDisk, id: MemberId) {
         self.state.machines[at].directory.was_told = true;
         if !self.has_mutant(Mutant::ForgetsRun) {
             first_start::remember_run(disk, id).expect("the disk is healthy");
@@ -130,7 +131,8 @@ impl World {
             let (id, is_snapshot) = (message.to, message.kind == MessageKind::Snap);
             let has_arrived = self.receiver(from, id).is_some_and(|to| self.deliver(from, to, message));
             if is_snapshot {
-                self.step(from, Input::SnapshotSent(id, has_arrived));
+                let outcome = if has_arrived { SnapshotOutcome::Delivered } else { SnapshotOutcome::Failed };
+                self.step(from, Input::SnapshotSent { to: id, outcome });
             }
         }
         self.network.clear();
@@ -138,7 +140,7 @@ impl World {
 
     /// The machine that takes the messages of `from` for the member `id`. A copy of that member at another machine
     /// takes them over the streams that it opens, unless the original does.
-    fn receiver(&mut self, from: usize, id: u64) -> Option<usize> {
+    fn receiver(&mut self, from: usize, id: MemberId) -> Option<usize> {
         let listed = self.process(from)?.peers().find(|member| member.id == id);
         let candidates = self.machines().filter(|&to| self.reach(from, to).is_some_and(|process| process.id() == id));
         let to = candidates.max_by_key(|&to| listed.is_some_and(|member| is_at(member, to)))?;
@@ -152,7 +154,7 @@ impl World {
     fn deliver(&mut self, from: usize, to: usize, mut message: Message) -> bool {
         let incarnation = self.running(from).incarnation;
         if self.running(to).senders.insert(message.from, incarnation) != Some(incarnation) {
-            self.running(to).core.step(Input::Up(message.from, false));
+            self.running(to).core.step(Input::Up { from: message.from, process: member::core::Process::Other });
         }
         if message.kind == MessageKind::Snap {
             if !self.has_mutant(Mutant::IgnoresCardOfSnapshot) && self.finds_apart(to, from) {

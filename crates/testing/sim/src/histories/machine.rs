@@ -3,6 +3,7 @@
 use super::trail::Trail;
 use crate::damage::{self, File};
 use disk::{SimDisk, SimFaults};
+use member::ids::MemberId;
 use member::log::Identity;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub fn initial_cluster(machine: usize, count: usize) -> (Identity, Vec<Member>) 
     let member = |at| Member { id: id(at), name: format!("m{at}"), peer_urls: url(at), ..Member::default() };
     let mut members: Vec<Member> = (0..count).map(member).collect();
     members.sort_by_key(|member| member.id);
-    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+    let ids: Vec<MemberId> = members.iter().map(|member| member.id).collect();
     (Identity { member_id: id(machine), cluster_id: identity::cluster_id(&ids) }, members)
 }
 

@@ -6,12 +6,13 @@ use super::options::Options;
 use super::process::Process;
 use super::record::Record;
 use super::trail::{Trail, hash_of};
-use super::world::{State, World};
+use super::world::{Load, OpenLinks, State, World};
 use crate::damage::Damage;
 use fastrand::Rng;
 use member::Fault;
 use member::boot::{self, dirs};
 use member::core::Input;
+use member::ids::{Index, MemberId, Term};
 use member::migration::{Source, export, import};
 use member::rejoin::Change;
 use prost::Message as _;
@@ -37,6 +38,15 @@ pub enum Past {
     Imported,
 }
 
+/// Where an imported member seems to have begun.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BeganOn {
+    /// It has no lineage.
+    Etcd,
+    /// It keeps its lineage.
+    Quorate,
+}
+
 /// How a cluster has begun.
 #[derive(Clone, Copy, Debug)]
 pub struct Origin {
@@ -52,7 +62,9 @@ impl World {
     pub fn established(origin: Origin, options: Options) -> World {
         let mut world = World::found(origin, options, 0);
         if origin.past == Past::Imported {
-            world.machines().for_each(|at| world.import(at, false).expect("a healthy member is exported and imported"));
+            world
+                .machines()
+                .for_each(|at| world.import(at, BeganOn::Etcd).expect("a healthy member is exported and imported"));
             world.run_phase();
         }
         world.back_up(0);
@@ -96,8 +108,8 @@ impl World {
         world
     }
 
-    /// Exports a running member and imports it again. Unless it `keeps_lineage`, it seems to have begun on etcd.
-    fn import(&mut self, at: usize, keeps_lineage: bool) -> Result<(), Fault> {
+    /// Exports a running member and imports it again.
+    fn import(&mut self, at: usize, began_on: BeganOn) -> Result<(), Fault> {
         let identity = self.running(at).identity;
         self.kill(at);
         let Machine { directory, flags, .. } = &mut self.state.machines[at];
@@ -110,7 +122,7 @@ impl World {
         // The replaced files would count as copies of the writes.
         let is_replaced = |path: &str| [export::ARCHIVE, import::ARCHIVE].iter().any(|name| path.contains(name));
         let mut files = crate::damage::copy(&disk, "");
-        files.retain(|file| !is_replaced(&file.path) && (keeps_lineage || file.path != dirs::LINEAGE));
+        files.retain(|file| !is_replaced(&file.path) && (began_on == BeganOn::Quorate || file.path != dirs::LINEAGE));
         directory.set_files(files);
         Ok(())
     }
@@ -143,7 +155,7 @@ impl World {
                 for at in self.machines() {
                     self.state.machines[at].side = set >> at & 1 == 1;
                 }
-                self.connect_all(true);
+                self.connect_all(OpenLinks::Recheck);
                 true
             }
             Event::Add(at) => {
@@ -152,7 +164,9 @@ impl World {
                 self.check_kept();
                 true
             }
-            Event::Import(at) => self.process(at).is_some_and(Process::has_published) && self.import(at, true).is_ok(),
+            Event::Import(at) => {
+                self.process(at).is_some_and(Process::has_published) && self.import(at, BeganOn::Quorate).is_ok()
+            }
             Event::Backup(at) => self.back_up(at),
         };
         self.accept_disks();
@@ -200,10 +214,12 @@ impl World {
         for at in self.machines() {
             let count = if at < self.state.founders { self.state.founders } else { self.processes.len() };
             let (identity, members) = initial_cluster(at, count);
-            let mut restored =
-                Directory { trail: Trail::restored(hash_of((source, count)), count as u64), ..Default::default() };
+            let mut restored = Directory {
+                trail: Trail::restored(hash_of((source, count)), Index(count as u64)),
+                ..Default::default()
+            };
             let (disk, machine) = (restored.to_disk(), &mut self.state.machines[at]);
-            let cluster = RestoredCluster { members, index: count as u64, term: 1, bump: 0 };
+            let cluster = RestoredCluster { members, index: Index(count as u64), term: Term(1), bump: 0 };
             boot::restore(&disk, identity, &image[..], &cluster, machine.flags.store_settings(identity))
                 .expect("a whole image is restored on an empty disk");
             restored.read_from(&disk);
@@ -226,21 +242,25 @@ impl World {
         self.accept_disks();
         let machine = &mut self.state.machines[at];
         (machine.is_on, machine.flags.joins, machine.exit) = (true, true, None);
-        self.settle(false);
+        self.settle(Load::Idle);
         self.promote(leader, id);
     }
 
-    fn add_learner(&mut self, leader: usize, at: usize) -> Option<u64> {
+    fn add_learner(&mut self, leader: usize, at: usize) -> Option<MemberId> {
         let id = identity::member_id(&url(at), TOKEN, Some(self.state.rng.i64(0..)));
         let learner = Member { id, peer_urls: url(at), is_learner: true, ..Member::default() };
         self.propose_change(leader, &Change::Add(learner, self.state.machines[leader].flags.learners_max()));
         self.process(leader)?.roster().get(id).map(|_| id)
     }
 
-    fn remove(&mut self, leader: usize, node_id: u64) -> bool {
+    fn remove(&mut self, leader: usize, node_id: MemberId) -> bool {
         self.call(leader, |id| {
-            let change =
-                ConfChange { id, r#type: ConfChangeType::ConfChangeRemoveNode.into(), node_id, ..Default::default() };
+            let change = ConfChange {
+                id,
+                r#type: ConfChangeType::ConfChangeRemoveNode.into(),
+                node_id: node_id.0,
+                ..Default::default()
+            };
             Input::ProposeChange(id, EntryKind::ConfChange, change.encode_to_vec().into())
         });
         self.process(leader).is_some_and(|process| process.roster().is_removed(node_id))

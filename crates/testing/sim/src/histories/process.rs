@@ -47,10 +47,17 @@ pub struct Process {
     pub has_refuted: bool,
     /// The trail of the snapshot that it has just received.
     pub incoming: Option<Trail>,
-    /// The request or read that the world waits for, and whether it has succeeded.
-    pub awaited: (u64, bool),
+    /// The request or read that the world waits for.
+    pub awaited: Awaited,
     /// How many times the log has taken entries or a snapshot.
     pub appends: u64,
+}
+
+/// A request or a read.
+#[derive(Clone, Copy, Default)]
+pub struct Awaited {
+    pub id: u64,
+    pub has_succeeded: bool,
 }
 
 impl Process {
@@ -76,7 +83,7 @@ impl Process {
             is_unconfirmed: false,
             has_refuted: false,
             incoming: None,
-            awaited: (0, false),
+            awaited: Awaited::default(),
             appends: 0,
         }
     }
@@ -94,7 +101,7 @@ impl Process {
     }
 
     pub fn has_leader(&self) -> bool {
-        self.core.status().leader != 0
+        self.core.status().leader != MemberId::NONE
     }
 
     pub fn leads(&self) -> bool {
@@ -119,7 +126,8 @@ impl Process {
 
     pub fn accepts(&self, from: MemberId) -> bool {
         // Unknown peers count as one that has not answered.
-        let peers = || self.peers().map(|member| member.id).chain(self.peers().next().is_none().then_some(0));
+        let peers =
+            || self.peers().map(|member| member.id).chain(self.peers().next().is_none().then_some(MemberId::NONE));
         self.first_start.as_ref().is_none_or(|check| check.accepts(from, peers()))
     }
 
@@ -166,7 +174,7 @@ impl Process {
         loop {
             if let Some(rollback) = self.core.rollback() {
                 boot::rollback::mark(&self.disk, rollback)?;
-                return Err(Fault::RolledBack { id: self.id() });
+                return Err(Fault::RolledBack { id: self.id().0 });
             }
             if self.core.has_unsent_commits() {
                 self.core.step(Input::SendCommits);
@@ -197,7 +205,7 @@ impl Process {
             if let Some(release) = outputs.release {
                 while self.log.release(release)? {}
             }
-            self.awaited.1 |= outputs.reads.contains(&self.awaited.0);
+            self.awaited.has_succeeded |= outputs.reads.contains(&self.awaited.id);
         }
     }
 
@@ -206,9 +214,10 @@ impl Process {
         match apply {
             Apply::Entries(entries) => {
                 for entry in entries {
-                    let awaited = self.awaited.0;
+                    let awaited = self.awaited.id;
                     let applied = self.store.apply(std::slice::from_ref(&entry), &|id| id == awaited)?;
-                    self.awaited.1 |= applied.outcomes.iter().any(|(id, outcome)| *id == awaited && outcome.is_ok());
+                    self.awaited.has_succeeded |=
+                        applied.outcomes.iter().any(|(id, outcome)| *id == awaited && outcome.is_ok());
                     changes.extend(applied.roster.iter().filter_map(boot::raft_change));
                     self.view = self.store.view();
                     trail.push(entry.index, entry.term, entry.kind == store::EntryKind::Normal, &entry.data);

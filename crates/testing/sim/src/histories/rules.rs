@@ -5,6 +5,7 @@ use super::process::Process;
 use super::record::{Rule, require};
 use super::trail::Trail;
 use super::world::{Link, World};
+use member::ids::{Index, MemberId};
 use raft::MessageKind;
 use store::AlarmKind;
 use store::roster::Member;
@@ -13,7 +14,7 @@ use store::roster::Member;
 #[derive(Clone, Copy)]
 pub struct Before {
     is_apart: bool,
-    progress: (u64, u64),
+    progress: (u64, Index),
 }
 
 impl World {
@@ -33,7 +34,7 @@ impl World {
         sent.differs_from(own) || (own.is_restored && !own.has_request && sent.ran.iter().any(is_receiver))
     }
 
-    fn progress(&self, at: usize) -> (u64, u64) {
+    fn progress(&self, at: usize) -> (u64, Index) {
         (self.process(at).map_or(0, |process| process.appends), self.trail(at).end())
     }
 
@@ -154,7 +155,7 @@ impl World {
         let Some(own) = self.process(at).filter(|_| self.trail(at).is_established) else { return };
         let same: Vec<usize> = self.machines().filter(|&other| !self.differ(at, other)).collect();
         let is_newest = same.iter().all(|&other| self.trail(other).end() <= self.trail(at).end());
-        let runs = |id: u64| {
+        let runs = |id: MemberId| {
             let is_member = |process: &Process| {
                 process.identity.cluster_id == own.identity.cluster_id && process.id() == id && !process.lacks_entries
             };

@@ -6,12 +6,13 @@ use super::machine::{Exit, initial_cluster, is_at, url};
 use super::options::Mutant;
 use super::process::Process;
 use super::trail::Trail;
-use super::world::World;
+use super::world::{OpenLinks, World};
 use disk::{Disk as _, Overlay, SimDisk};
 use member::boot::repair::{self, Contents, Options, Outcome};
 use member::boot::{self, Opened, Start, dirs};
 use member::core::{Config, Input, Timing};
 use member::history::{Card, unconfirmed};
+use member::ids::{Index, MemberId};
 use member::log::{Identity, Log};
 use member::rejoin::{self, Data, Decision, Leader, Objection, Report, Request, Step};
 use member::{Fault, first_start};
@@ -56,7 +57,7 @@ impl World {
         self.state.rng.shuffle(&mut due);
         due.iter().for_each(|&at| self.start(at));
         if due.iter().any(|&at| self.processes[at].is_some()) {
-            self.connect_all(false);
+            self.connect_all(OpenLinks::Keep);
             self.machines().for_each(|at| self.exit_if_removed(at));
             for at in due {
                 self.step(at, Input::Campaign);
@@ -90,7 +91,7 @@ impl World {
         let (identity, members) = initial_cluster(at, self.state.founders);
         let change = |member: &Member| {
             let (r#type, context) = (ConfChangeType::ConfChangeAddNode.into(), roster::member_to_json(member).into());
-            ConfChange { id: 0, r#type, node_id: member.id, context }.encode_to_vec().into()
+            ConfChange { id: 0, r#type, node_id: member.id.0, context }.encode_to_vec().into()
         };
         Some((identity, Start::New(members.iter().map(change).collect())))
     }
@@ -112,7 +113,8 @@ impl World {
         if self.state.machines[at].flags.is_forced {
             return restart(Start::ForceNewCluster);
         }
-        if first_start::check(disk, identity.member_id, false)?.is_some()
+        let is_strict = false;
+        if first_start::check(disk, identity.member_id, is_strict)?.is_some()
             && let Some(plan) =
                 self.rejoin(at, disk, Data::FirstStart(identity.member_id), Some(identity.cluster_id))?
         {
@@ -216,7 +218,7 @@ impl World {
         }
     }
 
-    fn ask_leader(&mut self, at: usize, cluster_id: u64, request: &Request) -> Result<u64, Refused> {
+    fn ask_leader(&mut self, at: usize, cluster_id: u64, request: &Request) -> Result<MemberId, Refused> {
         let no_leader = || Refused::Because("it waits for a leader to rejoin".to_owned());
         let (to, _) = self.peers_in(at, cluster_id).find(|(_, peer)| peer.leads()).ok_or_else(no_leader)?;
         for _ in 0..DECISIONS_MAX {
@@ -247,7 +249,7 @@ impl World {
         if !flags.is_forced && !may_rejoin && boot::rollback::is_marked(disk)? {
             return Err(fault.into());
         }
-        let store = flags.store_settings(Identity { member_id: 0, cluster_id: 0 });
+        let store = flags.store_settings(Identity { member_id: MemberId::NONE, cluster_id: 0 });
         let identity = self.bootstrap(at).map(|(identity, _)| identity);
         let options = Options { store, identity, is_forced: flags.is_forced };
         let identity = match boot::repair(disk, &options)? {
@@ -278,7 +280,7 @@ impl World {
     }
 
     /// Installs the image of the first peer that provides a usable one.
-    fn fetch_image(&mut self, at: usize, disk: &SimDisk, options: &Options, own: Identity, index_min: u64) -> bool {
+    fn fetch_image(&mut self, at: usize, disk: &SimDisk, options: &Options, own: Identity, index_min: Index) -> bool {
         let is_willing =
             |peer: &Process| peer.view.applied() >= index_min && peer.roster().get(own.member_id).is_some();
         let peers = self.peers_in(at, own.cluster_id).filter(|(_, peer)| is_willing(peer));
@@ -300,7 +302,9 @@ impl World {
         let Plan { identity, start, is_initialized, join_members } = plan;
         let (flags, is_forced) = (self.state.machines[at].flags, matches!(start, Start::ForceNewCluster));
         if !is_initialized {
-            first_start::begin(disk, matches!(start, Start::New(_)))?;
+            let role =
+                if matches!(start, Start::New(_)) { first_start::Role::Founder } else { first_start::Role::Joiner };
+            first_start::begin(disk, role)?;
         }
         let (seed, incarnation) = (self.state.rng.u64(..), self.state.rng.u64(..));
         let keeps_log = self.state.keeps_log[usize::from(self.directory(at).trail.is_restored)];

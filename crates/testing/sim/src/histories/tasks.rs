@@ -9,6 +9,7 @@ use member::core::{Input, Promotion};
 use member::corruption::UNKNOWN_MEMBER;
 use member::first_start;
 use member::history::{self, unconfirmed};
+use member::ids::MemberId;
 use member::rejoin::{self, Change, Data, Request, Step};
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -37,7 +38,7 @@ impl World {
             let is_told = self.link(at, other) == Some(Link::Removed) && own.calls(other);
             self.process(other).filter(|peer| is_told && peer.roster().is_removed(own.id())).map(Process::id)
         };
-        let reporters: Vec<u64> = self.machines().filter_map(reports).collect();
+        let reporters: Vec<MemberId> = self.machines().filter_map(reports).collect();
         if !is_applied && (reporters.is_empty() || own.has_refuted) {
             return;
         }
@@ -60,7 +61,7 @@ impl World {
         if is_first_start {
             self.remember_run(at, &disk, identity.member_id);
         } else {
-            first_start::begin(&disk, false).expect("the disk is healthy");
+            first_start::begin(&disk, first_start::Role::Joiner).expect("the disk is healthy");
         }
         self.exit(at, Exit::Failed("it was removed, and may return".to_owned()));
     }
@@ -83,7 +84,7 @@ impl World {
         let own = self.running(at);
         if !own.has_published() {
             let attributes = Attributes { name: format!("m{at}"), client_urls: vec![format!("http://m{at}:2379")] };
-            let set = ClusterMemberAttrSetRequest { member_id: own.id(), member_attributes: Some(attributes) };
+            let set = ClusterMemberAttrSetRequest { member_id: own.id().0, member_attributes: Some(attributes) };
             let request = InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
             let is_native = own.view.lineage().is_native() && !self.has_mutant(Mutant::NeverNative);
             self.propose_flagged(at, request, is_native);
@@ -162,11 +163,12 @@ impl World {
         self.call(at, |id| Input::ProposeChange(id, EntryKind::ConfChange, change.encode(id)))
     }
 
-    pub fn promote(&mut self, at: usize, node_id: u64) -> bool {
+    pub fn promote(&mut self, at: usize, node_id: MemberId) -> bool {
         let is_allowed = self.process(at).is_some_and(|own| own.roster().can_promote_learner());
         self.call(at, |id| {
             let context = roster::promotion_to_json(node_id).into();
-            let change = ConfChange { id, r#type: ConfChangeType::ConfChangeAddNode.into(), node_id, context };
+            let change =
+                ConfChange { id, r#type: ConfChangeType::ConfChangeAddNode.into(), node_id: node_id.0, context };
             let change = is_allowed.then(|| change.encode_to_vec().into());
             Input::Promote(Promotion { request: id, member: node_id, change })
         })

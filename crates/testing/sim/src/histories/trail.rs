@@ -31,22 +31,22 @@ pub fn hash_of(value: impl Hash) -> u64 {
 impl Trail {
     /// The trail of a restore that ends at `index`. `backup` identifies the data and the members.
     pub fn restored(backup: u64, index: Index) -> Trail {
-        Trail { hashes: vec![backup; index as usize], is_restored: true, is_established: true, ..Trail::default() }
+        Trail { hashes: vec![backup; index.0 as usize], is_restored: true, is_established: true, ..Trail::default() }
     }
 
     /// The last index.
     pub fn end(&self) -> Index {
-        self.hashes.len() as Index
+        Index(self.hashes.len() as u64)
     }
 
     /// Identifies the entries up to `index`.
     pub fn at(&self, index: Index) -> u64 {
-        index.checked_sub(1).map_or(0, |offset| self.hashes[offset as usize])
+        index.checked_since(Index(1)).map_or(0, |offset| self.hashes[offset as usize])
     }
 
     /// This trail without the entries after `index`.
     pub fn until(&self, index: Index) -> Trail {
-        Trail { hashes: self.hashes[..index as usize].to_vec(), ..self.clone() }
+        Trail { hashes: self.hashes[..index.0 as usize].to_vec(), ..self.clone() }
     }
 
     /// Adds an entry, unless it is only applied again.
@@ -54,7 +54,7 @@ impl Trail {
         if index > self.end() {
             assert_eq!(index, self.end() + 1, "the trail has no gap");
             self.hashes.push(hash_of((self.at(index - 1), term, data)));
-            self.has_elected |= term > 1;
+            self.has_elected |= term > Term(1);
             self.has_request |= is_normal && !data.is_empty();
         }
     }

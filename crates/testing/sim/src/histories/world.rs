@@ -2,7 +2,7 @@
 
 use super::machine::{Directory, Exit, Machine, key};
 use super::options::{Mutant, Options};
-use super::process::Process;
+use super::process::{Awaited, Process};
 use super::record::Record;
 use super::trail::{Trail, hash_of};
 use fastrand::Rng;
@@ -57,6 +57,20 @@ pub struct World {
     pub network: VecDeque<(usize, Message)>,
     /// The machines whose write was acknowledged in the last phase.
     pub serving: Vec<usize>,
+}
+
+/// What clients do while the members settle.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Load {
+    Idle,
+    Writes,
+}
+
+/// What happens to connections that are already open when members connect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum OpenLinks {
+    Keep,
+    Recheck,
 }
 
 impl World {
@@ -138,10 +152,10 @@ impl World {
     pub fn call(&mut self, at: usize, request: impl FnOnce(u64) -> Input) -> bool {
         let Some(process) = self.processes[at].as_mut().filter(|process| process.has_leader()) else { return false };
         let id = process.ids.next_id();
-        process.awaited = (id, false);
+        process.awaited = Awaited { id, has_succeeded: false };
         self.step(at, request(id));
         self.deliver_all();
-        self.process(at).is_some_and(|process| process.awaited.1)
+        self.process(at).is_some_and(|process| process.awaited.has_succeeded)
     }
 
     pub fn propose(&mut self, at: usize, request: InternalRaftRequest) -> bool {
@@ -178,17 +192,17 @@ impl World {
         });
     }
 
-    /// Runs the members until nothing changes. With `has_load`, each leader takes writes as soon as it can, and so
-    /// before open connections are checked again.
-    pub fn settle(&mut self, has_load: bool) {
-        let mut loads = [if has_load { self.state.load_rounds } else { 0 }; MACHINES_MAX];
+    /// Runs the members until nothing changes. With [`Load::Writes`], each leader takes writes as soon as it can,
+    /// and so before open connections are checked again.
+    pub fn settle(&mut self, load: Load) {
+        let mut loads = [if load == Load::Writes { self.state.load_rounds } else { 0 }; MACHINES_MAX];
         let (mut last, mut quiet) = (None, 0);
         for round in 1..=ROUNDS_MAX {
             let is_recheck = round % RECHECK_ROUNDS == 0;
             if quiet == 0 {
                 self.start_all();
             }
-            self.connect_all(is_recheck);
+            self.connect_all(if is_recheck { OpenLinks::Recheck } else { OpenLinks::Keep });
             for at in self.machines() {
                 self.run_tasks(at);
             }
@@ -238,7 +252,7 @@ impl World {
     /// Runs the members under load, finds out which of them serve, and checks that no write is lost.
     pub fn run_phase(&mut self) {
         self.state.machines.iter_mut().for_each(|machine| machine.exit = None);
-        self.settle(true);
+        self.settle(Load::Writes);
         self.serving.clear();
         for at in self.machines() {
             if self.process(at).is_some_and(|it| it.leads() && it.has_published()) && self.write(at) {
@@ -250,7 +264,7 @@ impl World {
             self.step(at, Input::Tick);
             self.deliver_all();
         }
-        self.connect_all(true);
+        self.connect_all(OpenLinks::Recheck);
         self.save();
         self.check_kept();
         if self.state.options.verbose {

@@ -2,6 +2,7 @@
 
 use disk::SimFile;
 use member::core::Apply;
+use member::ids::Index;
 use member::store_driver::Sync;
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -19,9 +20,9 @@ pub enum Job {
 #[derive(Default)]
 pub struct Done {
     /// The hash chain after each entry.
-    pub links: Vec<(u64, Link)>,
+    pub links: Vec<(Index, Link)>,
     /// Requests that were applied: their ids, and the index of each.
-    pub requests: Vec<(u64, u64)>,
+    pub requests: Vec<(u64, Index)>,
 }
 
 /// Returns the request id of an entry, or `None` if it has no request header.

@@ -8,6 +8,7 @@ use disk::SimDisk;
 use member::boot::dirs;
 use member::core::{Input, Proposal};
 use member::hub::Response;
+use member::ids::{MemberId, Term};
 use member::log::Log;
 use prost::Message as _;
 use proto::authpb::permission::Type;
@@ -19,7 +20,7 @@ use store::{Entry, EntryKind, Store};
 impl Member {
     /// Mutants that cause divergence affect only members with an even id.
     pub(super) fn is_even(&self) -> bool {
-        self.log.identity().member_id.is_multiple_of(2)
+        self.log.identity().member_id.0.is_multiple_of(2)
     }
 
     /// Returns the batch that a mutant writes to the log instead.
@@ -41,12 +42,14 @@ impl Member {
         for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::Normal && !entry.data.is_empty()) {
             let mut request = InternalRaftRequest::decode(entry.data.clone()).expect("simulated requests decode");
             let own = entry.data.clone();
-            let is_sampled = entry.index.is_multiple_of(50);
+            let is_sampled = entry.index.0.is_multiple_of(50);
             match self.tuning.mutant {
                 Some(Mutant::SkipsEntry) if is_sampled => entry.data.clear(),
                 Some(Mutant::RepeatsEntry) if is_sampled => entry.data = before,
                 Some(Mutant::SkipsCompaction) if request.compaction.is_some() => entry.data.clear(),
-                Some(Mutant::SkipsGrant) if request.lease_grant.is_some() && entry.index % 5 == 0 => entry.data.clear(),
+                Some(Mutant::SkipsGrant) if request.lease_grant.is_some() && entry.index.0 % 5 == 0 => {
+                    entry.data.clear()
+                }
                 Some(Mutant::DropsNegativeLeases) if request.lease_grant.as_ref().is_some_and(|grant| grant.id < 0) => {
                     entry.data.clear();
                 }
@@ -63,9 +66,9 @@ impl Member {
                     entry.data.clear();
                 }
                 Some(Mutant::DuplicatesAlarms) => {
-                    let is_active = |id: u64| self.published.alarms().iter().any(|active| active.member == id);
+                    let is_active = |id: MemberId| self.published.alarms().iter().any(|active| active.member == id);
                     if let Some(alarm) =
-                        request.alarm.as_mut().filter(|alarm| alarm.action == 1 && is_active(alarm.member_id))
+                        request.alarm.as_mut().filter(|alarm| alarm.action == 1 && is_active(MemberId(alarm.member_id)))
                     {
                         alarm.member_id ^= 1;
                         entry.data = request.encode_to_vec().into();
@@ -106,7 +109,7 @@ impl Member {
         if message.kind != MessageKind::Prop || !self.has_mutant(Mutant::ReproposesEarly) {
             return;
         }
-        let (term, own) = (self.core.status().term, self.log.identity().member_id & 0xffff);
+        let (term, own) = (self.core.status().term, self.log.identity().member_id.0 & 0xffff);
         for entry in &message.entries {
             if let Some(id) = request_id(&entry.data).filter(|id| id >> 48 == own) {
                 self.forwarded.insert(id, (term, entry.data.clone()));
@@ -120,7 +123,7 @@ impl Member {
         applied.iter().filter_map(|entry| request_id(&entry.data)).for_each(|id| {
             self.forwarded.remove(&id);
         });
-        let is_over = |_: &u64, (term, _): &mut (u64, _)| last.term == *term;
+        let is_over = |_: &u64, (term, _): &mut (Term, _)| last.term == *term;
         for (id, (_, data)) in self.forwarded.extract_if(.., is_over) {
             self.core.step(Input::Propose(Proposal { id, data, only_in: None }));
         }
@@ -228,7 +231,7 @@ pub fn mutate_repair(disk: &SimDisk, tuning: Tuning) {
     let mut append =
         Append { mark: Default::default(), entries: Vec::new(), hard_state: None, snapshot: None, must_sync: true };
     if mutant == Mutant::RepairForgetsVote {
-        append.hard_state = Some(HardState { vote: 0, ..recovered.hard_state });
+        append.hard_state = Some(HardState { vote: MemberId::NONE, ..recovered.hard_state });
     } else if let Ok(store) = Store::open(disk.clone(), dirs::STORE, tuning.store_settings(recovered.identity)) {
         let (index, term) = store.applied();
         append.snapshot = Some(SnapshotMeta { index, term, conf_state: Default::default() });

@@ -161,7 +161,7 @@ impl Member {
 
     /// Passes a View to Hub. A quarter of the Views go without events, which simulates an overflow of Hub's queue.
     fn send_events(&mut self, view: View<SimDisk>, events: &AppliedEvents) -> Result<(), Fault> {
-        if view.applied() / 16 % 4 == 3 {
+        if view.applied().0 / 16 % 4 == 3 {
             self.hub.refresh(view);
         } else {
             self.hub.publish(view, events)?;

@@ -2,6 +2,7 @@
 
 use crate::mutant::Mutant;
 use crate::time::ELECTION_TICKS;
+use member::ids::MemberId;
 use member::log::Identity;
 use member::{core, limits};
 use store::Settings;
@@ -120,7 +121,7 @@ fn default_frame_bytes() -> usize {
 
 /// The production limit on the entries in one raft message.
 fn default_message_bytes() -> usize {
-    raft::Config::new(1, 0).message_bytes_max
+    raft::Config::new(MemberId(1), 0).message_bytes_max
 }
 
 /// Draws each of Core's limits: either the production value or one so small that the run reaches it.

@@ -38,8 +38,13 @@ pub struct User {
 pub enum AuthResponse {
     /// The response has only a header.
     Empty,
-    /// Whether authentication is enabled, and the auth revision.
-    Status(bool, u64),
+    /// The state of authentication.
+    Status {
+        /// Whether it is enabled.
+        enabled: bool,
+        /// The auth revision.
+        revision: u64,
+    },
     /// Names of users or roles.
     Names(Vec<String>),
     /// The permissions of a role.
@@ -147,7 +152,7 @@ impl Accounts {
 
     fn read(&self, request: &InternalRaftRequest) -> Result<Option<AuthResponse>, Refusal> {
         Ok(Some(if request.auth_status.is_some() {
-            AuthResponse::Status(self.enabled, self.revision)
+            AuthResponse::Status { enabled: self.enabled, revision: self.revision }
         } else if request.auth_user_list.is_some() {
             AuthResponse::Names(self.users.keys().cloned().collect())
         } else if request.auth_role_list.is_some() {

@@ -2,6 +2,8 @@
 //!
 //! In Quorate alarms are a set.
 
+use proto::etcdserverpb::alarm_request::AlarmAction;
+
 use super::{Fault, Outcome, SECOND, Variant, World, busy, guarantee};
 
 /// Every alarm is raised three times and cleared once. Writes then succeed again.
@@ -10,11 +12,11 @@ pub fn run(variant: Variant) -> Outcome {
     world.enable_quick_restarts();
     for slot in 0..3 {
         for _ in 0..3 {
-            world.inject(Fault::Alarm(slot, true));
+            world.inject(Fault::Alarm(slot, AlarmAction::Activate));
             world.run_for(SECOND / 5);
         }
         has_alarms(&world, 1);
-        world.inject(Fault::Alarm(slot, false));
+        world.inject(Fault::Alarm(slot, AlarmAction::Deactivate));
         world.run_for(SECOND / 5);
         has_alarms(&world, 0);
         world.inject(Fault::Kill(slot));

@@ -3,6 +3,8 @@
 //! Raft accepts one change at a time. etcd replaces the second with an empty entry, and its client times out. Quorate's
 //! leader queues it until the first is applied.
 
+use member::ids::MemberId;
+
 use super::{Outcome, SECOND, Variant, busy, guarantee};
 
 /// The number of rounds of requests.
@@ -10,7 +12,7 @@ const ROUNDS: u64 = 12;
 /// The longest time that a change may take under a stable leader.
 const TIMEOUT: u64 = SECOND;
 /// A learner that never starts.
-const LEARNER: u64 = 4_711;
+const LEARNER: MemberId = MemberId(4_711);
 
 /// One operator updates peer URLs through a follower. The other adds and removes a learner through another follower or
 /// the leader.

@@ -43,7 +43,7 @@ pub fn run(variant: Variant) -> Outcome {
 
     world.serve_for(11 * SECOND, limits);
     guarantee(world.has_ended(ABANDONED), format_args!("an abandoned lease survives {defect:?}"));
-    let elections = world.status_of(healthy[0]).term - term;
+    let elections = world.status_of(healthy[0]).term.0 - term.0;
     let needed = u64::from(degraded.contains(&leader));
     guarantee(elections <= 3 * needed, format_args!("{defect:?} has caused {elections} elections"));
 

@@ -1,12 +1,13 @@
 //! A rejoin continues after an interruption at any step, and a repeated request does not remove the successor.
 
+use super::setup::OldEntries;
 use super::setup::repairing;
 use super::{Fault, Outcome, SECOND, Variant, await_leader};
 
 /// The largest minority is wiped, and the leader's responses are lost. Then the leader fails, and one disk is wiped again
 /// at a time that depends on the seed.
 pub fn run(variant: Variant) -> Outcome {
-    let (mut world, members) = repairing(variant, true);
+    let (mut world, members) = repairing(variant, OldEntries::Released);
     let leader = await_leader(&mut world);
     for slot in (1..=members / 2).map(|next| (leader + next) % members) {
         world.inject(Fault::OneWay(leader, slot));

@@ -16,7 +16,7 @@ pub fn run(variant: Variant) -> Outcome {
     let term = world.status_of(1).term;
     world.degrade(0, Defect::SlowSyncs(800_000), 20 * SECOND);
     world.serve_for(20 * SECOND, limits);
-    guarantee(world.status_of(1).term == term + 1, format_args!("a slow member keeps or regains the leadership"));
+    guarantee(world.status_of(1).term == term.next(), format_args!("a slow member keeps or regains the leadership"));
     world.serve_for(14 * SECOND, limits);
     guarantee(world.leader() == Some(0), format_args!("the leadership does not return"));
 
@@ -24,7 +24,7 @@ pub fn run(variant: Variant) -> Outcome {
     let term = world.status_of(1).term;
     world.degrade(0, Defect::DropsLargePackets, 60 * SECOND);
     world.serve_for(60 * SECOND, limits);
-    let elections = world.status_of(1).term - term;
+    let elections = world.status_of(1).term.0 - term.0;
     guarantee(elections <= 3, format_args!("{elections} elections in a minute"));
     world.finish()
 }

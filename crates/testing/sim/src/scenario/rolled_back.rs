@@ -1,11 +1,13 @@
 //! A follower that starts from an older copy of its disk has lost acknowledged entries, and must be replaced.
 
+use super::setup::OldEntries;
 use super::setup::repairing;
 use super::{Fault, Outcome, SECOND, Variant, await_leader, guarantee};
 
 /// A follower is rolled back. After its replacement, the same copy is restored again while the leader fails.
 pub fn run(variant: Variant) -> Outcome {
-    let (mut world, members) = repairing(variant, variant.seed % 4 < 2);
+    let (mut world, members) =
+        repairing(variant, if variant.seed % 4 < 2 { OldEntries::Released } else { OldEntries::Kept });
     let follower = (await_leader(&mut world) + 1) % members;
     world.copy_disk(follower);
     world.write_for(SECOND);

@@ -100,26 +100,33 @@ pub(super) fn isolated_and_behind(variant: Variant, tune: impl FnOnce(&mut Tunin
 pub(super) fn await_snapshot(world: &mut World, follower: usize, has_ended: bool) {
     world.set_speed(follower, SLOW);
     world.inject(Fault::Heal);
-    let mut write_until = |is_sent: bool| {
+    let is_sent = |stream: Stream| matches!(stream, Stream::Snapshot { .. });
+    let mut write_until = |holds: &dyn Fn(Stream) -> bool| {
         for _ in 0..100 {
             world.write_for(SECOND / 10);
-            if world.progress_of(follower).is_some_and(|peer| matches!(peer.stream, Stream::Snapshot { .. }) == is_sent)
-            {
+            if world.progress_of(follower).is_some_and(|peer| holds(peer.stream)) {
                 return;
             }
         }
         panic!("no snapshot was transferred within ten seconds");
     };
-    write_until(true);
+    write_until(&is_sent);
     if has_ended {
-        write_until(false);
+        write_until(&|stream| !is_sent(stream));
     }
 }
 
+/// What members do with the entries of their logs that are applied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OldEntries {
+    Kept,
+    Released,
+}
+
 /// A cluster under load that repairs its members, and its size: three for even seeds, and otherwise five.
-pub(super) fn repairing(variant: Variant, releases_log: bool) -> (World, usize) {
+pub(super) fn repairing(variant: Variant, log: OldEntries) -> (World, usize) {
     let members = [3, 5][variant.seed as usize % 2];
-    let catch_up_entries = if releases_log { 4 } else { 100_000 };
+    let catch_up_entries = if log == OldEntries::Released { 4 } else { 100_000 };
     let (mut world, _) = busy_with_catch_up(catch_up_entries, variant, members, World::enable_repairs);
     world.enable_quick_restarts();
     world.await_voters();

@@ -9,6 +9,7 @@ use crate::load::{Request, auth};
 use crate::model::{LocalRequest, ROOT};
 use crate::mutant::Mutant;
 use disk::SimDisk;
+use member::ids::Index;
 use proto::etcdserverpb::InternalRaftRequest;
 use store::auth::{AuthChange, Caller, Operation};
 use store::{Refusal, View};
@@ -63,7 +64,7 @@ impl World {
         let decision = self.decide(view, caller, &request);
         if self.auth_percent.is_some() || decision.is_err() {
             let index = view.applied();
-            self.trace.record(self.now, [17, index, u64::from(decision.is_ok())], || {
+            self.trace.record(self.now, [17, index.0, u64::from(decision.is_ok())], || {
                 format!("{request:?} of {caller:?} at index {index}: {decision:?}")
             });
             self.record.auth.add(index, Observation::Decision(caller.clone(), request, decision));
@@ -103,7 +104,7 @@ impl World {
 
     /// Records the users and roles of a View that is about to be published, and the changes reported for the entries
     /// after index `after`.
-    pub(super) fn observe_batch(&mut self, view: &View<SimDisk>, after: u64, changes: Vec<AuthChange>) {
+    pub(super) fn observe_batch(&mut self, view: &View<SimDisk>, after: Index, changes: Vec<AuthChange>) {
         if !changes.is_empty() {
             self.record.auth.holds(view);
         }

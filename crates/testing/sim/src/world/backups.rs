@@ -4,12 +4,13 @@ use super::{CLUSTER, World};
 use crate::check;
 use crate::model::Model;
 use member::boot;
+use member::ids::{Index, Term};
 use member::log::Identity;
 use store::roster::Member;
 use store::{RestoredCluster, Settings};
 
 /// The first term of a restored cluster.
-const FIRST_TERM: u64 = 1;
+const FIRST_TERM: Term = Term(1);
 
 /// A point-in-time copy of one member's data.
 pub struct Backup {
@@ -36,7 +37,7 @@ impl World {
         let mut members: Vec<Member> =
             self.slots.iter().map(|slot| Member { id: slot.id, ..Member::default() }).collect();
         members.sort_unstable_by_key(|member| member.id);
-        let index = members.len() as u64;
+        let index = Index(members.len() as u64);
         let beginning = RestoredCluster { members, index, term: FIRST_TERM, bump };
         for slot in &self.slots {
             let identity = Identity { member_id: slot.id, cluster_id: CLUSTER };

@@ -10,6 +10,7 @@ use crate::check;
 use crate::link::{MESSAGE_BYTES, time_of};
 use crate::load::Mix;
 use crate::time::{Micros, SECOND};
+use member::ids::Index;
 use member::limits::RETAINED_BYTES_MAX;
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest};
 use raft::Stream;
@@ -91,7 +92,7 @@ impl World {
     /// Returns the bytes that may have to reach a member: the entries that it lacks, each in a message of its own, and
     /// the longest queue of a link.
     fn backlog_bytes(&self, slot: &Slot) -> u64 {
-        let applied = slot.alive.as_ref().map_or(0, |member| member.applied());
+        let applied = slot.alive.as_ref().map_or(Index(0), |member| member.applied());
         let entries = self.record.committed.range(applied + 1..).map(|(_, entry)| entry.data.len() as u64);
         let queued = self.links.values().map(|link| link.queued_bytes()).max().unwrap_or(0);
         entries.map(|bytes| MESSAGE_BYTES + bytes).sum::<u64>() + queued
@@ -112,7 +113,7 @@ impl World {
     }
 
     /// Whether the membership is complete, and every member has applied `index` and is being sent entries.
-    fn all_follow(&self, index: u64) -> bool {
+    fn all_follow(&self, index: Index) -> bool {
         let Some(leader) = self.leader().filter(|&leader| self.next_change(leader).is_none()) else { return false };
         let status = self.slots[leader].alive.as_ref().expect("the leader is running").core.raft_status();
         self.slots.iter().all(|slot| {

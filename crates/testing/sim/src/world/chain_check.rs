@@ -4,7 +4,9 @@ use super::{Event, World};
 use crate::check::guarantee;
 use crate::time::Micros;
 use member::chain_driver::Effect;
+use member::ids::MemberId;
 use member::limits;
+use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use std::collections::BTreeMap;
 use store::AlarmKind;
@@ -46,8 +48,8 @@ impl World {
     }
 
     /// Raises or clears the CORRUPT alarm for member 0.
-    pub fn set_unknown_member_alarm(&mut self, slot: usize, on: bool) {
-        let alarm = AlarmRequest { action: if on { 1 } else { 2 }, member_id: 0, alarm: AlarmKind::CORRUPT.0 };
+    pub fn set_unknown_member_alarm(&mut self, slot: usize, action: AlarmAction) {
+        let alarm = AlarmRequest { action: action.into(), member_id: 0, alarm: AlarmKind::CORRUPT.0 };
         self.propose(slot, InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() });
     }
 
@@ -63,7 +65,7 @@ impl World {
     /// Returns the slots in a member's CORRUPT alarms. `None` stands for member 0.
     pub fn named_corrupt(&self, slot: usize) -> Vec<Option<usize>> {
         let Some(member) = &self.slots[slot].alive else { return Vec::new() };
-        let slot_of = |id: u64| self.slots.iter().position(|slot| slot.id == id);
+        let slot_of = |id: MemberId| self.slots.iter().position(|slot| slot.id == id);
         member.view().alarms().list(AlarmKind::CORRUPT).iter().map(|alarm| slot_of(alarm.member)).collect()
     }
 }

@@ -1,10 +1,12 @@
 //! Operator actions for scenarios: membership changes through a chosen member, and `--force-new-cluster`.
 
+use super::injection::Crash;
 use super::{CLUSTER, World};
 use crate::check;
 use crate::member::{Member, Startup};
 use member::boot::{self, Start};
 use member::core::Input;
+use member::ids::MemberId;
 use member::log::{Identity, Log};
 use prost::Message as _;
 use proto::raftpb::{ConfChange, ConfChangeType};
@@ -18,7 +20,7 @@ impl World {
     }
 
     /// An operator asks a member to add a learner that never starts, or to remove it.
-    pub fn request_learner(&mut self, asked: usize, id: u64, is_present: bool) {
+    pub fn request_learner(&mut self, asked: usize, id: MemberId, is_present: bool) {
         match is_present {
             true => self.request_change(asked, ConfChangeType::ConfChangeRemoveNode, id, String::new()),
             false => {
@@ -29,14 +31,14 @@ impl World {
         }
     }
 
-    fn request_change(&mut self, asked: usize, kind: ConfChangeType, id: u64, context: String) {
+    fn request_change(&mut self, asked: usize, kind: ConfChangeType, id: MemberId, context: String) {
         let member = self.slots[asked].alive.as_mut().expect("the member is running");
         let request = member.ids.next_id();
-        let change = ConfChange { id: request, r#type: kind.into(), node_id: id, context: context.into() };
+        let change = ConfChange { id: request, r#type: kind.into(), node_id: id.0, context: context.into() };
         let data = change.encode_to_vec().into();
         member.core.step(Input::ProposeChange(request, raft::EntryKind::ConfChange, data));
         self.changes.open.insert((asked, request));
-        self.trace.record(self.now, [13, asked as u64, id], || format!("an operator asks m{asked}: {change:?}"));
+        self.trace.record(self.now, [13, asked as u64, id.0], || format!("an operator asks m{asked}: {change:?}"));
         self.dispatch(asked);
     }
 
@@ -56,7 +58,7 @@ impl World {
     /// # Panics
     /// If the start fails or the member has lost a committed entry.
     pub fn force_new_cluster(&mut self, slot: usize) {
-        self.crash(slot, false);
+        self.crash(slot, Crash::Kill);
         let target = &mut self.slots[slot];
         let identity = Identity { member_id: target.id, cluster_id: CLUSTER };
         let startup =
@@ -68,7 +70,7 @@ impl World {
         let (_, recovered) = Log::open(target.disk.clone(), boot::dirs::LOG, self.tuning.log_segment_bytes)
             .expect("it was just written");
         target.disk = target.disk.restart_process();
-        self.trace.record(self.now, [14, slot as u64, recovered.hard_state.commit], || {
+        self.trace.record(self.now, [14, slot as u64, recovered.hard_state.commit.0], || {
             format!("m{slot} forces a new cluster from index {}", recovered.hard_state.commit)
         });
         // Record the newly committed entries, including those that remove the other members.

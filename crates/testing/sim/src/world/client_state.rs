@@ -2,6 +2,7 @@
 
 use crate::check::availability::Probe;
 use crate::time::{Micros, SECOND};
+use member::ids::{Index, Term};
 use proto::etcdserverpb::{InternalRaftRequest, RangeRequest};
 use store::auth::Caller;
 
@@ -23,7 +24,7 @@ pub(super) struct InFlight {
     pub caller: Caller,
     /// The write, kept for a retry.
     pub write: Option<Box<InternalRaftRequest>>,
-    pub known_before: u64,
+    pub known_before: Index,
     pub read: Option<RangeRequest>,
     /// Set if the request is a renewal.
     pub renewal: Option<Renewing>,
@@ -37,8 +38,16 @@ pub(super) struct Renewing {
     pub had_ended: bool,
     /// The start of that round, in simulated time and on the member's monotonic clock.
     pub asked: (Micros, Micros),
-    /// The term in which Keeper found the lease expired, and whether that was too early. A second round follows.
-    pub expired: Option<(u64, bool)>,
+    /// Set once Keeper has found the lease expired. A second round follows.
+    pub expired: Option<Expiry>,
+}
+
+/// Keeper's finding that a lease has expired.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Expiry {
+    pub term: Term,
+    /// Whether the lease was in fact alive.
+    pub is_early: bool,
 }
 
 /// The default request timeout of clients. The outcome of a timed-out request is unknown.

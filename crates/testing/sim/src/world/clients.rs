@@ -1,6 +1,7 @@
 //! Clients: one request at a time each, through any member.
 
 use super::client_state::{InFlight, Renewing};
+use super::pending_changes::Verdict;
 use super::{CLUSTER, Event, World};
 use crate::check::record::{Answer, Read};
 use crate::check::{self, auth::Observation};
@@ -9,6 +10,7 @@ use crate::model::LocalRequest;
 use crate::mutant::Mutant;
 use member::core::Input;
 use member::corruption;
+use member::ids::{Index, Term};
 use store::{Header, ReadError, Refusal, Reply};
 
 impl World {
@@ -131,12 +133,18 @@ impl World {
 
     pub(super) fn answered_write(&mut self, slot: usize, id: u64, outcome: Result<Reply, Refusal>) {
         check::revocations::decided(&mut self.record.ends, id, outcome.is_ok());
-        self.changes.answered(slot, id, outcome.is_ok());
-        self.resume_rejoin(slot, id, outcome.is_ok());
+        if outcome.is_ok() {
+            self.changes.answered(slot, id, Verdict::Accepted);
+            self.resume_rejoin(slot, id);
+        } else {
+            self.changes.answered(slot, id, Verdict::Refused);
+            self.cancel_rejoin(slot, id);
+        }
         let Some(open) = self.close(slot, id) else { return };
         let id = self.original_ids.remove(&id).unwrap_or(id);
         let index = self.record.index_of.get(&id).copied().unwrap_or_default();
-        self.trace.record(self.now, [7, id, index], || format!("m{slot} answers {id:x} at index {index}: {outcome:?}"));
+        self.trace
+            .record(self.now, [7, id, index.0], || format!("m{slot} answers {id:x} at index {index}: {outcome:?}"));
         self.record.known = self.record.known.max(index);
         let header = self.header(slot);
         self.record.counts.revoked += u64::from(matches!(outcome, Ok(Reply::LeaseRevoke(_))));
@@ -149,7 +157,7 @@ impl World {
     }
 
     pub(super) fn answered_read(&mut self, slot: usize, id: u64) {
-        self.resume_rejoin(slot, id, true);
+        self.resume_rejoin(slot, id);
         if let Some(client) = self.pending.get(&(slot, id))
             && let Some(InFlight { renewal: Some(renewing), .. }) = self.clients[*client].open
         {
@@ -169,8 +177,8 @@ impl World {
             Err(ReadError::Fault(fault)) => return self.failed(slot, &fault.to_string()),
         };
         let applied = view.applied();
-        self.trace.record(self.now, [8, id, applied], || format!("m{slot} answers read {id:x} at index {applied}"));
-        let known_before = if request.serializable { 0 } else { open.known_before };
+        self.trace.record(self.now, [8, id, applied.0], || format!("m{slot} answers read {id:x} at index {applied}"));
+        let known_before = if request.serializable { Index(0) } else { open.known_before };
         if !request.serializable {
             self.record.known = self.record.known.max(applied);
         }
@@ -179,13 +187,13 @@ impl World {
 
     /// Returns the header that the edge adds. The response supplies the revision.
     fn header(&self, slot: usize) -> Header {
-        let raft_term = self.slots[slot].alive.as_ref().map_or(0, |member| member.core.status().term);
+        let raft_term = self.slots[slot].alive.as_ref().map_or(Term(0), |member| member.core.status().term);
         Header { cluster_id: CLUSTER, member_id: self.slots[slot].id, revision: 0, raft_term }
     }
 
     pub(super) fn reject(&mut self, slot: usize, id: u64) {
-        self.changes.answered(slot, id, false);
-        self.resume_rejoin(slot, id, false);
+        self.changes.answered(slot, id, Verdict::Refused);
+        self.cancel_rejoin(slot, id);
         if let Some(member) = self.slots[slot].alive.as_mut()
             && member.leases.reject(id)
         {

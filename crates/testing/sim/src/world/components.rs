@@ -1,5 +1,6 @@
 //! Runs the components of a member and dispatches their outputs.
 
+use super::injection::Crash;
 use super::{Event, World};
 use crate::check;
 use crate::faults::Fault;
@@ -9,10 +10,11 @@ use crate::mutant::Mutant;
 use crate::random::between;
 use crate::time::Micros;
 use member::core::{Apply, Executor, Input, InvalidMessage, Outputs, Rejection};
+use member::ids::{Index, MemberId};
 use member::keeper::driver::Notice;
 use member::store_driver::Effect;
 use proto::etcdserverpb::InternalRaftRequest;
-use raft::{Append, Message, MessageKind};
+use raft::{Append, Message, MessageKind, SnapshotOutcome};
 use std::rc::Rc;
 use std::vec::Drain;
 
@@ -36,7 +38,7 @@ impl World {
         self.schedule_follow_ups();
         let Some(member) = self.running(slot, incarnation) else { return };
         for to in member.lost_snapshots() {
-            member.core.step(Input::SnapshotSent(to, false));
+            member.core.step(Input::SnapshotSent { to, outcome: SnapshotOutcome::Failed });
         }
         member.core.step(Input::Tick);
         member.transfer_blindly();
@@ -204,7 +206,7 @@ impl World {
             return;
         }
         let Some(member) = self.slots[slot].alive.as_mut() else { return };
-        self.trace.record(self.now, [1, slot as u64, message.kind as u64 ^ (message.index << 8)], || {
+        self.trace.record(self.now, [1, slot as u64, message.kind as u64 ^ (message.index.0 << 8)], || {
             format!(
                 "m{slot} gets {:?} from {:x} term {} index {}",
                 message.kind, message.from, message.term, message.index
@@ -229,7 +231,7 @@ impl World {
             if let Some(term) = member.update_leadership(monotonic) {
                 check::raft::leads(&self.record.raft, &member.core);
                 let id = self.slots[slot].id;
-                self.trace.record(self.now, [2, slot as u64, term], || format!("m{slot} leads term {term}"));
+                self.trace.record(self.now, [2, slot as u64, term.0], || format!("m{slot} leads term {term}"));
                 self.record.leads(term, id);
             }
             // The member may crash at any of the outputs.
@@ -325,7 +327,7 @@ impl Executor for Dispatcher<'_> {
             let votes = message.kind == MessageKind::VoteResp && !message.reject;
             self.world.send(self.slot, message);
             if votes && let Some(by) = self.world.slots[self.slot].power_loss_at_vote.take() {
-                self.world.crash_by(self.slot, true, by);
+                self.world.crash_by(self.slot, Crash::PowerLoss, by);
             }
         }
     }
@@ -347,7 +349,7 @@ impl Executor for Dispatcher<'_> {
         member.store_jobs.push_back(Job::Apply(apply));
     }
 
-    fn discard_snapshot(&mut self, index: u64) {
+    fn discard_snapshot(&mut self, index: Index) {
         if let Some(Err(error)) = self.member().map(|member| member.discard_snapshot(index)) {
             self.world.failed(self.slot, &error.to_string());
         }
@@ -381,7 +383,7 @@ impl Executor for Dispatcher<'_> {
 
     fn rejected(&mut self, id: u64, why: Rejection) {
         let Some(member) = self.member() else { return };
-        let is_bounded = why == Rejection::TooMany && member.core.status().leader == 0;
+        let is_bounded = why == Rejection::TooMany && member.core.status().leader == MemberId::NONE;
         self.world.record.counts.limit_hits.held += u64::from(is_bounded);
         self.world.reject(self.slot, id);
     }

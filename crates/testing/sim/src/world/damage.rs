@@ -3,6 +3,7 @@
 //! Only a minority is affected at a time. A member stays affected until it is a voter with intact files again, and can be
 //! damaged any number of times until then.
 
+use super::injection::Crash;
 use super::repair_state::{Volume, Witness};
 use super::{Event, World};
 use crate::check;
@@ -84,7 +85,7 @@ impl World {
         }
         if is_tail && file.is_valid_tail() {
             self.slots[slot].volume.witness = Some(self.witness(slot)?);
-            self.crash(slot, false);
+            self.crash(slot, Crash::Kill);
             self.record.loses_data(self.slots[slot].id);
         }
         file.write_to(&disk);
@@ -107,11 +108,11 @@ impl World {
         let (id, files) = self.slots[slot].volume.copy.clone()?;
         // The copy of a predecessor has a removed id, which any member can reveal.
         let witness = if id == self.slots[slot].id { Some(self.witness(slot)?) } else { None };
-        self.crash(slot, true);
+        self.crash(slot, Crash::PowerLoss);
         self.wipe(slot);
         files.iter().for_each(|file| file.write_to(&self.slots[slot].disk));
         self.slots[slot].volume.witness = witness;
-        self.trace.record(self.now, [41, slot as u64, id], || format!("m{slot} is rolled back to a copy of {id:x}"));
+        self.trace.record(self.now, [41, slot as u64, id.0], || format!("m{slot} is rolled back to a copy of {id:x}"));
         Some(())
     }
 
@@ -119,7 +120,7 @@ impl World {
     pub fn tear_since_copy(&mut self, slot: usize) {
         let (_, mut files) = self.slots[slot].volume.copy.clone().expect("the disk was copied");
         files.iter_mut().rfind(|file| file.path.ends_with(".wal")).expect("there is a log").begin_frame();
-        self.crash(slot, true);
+        self.crash(slot, Crash::PowerLoss);
         self.wipe(slot);
         files.iter().for_each(|file| file.write_to(&self.slots[slot].disk));
         self.slots[slot].volume.is_affected = false;
@@ -148,7 +149,7 @@ impl World {
         let leader = self.leader().and_then(|leader| self.slots[leader].alive.as_ref());
         let (term, status) = (leader.map(|leader| leader.core.status().term), member.core.status());
         if term != Some(witness.term) || status.term > witness.term || status.commit >= witness.last {
-            self.crash(slot, true);
+            self.crash(slot, Crash::PowerLoss);
             self.wipe(slot);
         }
     }

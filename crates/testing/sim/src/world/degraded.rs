@@ -9,6 +9,7 @@ use crate::load::Request;
 use crate::mutant::Mutant;
 use crate::time::{Micros, SECOND, TICK};
 use member::core::{Status, TransferReason};
+use member::ids::{Index, Term};
 use proto::etcdserverpb::{InternalRaftRequest, PutRequest, RangeRequest};
 use raft::{Message, MessageKind};
 
@@ -87,9 +88,9 @@ impl World {
         let reason = || self.status_of(from).transfer.map(|transfer| transfer.reason);
         match (message.kind, self.tuning.mutant) {
             (MessageKind::Heartbeat | MessageKind::HeartbeatResp, _) if self.slots[from].imitates_etcd => {
-                (message.log_term, message.index, message.reject_hint) = (0, 0, 0);
+                (message.log_term, message.index, message.reject_hint) = (Term(0), Index(0), Index(0));
             }
-            (MessageKind::Heartbeat, Some(Mutant::HidesStalls)) => message.reject_hint |= u64::MAX << 8,
+            (MessageKind::Heartbeat, Some(Mutant::HidesStalls)) => message.reject_hint.0 |= u64::MAX << 8,
             (MessageKind::TimeoutNow, Some(mutant)) => {
                 return match mutant {
                     Mutant::StalledLeaderStays => false,

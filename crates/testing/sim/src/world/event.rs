@@ -3,6 +3,7 @@
 use super::repair_state::Call;
 use crate::ledger::FaultId;
 use crate::member::Image;
+use member::ids::MemberId;
 use raft::Message;
 use std::rc::Rc;
 
@@ -11,7 +12,7 @@ pub(super) enum Event {
     Tick(usize, u32),
     Subtick(usize, u32),
     /// The transport reports that the member with this id is down.
-    Down(usize, u32, u64),
+    Down(usize, u32, MemberId),
     Log(usize, u32),
     Store(usize, u32),
     /// A sync of the revision log completes.
@@ -23,7 +24,7 @@ pub(super) enum Event {
     Deliver(usize, Box<Message>, Option<Rc<Image>>),
     /// The sender learns which snapshot a peer has stored, or `None` if the transfer failed. Until then the snapshot
     /// counts as in flight, and not as lost.
-    SnapshotSent(usize, u32, u64, Option<Rc<Image>>),
+    SnapshotSent(usize, u32, MemberId, Option<Rc<Image>>),
     Restart(usize),
     Request(usize),
     Timeout(usize, u64),
@@ -42,7 +43,7 @@ pub(super) enum Event {
     /// The read or change with this id is complete, and a request to rejoin has waited for it.
     Decide(usize, u64),
     /// A member without data receives the id under which it may join.
-    Join(usize, u32, u64),
+    Join(usize, u32, MemberId),
     /// The operator checks the membership.
     Operate,
     /// A member compares its hash chain with those of its peers.

@@ -6,7 +6,8 @@ use crate::faults::Fault;
 use crate::ledger::FaultId;
 use crate::mutant::Mutant;
 use crate::time::Micros;
-use member::core::Input;
+use member::core::{Input, Process};
+use member::ids::MemberId;
 
 /// The interval at which the transport dials a member that refuses connections.
 const REDIAL: Micros = 100_000;
@@ -52,18 +53,20 @@ impl World {
         }
         self.inject(Fault::Heal);
         for (slot, other) in broken {
-            let (id, is_same) = (self.slots[other].id, self.tuning.mutant != Some(Mutant::ForgetsFalseReports));
-            self.slots[slot].alive.iter_mut().for_each(|member| member.core.step(Input::Up(id, is_same)));
+            let from = self.slots[other].id;
+            let process =
+                if self.tuning.mutant == Some(Mutant::ForgetsFalseReports) { Process::Other } else { Process::Same };
+            self.slots[slot].alive.iter_mut().for_each(|member| member.core.step(Input::Up { from, process }));
         }
     }
 
-    pub(super) fn down(&mut self, slot: usize, incarnation: u32, id: u64) {
+    pub(super) fn down(&mut self, slot: usize, incarnation: u32, id: MemberId) {
         let Some(member) = self.running(slot, incarnation) else { return };
         if member.has_mutant(Mutant::TrustsEveryReport) && id != member.core.status().leader {
             return;
         }
         member.core.step(Input::Down(id));
-        self.trace.record(self.now, [30, slot as u64, id], || format!("m{slot} is told that {id:x} is down"));
+        self.trace.record(self.now, [30, slot as u64, id.0], || format!("m{slot} is told that {id:x} is down"));
         self.dispatch(slot);
     }
 

@@ -17,6 +17,15 @@ use std::collections::BTreeSet;
 /// The minimum time between two follow-up faults.
 const FOLLOW_UP_INTERVAL: Micros = 2_000_000;
 
+/// How a process dies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Crash {
+    /// The machine survives, and with it all writes that are not synced.
+    Kill,
+    /// The disk may lose what is not synced.
+    PowerLoss,
+}
+
 impl World {
     /// Handles a fatal error of a member. It is expected after a power loss or disk fault, and a bug otherwise.
     pub(super) fn failed(&mut self, slot: usize, message: &str) {
@@ -26,19 +35,20 @@ impl World {
         if let Some(member) = machine.alive.as_ref().filter(|_| !machine.volume.damaged.is_empty()) {
             member.scrub_all(&machine.disk);
         }
-        let dead = machine.disk.is_dead();
-        self.crash(slot, dead);
+        let crash = if machine.disk.is_dead() { Crash::PowerLoss } else { Crash::Kill };
+        self.crash(slot, crash);
     }
 
     /// Crashes a process because of a fault. The fault's effect lasts until the restart.
-    pub(super) fn crash_by(&mut self, slot: usize, power: bool, by: FaultId) {
+    pub(super) fn crash_by(&mut self, slot: usize, crash: Crash, by: FaultId) {
         self.ledger.record_effect(by, self.now);
-        let back = self.crash(slot, power);
+        let back = self.crash(slot, crash);
         self.ledger.record_effect(by, back);
     }
 
     /// Crashes a process. Returns the time of its restart.
-    pub(super) fn crash(&mut self, slot: usize, power: bool) -> Micros {
+    pub(super) fn crash(&mut self, slot: usize, crash: Crash) -> Micros {
+        let power = crash == Crash::PowerLoss;
         self.slots[slot].record_disk_effects(&mut self.ledger, self.now);
         let died_by = self.slots[slot].clear_disk_faults().filter(|_| self.slots[slot].disk.is_dead());
         self.trace.record(self.now, [3, slot as u64, u64::from(power)], || {
@@ -179,19 +189,21 @@ impl World {
         let count = self.slots.len();
         let condition = |time: Micros| Condition::new(self.now + time, by);
         match fault {
-            Fault::PowerLoss(slot) => self.stop(slot, true, by),
-            Fault::Kill(slot) => self.stop(slot, false, by),
+            Fault::PowerLoss(slot) => self.stop(slot, Crash::PowerLoss, by),
+            Fault::Kill(slot) => self.stop(slot, Crash::Kill, by),
             Fault::Stop(slot) => self.stop_gracefully(slot, by),
             Fault::StopAll => (0..count).for_each(|slot| self.stop_gracefully(slot, by)),
-            Fault::AllPowerLoss => (0..count).for_each(|slot| self.stop(slot, true, by)),
-            Fault::LeaderPowerLoss => self.leader().into_iter().for_each(|leader| self.stop(leader, true, by)),
+            Fault::AllPowerLoss => (0..count).for_each(|slot| self.stop(slot, Crash::PowerLoss, by)),
+            Fault::LeaderPowerLoss => {
+                self.leader().into_iter().for_each(|leader| self.stop(leader, Crash::PowerLoss, by))
+            }
             Fault::FollowersPowerLoss => {
                 let leader = self.leader();
-                (0..count).filter(|slot| Some(*slot) != leader).for_each(|slot| self.stop(slot, true, by));
+                (0..count).filter(|slot| Some(*slot) != leader).for_each(|slot| self.stop(slot, Crash::PowerLoss, by));
             }
             Fault::CrashLoop(slot, times) => {
                 self.slots[slot].crashes_left = Some((times, by));
-                self.stop(slot, false, by);
+                self.stop(slot, Crash::Kill, by);
             }
             Fault::PowerLossAtVote(slot) => self.slots[slot].power_loss_at_vote = Some(by),
             Fault::KillSoon(slot, outputs) => self.slots[slot].outputs_left = Some((outputs, by)),
@@ -259,16 +271,16 @@ impl World {
                 let machine = &mut self.slots[slot];
                 machine.set_clock(self.now, machine.tick, frozen);
             }
-            Fault::Alarm(slot, on) => self.alarm(slot, on, by),
+            Fault::Alarm(slot, action) => self.alarm(slot, action, by),
             Fault::FalseReport(slots) => self.report_falsely(&slots, by),
             Fault::Transfer(slot) => self.transfer(slot, by),
         }
     }
 
     /// Crashes a member's process, if it is running.
-    fn stop(&mut self, slot: usize, power: bool, by: FaultId) {
+    fn stop(&mut self, slot: usize, crash: Crash, by: FaultId) {
         if self.slots[slot].alive.is_some() {
-            self.crash_by(slot, power, by);
+            self.crash_by(slot, crash, by);
         }
     }
 
@@ -297,7 +309,7 @@ impl World {
         match *fault {
             Fault::DiskLost(slot) if self.tolerates_loss_of(slot) => {
                 self.slots[slot].corrupted_by = Some(by);
-                self.crash_by(slot, true, by);
+                self.crash_by(slot, Crash::PowerLoss, by);
             }
             Fault::BitFlips(slot) => self.corrupt_disk(slot, by, DiskFault::BitFlips),
             Fault::Misdirected(slot) => self.corrupt_disk(slot, by, DiskFault::MisdirectedWrites),
@@ -321,7 +333,7 @@ impl World {
         let Some(member) = machine.alive.take() else { return };
         match member.stop(&mut self.record) {
             Err(fault) if !fault.is_full() => self.failed(slot, &fault.to_string()),
-            _ => self.crash_by(slot, false, by),
+            _ => self.crash_by(slot, Crash::Kill, by),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Submits the proposals of the lease drivers and completes renewals.
 
 use super::World;
+use super::client_state::Expiry;
 use crate::check;
 use crate::faults::TICK_MAX;
 use crate::mutant::Mutant;
@@ -58,11 +59,11 @@ impl World {
             let reported = seconds.and_then(|ttl| reported_ttl(ttl, elapsed, ELECTION_TIMEOUT / 1_000));
             let is_old = seconds.is_some() && reported.is_none();
             // Another leader may have been elected since the round, and may have renewed the lease.
-            let is_unconfirmed = seconds.is_none() && renewing.expired.is_none_or(|(found_in, _)| found_in != term);
+            let is_unconfirmed = seconds.is_none() && renewing.expired.is_none_or(|expiry| expiry.term != term);
             if is_old {
                 (renewing.had_ended, renewing.asked, renewing.expired) = (had_ended, (now, monotonic), None);
             } else if is_unconfirmed {
-                renewing.expired = Some((term, is_early));
+                renewing.expired = Some(Expiry { term, is_early });
             }
             if is_old || (is_unconfirmed && !reports_at_once) {
                 let member = self.slots[slot].alive.as_mut().expect("the member is running");
@@ -76,7 +77,7 @@ impl World {
             let since = renewing.asked.0.max(by_clock);
             match reported {
                 Some(ttl) => check::lease::renewed(&mut self.record, since, lease, ttl, renewing.had_ended),
-                None => check::lease::reported_expired(lease, renewing.expired.is_some_and(|(_, is_early)| is_early)),
+                None => check::lease::reported_expired(lease, renewing.expired.is_some_and(|expiry| expiry.is_early)),
             }
         }
         for request in refused {

@@ -1,13 +1,16 @@
 //! The operator replaces members with lost disks, adds joining members, promotes learners that have caught up, and
 //! raises alarms. It proposes one change at a time to the leader, as a person with `etcdctl` would.
 
+use super::injection::Crash;
 use super::{Event, World};
 use crate::ledger::FaultId;
 use crate::mutant::Mutant;
 use crate::time::{Micros, SECOND};
 use disk::{SimDisk, SimFaults};
 use member::core::Input;
+use member::ids::MemberId;
 use prost::Message as _;
+use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::{AlarmRequest, InternalRaftRequest};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use store::AlarmKind;
@@ -20,6 +23,13 @@ const LIMIT: &str = r#""QuorateMaxLearners":1"#;
 /// The maximum lag of a learner at its promotion, in entries.
 const CAUGHT_UP: u64 = 20;
 
+/// A change of the membership that the operator requests.
+pub(super) struct Change {
+    kind: ConfChangeType,
+    id: MemberId,
+    is_promotion: bool,
+}
+
 impl World {
     pub(super) fn operate(&mut self) {
         self.at(self.now + POLL_INTERVAL, Event::Operate);
@@ -28,7 +38,7 @@ impl World {
             return self.supervise();
         }
         let Some(leader) = self.leader() else { return };
-        let Some((kind, id, promote)) = self.next_change(leader) else { return };
+        let Some(Change { kind, id, is_promotion: promote }) = self.next_change(leader) else { return };
         let member = self.slots[leader].alive.as_mut().expect("the leader is running");
         let learner = kind == ConfChangeType::ConfChangeAddLearnerNode;
         let context = match kind {
@@ -40,28 +50,32 @@ impl World {
             }
         };
         let request = member.ids.next_id();
-        let change = ConfChange { id: request, r#type: kind.into(), node_id: id, context: context.into() };
+        let change = ConfChange { id: request, r#type: kind.into(), node_id: id.0, context: context.into() };
         let data = change.encode_to_vec().into();
         member.core.step(Input::ProposeChange(request, raft::EntryKind::ConfChange, data));
-        self.trace.record(self.now, [11, leader as u64, id], || format!("the operator asks m{leader}: {change:?}"));
+        self.trace.record(self.now, [11, leader as u64, id.0], || format!("the operator asks m{leader}: {change:?}"));
         self.dispatch(leader);
     }
 
     /// Returns the next change that the leader's roster needs.
-    pub(super) fn next_change(&self, leader: usize) -> Option<(ConfChangeType, u64, bool)> {
+    pub(super) fn next_change(&self, leader: usize) -> Option<Change> {
         let member = self.slots[leader].alive.as_ref()?;
         let view = member.view();
         let roster = view.roster();
-        let wanted = |id: u64| self.slots.iter().any(|slot| slot.id == id);
+        let wanted = |id: MemberId| self.slots.iter().any(|slot| slot.id == id);
         if let Some(gone) = roster.members().find(|known| !wanted(known.id)) {
-            return Some((ConfChangeType::ConfChangeRemoveNode, gone.id, false));
+            return Some(Change { kind: ConfChangeType::ConfChangeRemoveNode, id: gone.id, is_promotion: false });
         }
         let status = member.core.raft_status();
-        let ready = |id: u64| status.peers.get(&id).is_some_and(|peer| peer.matched + CAUGHT_UP >= status.commit);
+        let ready = |id: MemberId| status.peers.get(&id).is_some_and(|peer| peer.matched + CAUGHT_UP >= status.commit);
         let is_learner = |slot: &&super::Slot| roster.get(slot.id).is_some_and(|known| known.is_learner);
         if let Some(promoted) = self.slots.iter().filter(is_learner).find(|slot| !slot.learner) {
             let due = ready(promoted.id) || self.quiescing;
-            return due.then_some((ConfChangeType::ConfChangeAddNode, promoted.id, true));
+            return due.then_some(Change {
+                kind: ConfChangeType::ConfChangeAddNode,
+                id: promoted.id,
+                is_promotion: true,
+            });
         }
         let new = self.slots.iter().find(|slot| roster.get(slot.id).is_none())?;
         // A cluster has at most one learner. If it has a permanent one, other members join as voters.
@@ -70,7 +84,7 @@ impl World {
             true => ConfChangeType::ConfChangeAddLearnerNode,
             false => ConfChangeType::ConfChangeAddNode,
         };
-        Some((kind, new.id, false))
+        Some(Change { kind, id: new.id, is_promotion: false })
     }
 
     /// Whether the cluster tolerates the loss of this member's disk. All disks must be intact and the membership
@@ -102,7 +116,7 @@ impl World {
         if self.repairs {
             return self.wipe(slot);
         }
-        let id = self.rngs.members.u64(1..=u64::MAX);
+        let id = MemberId(self.rngs.members.u64(1..=u64::MAX));
         let disk = SimDisk::new(self.rngs.members.u64(..), SimFaults::default());
         let machine = &mut self.slots[slot];
         if self.tuning.mutant == Some(Mutant::RestartsEmpty) {
@@ -114,12 +128,12 @@ impl World {
     }
 
     /// Raises or clears the NOSPACE alarm of a member.
-    pub(super) fn alarm(&mut self, slot: usize, on: bool, by: FaultId) {
-        let member_id = self.slots[slot].id;
+    pub(super) fn alarm(&mut self, slot: usize, action: AlarmAction, by: FaultId) {
+        let (member_id, on) = (self.slots[slot].id, action == AlarmAction::Activate);
         let changes = self.slots[slot].alive.as_ref().is_some_and(|member| {
             member.view().alarms().list(AlarmKind::NO_SPACE).iter().any(|active| active.member == member_id) != on
         });
-        let alarm = AlarmRequest { action: if on { 1 } else { 2 }, member_id, alarm: AlarmKind::NO_SPACE.0 };
+        let alarm = AlarmRequest { action: action.into(), member_id: member_id.0, alarm: AlarmKind::NO_SPACE.0 };
         let request = InternalRaftRequest { alarm: Some(alarm), ..InternalRaftRequest::default() };
         if let Some(id) = self.propose(slot, request).filter(|_| changes) {
             self.alarms_requested.push((id, self.now, by));
@@ -179,7 +193,7 @@ impl World {
             return false;
         }
         let by = *by;
-        self.crash_by(slot, false, by);
+        self.crash_by(slot, Crash::Kill, by);
         true
     }
 }

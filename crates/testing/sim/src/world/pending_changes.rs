@@ -13,11 +13,18 @@ pub(super) struct Changes {
     has_dropped: bool,
 }
 
+/// The response to a change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Accepted,
+    Refused,
+}
+
 impl Changes {
     /// Records a response, if it belongs to a pending change.
-    pub fn answered(&mut self, slot: usize, id: u64, is_accepted: bool) {
+    pub fn answered(&mut self, slot: usize, id: u64, verdict: Verdict) {
         if self.open.remove(&(slot, id)) {
-            *if is_accepted { &mut self.accepted } else { &mut self.refused } += 1;
+            *if verdict == Verdict::Accepted { &mut self.accepted } else { &mut self.refused } += 1;
         }
     }
 

@@ -1,6 +1,7 @@
 //! The end of a run: the faults stop, the cluster quiesces, and the checkers run.
 
 use super::client_state::Client;
+use super::injection::Crash;
 use super::slot::Slot;
 use super::{Outcome, World};
 use crate::check;
@@ -9,6 +10,7 @@ use crate::ledger::Condition;
 use crate::net::{Net, NetProfile};
 use crate::time::{Micros, SECOND};
 use disk::SimDisk;
+use member::ids::MemberId;
 use std::collections::BTreeSet;
 
 /// The cluster must quiesce within this time after the last fault.
@@ -44,7 +46,7 @@ impl World {
             }
         }
         if let Some((&index, link)) = self.record.links.last_key_value() {
-            let numbers = [12, index, link.keys ^ link.rest.rotate_left(32)];
+            let numbers = [12, index.0, link.keys ^ link.rest.rotate_left(32)];
             self.trace.record(self.now, numbers, || format!("the hash chain is {link:?} after index {index}"));
         }
         let kinds = self.ledger.kinds();
@@ -77,7 +79,7 @@ impl World {
             (machine.clients_cut, machine.responses_lost) = Default::default();
             machine.set_clock(self.now, machine.tick, Condition::default());
             if self.slots[slot].corrupted_by.is_some() {
-                self.crash(slot, false);
+                self.crash(slot, Crash::Kill);
             }
         }
     }
@@ -126,7 +128,9 @@ impl World {
             let Some(member) = &slot.alive else { return false };
             let status = member.core.status();
             // Renewals have stopped, so every lease must expire.
-            if status.leader == 0 || status.applied != status.commit || member.current_view().leases().next().is_some()
+            if status.leader == MemberId::NONE
+                || status.applied != status.commit
+                || member.current_view().leases().next().is_some()
             {
                 return false;
             }

@@ -2,6 +2,7 @@
 //!
 //! Requests and responses share the faults of the network. Rosters are read from the reachable peers without a delay.
 
+use super::injection::Crash;
 use super::repair_state::Call;
 use super::{Event, World};
 use crate::check;
@@ -10,6 +11,7 @@ use crate::mutant::Mutant;
 use crate::time::{Micros, REQUEST_TIMEOUT, SECOND};
 use member::boot;
 use member::core::{Input, Promotion};
+use member::ids::MemberId;
 use member::rejoin::{self, Change, Data, Decision, Leader, Report, Step};
 use prost::Message as _;
 use proto::etcdserverpb::InternalRaftRequest;
@@ -78,14 +80,16 @@ impl World {
         self.dispatch(slot);
     }
 
-    /// Continues or ends the call that waits for the read or change `id`, if there is one.
-    pub(super) fn resume_rejoin(&mut self, slot: usize, id: u64, is_ok: bool) {
-        let machine = &mut self.slots[slot];
-        match machine.responder.call {
-            Some((_, awaited, _)) if awaited == id && is_ok => self.at(self.now, Event::Decide(slot, id)),
-            Some((_, awaited, _)) if awaited == id => machine.responder.call = None,
-            _ => {}
+    /// Continues the call that waits for the read or change `id`, if there is one.
+    pub(super) fn resume_rejoin(&mut self, slot: usize, id: u64) {
+        if matches!(self.slots[slot].responder.call, Some((_, awaited, _)) if awaited == id) {
+            self.at(self.now, Event::Decide(slot, id));
         }
+    }
+
+    /// Ends the call that waits for the read or change `id`, if there is one.
+    pub(super) fn cancel_rejoin(&mut self, slot: usize, id: u64) {
+        self.slots[slot].responder.call.take_if(|(_, awaited, _)| *awaited == id);
     }
 
     pub(super) fn decide_rejoin(&mut self, slot: usize, id: u64) {
@@ -125,7 +129,7 @@ impl World {
     }
 
     /// Sets the files of a waiting member aside, and starts it under the id from the leader.
-    pub(super) fn join(&mut self, slot: usize, incarnation: u32, id: u64) {
+    pub(super) fn join(&mut self, slot: usize, incarnation: u32, id: MemberId) {
         if self.slots[slot].incarnation != incarnation || self.slots[slot].alive.is_some() {
             return;
         }
@@ -135,7 +139,7 @@ impl World {
             (machine.id, machine.joins, machine.volume.witness) = (id, true, None);
             machine.volume.damaged.clear();
             check::raft::forgets(&mut self.record.raft, id);
-            self.trace.record(self.now, [48, slot as u64, id], || format!("m{slot} joins as {id:x}"));
+            self.trace.record(self.now, [48, slot as u64, id.0], || format!("m{slot} joins as {id:x}"));
             self.open(slot);
         }
     }
@@ -145,11 +149,14 @@ impl World {
         let Some(view) = self.reach(slot, slot).map(Member::view) else { return };
         let (id, roster) = (self.slots[slot].id, view.roster());
         if self.reachable(slot).any(|peer| peer.view().roster().is_removed(id)) {
-            self.crash(slot, false);
+            self.crash(slot, Crash::Kill);
             return;
         }
         let promoted = rejoin::promotions(roster).find(|&id| self.reachable(slot).any(|it| it.core.status().id == id));
-        let Some(member) = self.slots[slot].alive.as_mut().filter(|it| it.core.status().leader != 0) else { return };
+        let Some(member) = self.slots[slot].alive.as_mut().filter(|it| it.core.status().leader != MemberId::NONE)
+        else {
+            return;
+        };
         if roster.get(id).is_some_and(|own| !own.has_run()) {
             let request = member.ids.next_id();
             member.propose(request, publication(id), None);
@@ -159,7 +166,12 @@ impl World {
         }
         if let Some(node_id) = promoted.filter(|_| member.leads()) {
             let (request, context) = (member.ids.next_id(), roster::promotion_to_json(node_id).into());
-            let change = ConfChange { id: request, r#type: ConfChangeType::ConfChangeAddNode.into(), node_id, context };
+            let change = ConfChange {
+                id: request,
+                r#type: ConfChangeType::ConfChangeAddNode.into(),
+                node_id: node_id.0,
+                context,
+            };
             let change = roster.can_promote_learner().then(|| change.encode_to_vec().into());
             member.core.step(Input::Promote(Promotion { request, member: node_id, change }));
         }
@@ -174,9 +186,9 @@ fn propose_change(member: &mut Member, change: &Change) -> u64 {
     id
 }
 
-fn publication(member_id: u64) -> InternalRaftRequest {
+fn publication(member_id: MemberId) -> InternalRaftRequest {
     let attributes =
         Attributes { name: format!("m{member_id:x}"), client_urls: vec![format!("http://{member_id:x}:2")] };
-    let set = ClusterMemberAttrSetRequest { member_id, member_attributes: Some(attributes) };
+    let set = ClusterMemberAttrSetRequest { member_id: member_id.0, member_attributes: Some(attributes) };
     InternalRaftRequest { cluster_member_attr_set: Some(set), ..InternalRaftRequest::default() }
 }

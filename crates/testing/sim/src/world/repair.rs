@@ -3,6 +3,7 @@
 //! A cluster that repairs its members has no operator. Each process that exits is only restarted.
 
 use super::disk_faults::DiskFault;
+use super::injection::Crash;
 use super::slot::Slot;
 use super::{CLUSTER, Event, World};
 use crate::check;
@@ -12,6 +13,7 @@ use disk::{SimDisk, SimFaults};
 use member::boot::repair::{self, Kind, Options, Outcome, Report};
 use member::boot::{self, dirs};
 use member::core::Rollback;
+use member::ids::Index;
 use member::log::Identity;
 use member::rejoin::Data;
 
@@ -90,7 +92,7 @@ impl World {
                 Kind::StoreFromPeer => &mut counts.from_peer,
                 Kind::Wal => &mut counts.wal,
             } += 1;
-            self.trace.record(self.now, [44, slot as u64, report.applied], || format!("m{slot} repairs: {report:?}"));
+            self.trace.record(self.now, [44, slot as u64, report.applied.0], || format!("m{slot} repairs: {report:?}"));
             simulated::mutate_repair(&self.slots[slot].disk, self.tuning);
             self.start_after(slot, SECOND / 100);
         }
@@ -119,11 +121,12 @@ impl World {
         &mut self,
         slot: usize,
         options: &Options,
-        index_min: u64,
+        index_min: Index,
     ) -> Result<Option<Report>, member::Fault> {
         let first = self.rngs.damage.usize(..self.slots.len());
         let peers = (0..self.slots.len()).filter_map(|next| self.reach(slot, (first + next) % self.slots.len()));
-        let image = peers.filter(|peer| peer.applied() >= index_min.max(1)).find_map(|peer| peer.snapshot().ok());
+        let image =
+            peers.filter(|peer| peer.applied() >= index_min.max(Index(1))).find_map(|peer| peer.snapshot().ok());
         let Some((meta, content)) = image else {
             self.retry_start(slot);
             return Ok(None);
@@ -152,9 +155,9 @@ impl World {
         self.slots[slot].remove_disk_fault(DiskFault::PowerLoss(0));
         if disk.is_dead() {
             self.record.counts.repairs.interrupted += 1;
-            let power = self.rngs.damage.bool();
+            let crash = if self.rngs.damage.bool() { Crash::PowerLoss } else { Crash::Kill };
             disk.restart_process();
-            self.crash(slot, power);
+            self.crash(slot, crash);
             return None;
         }
         result.inspect_err(|fault| self.start_failed(slot, fault)).ok()
@@ -164,7 +167,7 @@ impl World {
     pub(super) fn start_failed(&mut self, slot: usize, fault: &member::Fault) {
         // A running member waits for free space. A starting member exits and is restarted.
         if fault.is_full() && self.slots[slot].full.is_active(self.now) {
-            self.crash(slot, false);
+            self.crash(slot, Crash::Kill);
         } else {
             let is_expected = self.slots[slot].has_failing_disk();
             check::guarantee(is_expected, format_args!("m{slot} cannot start on a healthy disk: {fault}"));
@@ -180,9 +183,9 @@ impl World {
             machine.volume.witness = None;
             self.record.counts.repairs.rollbacks += 1;
         }
-        self.trace.record(self.now, [46, slot as u64, rollback.index], || format!("m{slot} finds {rollback:?}"));
-        let power = self.rngs.damage.bool();
-        self.crash(slot, power);
+        self.trace.record(self.now, [46, slot as u64, rollback.index.0], || format!("m{slot} finds {rollback:?}"));
+        let crash = if self.rngs.damage.bool() { Crash::PowerLoss } else { Crash::Kill };
+        self.crash(slot, crash);
     }
 
     pub(super) fn retry_start(&mut self, slot: usize) {

@@ -2,6 +2,7 @@
 
 use crate::damage::File;
 use crate::time::Micros;
+use member::ids::{Index, MemberId, Term};
 use member::rejoin::Request;
 
 /// What has happened to the files of a slot.
@@ -11,7 +12,7 @@ pub(super) struct Volume {
     /// The directories with damage that has not been repaired.
     pub damaged: Vec<&'static str>,
     /// An earlier copy of all files, and their member.
-    pub copy: Option<(u64, Vec<File>)>,
+    pub copy: Option<(MemberId, Vec<File>)>,
     /// Set from a rollback until the member has recorded it.
     pub witness: Option<Witness>,
 }
@@ -20,10 +21,10 @@ pub(super) struct Volume {
 /// the member is partitioned from them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Witness {
-    pub id: u64,
-    pub term: u64,
+    pub id: MemberId,
+    pub term: Term,
     /// The leader's last index at the rollback.
-    pub last: u64,
+    pub last: Index,
 }
 
 /// A request, with the slot and incarnation that wait for its response.

@@ -1,5 +1,6 @@
 //! The methods with which scenarios control a simulation.
 
+use super::injection::Crash;
 use super::{Outcome, Settings, Variant, World};
 use crate::check;
 use crate::check::record::{Counts, Held};
@@ -9,6 +10,7 @@ use crate::member::Tuning;
 use crate::net::NetProfile;
 use crate::random::Rngs;
 use crate::time::Micros;
+use member::ids::Index;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest};
 
 impl World {
@@ -90,15 +92,15 @@ impl World {
         self.ledger.record_effect(by, self.now);
         self.slots[slot].corrupted_by = Some(by);
         if self.slots[slot].alive.is_some() {
-            self.crash(slot, true);
+            self.crash(slot, Crash::PowerLoss);
         } else {
             self.replace(slot);
         }
     }
 
     /// Returns the highest committed index.
-    pub fn committed(&self) -> u64 {
-        self.record.committed.last_key_value().map_or(0, |(&index, _)| index)
+    pub fn committed(&self) -> Index {
+        self.record.committed.last_key_value().map_or(Index(0), |(&index, _)| index)
     }
 
     /// Ends the run without quiescing and checks the responses. Use it for a cluster that cannot recover.

@@ -7,7 +7,8 @@ use crate::link::Transfer;
 use crate::member::Image;
 use crate::mutant::Mutant;
 use member::core::Input;
-use raft::{Message, MessageKind};
+use member::ids::{MemberId, Term};
+use raft::{Message, MessageKind, SnapshotOutcome};
 use std::rc::{Rc, Weak};
 
 impl World {
@@ -22,7 +23,7 @@ impl World {
             return;
         }
         if message.kind == MessageKind::Prop && self.tuning.mutant == Some(Mutant::ProposalIgnoresTerm) {
-            message.log_term = 0;
+            message.log_term = Term(0);
         }
         if message.kind == MessageKind::Heartbeat && !message.context.is_empty() {
             self.newest_heartbeats.insert(from, message.context.clone());
@@ -82,12 +83,13 @@ impl World {
     }
 
     /// Notifies the sender that a snapshot was stored, or that the transfer failed (`None`).
-    pub(super) fn snapshot_sent(&mut self, slot: usize, incarnation: u32, to: u64, arrived: Option<Rc<Image>>) {
+    pub(super) fn snapshot_sent(&mut self, slot: usize, incarnation: u32, to: MemberId, arrived: Option<Rc<Image>>) {
         let Some(member) = self.running(slot, incarnation) else { return };
         if arrived.as_ref().is_some_and(|image| !member.has_arrived(to, image.number)) {
             return; // The snapshot was a duplicate.
         }
-        member.core.step(Input::SnapshotSent(to, arrived.is_some()));
+        let outcome = if arrived.is_some() { SnapshotOutcome::Delivered } else { SnapshotOutcome::Failed };
+        member.core.step(Input::SnapshotSent { to, outcome });
         self.dispatch(slot);
     }
 }

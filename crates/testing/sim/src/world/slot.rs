@@ -9,10 +9,11 @@ use crate::member::Member;
 use crate::time::{Micros, TICK};
 use disk::{SimDisk, SimFaults};
 use fastrand::Rng;
+use member::ids::MemberId;
 
 /// A machine with its disk, clock, process and active faults.
 pub(super) struct Slot {
-    pub id: u64,
+    pub id: MemberId,
     /// The peer URL of the first member, and of those that rejoin in its place.
     pub url: String,
     pub disk: SimDisk,
@@ -65,7 +66,7 @@ pub(super) struct Slot {
 impl Slot {
     /// Creates a machine whose member has not started yet.
     pub fn new(members: &mut Rng) -> Slot {
-        let id = members.u64(1..=u64::MAX);
+        let id = MemberId(members.u64(1..=u64::MAX));
         Slot {
             id,
             url: format!("http://{id:x}:1"),

@@ -5,6 +5,8 @@
 //! have lost the end of its log undetectably, because zeroed sectors look like a torn tail (`docs/format.md`). A
 //! majority of such members could lose acknowledged writes.
 
+use member::ids::{Index, MemberId};
+
 use super::{Outcome, World};
 use crate::check;
 use crate::net::{Net, NetProfile};
@@ -36,11 +38,10 @@ impl World {
         if halted {
             self.check_halted(committed);
         }
-        let views = |is_damaged: bool| {
-            let slots = self.slots.iter().filter(|slot| slot.corrupted_by.is_some() == is_damaged);
-            slots.filter_map(|slot| Some(slot.alive.as_ref()?.current_view())).collect()
-        };
-        self.record.counts.decisions = check::served(&self.record, views(false), views(true));
+        let survivors = self.slots.iter().filter_map(|slot| {
+            Some(check::Survivor { view: slot.alive.as_ref()?.current_view(), is_damaged: slot.corrupted_by.is_some() })
+        });
+        self.record.counts.decisions = check::served(&self.record, survivors.collect());
         self.outcome()
     }
 
@@ -48,7 +49,7 @@ impl World {
     ///
     /// # Panics
     /// If it has committed more, or has a leader.
-    pub fn check_halted(&self, committed: u64) {
+    pub fn check_halted(&self, committed: Index) {
         let (now, leader) = (self.committed(), self.leader());
         check::guarantee(now == committed, format_args!("a cluster without a majority commits {committed} to {now}"));
         check::guarantee(leader.is_none(), format_args!("a cluster without a majority has the leader {leader:?}"));
@@ -56,7 +57,7 @@ impl World {
 
     /// Whether too many voters are permanently down for a quorum, in the configuration of every running member.
     pub(super) fn has_halted(&self) -> bool {
-        let gone = |id: &u64| self.slots.iter().any(|slot| slot.down && slot.id == *id);
+        let gone = |id: &MemberId| self.slots.iter().any(|slot| slot.down && slot.id == *id);
         let lost = |slot: &super::Slot| {
             // A member that is about to restart may still find a quorum.
             let Some(member) = &slot.alive else { return slot.down };

@@ -9,6 +9,7 @@ use crate::time::Micros;
 use bytes::Bytes;
 use fastrand::Rng;
 use member::hub::{EventKind, Response};
+use member::ids::Index;
 use prost::Message as _;
 use proto::etcdserverpb::WatchCreateRequest;
 use proto::etcdserverpb::watch_create_request::FilterType;
@@ -48,7 +49,7 @@ pub(super) struct Watch {
     /// The caller of the last create request.
     pub caller: Caller,
     /// The first index for which the caller's permission is not recorded yet.
-    pub unchecked_from: u64,
+    pub unchecked_from: Index,
     /// Whether the watch was created before.
     pub has_begun: bool,
     /// The next expected revision, or 0 if it is not known yet.
@@ -156,7 +157,7 @@ impl Watch {
     }
 
     /// Returns the period since the last call, which ends at `index`.
-    fn period_until(&mut self, index: u64) -> WatchPeriod {
+    fn period_until(&mut self, index: Index) -> WatchPeriod {
         let from = std::mem::replace(&mut self.unchecked_from, index);
         WatchPeriod { user: self.caller.user.clone(), read: self.read(), from }
     }
@@ -237,7 +238,7 @@ impl Watcher {
     ///
     /// # Panics
     /// If the response is invalid on its own. Its contents are compared with the log later.
-    pub fn receive(&mut self, record: &mut Record, response: Response, index: u64) -> Reaction {
+    pub fn receive(&mut self, record: &mut Record, response: Response, index: Index) -> Reaction {
         record.max_watch_revision = record.max_watch_revision.max(response.revision);
         if response.compact_revision > 0 {
             record.cancelled_for.insert(response.compact_revision);
@@ -297,7 +298,7 @@ impl Watcher {
     }
 
     /// Handles the response to a create request. A refused watch is created again by another caller.
-    fn created(&mut self, record: &mut Record, response: &Response, index: u64) -> Reaction {
+    fn created(&mut self, record: &mut Record, response: &Response, index: Index) -> Reaction {
         let (number, published) = self.creating.pop_front().expect("a create request is pending");
         let watch = &mut self.watches[number];
         let decision = if response.canceled { Err(refusal_of(response)) } else { Ok(()) };

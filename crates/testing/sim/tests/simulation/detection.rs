@@ -1,5 +1,6 @@
 //! Tests which panics count as the detection of a mutant.
 
+use member::ids::{Index, MemberId, Term};
 use sim::check::record::Record;
 use sim::check::{self, guarantee};
 use sim::detection::{Detection, Detector};
@@ -25,8 +26,8 @@ fn an_assertion_of_a_checker_is_a_verdict() {
     });
     assert_fails(Cause::Checker, "sim/src/check/record.rs", || {
         let mut record = Record::default();
-        record.leads(2, 1);
-        record.leads(2, 3);
+        record.leads(Term(2), MemberId(1));
+        record.leads(Term(2), MemberId(3));
     });
 }
 
@@ -40,14 +41,15 @@ fn a_violated_guarantee_is_a_verdict_that_names_its_caller() {
 #[test]
 fn an_assertion_of_the_product_is_an_invariant() {
     assert_fails(Cause::Invariant, "raft/src", || {
-        raft::Raft::new(raft::Config::new(1, 0), raft::Restored::default()).compact(1);
+        raft::Raft::new(raft::Config::new(MemberId(1), 0), raft::Restored::default()).compact(Index(1));
     });
 }
 
 #[test]
 fn an_overflow_or_unwrap_in_a_checker_is_unrelated() {
     assert_fails(Cause::Unrelated, "sim/src/check/raft.rs", || {
-        let entry = store::Entry { index: 0, term: 1, kind: store::EntryKind::Normal, data: Default::default() };
+        let entry =
+            store::Entry { index: Index(0), term: Term(1), kind: store::EntryKind::Normal, data: Default::default() };
         check::raft::applies(&Default::default(), 0, &entry);
     });
     assert_fails(Cause::Unrelated, "sim/src/check/agree.rs", || check::agree::check(&[]));

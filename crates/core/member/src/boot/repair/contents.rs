@@ -8,7 +8,7 @@ use crate::Fault;
 use crate::boot::dirs;
 use crate::boot::progress::Progress;
 use crate::history::{self, Card, Lineage};
-use crate::ids::MemberId;
+use crate::ids::{Index, MemberId, Term};
 use disk::Disk;
 use store::lineage::FOUNDING_TERM;
 use store::{Roster, Survey};
@@ -48,11 +48,11 @@ impl Contents {
 
     pub(super) fn of<D: Disk>(disk: &D, log: &Suffix, store: &Survey) -> Contents {
         let (commit, saved) = (log.reliable_commit(), history::saved::read(disk));
-        let continued = if log.continues(store.applied) { commit } else { 0 };
+        let continued = if log.continues(store.applied) { commit } else { Index(0) };
         let both = history::committed(&store.lineage.clone().continuing(saved.as_ref()), &log.entries, continued);
         let (earlier, tail) = (log.earlier.clone(), log.lineage(log.last()));
         // Damage may have removed the later entries from the log.
-        let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(0, |saved| saved.term));
+        let last_term = tail.term.max(store.applied.1).max(saved.as_ref().map_or(Term(0), |saved| saved.term));
         let known = saved.iter().chain([&store.lineage]).max_by_key(|known| (known.applied, known.has_origin()));
         let lacks_request = known.is_some_and(history::lacks_first_request) && !history::has_request(&log.entries);
         let is_unused_restore = lacks_request || history::begins_with_restore(log.base, last_term);
@@ -65,8 +65,8 @@ impl Contents {
 
     /// The cards that the member `id` would show: first for the whole, and then for each part of these files.
     pub fn cards(&self, id: MemberId) -> Vec<Card> {
-        let parts = self.parts().map(|part| Card::new(id, part.clone(), &Roster::default(), false));
-        let mut whole = Card::new(id, self.both.clone(), &self.store.roster, false);
+        let parts = self.parts().map(|part| Card::new(id, part.clone(), &Roster::default()));
+        let mut whole = Card::new(id, self.both.clone(), &self.store.roster);
         whole.is_unused_restore = self.is_unused_restore;
         [whole].into_iter().chain(parts).collect()
     }
@@ -81,7 +81,7 @@ impl Contents {
     pub(super) fn refuses(&self, image: &Lineage) -> bool {
         // As between cards. Unlike the other parts, these would show the origin if the member knew it.
         let known = self.saved.as_ref().unwrap_or(&self.store.marked);
-        let is_stranger = known.applied > 0 && !known.has_origin() && image.is_native();
+        let is_stranger = known.applied > Index(0) && !known.has_origin() && image.is_native();
         image.is_blank()
             || is_stranger
             || self.is_apart_from(image)
@@ -115,7 +115,7 @@ impl Contents {
     pub(super) fn proof_of_committed(&self) -> Option<Proof> {
         let of_log = || self.log_parts().find(|part| part.has_marks()).unwrap_or(&self.log);
         let marked = if self.store.lineage.is_blank() { of_log() } else { self.store_marks() };
-        let is_comparable = self.is_known && (marked.applied > 0 || self.store.damage.is_none());
+        let is_comparable = self.is_known && (marked.applied > Index(0) || self.store.damage.is_none());
         is_comparable.then(|| Proof { marked: marked.clone(), ends: self.parts().cloned().collect() })
     }
 

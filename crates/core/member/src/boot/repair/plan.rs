@@ -26,7 +26,7 @@ use crate::core::entry::store_entry;
 use crate::fault::ROLLBACK_CAUSE;
 use crate::files;
 use crate::history::{self, Lineage};
-use crate::ids::{Index, Term};
+use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Recovered};
 use disk::Disk;
 use raft::HardState;
@@ -71,6 +71,13 @@ pub struct Evidence {
     doubt: Option<Doubt>,
 }
 
+/// What puts a member beyond repair.
+struct Loss<'a> {
+    what: &'a str,
+    /// Whether `--force-new-cluster` can continue in spite of it.
+    can_force: bool,
+}
+
 impl Evidence {
     /// Reads both logs. A fault that [`Fault::is_damage`] means that a file does not belong to this member.
     pub fn read<D: Disk>(disk: &D) -> Result<Evidence, Fault> {
@@ -84,7 +91,7 @@ impl Evidence {
         if contents.is_mixed() {
             return Err(Fault::corrupt(dirs::STORE, format!("{} has another history than {}", dirs::STORE, dirs::LOG)));
         }
-        let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(0));
+        let term = log.hard_state.term.max(log.term_at(log.last()).unwrap_or(Term(0)));
         // An older build leaves the record in place when it runs, and may have acknowledged more since.
         let stop = stop.filter(|stop| stop.is_current(store.applied.0, term.max(store.applied.1)));
         let applied = stop.map_or(store.applied, |stop| stop.applied);
@@ -117,7 +124,7 @@ impl Evidence {
     pub fn examine_replay(&mut self, options: &Options) -> Settings {
         let (mut settings, (roster, applied)) = (options.store.clone(), self.roster_before_replay());
         let witness = self.store.witness.as_ref().map(|(index, roster)| (*index, &**roster));
-        settings.hindsight.add_roster(&self.store.roster, witness.map_or(0, |(index, _)| index));
+        settings.hindsight.add_roster(&self.store.roster, witness.map_or(Index(0), |(index, _)| index));
         let entries = &self.log.entries[self.log.entries.partition_point(|entry| entry.index <= applied)..];
         settings.hindsight.add_entries(&roster, entries.iter().cloned().map(store_entry));
         if self.store_damage().is_some() && self.start().is_some() && !self.uses_image() && !options.is_forced {
@@ -157,7 +164,7 @@ impl Evidence {
         self.drop_superseded_entries();
         let (committed, newest) = (self.roster_at(self.commit, &settings), self.roster_at(Index::MAX, &settings));
         let identity = self.log.identity.or(options.identity.filter(|own| committed.get(own.member_id).is_some()));
-        let me = identity.map_or(0, |identity| identity.member_id);
+        let me = identity.map_or(MemberId::NONE, |identity| identity.member_id);
         // Both rosters count. An addition may be committed without this log showing it, and a removal may never be.
         let is_sole = is_sole_member(&committed, me) && is_sole_member(&newest, me);
         let mut peers: Vec<_> = committed.members().filter(|member| member.id != me).cloned().collect();
@@ -165,12 +172,14 @@ impl Evidence {
         let doubt = self.doubt.as_ref().map(|doubt| doubt.cause.clone());
         let cause =
             [self.log.damage.clone(), self.store_damage(), doubt].into_iter().flatten().collect::<Vec<_>>().join("; ");
-        let beyond_repair = |loss: &str, can_force| {
-            let cause = if cause.is_empty() { loss.to_owned() } else { format!("{cause}; {loss}") };
+        let beyond_repair = |Loss { what, can_force }: Loss<'_>| {
+            let cause = if cause.is_empty() { what.to_owned() } else { format!("{cause}; {what}") };
             Ok(Err(Outcome::BeyondRepair { identity: self.log.identity, peers: peers.clone(), cause, can_force }))
         };
 
-        let Some(identity) = identity else { return beyond_repair("the member's id is lost", false) };
+        let Some(identity) = identity else {
+            return beyond_repair(Loss { what: "the member's id is lost", can_force: false });
+        };
         let Some(start) = self.start().filter(|_| self.has_committed_entries()) else {
             // A roster from before the base of the log can lack members.
             let (index_min, is_alone) = (self.image_index_min(), is_sole && self.store.applied.0 >= self.log.base);
@@ -179,9 +188,12 @@ impl Evidence {
                 return Ok(Err(Outcome::NeedsImage { identity, index_min, peers, cause }));
             }
             if self.doubt.is_some() && self.has_committed_entries() {
-                return beyond_repair("the members are uncertain", committed.get(me).is_some());
+                return beyond_repair(Loss {
+                    what: "the members are uncertain",
+                    can_force: committed.get(me).is_some(),
+                });
             }
-            return beyond_repair("some entries are intact in neither log", false);
+            return beyond_repair(Loss { what: "some entries are intact in neither log", can_force: false });
         };
         // A sole member has no rival for its vote, but it still needs every acknowledged write. Either the log has its
         // end, or the record of an orderly stop shows that the store has them all.
@@ -194,7 +206,7 @@ impl Evidence {
                 (_, false) => "the last vote may be lost".to_owned(),
                 _ => "the cluster's id is lost".to_owned(),
             };
-            return beyond_repair(self.loss.as_ref().unwrap_or(&loss), can_force);
+            return beyond_repair(Loss { what: self.loss.as_ref().unwrap_or(&loss), can_force });
         }
         assert!(self.commit <= self.log.last(), "a repair has every entry that is known to be committed");
         if self.uses_image() {
@@ -269,8 +281,8 @@ impl Evidence {
 
     /// The position from which the store can be rebuilt: that of its prefix, of an image, or of the empty store.
     fn start(&self) -> Option<(Index, Term)> {
-        let base =
-            (self.image.is_some() || self.log.base == 0).then_some((self.log.base, self.log.base_term.unwrap_or(0)));
+        let base = (self.image.is_some() || self.log.base == Index(0))
+            .then_some((self.log.base, self.log.base_term.unwrap_or(Term(0))));
         self.prefix().map(|prefix| prefix.applied).or(base).filter(|_| self.doubt.is_none())
     }
 
@@ -290,8 +302,8 @@ impl Evidence {
     fn roster_before_replay(&self) -> (Roster, Index) {
         match self.prefix() {
             Some(prefix) => (Roster::clone(&prefix.roster), prefix.applied.0),
-            None if self.log.base == 0 && self.log.last() >= self.commit => (Roster::default(), 0),
-            None => (Roster::clone(&self.store.roster), 0),
+            None if self.log.base == Index(0) && self.log.last() >= self.commit => (Roster::default(), Index(0)),
+            None => (Roster::clone(&self.store.roster), Index(0)),
         }
     }
 
@@ -301,7 +313,8 @@ impl Evidence {
         // A crash can keep the entries of a new term and lose the hard state that follows them. The old vote belongs to
         // the old term, and must not count in that one.
         let term = old.term.max(self.log.entries.last().map_or(base.1, |entry| entry.term));
-        let hard_state = HardState { term, vote: if term == old.term { old.vote } else { 0 }, commit: self.commit };
+        let hard_state =
+            HardState { term, vote: if term == old.term { old.vote } else { MemberId::NONE }, commit: self.commit };
         Recovered { identity, hard_state, base, entries: self.log.entries, torn_tail: None }
     }
 }

@@ -49,7 +49,7 @@ pub fn record_stop<D: Disk>(disk: &D, store: &Store<D>, led_term: Term) -> Resul
     if term != led_term || !is_sole_member(store.view().roster(), *member_id) {
         return Ok(());
     }
-    let fields = [*member_id, *cluster_id, index, term].map(u64::to_le_bytes).concat();
+    let fields = [member_id.0, *cluster_id, index.0, term.0].map(u64::to_le_bytes).concat();
     files::write(disk, STOPPED, &[&fields[..], &crc32c::crc32c(&fields).to_le_bytes()].concat())
 }
 
@@ -61,8 +61,8 @@ pub fn read<D: Disk>(disk: &D) -> Result<Option<Stop>, Fault> {
     let mut bytes = files::read(disk, STOPPED)?;
     let is_intact = bytes.split_at_checked(32).is_some_and(|(fields, sum)| sum == crc32c::crc32c(fields).to_le_bytes());
     Ok(is_intact.then(|| Stop {
-        identity: Identity { member_id: bytes.get_u64_le(), cluster_id: bytes.get_u64_le() },
-        applied: (bytes.get_u64_le(), bytes.get_u64_le()),
+        identity: Identity { member_id: MemberId(bytes.get_u64_le()), cluster_id: bytes.get_u64_le() },
+        applied: (Index(bytes.get_u64_le()), Term(bytes.get_u64_le())),
     }))
 }
 
@@ -70,7 +70,7 @@ pub fn read<D: Disk>(disk: &D) -> Result<Option<Stop>, Fault> {
 pub fn of<D: Disk>(disk: &D, log: &Recovered) -> Result<Option<Stop>, Fault> {
     // Every run of a cluster's only member begins a term.
     let term = log.hard_state.term.max(log.end().1);
-    Ok(read(disk)?.filter(|stop| stop.identity == log.identity && stop.is_current(0, term)))
+    Ok(read(disk)?.filter(|stop| stop.identity == log.identity && stop.is_current(Index(0), term)))
 }
 
 /// Refuses a log that ends before the recorded stop. If the store lacks the same entries, nothing else shows the loss.

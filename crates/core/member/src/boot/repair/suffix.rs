@@ -62,7 +62,7 @@ impl Suffix {
     }
 
     pub fn term_at(&self, index: Index) -> Option<Term> {
-        match index.checked_sub(self.base)? {
+        match index.checked_since(self.base)? {
             0 => self.base_term,
             ahead => self.entries.get(ahead as usize - 1).map(|entry| entry.term),
         }
@@ -83,12 +83,12 @@ impl Suffix {
         let commit = self.hard_state.commit.min(self.last());
         // The commit index may come from after a gap, and the entries from before it. No leader up to the term of that
         // hard state can have replaced an entry of that term or a later one.
-        if self.has_end || self.term_at(commit) >= Some(self.hard_state.term) { commit } else { 0 }
+        if self.has_end || self.term_at(commit) >= Some(self.hard_state.term) { commit } else { Index(0) }
     }
 
     /// The lineage of its entries up to `index`.
     pub fn lineage(&self, index: Index) -> Lineage {
-        let start = (self.base..=index).take(2).find_map(|start| Some((start, self.term_at(start)?)));
+        let start = self.base.through(index).take(2).find_map(|start| Some((start, self.term_at(start)?)));
         start.map(|start| history::of_log(start, &self.entries, index)).unwrap_or_default()
     }
 
@@ -111,10 +111,10 @@ impl Suffix {
                 self.has_end = true;
             }
             Record::Entry(entry) => {
-                let (is_next, term) = (entry.index.checked_sub(1) == Some(self.last()), self.term_at(self.last()));
+                let (is_next, term) = (entry.index.checked_since(self.last()) == Some(1), self.term_at(self.last()));
                 // Without a gap, the log never skips an index or goes back in terms. After one, both may be what it
                 // hides.
-                self.is_invalid |= entry.index == 0 || self.has_end && (!is_next || Some(entry.term) < term);
+                self.is_invalid |= entry.index == Index(0) || self.has_end && (!is_next || Some(entry.term) < term);
                 // Consecutive entries of one term come from one leader's log, whatever was written between them.
                 if !(is_next && (self.has_end || term == Some(entry.term))) {
                     self.restart(entry.index.saturating_sub(1), None);

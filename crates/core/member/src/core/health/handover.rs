@@ -114,7 +114,9 @@ impl Leader<'_> {
     /// Whether `target` has all entries that it needs to win without the leader's vote.
     pub fn has_enough_entries(&self, target: &Peer) -> bool {
         // A voter refuses a candidate with a shorter log than its own, so a quorum must have no more than the target.
-        self.quorum(Index::MAX, |peer| peer.matched) <= target.matched
+        let mut matched: Vec<Index> = self.voters().map(|(_, peer)| peer.matched).chain([Index::MAX]).collect();
+        matched.sort_unstable();
+        matched[matched.len() / 2] <= target.matched
     }
 
     /// Why `target` would be a healthier leader, if it would.

@@ -42,7 +42,7 @@ impl Peer {
     pub fn sample(&mut self, status: &PeerStatus, last: Index, now: Ticks, scale: Scale) {
         (self.is_voter, self.matched) = (!status.learner, status.matched);
         self.gets_snapshot = matches!(status.stream, Stream::Snapshot { .. });
-        self.acknowledgements.sample(status.matched, last, scale);
+        self.acknowledgements.sample(status.matched.0, last.0, scale);
         if self.acknowledgements.stalled <= 1 {
             self.stuck_bytes = status.inflight_bytes as u64;
         }

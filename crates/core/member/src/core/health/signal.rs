@@ -8,6 +8,7 @@
 //! | `commit` of a report | the priority |
 
 use super::gauge::Ticks;
+use crate::ids::Index;
 use raft::{Message, MessageKind};
 
 const NUMBER_BITS: usize = 14;
@@ -57,19 +58,24 @@ impl Signal {
         let (kind, flags, numbers) = match self {
             Signal::Assessment(it) => (1, [it.wants_pings, it.is_left_behind], [it.quorum_delay, 0, 0, 0]),
             Signal::Report(it) => {
-                message.commit = it.priority.into();
+                message.commit = Index(it.priority.into());
                 (2, [it.is_receiving, it.cannot_forward], [it.log_delay, it.store_delay, it.round_trip, it.strikes])
             }
             Signal::Ping => (3, [false; 2], [0; 4]),
             Signal::Pong => (4, [false; 2], [0; 4]),
         };
         let numbers = numbers.into_iter().rfold(0, |bits, number| bits << NUMBER_BITS | number.min(NUMBER_MAX));
-        message.reject_hint = kind | u64::from(flags[0]) << 4 | u64::from(flags[1]) << 5 | numbers << 8;
-        message.index = tick;
+        message.reject_hint = Index(kind | u64::from(flags[0]) << 4 | u64::from(flags[1]) << 5 | numbers << 8);
+        message.index = Index(tick);
+    }
+
+    /// The tick that [`Signal::write`] has put into `message`.
+    pub fn tick(message: &Message) -> Ticks {
+        message.index.0
     }
 
     pub fn read(message: &Message) -> Option<Signal> {
-        let bits = message.reject_hint;
+        let bits = message.reject_hint.0;
         let flag = |at: usize| bits >> (4 + at) & 1 == 1;
         let number = |at: usize| match bits >> (8 + at * NUMBER_BITS) & NUMBER_MAX {
             NUMBER_MAX => u64::MAX,
@@ -88,7 +94,7 @@ impl Signal {
                 store_delay: number(1),
                 round_trip: number(2),
                 strikes: number(3),
-                priority: message.commit.try_into().ok()?,
+                priority: message.commit.0.try_into().ok()?,
             }),
             (MessageKind::HeartbeatResp, 3) => Signal::Ping,
             (MessageKind::HeartbeatResp, 4) => Signal::Pong,
@@ -100,10 +106,11 @@ impl Signal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::MemberId;
 
     #[test]
     fn a_report_keeps_its_encoding() {
-        let mut message = Message::new(MessageKind::HeartbeatResp, 1);
+        let mut message = Message::new(MessageKind::HeartbeatResp, MemberId(1));
         assert_eq!(Signal::read(&message), None, "etcd sends none");
         let report = Report {
             is_receiving: false,
@@ -115,7 +122,10 @@ mod tests {
             priority: 7,
         };
         Signal::Report(report).write(9, &mut message);
-        assert_eq!((message.index, message.commit, message.reject_hint), (9, 7, 0x0004_003f_ffc0_0522));
+        assert_eq!(
+            (message.index, message.commit, message.reject_hint),
+            (Index(9), Index(7), Index(0x0004_003f_ffc0_0522))
+        );
         assert_eq!(Signal::read(&message), Some(Signal::Report(Report { store_delay: Ticks::MAX, ..report })));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::Fault;
 use crate::core::entry::store_entry;
-use crate::ids::Index;
+use crate::ids::{Index, Term};
 use crate::log::Identity;
 use crate::migration::layout::WAL;
 use crate::migration::wal::{self, Record};
@@ -26,7 +26,7 @@ pub struct Outline {
 
 impl Outline {
     pub fn read<D: Disk>(disk: &D) -> Result<Outline, Fault> {
-        let (mut identity, mut hard_state, mut last_written) = (None, HardState::default(), 0);
+        let (mut identity, mut hard_state, mut last_written) = (None, HardState::default(), Index(0));
         let mut snapshots = Vec::new();
         let torn = wal::read(disk, WAL, &mut |record| {
             match record {
@@ -47,7 +47,7 @@ impl Outline {
 
     /// The snapshots up to `index`, newest first.
     pub fn snapshots_upto(&self, index: Index) -> impl Iterator<Item = &walpb::Snapshot> {
-        self.snapshots.iter().filter(move |snapshot| snapshot.index <= index)
+        self.snapshots.iter().filter(move |snapshot| Index(snapshot.index) <= index)
     }
 
     /// The index at which the log ends.
@@ -57,7 +57,7 @@ impl Outline {
 
     /// The index of the newest snapshot that was accepted, or 0.
     pub fn snapshot_index(&self) -> Index {
-        self.snapshots_upto(self.hard_state.commit).next().map_or(0, |snapshot| snapshot.index)
+        self.snapshots_upto(self.hard_state.commit).next().map_or(Index(0), |snapshot| Index(snapshot.index))
     }
 }
 
@@ -65,7 +65,7 @@ impl Outline {
 /// but the first may begin late or end early. Its entries keep their data only if they affect the v2 store.
 pub fn entries<D: Disk>(disk: &D, from: Index, applied: Index) -> Result<(Vec<Entry>, Vec<Entry>), Fault> {
     let mut entries: Vec<Entry> = Vec::new();
-    let offset = |entries: &[Entry], index: Index| Some(index.checked_sub(entries.first()?.index)? as usize);
+    let offset = |entries: &[Entry], index: Index| Some(index.checked_since(entries.first()?.index)? as usize);
     let mut before_gap = applied;
     wal::read(disk, WAL, &mut |record| {
         match record {
@@ -83,8 +83,8 @@ pub fn entries<D: Disk>(disk: &D, from: Index, applied: Index) -> Result<(Vec<En
             }
             // A snapshot from the leader replaces an uncommitted tail that contradicts it. No record says so.
             Record::Snapshot(snapshot) => {
-                if let Some(at) = offset(&entries, snapshot.index)
-                    && entries.get(at).is_some_and(|entry| entry.term != snapshot.term)
+                if let Some(at) = offset(&entries, Index(snapshot.index))
+                    && entries.get(at).is_some_and(|entry| entry.term != Term(snapshot.term))
                 {
                     entries.truncate(at);
                 }

@@ -3,6 +3,7 @@
 use super::fixture::*;
 use crate::Fault;
 use crate::boot::{self, dirs};
+use crate::ids::{Index, MemberId, Term};
 use crate::log::Log;
 use crate::migration::layout::has_database;
 use crate::migration::wal::Record;
@@ -46,9 +47,9 @@ fn committed_entries_are_applied_and_the_others_are_kept() {
 #[test]
 fn a_rolled_back_member_is_not_exported() {
     let disk = quorate(1);
-    boot::rollback::mark(&disk, crate::core::Rollback { term: 1, index: LAST + 1 }).unwrap();
+    boot::rollback::mark(&disk, crate::core::Rollback { term: Term(1), index: Index(LAST + 1) }).unwrap();
     assert!(matches!(run_export(&disk), Err(Fault::RolledBack { .. })));
-    boot::rollback::mark(&disk, crate::core::Rollback { term: 1, index: LAST }).unwrap();
+    boot::rollback::mark(&disk, crate::core::Rollback { term: Term(1), index: Index(LAST) }).unwrap();
     run_export(&disk).unwrap();
     assert!(!disk.exists(dirs::ROLLED_BACK).unwrap());
 }
@@ -76,12 +77,12 @@ fn a_crash_at_any_point_loses_nothing() {
 #[test]
 fn a_received_snapshot_is_installed_first() {
     let disk = quorate(1);
-    write(&disk, &boot::snapshot_path(12), &database((1..=12).map(entry)));
+    write(&disk, &boot::snapshot_path(Index(12)), &database((1..=12).map(entry)));
     let append = Append {
         mark: AppendMark::default(),
         entries: vec![entry(13)],
-        hard_state: Some(HardState { term: 4, vote: 3, commit: 12 }),
-        snapshot: Some(SnapshotMeta { index: 12, term: 4, conf_state: Default::default() }),
+        hard_state: Some(HardState { term: Term(4), vote: MemberId(3), commit: Index(12) }),
+        snapshot: Some(SnapshotMeta { index: Index(12), term: Term(4), conf_state: Default::default() }),
         must_sync: true,
     };
     Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap().0.append(&[append]).unwrap();
@@ -107,7 +108,7 @@ fn a_second_learner_is_left_to_etcd() {
     run_import(&disk).unwrap();
     run_export(&disk).unwrap();
     let source = Source::read(&disk, 1).unwrap();
-    assert_eq!((source.applied, source.hard_state.commit, source.last()), (7, 9, 9));
+    assert_eq!((source.applied, source.hard_state.commit, source.last()), (Index(7), Index(9), Index(9)));
 }
 
 #[test]

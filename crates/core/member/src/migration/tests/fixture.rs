@@ -5,7 +5,7 @@ use crate::boot::{self, Opened, Start, dirs};
 use crate::core::entry::store_entry;
 use crate::core::{Config, Timing};
 use crate::files;
-use crate::ids::Index;
+use crate::ids::{Index, MemberId, Term};
 use crate::log::{Identity, Log, Recovered};
 use crate::migration::wal::{self, Record};
 use crate::migration::{DATABASE, Rules, Source, import};
@@ -17,21 +17,21 @@ use raft::{Entry, EntryKind, HardState};
 use std::time::Duration;
 use store::Store;
 
-pub const IDENTITY: Identity = Identity { member_id: 7, cluster_id: 9 };
+pub const IDENTITY: Identity = Identity { member_id: MemberId(7), cluster_id: 9 };
 /// The applied index of the database.
-pub const APPLIED: Index = 5;
+pub const APPLIED: u64 = 5;
 /// The commit index of the log.
-pub const COMMIT: Index = 8;
+pub const COMMIT: u64 = 8;
 /// The last index of the log.
-pub const LAST: Index = 9;
+pub const LAST: u64 = 9;
 pub const FILE: &str = "member/wal/0000000000000000-0000000000000000.wal";
 
 pub fn settings() -> store::Settings {
-    store::Settings { member_id: 7, cluster_id: 9, ..store::Settings::default() }
+    store::Settings { member_id: MemberId(7), cluster_id: 9, ..store::Settings::default() }
 }
 
 /// The first entry adds the member. The others are puts.
-pub fn entry(index: Index) -> Entry {
+pub fn entry(index: u64) -> Entry {
     if index == 1 {
         return change(1, ConfChangeType::ConfChangeAddNode, 7, r#""peerURLs":["http://m:1"],"name":"m""#);
     }
@@ -39,32 +39,36 @@ pub fn entry(index: Index) -> Entry {
     request(index, pb::InternalRaftRequest { put: Some(put), ..Default::default() })
 }
 
-pub fn request(index: Index, request: pb::InternalRaftRequest) -> Entry {
+pub fn request(index: u64, request: pb::InternalRaftRequest) -> Entry {
     let header = Some(pb::RequestHeader { id: index, ..Default::default() });
     let data = pb::InternalRaftRequest { header, ..request }.encode_to_vec().into();
-    Entry { kind: EntryKind::Normal, term: 1 + index / 4, index, data }
+    Entry { kind: EntryKind::Normal, term: Term(1 + index / 4), index: Index(index), data }
 }
 
 /// A configuration change. `fields` are those of the member's JSON after its id.
-pub fn change(index: Index, kind: ConfChangeType, node_id: u64, fields: &str) -> Entry {
+pub fn change(index: u64, kind: ConfChangeType, node_id: u64, fields: &str) -> Entry {
     let context = format!(r#"{{"id":{node_id},{fields}}}"#).into();
     let data = raftpb::ConfChange { r#type: kind.into(), node_id, context, id: 0 }.encode_to_vec().into();
-    Entry { kind: EntryKind::ConfChange, term: 1 + index / 4, index, data }
+    Entry { kind: EntryKind::ConfChange, term: Term(1 + index / 4), index: Index(index), data }
 }
 
-pub fn entries(indexes: impl IntoIterator<Item = Index>) -> Vec<Record> {
+pub fn entries(indexes: impl IntoIterator<Item = u64>) -> Vec<Record> {
     indexes.into_iter().map(entry).map(Record::Entry).collect()
 }
 
-pub fn snapshot(index: Index) -> walpb::Snapshot {
+pub fn snapshot(index: u64) -> walpb::Snapshot {
     let conf_state = raftpb::ConfState { voters: vec![7], ..Default::default() };
     walpb::Snapshot { index, term: 1 + index / 4, conf_state: Some(conf_state) }
 }
 
 /// A log file with these records, without trailing zeros.
-pub fn log(records: Vec<Record>, commit: Index) -> Vec<u8> {
+pub fn log(records: Vec<Record>, commit: u64) -> Vec<u8> {
     let first = [Record::Identity(IDENTITY), Record::Snapshot(walpb::Snapshot::default())];
-    wal::encode(first.into_iter().chain(records).chain([Record::HardState(HardState { term: 4, vote: 3, commit })]))
+    wal::encode(first.into_iter().chain(records).chain([Record::HardState(HardState {
+        term: Term(4),
+        vote: MemberId(3),
+        commit: Index(commit),
+    })]))
 }
 
 pub fn write(disk: &SimDisk, path: &str, bytes: &[u8]) {
@@ -126,13 +130,13 @@ pub fn recovered(disk: &SimDisk) -> Recovered {
 }
 
 /// Asserts that Quorate starts with a store at `applied`, and a log up to `last`.
-pub fn expect_all(disk: &SimDisk, applied: Index, commit: Index, last: Index) {
+pub fn expect_all(disk: &SimDisk, applied: u64, commit: u64, last: u64) {
     let opened = open(disk);
-    assert_eq!((opened.identity, opened.store.applied().0), (IDENTITY, applied));
+    assert_eq!((opened.identity, opened.store.applied().0), (IDENTITY, Index(applied)));
     assert_eq!(opened.store.view().hash().unwrap(), store_of((1..=applied).map(entry)).view().hash().unwrap());
     drop(opened);
     let recovered = recovered(disk);
-    assert_eq!(recovered.hard_state, HardState { term: 4, vote: 3, commit });
+    assert_eq!(recovered.hard_state, HardState { term: Term(4), vote: MemberId(3), commit: Index(commit) });
     assert_eq!(recovered.entries, (applied + 1..=last).map(entry).collect::<Vec<_>>());
 }
 

@@ -3,6 +3,7 @@
 use super::fixture::*;
 use crate::boot::dirs;
 use crate::files;
+use crate::ids::{Index, Term};
 use crate::migration::layout::{IMPORT_DONE, has_database};
 use crate::migration::{DATABASE, Found, Source, WAL, find, guard, import, wal};
 use disk::{Disk, SimDisk, SimFaults};
@@ -25,7 +26,7 @@ fn a_history_is_confirmed_if_etcd_has_run_since_its_export() {
     use crate::history::{Lineage, saved, unconfirmed};
     for (exported, minutes) in [(APPLIED - 1, None), (APPLIED, Some(10))] {
         let disk = etcd();
-        saved::update(&disk, &mut None, &Lineage::unmarked(exported, 2, 1)).unwrap();
+        saved::update(&disk, &mut None, &Lineage::unmarked(Index(exported), Term(2), 1)).unwrap();
         unconfirmed::record(&disk, 10).unwrap();
         run_import(&disk).unwrap();
         assert_eq!(unconfirmed::minutes(&disk).unwrap(), minutes);

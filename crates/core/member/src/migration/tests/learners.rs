@@ -3,7 +3,7 @@
 use super::export::run_export;
 use super::fixture::*;
 use super::source::member;
-use crate::ids::{Index, MemberId};
+use crate::ids::Index;
 use crate::migration::Source;
 use proto::etcdserverpb as pb;
 use proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -12,12 +12,12 @@ use raft::Entry;
 
 const FLAGS: [usize; 3] = [0, 1, 5];
 
-fn learner(index: Index, id: MemberId) -> Entry {
+fn learner(index: u64, id: u64) -> Entry {
     change(index, ConfChangeAddLearnerNode, id, &format!(r#""peerURLs":["http://m:{id}"],"isLearner":true"#))
 }
 
 /// The entries at `index` that only follow an accepted addition of `id`.
-fn traces(index: Index, id: MemberId) -> [Entry; 3] {
+fn traces(index: u64, id: u64) -> [Entry; 3] {
     let member_attributes = Some(Attributes { name: "new".into(), client_urls: vec!["http://c:1".into()] });
     let cluster_member_attr_set = Some(ClusterMemberAttrSetRequest { member_id: id, member_attributes });
     [
@@ -27,13 +27,13 @@ fn traces(index: Index, id: MemberId) -> [Entry; 3] {
     ]
 }
 
-fn ids(source: &Source) -> Vec<MemberId> {
-    source.roster.members().map(|member| member.id).collect()
+fn ids(source: &Source) -> Vec<u64> {
+    source.roster.members().map(|member| member.id.0).collect()
 }
 
 /// The members that an import finds with each of [`FLAGS`]. They come from the log, as in a cluster of etcd 3.5.
 #[track_caller]
-fn expect_import(in_database: &[Entry], in_log: &[Entry], expected: &[MemberId]) {
+fn expect_import(in_database: &[Entry], in_log: &[Entry], expected: &[u64]) {
     let disk = member(in_database, in_log);
     for flag in FLAGS {
         assert_eq!(ids(&Source::read(&disk, flag).unwrap()), expected, "--max-learners={flag}");
@@ -72,7 +72,7 @@ fn an_export_applies_a_second_learner_only_if_a_later_entry_names_it() {
         (source.applied, source.last(), ids(&source))
     };
     for trace in traces(4, 3) {
-        assert_eq!(export(trace), (4, 4, vec![2, 3, 7]));
+        assert_eq!(export(trace), (Index(4), Index(4), vec![2, 3, 7]));
     }
-    assert_eq!(export(entry(4)), (2, 4, vec![2, 7]), "etcd applies the rest");
+    assert_eq!(export(entry(4)), (Index(2), Index(4), vec![2, 7]), "etcd applies the rest");
 }

@@ -2,6 +2,7 @@
 
 use super::fixture::*;
 use crate::boot::{self, dirs};
+use crate::ids::{Index, Term};
 use crate::migration::wal::Record;
 use crate::migration::{DATABASE, Rules, Source, entries_after, snap};
 use disk::SimDisk;
@@ -47,9 +48,9 @@ fn a_torn_tail_is_skipped_and_corruption_is_rejected() {
 #[test]
 fn overwritten_entries_are_not_imported() {
     let disk = etcd();
-    write(&disk, FILE, &log([entries(1..=LAST), vec![Record::Entry(Entry { term: 4, ..entry(7) })]].concat(), 7));
+    write(&disk, FILE, &log([entries(1..=LAST), vec![Record::Entry(Entry { term: Term(4), ..entry(7) })]].concat(), 7));
     run_import(&disk).unwrap();
-    assert_eq!(recovered(&disk).entries.iter().map(|entry| entry.term).collect::<Vec<_>>(), [2, 4]);
+    assert_eq!(recovered(&disk).entries.iter().map(|entry| entry.term).collect::<Vec<_>>(), [2, 4].map(Term));
 }
 
 #[test]
@@ -71,7 +72,7 @@ fn a_log_that_is_older_than_the_database_is_refused() {
     }
     // After a forced new cluster, the log has the higher term.
     write(&disk, DATABASE, &database((1..=11).map(entry)));
-    assert_eq!(Source::read(&disk, 1).unwrap().last(), 11);
+    assert_eq!(Source::read(&disk, 1).unwrap().last(), Index(11));
 }
 
 #[test]
@@ -109,7 +110,7 @@ fn an_uninstalled_snapshot_is_imported() {
         let records = [entries(1..=applied), vec![Record::Snapshot(snapshot(12))], entries(13..=14)].concat();
         write(&disk, FILE, &log(records, 13));
         assert!(refusal(&disk).contains("member/snap/000000000000000c.snap.db is missing"));
-        let fault = entries_after(&disk, applied).unwrap_err().to_string();
+        let fault = entries_after(&disk, Index(applied)).unwrap_err().to_string();
         assert!(fault.contains("start the member once"), "{fault}");
 
         write(&disk, "member/snap/000000000000000c.snap.db", &database((1..=12).map(entry)));
@@ -131,7 +132,7 @@ fn a_member_that_has_applied_nothing_is_imported() {
 fn an_uncommitted_tail_beyond_a_snapshot_is_dropped() {
     for (term, path) in [(2, DATABASE), (2, "member/snap/0000000000000008.snap.db"), (4, DATABASE)] {
         let disk = etcd();
-        let stale = (APPLIED + 1..=11).map(|index| Record::Entry(Entry { term, ..entry(index) }));
+        let stale = (APPLIED + 1..=11).map(|index| Record::Entry(Entry { term: Term(term), ..entry(index) }));
         let records = [entries(1..=APPLIED), stale.collect(), vec![Record::Snapshot(snapshot(8))]].concat();
         write(&disk, FILE, &log(records, 8));
         write(&disk, path, &database((1..=8).map(entry)));

@@ -3,7 +3,7 @@
 use super::*;
 use proto::raftpb::{ConfChange, ConfChangeSingle, ConfChangeType as Kind, ConfChangeV2};
 
-const ME: u64 = IDENTITY.member_id;
+const ME: u64 = IDENTITY.member_id.0;
 const SEGMENT_BYTES: u64 = 2 << 10;
 
 /// The kind and the data of an entry.
@@ -67,11 +67,11 @@ fn start(disk: &SimDisk, start: Start) -> Result<Opened<SimDisk>, Fault> {
 }
 
 fn append(first: u64, term: u64, contents: &[Content], commit: Option<u64>) -> Append {
-    let entry = |((kind, data), index): (Content, u64)| Entry { kind, term, index, data };
+    let entry = |((kind, data), index): (Content, u64)| Entry { kind, term: Term(term), index: Index(index), data };
     Append {
         mark: AppendMark::default(),
         entries: contents.iter().cloned().zip(first..).map(entry).collect(),
-        hard_state: commit.map(|commit| HardState { term, vote: 8, commit }),
+        hard_state: commit.map(|commit| HardState { term: Term(term), vote: MemberId(8), commit: Index(commit) }),
         snapshot: None,
         must_sync: true,
     }
@@ -117,20 +117,20 @@ fn expect_sole_member(mut disk: SimDisk, puts: i64, case: &str) {
         write(&mut opened, 1, "k").unwrap();
         assert_eq!(opened.store.view().revision(), revision + 1, "{case}");
         assert_eq!(ids(opened.store.view().roster()), [ME], "{case}");
-        assert_eq!(opened.core.conf_state().voters, [ME], "{case}");
+        assert_eq!(opened.core.conf_state().voters, [MemberId(ME)], "{case}");
         disk = disk.restart();
     }
     // A member that joins later applies the log from its beginning.
     let (_, recovered) = Log::open(disk, dirs::LOG, SEGMENT_BYTES).unwrap();
     let (joined, mut log) = with_members(1, &[]);
     let last = recovered.entries.len() as u64;
-    log.append(&[Append { entries: recovered.entries, ..append(1, recovered.hard_state.term, &[], Some(last)) }])
+    log.append(&[Append { entries: recovered.entries, ..append(1, recovered.hard_state.term.0, &[], Some(last)) }])
         .unwrap();
     assert_eq!(ids(&boot::roster(joined, settings()).unwrap()), [ME], "{case}");
 }
 
 fn ids(roster: &store::roster::Roster) -> Vec<u64> {
-    roster.members().map(|member| member.id).collect()
+    roster.members().map(|member| member.id.0).collect()
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn it_starts_after_a_power_loss_at_any_point_of_a_history() {
             let (disk, case) = (disk.restart(), format!("{name}, step {step}"));
             let mut ordinary = start(&disk, Start::Join).unwrap_or_else(|fault| panic!("{case}: {fault}"));
             run(&mut ordinary).unwrap();
-            assert_eq!(ordinary.store.applied().0, members.len() as u64, "{case}");
+            assert_eq!(ordinary.store.applied().0, Index(members.len() as u64), "{case}");
             expect_sole_member(disk.restart(), puts, &case);
             if is_complete {
                 break;
@@ -168,7 +168,7 @@ fn an_interrupted_attempt_changes_all_or_nothing_and_can_be_repeated() {
             let mut ordinary = start(&disk, Start::Join).unwrap_or_else(|fault| panic!("{case}: {fault}"));
             run(&mut ordinary).unwrap();
             if (&after.entries, after.hard_state) == (&before.entries, before.hard_state) {
-                assert_eq!(ordinary.store.applied().0, members.len() as u64, "{case}");
+                assert_eq!(ordinary.store.applied().0, Index(members.len() as u64), "{case}");
             } else {
                 assert_eq!(ids(ordinary.store.view().roster()), [ME], "{case}");
                 let is_distinct = |(old, new): (&Entry, &Entry)| old == new || old.term < new.term;
@@ -204,6 +204,6 @@ fn a_member_outside_its_cluster_is_refused_with_the_reason_and_is_not_changed() 
         assert!(message.contains(reason), "{message}");
         let mut ordinary = start(&disk, Start::Join).unwrap();
         run(&mut ordinary).unwrap();
-        assert_eq!(ordinary.store.applied().0, members.len() as u64);
+        assert_eq!(ordinary.store.applied().0, Index(members.len() as u64));
     }
 }

@@ -119,7 +119,7 @@ fn a_single_member_that_crashed_needs_the_end_of_its_log_but_no_vote() {
 fn a_stop_is_not_recorded_before_the_log_is_applied_or_with_other_members() {
     assert!(!PLAIN.files().contains_key(dirs::STOPPED));
     let disk = disk_with(&SOLE.files(), 1);
-    repair::record_stop(&disk, &open(&disk).store, TERM + 1).unwrap();
+    repair::record_stop(&disk, &open(&disk).store, TERM.next()).unwrap();
     assert!(!disk.exists(dirs::STOPPED).unwrap());
 }
 
@@ -127,7 +127,7 @@ fn a_stop_is_not_recorded_before_the_log_is_applied_or_with_other_members() {
 fn a_recorded_stop_proves_nothing_after_an_older_version_has_run() {
     let disk = disk_with(&SOLE.files(), 1);
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
-    let hard_state = Some(HardState { term: TERM + 1, vote: 7, commit: COMMIT });
+    let hard_state = Some(HardState { term: TERM.next(), vote: MemberId(7), commit: Index(COMMIT) });
     let mark = AppendMark::default();
     log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot: None, must_sync: true }]).unwrap();
     log.close().unwrap();
@@ -155,7 +155,7 @@ fn a_recorded_stop_refuses_two_logs_that_have_lost_the_same_entries() {
     assert!(refusal(&disk).contains("member/log ends at index 49, but member/stopped records index 60"));
     assert!(!assert_beyond_repair(&files, "member/stopped records index 60"));
     let forced = try_open(&disk, Start::ForceNewCluster).unwrap();
-    assert_eq!((forced.store.applied().0, forced.lost_store_end), (49, None));
+    assert_eq!((forced.store.applied().0, forced.lost_store_end), (Index(49), None));
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn a_repair_applies_the_committed_entries_and_keeps_the_damaged_files() {
 
         assert_eq!(PLAIN.start(&disk, &options()).unwrap().unwrap(), Some(kind));
         let disk = disk.restart();
-        assert_eq!(open(&disk).store.applied(), (COMMIT, TERM));
+        assert_eq!(open(&disk).store.applied(), (Index(COMMIT), TERM));
         let kept = read(&disk, "member/damaged");
         for (path, bytes) in files.iter().filter(|(path, bytes)| healthy[*path] != **bytes) {
             assert!(kept[&path.replace("member", "member/damaged")] == *bytes, "{path}");
@@ -233,7 +233,7 @@ fn a_repair_continues_after_a_crash_at_any_operation() {
             let case = format!("{kind:?}, {case}");
             let repeated = PLAIN.start(disk, &options()).expect(&case).expect(&case);
             assert!(repeated.is_none_or(|repeated| repeated == kind), "{case}");
-            assert_eq!(open(disk).store.applied(), (COMMIT, TERM), "{case}");
+            assert_eq!(open(disk).store.applied(), (Index(COMMIT), TERM), "{case}");
             PLAIN.assert_whole(disk, &expected, &case);
         };
         crash_everywhere(&files, |disk| PLAIN.start(disk, &options()).is_ok(), check);
@@ -295,15 +295,22 @@ fn a_full_disk_costs_the_damaged_files_or_delays_the_repair() {
 #[test]
 fn an_image_replaces_only_the_entries_that_it_supersedes() {
     let files = flip_value(&RELEASED.files(), dirs::STORE, 10);
-    let (vote, later) = (|commit| HardState { commit, ..HARD_STATE }, HardState { term: 9, vote: 0, commit: 63 });
-    for (index, term, hard_state, kept) in [(63, TERM, vote(63), 1), (70, TERM, vote(70), 0), (63, 9, later, 0)] {
+    let (vote, later) = (
+        |commit| HardState { commit, ..HARD_STATE },
+        HardState { term: Term(9), vote: MemberId::NONE, commit: Index(63) },
+    );
+    for (index, term, hard_state, kept) in
+        [(63, TERM, vote(Index(63)), 1), (70, TERM, vote(Index(70)), 0), (63, Term(9), later, 0)]
+    {
         let disk = disk_with(&files, 1);
-        assert_eq!(install(&disk, &PLAIN.image(index), index, term).unwrap().applied, index);
+        assert_eq!(install(&disk, &PLAIN.image(index), index, term).unwrap().applied, Index(index));
         let (_, log) = Log::open(disk, dirs::LOG, 0).unwrap();
-        assert_eq!((log.base, log.hard_state, log.entries.len()), ((index, term), hard_state, kept));
+        assert_eq!((log.base, log.hard_state, log.entries.len()), ((Index(index), term), hard_state, kept));
     }
     // Too old, in conflict with a committed entry, and invalid.
-    for (image, index, term) in [(PLAIN.image(20), 20, TERM), (PLAIN.image(60), 60, 9), (vec![1; 9_000], 60, TERM)] {
+    for (image, index, term) in
+        [(PLAIN.image(20), 20, TERM), (PLAIN.image(60), 60, Term(9)), (vec![1; 9_000], 60, TERM)]
+    {
         let disk = disk_with(&files, 1);
         assert!(matches!(install(&disk, &image, index, term), Err(Fault::Store(store::Fault::Image(_)))));
         assert!(read(&disk, "member") == files);
@@ -319,12 +326,12 @@ fn a_pending_snapshot_replaces_a_damaged_store_and_is_fetched_again_if_damaged()
     assert!(matches!(boot::repair(&disk, &options()), Ok(Outcome::Repaired(_))));
     assert_eq!(open(&disk).store.view().revision(), 51);
     for (damage, path) in
-        [(Damage::Cut(9_000), boot::snapshot_path(index)), (Damage::Flip(1), boot::sidecar_path(index))]
+        [(Damage::Cut(9_000), boot::snapshot_path(Index(index))), (Damage::Flip(1), boot::sidecar_path(Index(index)))]
     {
         let disk = disk_with(&damage.apply(&files, &path), 1);
         assert!(try_open(&disk, Start::Join).is_err_and(|fault| repair::is_needed_after(&fault)));
         assert!(
-            matches!(boot::repair(&disk, &options()), Ok(Outcome::NeedsImage { index_min, .. }) if index_min == index)
+            matches!(boot::repair(&disk, &options()), Ok(Outcome::NeedsImage { index_min, .. }) if index_min == Index(index))
         );
     }
 }
@@ -342,7 +349,7 @@ fn an_index_file_does_not_hide_damage_from_a_repair() {
 fn a_gap_that_can_hide_a_truncation_is_refused() {
     let disk = disk_with(&PLAIN.files(), 1);
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
-    let (mark, entries) = (AppendMark::default(), vec![Entry { term: TERM + 1, ..PLAIN.entry(63) }]);
+    let (mark, entries) = (AppendMark::default(), vec![Entry { term: TERM.next(), ..PLAIN.entry(63) }]);
     log.append(&[Append { mark, entries, hard_state: Some(HARD_STATE), snapshot: None, must_sync: true }]).unwrap();
     log.close().unwrap();
     let mut files = read(&disk, "member");
@@ -389,7 +396,7 @@ fn a_member_is_set_aside_completely_or_not_at_all() {
         if boot::identity(disk).unwrap().is_some() {
             return assert!(without_record(read(disk, "member")) == files, "{case}");
         }
-        assert_eq!(try_open(disk, Start::Join).unwrap().store.applied(), (0, 0), "{case}");
+        assert_eq!(try_open(disk, Start::Join).unwrap().store.applied(), (Index(0), Term(0)), "{case}");
         assert!(without_record(read(disk, "member/damaged")).values().eq(files.values()), "{case}");
     };
     crash_everywhere(&files, |disk| repair::set_aside(disk).is_ok(), check);

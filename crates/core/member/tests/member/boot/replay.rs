@@ -5,7 +5,7 @@ use member::boot::repair::{self, Options, Outcome};
 use proto::raftpb::{ConfChange, ConfChangeType};
 
 /// Term 1 has only a bootstrap, whose image no repair accepts.
-const TERM: u64 = 2;
+const TERM: Term = Term(2);
 
 /// `learner 2 a`, `voter 2 a`, `promote 2`, `remove 2` or `publish 2`.
 fn entry(index: u64, text: &str) -> store::Entry {
@@ -22,7 +22,7 @@ fn entry(index: u64, text: &str) -> store::Entry {
                 proto::membershippb::ClusterMemberAttrSetRequest { member_id: id, member_attributes: Some(attributes) };
             let request = pb::InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
             return store::Entry {
-                index,
+                index: Index(index),
                 term: TERM,
                 kind: store::EntryKind::Normal,
                 data: request.encode_to_vec().into(),
@@ -32,7 +32,7 @@ fn entry(index: u64, text: &str) -> store::Entry {
     let context = format!(r#"{{"id":{id},"peerURLs":["http://{host}:2"]{field}}}"#);
     let context = if words[0] == "remove" { Bytes::new() } else { context.into() };
     let data = ConfChange { id: 0, r#type: kind.into(), node_id: id, context }.encode_to_vec().into();
-    store::Entry { index, term: TERM, kind: store::EntryKind::ConfChange, data }
+    store::Entry { index: Index(index), term: TERM, kind: store::EntryKind::ConfChange, data }
 }
 
 fn limit(learners_max: usize) -> store::Settings {
@@ -42,7 +42,7 @@ fn limit(learners_max: usize) -> store::Settings {
 /// Applies the entries one by one, as a running member does.
 fn apply(store: &mut Store<SimDisk>, texts: &[&str]) -> Result<store::Roster, store::Fault> {
     for text in texts {
-        store.apply(&[entry(store.applied().0 + 1, text)], &|_| false)?;
+        store.apply(&[entry(store.applied().0.0 + 1, text)], &|_| false)?;
         store.sync()?;
     }
     Ok(store.view().roster().clone())
@@ -56,10 +56,10 @@ fn member(texts: &[&str], learners_max: usize, is_applied: bool) -> (SimDisk, st
     let logged = |(text, index): (&&str, u64)| {
         let store::Entry { kind, data, .. } = entry(index, text);
         let kind = if kind == store::EntryKind::Normal { raft::EntryKind::Normal } else { raft::EntryKind::ConfChange };
-        raft::Entry { kind, term: TERM, index, data }
+        raft::Entry { kind, term: TERM, index: Index(index), data }
     };
     let (entries, commit) = (texts.iter().zip(1..).map(logged).collect(), texts.len() as u64);
-    let hard_state = Some(raft::HardState { term: TERM, vote: 0, commit });
+    let hard_state = Some(raft::HardState { term: TERM, vote: MemberId::NONE, commit: Index(commit) });
     let append = raft::Append { mark: Default::default(), entries, hard_state, snapshot: None, must_sync: true };
     opened.log.append(&[append]).unwrap();
     let mut other = Store::create(super::disk(), dirs::STORE, limit(learners_max)).unwrap();
@@ -121,9 +121,9 @@ fn a_repair_without_evidence_needs_an_image_or_an_operator() {
     drop(store);
     lose_store(&disk);
     let outcome = repair_with(&disk, 1, false);
-    assert!(matches!(outcome, Outcome::NeedsImage { index_min: 4, .. }), "{outcome:?}");
+    assert!(matches!(outcome, Outcome::NeedsImage { index_min: Index(4), .. }), "{outcome:?}");
     receive(&disk, 5, &image, str::from_utf8(&sidecar).unwrap()).unwrap();
-    repair::install_image(&disk, &Options { store: limit(1), ..Options::default() }, 5, TERM).unwrap();
+    repair::install_image(&disk, &Options { store: limit(1), ..Options::default() }, Index(5), TERM).unwrap();
     assert_eq!(stored(&disk), expected);
 
     let (disk, _) = member(&["learner 1 a", "learner 2 b", "remove 1"], 2, true);

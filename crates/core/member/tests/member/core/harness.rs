@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use member::core::{Applied, Apply, Config, Core, Input, InvalidMessage, Outputs, Proposal, Rejection};
+use member::ids::{Index, MemberId, Term};
 use member::keeper::driver::Notice;
 use raft::{Append, ConfChange, ConfState, Message, Restored, Role, SnapshotMeta};
 use std::collections::{BTreeMap, VecDeque};
@@ -13,7 +14,7 @@ pub const BACKLOG_BYTES: u64 = 1 << 20;
 
 pub fn config(id: u64) -> Config {
     Config {
-        raft: raft::Config { retain_ticks: 100, ..raft::Config::new(id, id * 7_919) },
+        raft: raft::Config { retain_ticks: 100, ..raft::Config::new(MemberId(id), id * 7_919) },
         tick_ms: 100,
         priority: 0,
         catch_up_entries: CATCH_UP,
@@ -54,13 +55,13 @@ pub struct Node {
     pub hold_log: bool,
     /// Suspends applying.
     pub hold_store: bool,
-    durable: u64,
+    durable: Index,
 }
 
 impl Node {
     /// Creates a member of `voters` with an empty log.
     pub fn new(id: u64, voters: &[u64]) -> Node {
-        let conf_state = ConfState { voters: voters.to_vec(), ..ConfState::default() };
+        let conf_state = ConfState { voters: voters.iter().copied().map(MemberId).collect(), ..ConfState::default() };
         Node::restored(
             id,
             Restored { snapshot: SnapshotMeta { conf_state, ..Default::default() }, ..Default::default() },
@@ -127,7 +128,7 @@ impl Node {
                 invalid_messages,
                 unwanted_snapshots,
             } = outputs;
-            self.unwanted_snapshots.extend(unwanted_snapshots);
+            self.unwanted_snapshots.extend(unwanted_snapshots.iter().map(|index| index.0));
             self.sent.extend(messages);
             self.invalid_messages.extend(invalid_messages);
             self.appends.extend(appends);
@@ -141,7 +142,7 @@ impl Node {
             self.rejected.extend(rejected);
             let is_applied = |id: &u64| self.applied.iter().any(|(_, text)| *text == format!("proposal {id}"));
             self.superseded.extend(superseded.into_iter().filter(|id| !is_applied(id)));
-            self.releases.extend(release.map(|release| release.index));
+            self.releases.extend(release.map(|release| release.index.0));
             assert_eq!(fetches, [], "no peer lags");
             let mut moved = false;
             if !self.hold_log {
@@ -186,7 +187,7 @@ impl Node {
             Apply::Entries(entries) => {
                 let refused = entries.iter().filter(|entry| entry.kind != store::EntryKind::Normal);
                 changes.extend(refused.map(|_| ConfChange::refused()));
-                let text = |entry: &store::Entry| (entry.index, String::from_utf8_lossy(&entry.data).into_owned());
+                let text = |entry: &store::Entry| (entry.index.0, String::from_utf8_lossy(&entry.data).into_owned());
                 self.applied.extend(entries.iter().map(text));
                 entries.last().expect("no empty batch").index
             }
@@ -200,7 +201,7 @@ impl Node {
         self.core.status().role
     }
 
-    pub fn term(&self) -> u64 {
+    pub fn term(&self) -> Term {
         self.core.status().term
     }
 
@@ -264,12 +265,12 @@ impl Cluster {
                 return;
             }
             for message in messages {
-                let is_lost = message.kind == raft::MessageKind::App && self.drops_appends_of == Some(message.from);
-                if is_lost || self.cut.contains(&(message.from, message.to)) {
+                let is_lost = message.kind == raft::MessageKind::App && self.drops_appends_of == Some(message.from.0);
+                if is_lost || self.cut.contains(&(message.from.0, message.to.0)) {
                     continue;
                 }
                 self.delivered.push(message.clone());
-                self.at(message.to).step(Input::Message(message));
+                self.at(message.to.0).step(Input::Message(message));
             }
         }
         panic!("the nodes keep sending messages");

@@ -2,6 +2,7 @@
 
 use super::harness::Cluster;
 use member::core::{Input, Proposal, Rejection, Stall, TransferReason};
+use member::ids::{Index, MemberId, Term};
 use member::keeper::clock::Pace;
 use member::keeper::driver::Notice;
 use proto::etcdserverpb::{InternalRaftRequest, LeaseRevokeRequest};
@@ -9,7 +10,7 @@ use raft::Role;
 
 /// The target and the reason of the last transfer of member 1.
 fn transfer(cluster: &mut Cluster) -> Option<(u64, TransferReason)> {
-    cluster.at(1).core.status().transfer.map(|it| (it.to, it.reason))
+    cluster.at(1).core.status().transfer.map(|it| (it.to.0, it.reason))
 }
 
 #[test]
@@ -27,12 +28,12 @@ fn a_leader_is_confirmed_without_its_disk_and_reports_committed_changes_of_lease
     assert_eq!(cluster.at(1).reads, [2], "any other read waits for its index");
     assert_eq!(
         cluster.at(1).notices,
-        [Notice::CaughtUp(1), Notice::Committed(2, store::ChangedLeases::Altered(vec![7]))]
+        [Notice::CaughtUp(Term(1)), Notice::Committed(Index(2), store::ChangedLeases::Altered(vec![7]))]
     );
     cluster.at(1).hold_log = false;
     cluster.at(1).settle();
     assert_eq!(cluster.at(1).reads, [2, 3]);
-    assert_eq!(cluster.at(1).notices[2..], [Notice::Applied(2)]);
+    assert_eq!(cluster.at(1).notices[2..], [Notice::Applied(Index(2))]);
 }
 
 #[test]
@@ -94,7 +95,7 @@ fn a_follower_that_cannot_forward_renewals_leads_only_if_a_quorum_cannot() {
     for (reporters, target) in [(&[3][..], 2), (&[2], 3), (&[2, 3], 3)] {
         let mut cluster = Cluster::with_leader(3);
         for _ in 0..12 {
-            reporters.iter().for_each(|id| cluster.at(*id).step(Input::CannotForward(1)));
+            reporters.iter().for_each(|id| cluster.at(*id).step(Input::CannotForward(MemberId(1))));
             cluster.ticks(1);
         }
         assert_eq!(transfer(&mut cluster), Some((target, TransferReason::NoRenewals)));
@@ -112,7 +113,7 @@ fn a_vote_counts_although_its_sync_outlasts_the_election_timeout() {
     assert_eq!(cluster.at(1).role(), Role::PreCandidate);
     cluster.at(2).hold_log = false;
     cluster.ticks(1);
-    assert_eq!((cluster.at(1).role(), cluster.at(1).term()), (Role::Leader, 1));
+    assert_eq!((cluster.at(1).role(), cluster.at(1).term()), (Role::Leader, Term(1)));
 }
 
 #[test]
@@ -131,9 +132,9 @@ fn a_target_that_receives_no_entries_campaigns_without_them() {
 #[test]
 fn a_follower_that_loses_all_members_at_once_keeps_its_leader() {
     let mut cluster = Cluster::with_leader(3);
-    [1, 3, 1].into_iter().for_each(|id| cluster.at(2).step(Input::Down(id)));
+    [1, 3, 1].into_iter().for_each(|id| cluster.at(2).step(Input::Down(MemberId(id))));
     let status = cluster.at(2).core.status();
-    assert_eq!((status.leader, status.leader_changes, cluster.at(2).core.needs_subticks()), (1, 1, false));
+    assert_eq!((status.leader, status.leader_changes, cluster.at(2).core.needs_subticks()), (MemberId(1), 1, false));
 }
 
 #[test]
@@ -143,7 +144,7 @@ fn a_leader_that_shuts_down_avoids_members_that_are_stalled_stopping_or_down() {
     cluster.at(4).step(Input::Resign);
     cluster.at(1).propose(1);
     cluster.ticks(6);
-    cluster.at(1).step(Input::Down(5));
+    cluster.at(1).step(Input::Down(MemberId(5)));
     cluster.at(1).step(Input::Resign);
     assert_eq!(transfer(&mut cluster), Some((2, TransferReason::Shutdown)));
 }

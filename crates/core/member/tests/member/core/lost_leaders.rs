@@ -2,6 +2,7 @@
 
 use super::harness::*;
 use member::core::Input;
+use member::ids::{MemberId, Term};
 use raft::{Message, MessageKind, Role};
 
 #[test]
@@ -58,9 +59,9 @@ fn a_late_proposal_is_not_appended_by_the_leader_of_another_term() {
     cluster.elect_another(1);
     cluster.heal();
     cluster.ticks(15);
-    let leader = cluster.nodes.values().find(|node| node.role() == Role::Leader).map(|node| node.core.status().id);
+    let leader = cluster.nodes.values().find(|node| node.role() == Role::Leader).map(|node| node.core.status().id.0);
     for to in [leader.expect("there is a leader"), 1] {
-        cluster.at(to).step(Input::Message(Message { to, ..late.clone() }));
+        cluster.at(to).step(Input::Message(Message { to: MemberId(to), ..late.clone() }));
         cluster.deliver();
         cluster.ticks(2);
         assert_eq!(cluster.at(to).commands(), [""; 0]);
@@ -70,21 +71,26 @@ fn a_late_proposal_is_not_appended_by_the_leader_of_another_term() {
 #[test]
 fn proposals_to_a_leader_without_term_binding_are_unbound() {
     let mut node = Node::new(1, &[1, 2, 3]);
-    let heartbeat = |term, log_term| Message { from: 2, term, log_term, ..Message::new(MessageKind::Heartbeat, 1) };
-    let forwarded = |node: &mut Node| -> Vec<u64> {
+    let heartbeat = |term, log_term| Message {
+        from: MemberId(2),
+        term,
+        log_term,
+        ..Message::new(MessageKind::Heartbeat, MemberId(1))
+    };
+    let forwarded = |node: &mut Node| -> Vec<Term> {
         let sent = std::mem::take(&mut node.sent);
         sent.iter().filter(|message| message.kind == MessageKind::Prop).map(|message| message.log_term).collect()
     };
     for term in [5, 6] {
-        node.step(Input::Message(heartbeat(term, 0)));
+        node.step(Input::Message(heartbeat(Term(term), Term(0))));
         node.propose(term);
-        assert_eq!(forwarded(&mut node), [0; 0], "a new leader may still announce term binding");
+        assert_eq!(forwarded(&mut node), [], "a new leader may still announce term binding");
         node.ticks(2);
-        assert_eq!(forwarded(&mut node), [0]);
+        assert_eq!(forwarded(&mut node), [Term(0)]);
     }
-    node.step(Input::Message(heartbeat(6, 6)));
+    node.step(Input::Message(heartbeat(Term(6), Term(6))));
     node.propose(7);
-    assert_eq!(forwarded(&mut node), [6]);
+    assert_eq!(forwarded(&mut node), [Term(6)]);
 }
 
 #[test]
@@ -93,7 +99,7 @@ fn a_fast_election_completes_proposals_and_reads_without_a_tick() {
     cluster.isolate(1);
     cluster.at(2).propose(1);
     cluster.at(2).read(7);
-    [2, 3].into_iter().for_each(|id| cluster.at(id).step(Input::Down(1)));
+    [2, 3].into_iter().for_each(|id| cluster.at(id).step(Input::Down(MemberId(1))));
     cluster.at(2).propose(2);
     cluster.at(3).propose(3);
     for _ in 0..raft::SUBTICKS_PER_TICK {

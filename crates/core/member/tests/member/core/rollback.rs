@@ -2,6 +2,7 @@
 
 use super::harness::*;
 use member::core::{Input, Rollback};
+use member::ids::{Index, MemberId, Term};
 use raft::{ConfState, Entry, HardState, Message, MessageKind, Restored, Role, SnapshotMeta};
 
 /// Member 1 leads, and all members have acknowledged two entries.
@@ -13,7 +14,12 @@ fn written() -> Cluster {
 }
 
 fn heartbeat(term: u64, commit: u64) -> Input {
-    Input::Message(Message { from: 1, term, commit, ..Message::new(MessageKind::Heartbeat, 3) })
+    Input::Message(Message {
+        from: MemberId(1),
+        term: Term(term),
+        commit: Index(commit),
+        ..Message::new(MessageKind::Heartbeat, MemberId(3))
+    })
 }
 
 #[test]
@@ -22,24 +28,30 @@ fn the_first_heartbeat_reveals_it_even_if_the_leader_joined_after_the_image() {
         let mut cluster = written();
         cluster.nodes.insert(3, Node::new(3, &voters));
         cluster.ticks(1);
-        assert_eq!(cluster.at(3).core.rollback(), Some(Rollback { term: 1, index: 2 }));
+        assert_eq!(cluster.at(3).core.rollback(), Some(Rollback { term: Term(1), index: Index(2) }));
     }
 }
 
 #[test]
 fn entries_that_the_leader_has_overwritten_are_not_committed() {
-    let conf_state = ConfState { voters: vec![1, 2, 3], ..ConfState::default() };
+    let conf_state = ConfState { voters: [1, 2, 3].map(MemberId).to_vec(), ..ConfState::default() };
     let image = Restored {
-        hard_state: HardState { term: 1, vote: 3, commit: 0 },
+        hard_state: HardState { term: Term(1), vote: MemberId(3), commit: Index(0) },
         snapshot: SnapshotMeta { conf_state, ..SnapshotMeta::default() },
-        entries: (1..=5).map(|index| Entry { term: 1, index, ..Entry::default() }).collect(),
-        applied: 0,
+        entries: (1..=5).map(|index| Entry { term: Term(1), index: Index(index), ..Entry::default() }).collect(),
+        applied: Index(0),
     };
     let mut node = Node::restored(3, image);
-    let append = Message { from: 1, term: 2, index: 3, log_term: 2, ..Message::new(MessageKind::App, 3) };
+    let append = Message {
+        from: MemberId(1),
+        term: Term(2),
+        index: Index(3),
+        log_term: Term(2),
+        ..Message::new(MessageKind::App, MemberId(3))
+    };
     node.step(Input::Message(append));
     node.step(heartbeat(2, 3));
-    assert_eq!(node.core.rollback(), Some(Rollback { term: 2, index: 3 }));
+    assert_eq!(node.core.rollback(), Some(Rollback { term: Term(2), index: Index(3) }));
     assert_eq!(node.applied, []);
 }
 
@@ -55,14 +67,14 @@ fn a_running_member_needs_an_election_timeout_of_evidence() {
         cluster.at(3).step(heartbeat(1, 99));
         cluster.at(3).ticks(1);
     }
-    assert_eq!(cluster.at(3).core.rollback(), Some(Rollback { term: 1, index: 99 }));
+    assert_eq!(cluster.at(3).core.rollback(), Some(Rollback { term: Term(1), index: Index(99) }));
 }
 
 #[test]
 fn under_a_new_leader_the_member_catches_up() {
     let mut cluster = written();
     cluster.isolate(3);
-    cluster.at(1).step(Input::Transfer(2));
+    cluster.at(1).step(Input::Transfer(MemberId(2)));
     cluster.ticks(2);
     cluster.nodes.insert(3, Node::new(3, &[1, 2, 3]));
     cluster.heal();
@@ -83,7 +95,7 @@ fn the_leader_does_not_count_a_member_that_keeps_running() {
         }
     };
     write(&mut cluster, 2..30);
-    assert_eq!(cluster.at(1).core.status().silent_peers, [3]);
+    assert_eq!(cluster.at(1).core.status().silent_peers, [MemberId(3)]);
     cluster.isolate(2);
     write(&mut cluster, 30..60);
     assert_ne!(cluster.at(1).role(), Role::Leader, "it has no quorum");

@@ -5,7 +5,7 @@ use member::log::LogReader;
 use raft::Fetch;
 
 fn fetch(first: u64, last: u64, term: u64, bytes_max: usize) -> Fetch {
-    Fetch { to: 2, first, last, term, bytes_max }
+    Fetch { to: MemberId(2), first: Index(first), last: Index(last), term: Term(term), bytes_max }
 }
 
 fn retained_files(disk: &SimDisk) -> usize {
@@ -18,7 +18,7 @@ fn retaining(disk: &SimDisk, retained_bytes_max: u64) -> Log<SimDisk> {
     for index in 1..=1_000 {
         log.append(&[run(index, index, 1)]).unwrap();
     }
-    while log.release(Release { index: 1_000, retained_after: 100, retained_bytes_max }).unwrap() {}
+    while log.release(Release { index: Index(1_000), retained_after: Index(100), retained_bytes_max }).unwrap() {}
     log
 }
 
@@ -51,7 +51,7 @@ fn overwritten_entries_are_skipped() {
             log.append(&[run(index, index, term)]).unwrap();
         }
     }
-    while log.release(Release { index: 500, retained_after: 0, retained_bytes_max: u64::MAX }).unwrap() {}
+    while log.release(Release { index: Index(500), retained_after: Index(0), retained_bytes_max: u64::MAX }).unwrap() {}
     for (first, last, term) in [(1, 100, 1), (101, 150, 2), (151, 155, 3), (156, 500, 4)] {
         for from in first..=last {
             let read = LogReader::new(disk.clone(), DIR).read(&fetch(from, last, term, usize::MAX)).unwrap();
@@ -69,7 +69,10 @@ fn retained_segments_stay_within_their_limit_and_the_free_space() {
     let mut log = retaining(&disk, u64::MAX);
     let all = log.retained_bytes();
     disk.set_faults(SimFaults { capacity_bytes: Some(all + 2 * SEGMENT_BYTES), ..SimFaults::default() });
-    while log.release(Release { index: 1_000, retained_after: 100, retained_bytes_max: u64::MAX }).unwrap() {}
+    while log
+        .release(Release { index: Index(1_000), retained_after: Index(100), retained_bytes_max: u64::MAX })
+        .unwrap()
+    {}
     let free = disk.free_bytes(DIR).unwrap().unwrap();
     assert!((all / 3..=free).contains(&log.retained_bytes()), "{} of {all}, {free} free", log.retained_bytes());
     let mut reader = LogReader::new(disk, DIR);
@@ -80,9 +83,9 @@ fn retained_segments_stay_within_their_limit_and_the_free_space() {
 #[test]
 fn retained_segments_are_deleted_when_they_are_no_longer_needed() {
     type End = fn(&SimDisk, Log<SimDisk>);
-    let released: End = |_, mut log| while log.release(Release::up_to(1_000)).unwrap() {};
+    let released: End = |_, mut log| while log.release(Release::up_to(Index(1_000))).unwrap() {};
     let closed: End = |_, log| log.close().unwrap();
-    let crashed: End = |disk, _| assert!(reopen(disk).1.base.0 > 900, "recovery does not read them");
+    let crashed: End = |disk, _| assert!(reopen(disk).1.base.0 > Index(900), "recovery does not read them");
     let full: End = |disk, mut log| {
         let capacity_bytes = Some(log.retained_bytes() + 2 * SEGMENT_BYTES);
         disk.set_faults(SimFaults { capacity_bytes, ..SimFaults::default() });

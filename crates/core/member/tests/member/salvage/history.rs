@@ -3,6 +3,7 @@
 use disk::{Disk, DiskFile, OpenMode, SimDisk, SimFaults};
 use fastrand::Rng;
 use member::boot::dirs::{LOG, STORE};
+use member::ids::{Index, MemberId, Term};
 use member::log::{Identity, Log, Release};
 use prost::Message;
 use proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
@@ -104,7 +105,11 @@ impl History {
         let store = Store::create(disk(), STORE, Settings::default()).unwrap();
         let mut history = History { entries: Vec::new(), store };
         for id in 1..=members {
-            let member = store::roster::Member { id, peer_urls: vec![format!("http://m{id}")], ..Default::default() };
+            let member = store::roster::Member {
+                id: MemberId(id),
+                peer_urls: vec![format!("http://m{id}")],
+                ..Default::default()
+            };
             let context = store::roster::member_to_json(&member).into();
             let change = proto::raftpb::ConfChange { node_id: id, context, ..Default::default() };
             history.push(1, EntryKind::ConfChange, change.encode_to_vec());
@@ -137,7 +142,7 @@ impl History {
     }
 
     fn push(&mut self, term: u64, kind: EntryKind, data: Vec<u8>) {
-        let entry = Entry { index: self.entries.len() as u64 + 1, term, kind, data: data.into() };
+        let entry = Entry { index: Index(self.entries.len() as u64 + 1), term: Term(term), kind, data: data.into() };
         self.store.apply(std::slice::from_ref(&entry), &|_| false).unwrap();
         self.entries.push(entry);
     }
@@ -145,12 +150,12 @@ impl History {
     pub fn member(&self, id: u64, mut shape: Shape) -> SimDisk {
         let (disk, received) = (disk(), &self.entries[..self.entries.len() - shape.behind]);
         let applied = received.len() - shape.unapplied;
-        let settings = Settings { member_id: id, cluster_id: 7, frame_bytes: 600, ..Settings::default() };
+        let settings = Settings { member_id: MemberId(id), cluster_id: 7, frame_bytes: 600, ..Settings::default() };
         let settings = Settings { segment_bytes: shape.segment_bytes, ..settings };
         let mut store = Store::create(disk.clone(), STORE, settings).unwrap();
         for batch in received[..applied].chunks(shape.batch) {
             let store::Applied { index, term, .. } = store.apply(batch, &|_| false).unwrap();
-            let share = index as f64 / applied as f64;
+            let share = index.0 as f64 / applied as f64;
             if shape.installs_at.take_if(|at| share >= *at).is_some() {
                 store.install(&state(&store)[..], index, term, store.view().conf_state()).unwrap();
             }
@@ -170,17 +175,19 @@ impl History {
 fn write_log(disk: &SimDisk, member_id: u64, entries: &[Entry], commit: u64, shape: Shape) {
     // Only whole segments are released. Many files make the simulated disk slow.
     let segment_bytes = if shape.releases && entries.len() < 20 { 1 } else { shape.segment_bytes };
-    let mut log = Log::create(disk.clone(), LOG, Identity { member_id, cluster_id: 7 }, segment_bytes).unwrap();
+    let mut log =
+        Log::create(disk.clone(), LOG, Identity { member_id: MemberId(member_id), cluster_id: 7 }, segment_bytes)
+            .unwrap();
     let mut append = |Entry { index, term, kind, data }: Entry| {
         let kind = if kind == EntryKind::Normal { raft::EntryKind::Normal } else { raft::EntryKind::ConfChange };
-        let hard_state = Some(HardState { term, vote: 1, commit: commit.min(index - 1) });
+        let hard_state = Some(HardState { term, vote: MemberId(1), commit: Index(commit).min(index - 1) });
         let entries = vec![raft::Entry { index, term, kind, data }];
         log.append(&[Append { mark: AppendMark::default(), entries, hard_state, snapshot: None, must_sync: true }])
             .unwrap();
     };
-    let mut term = 1;
+    let mut term = Term(1);
     for entry in entries {
-        if entry.term > term && (entry.index + member_id).is_multiple_of(3) {
+        if entry.term > term && (entry.index.0 + member_id).is_multiple_of(3) {
             // An entry of the old leader, which the new one overwrites.
             append(Entry { term, data: put("stale", "", 0).encode_to_vec().into(), ..entry.clone() });
         }
@@ -188,7 +195,7 @@ fn write_log(disk: &SimDisk, member_id: u64, entries: &[Entry], commit: u64, sha
         append(entry.clone());
     }
     if shape.releases {
-        log.release(Release::up_to(commit)).unwrap();
+        log.release(Release::up_to(Index(commit))).unwrap();
     }
     // The simulated disk does not preallocate.
     let last = disk.open(&files(disk, LOG).pop().unwrap(), OpenMode::ReadWrite).unwrap();

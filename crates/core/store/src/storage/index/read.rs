@@ -96,7 +96,7 @@ fn take_head(rest: &mut &[u8]) -> Option<Head> {
     let [age, version, segment, offset, size] = take_numbers(rest)?;
     let [segment, offset] = [u32::try_from(segment).ok()?, u32::try_from(offset).ok()?];
     let size = u32::try_from(size).ok().filter(|size| size >> 1 <= ITEM_BYTES_MAX as u32)?;
-    let location = location_of(segment, offset.into(), (size >> 1) as usize, size & 1 == 1);
+    let location = location_of(segment, offset.into(), (size >> 1) as usize).leased_if(size & 1 == 1);
     Some(Head {
         modified,
         created: modified.main.wrapping_sub(age as i64),

@@ -110,7 +110,7 @@ impl<D: Disk> IndexWriter<D> {
             Some(file) => file,
             none => {
                 disk.remove_if_exists(path)?;
-                let header = SegmentHeader { kind: LogKind::INDEX, sequence: self.state.applied, chain_seed: 0 };
+                let header = SegmentHeader { kind: LogKind::INDEX, sequence: self.state.applied.0, chain_seed: 0 };
                 none.insert(SegmentWriter::create(disk, path, header)?)
             }
         };

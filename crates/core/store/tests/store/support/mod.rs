@@ -11,13 +11,13 @@ use bytes::Bytes;
 use disk::{SimDisk, SimFaults};
 use prost::Message;
 use proto::etcdserverpb as pb;
-use store::{Applied, Entry, EntryKind, Refusal, Reply, Settings, Store};
+use store::{Applied, Entry, EntryKind, Index, MemberId, Refusal, Reply, Settings, Store, Term};
 
 pub use fastrand::Rng;
 
 pub fn settings() -> Settings {
     Settings {
-        member_id: 1,
+        member_id: MemberId(1),
         cluster_id: 2,
         segment_bytes: 8 << 10,
         resident_bytes: 8 << 10,
@@ -43,7 +43,12 @@ pub fn request() -> pb::InternalRaftRequest {
 pub fn entry(index: u64, request: pb::InternalRaftRequest) -> Entry {
     let header = Some(pb::RequestHeader { id: index, ..request.header.unwrap_or_default() });
     let request = pb::InternalRaftRequest { header, ..request };
-    Entry { index, term: 1 + index / 1000, kind: EntryKind::Normal, data: request.encode_to_vec().into() }
+    Entry {
+        index: Index(index),
+        term: Term(1 + index / 1000),
+        kind: EntryKind::Normal,
+        data: request.encode_to_vec().into(),
+    }
 }
 
 pub fn put(key: &str, value: &str) -> pb::InternalRaftRequest {
@@ -98,7 +103,7 @@ pub fn revoke(id: i64) -> pb::InternalRaftRequest {
 pub fn apply_all<D: disk::Disk>(store: &mut Store<D>, requests: Vec<pb::InternalRaftRequest>) -> Applied {
     let first = store.applied().0 + 1;
     let entries: Vec<Entry> =
-        requests.into_iter().enumerate().map(|(at, request)| entry(first + at as u64, request)).collect();
+        requests.into_iter().enumerate().map(|(at, request)| entry(first.0 + at as u64, request)).collect();
     store.apply(&entries, &|_| true).expect("no disk fault")
 }
 
@@ -106,7 +111,7 @@ pub fn apply_all<D: disk::Disk>(store: &mut Store<D>, requests: Vec<pb::Internal
 pub fn apply<D: disk::Disk>(store: &mut Store<D>, request: pb::InternalRaftRequest) -> Result<Reply, Refusal> {
     let applied = apply_all(store, vec![request]);
     let (id, outcome) = applied.outcomes.into_iter().next().expect("a response");
-    assert_eq!(id, applied.index);
+    assert_eq!(id, applied.index.0);
     outcome
 }
 

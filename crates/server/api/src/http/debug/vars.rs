@@ -8,7 +8,6 @@ use node::Handle;
 use raft::{Role, Stream};
 use rustix::process::{Resource, getrlimit};
 use serde_json::{Map, Value, json};
-use syntax::hex;
 
 /// The length of Go's GC pause history. There is no garbage collector here, so all entries are 0.
 const PAUSES: usize = 256;
@@ -86,23 +85,25 @@ fn raft_status(status: &raft::Status) -> Value {
             Stream::Replicate => "StateReplicate",
             Stream::Snapshot { .. } => "StateSnapshot",
         };
-        (hex(*id), json!({"match": peer.matched, "next": peer.next, "state": state}))
+        (id.hex(), json!({"match": peer.matched.0, "next": peer.next.0, "state": state}))
     });
     json!({
-        "id": hex(status.id),
-        "term": status.term,
-        "vote": hex(status.vote),
-        "commit": status.commit,
-        "lead": hex(status.leader),
+        "id": status.id.hex(),
+        "term": status.term.0,
+        "vote": status.vote.hex(),
+        "commit": status.commit.0,
+        "lead": status.leader.hex(),
         "raftState": role,
-        "applied": status.applied,
+        "applied": status.applied.0,
         "progress": progress.collect::<Map<String, Value>>(),
-        "leadtransferee": hex(status.transferee),
+        "leadtransferee": status.transferee.hex(),
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use member::ids::{Index, MemberId};
+
     use super::*;
 
     #[test]
@@ -127,7 +128,13 @@ mod tests {
 
     #[test]
     fn the_raft_status_has_etcds_format() {
-        let status = raft::Status { id: 255, vote: 16, role: Role::Leader, commit: 7, ..raft::Status::default() };
+        let status = raft::Status {
+            id: MemberId(255),
+            vote: MemberId(16),
+            role: Role::Leader,
+            commit: Index(7),
+            ..raft::Status::default()
+        };
         let shown = raft_status(&status);
         assert_eq!((&shown["id"], &shown["vote"]), (&json!("ff"), &json!("10")));
         assert_eq!((&shown["raftState"], &shown["commit"]), (&json!("StateLeader"), &json!(7)));

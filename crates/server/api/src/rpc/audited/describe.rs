@@ -25,7 +25,7 @@ pub(super) fn call(entry: &Entry, handle: &Handle, path: &str, message: Bytes) {
         path::DELETE_RANGE => record(entry, message, |out, delete| operation(out, Operation::DeleteRange(&delete))),
         path::TXN => match nested::decode(message) {
             Ok(request) if check::is_read_only(&request) => {}
-            request => entry.record(|out| request.iter().for_each(|request| txn(out, request, None, false))),
+            request => entry.record(|out| request.iter().for_each(|request| txn(out, request, None, Reads::Omitted))),
         },
         path::COMPACT => record(entry, message, |out, it: pb::CompactionRequest| {
             out.number("compact_revision", it.revision);
@@ -110,7 +110,7 @@ fn peer_urls(out: &mut Details, texts: &[String]) {
 /// Lists the keys of a txn that were omitted before its caller was checked.
 pub(in crate::rpc) fn admitted_txn(out: &mut Details, request: &TxnRequest) {
     if out.is_partial() {
-        txn(out.restart(), request, None, false);
+        txn(out.restart(), request, None, Reads::Omitted);
     }
 }
 
@@ -131,7 +131,7 @@ pub(in crate::rpc) fn identify_login(entry: &Entry, handle: &Handle, name: &str)
 /// A command of a lock or an election.
 pub(super) fn command(out: &mut Details, handle: &Handle, command: &InternalRaftRequest) {
     match command {
-        InternalRaftRequest { txn: Some(request), .. } => txn(out, request, None, false),
+        InternalRaftRequest { txn: Some(request), .. } => txn(out, request, None, Reads::Omitted),
         InternalRaftRequest { delete_range: Some(request), .. } => operation(out, Operation::DeleteRange(request)),
         InternalRaftRequest { lease_grant: Some(request), .. } => lease(out, request.id),
         InternalRaftRequest { lease_revoke: Some(request), .. } => revocation(out, handle, request.id),
@@ -149,7 +149,7 @@ pub(super) fn operation(out: &mut Details, operation: Operation<'_>) {
             }
         }
         Operation::DeleteRange(delete) => out.key("delete", &delete.key, &delete.range_end, None),
-        Operation::Txn(request) => txn(out, request, None, true),
+        Operation::Txn(request) => txn(out, request, None, Reads::Listed),
         Operation::WriteLease(id) | Operation::ReadLease(id) => lease(out, id),
         Operation::GetUser(name) => out.text("target_user", name),
         Operation::GetRole(name) => out.text("role", name),
@@ -157,8 +157,16 @@ pub(super) fn operation(out: &mut Details, operation: Operation<'_>) {
     }
 }
 
+/// Whether a description has the comparisons and ranges of a transaction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reads {
+    Listed,
+    Omitted,
+}
+
 /// The operations of both branches. Decoding has limited the depth.
-fn txn(out: &mut Details, request: &TxnRequest, outer: Option<Branch>, has_reads: bool) {
+fn txn(out: &mut Details, request: &TxnRequest, outer: Option<Branch>, reads: Reads) {
+    let has_reads = reads == Reads::Listed;
     for compare in request.compare.iter().filter(|_| has_reads) {
         out.key("read", &compare.key, &compare.range_end, outer);
     }
@@ -171,7 +179,7 @@ fn txn(out: &mut Details, request: &TxnRequest, outer: Option<Branch>, has_reads
                 Request::RequestRange(_) => {}
                 Request::RequestPut(put) => out.key("put", &put.key, &[], branch),
                 Request::RequestDeleteRange(delete) => out.key("delete", &delete.key, &delete.range_end, branch),
-                Request::RequestTxn(inner) => txn(out, inner, branch, has_reads),
+                Request::RequestTxn(inner) => txn(out, inner, branch, reads),
             }
         }
     }

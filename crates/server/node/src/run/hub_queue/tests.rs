@@ -6,6 +6,7 @@ use crate::run::hub_views::STALL_TIMEOUT;
 use crate::scratch::scratch_disk;
 use futures_util::FutureExt;
 use member::hub::{Settings, Stop};
+use member::ids::Term;
 use prost::Message;
 use proto::etcdserverpb::{CompactionRequest, InternalRaftRequest, PutRequest, WatchCreateRequest};
 use proto::mvccpb::KeyValue;
@@ -47,7 +48,7 @@ impl Fixture {
     fn apply(&mut self, request: InternalRaftRequest) {
         let (applied, _) = self.store.applied();
         let data = request.encode_to_vec().into();
-        let entry = Entry { index: applied + 1, term: 1, kind: EntryKind::Normal, data };
+        let entry = Entry { index: applied + 1, term: Term(1), kind: EntryKind::Normal, data };
         let applied = self.store.apply(&[entry], &|_| false).unwrap();
         self.queue.publish(&self.published, self.store.view(), applied.events);
     }

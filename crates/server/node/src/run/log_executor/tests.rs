@@ -3,6 +3,7 @@
 use super::*;
 use bytes::Bytes;
 use disk::{SimDisk, SimFaults};
+use member::ids::{Index, MemberId, Term};
 use member::log::Identity;
 use raft::{AppendMark, Entry, EntryKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,14 +17,15 @@ fn executor(disk: &SimDisk) -> Arc<LogExecutor<SimDisk>> {
 }
 
 fn executor_with_min_idle(disk: &SimDisk, min_idle: Duration) -> Arc<LogExecutor<SimDisk>> {
-    let identity = Identity { cluster_id: 1, member_id: 2 };
+    let identity = Identity { cluster_id: 1, member_id: MemberId(2) };
     let log = Log::create(disk.clone(), DIR, identity, SEGMENT_BYTES).unwrap();
     Arc::new(LogExecutor { min_idle, ..LogExecutor::new(log, Arc::default(), Fatal::default()) })
 }
 
 fn append(index: u64, bytes: usize) -> LogJob {
-    let entry = Entry { index, term: 1, kind: EntryKind::Normal, data: Bytes::from(vec![7; bytes]) };
-    let mark = AppendMark { sequence: index, index, term: 1 };
+    let entry =
+        Entry { index: Index(index), term: Term(1), kind: EntryKind::Normal, data: Bytes::from(vec![7; bytes]) };
+    let mark = AppendMark { sequence: index, index: Index(index), term: Term(1) };
     LogJob::Append(vec![Append { mark, entries: vec![entry], hard_state: None, snapshot: None, must_sync: true }])
 }
 
@@ -37,7 +39,7 @@ fn drain(executor: Arc<LogExecutor<SimDisk>>, disk: &SimDisk) -> Vec<u64> {
     executor.close();
     thread::spawn(move || executor.drive()).join().unwrap();
     let (_, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES).unwrap();
-    recovered.entries.iter().map(|entry| entry.index).collect()
+    recovered.entries.iter().map(|entry| entry.index.0).collect()
 }
 
 fn healthy_disk() -> SimDisk {
@@ -106,7 +108,7 @@ fn jobs_queued_during_an_inline_write_are_not_lost() {
     log_thread.join().unwrap();
     assert_eq!(executor.put(append(201, 1)), Err(Closed));
     let (_, recovered) = Log::open(disk.clone(), DIR, SEGMENT_BYTES).unwrap();
-    let indexes: Vec<u64> = recovered.entries.iter().map(|entry| entry.index).collect();
+    let indexes: Vec<u64> = recovered.entries.iter().map(|entry| entry.index.0).collect();
     assert_eq!(indexes, (1..=200).collect::<Vec<_>>());
 }
 

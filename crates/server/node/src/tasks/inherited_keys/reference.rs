@@ -1,6 +1,7 @@
 //! Compares the hash of one peer with this member's, while the cluster is written to and compacted.
 
 use crate::handle::{Handle, View};
+use member::ids::MemberId;
 use peer::PeerHash;
 use proto::quoratepb::KeyComparison;
 use proto::quoratepb::key_comparison::{Hash, Outcome};
@@ -54,7 +55,7 @@ impl Reference {
     }
 
     /// Asks a peer once. An equal peer answers from a state between the reference and the next linearizable read.
-    pub async fn compare(&self, handle: &Handle, id: u64, is_etcd: bool) -> KeyComparison {
+    pub async fn compare(&self, handle: &Handle, id: MemberId, is_etcd: bool) -> KeyComparison {
         let Ok(Some(answer)) = tokio::time::timeout(PEER_TIMEOUT, handle.peers().hash_kv(id, self.asked)).await else {
             return undecided("the request for its hash failed");
         };

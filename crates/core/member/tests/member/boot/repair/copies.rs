@@ -53,7 +53,7 @@ fn lineage(history: History, index: u64) -> Lineage {
 fn repeated_repairs_keep_two_folders_and_give_them_up_for_space() {
     let disk = repair_again(disk_with(&Files::new(), 1), 5);
     assert_eq!(folders(&disk), ["damaged.4", "damaged.5"]);
-    for other in [lineage(TWIN, LAST), lineage(PLAIN, APPLIED - 1), Lineage::unmarked(LAST, TERM, 99)] {
+    for other in [lineage(TWIN, LAST), lineage(PLAIN, APPLIED - 1), Lineage::unmarked(Index(LAST), TERM, 99)] {
         assert!(!repair::free_space(&disk, &other).unwrap(), "{other}");
     }
     assert!(repair::free_space(&disk, &lineage(PLAIN, APPLIED)).unwrap());
@@ -166,7 +166,7 @@ fn a_snapshot_without_a_lineage_keeps_the_origin_and_no_marks() {
     let (disk, own) = (disk_with(&with(&RELEASED.files(), dirs::STORE, &Files::new()), 1), lineage(PLAIN, 20));
     saved::update(&disk, &mut None, &own).unwrap();
     send(&PLAIN.store(APPLIED), &disk, false).unwrap();
-    repair::install_image(&disk, &options(), APPLIED, TERM).unwrap();
+    repair::install_image(&disk, &options(), Index(APPLIED), TERM).unwrap();
     let repaired = open(&disk).store.view().lineage().clone();
     assert!(own.id().is_some() && repaired.id() == own.id() && !repaired.has_marks(), "{repaired}");
 }
@@ -175,14 +175,19 @@ fn a_snapshot_without_a_lineage_keeps_the_origin_and_no_marks() {
 fn the_recorded_progress_shows_a_fork_after_both_logs_are_lost() {
     let (disk, mut fork) = (disk(), lineage(PLAIN, 20));
     for index in 21..=LAST {
-        fork.push(&store::Entry { index, term: TERM + 1, kind: store::EntryKind::Normal, data: "request".into() });
+        fork.push(&store::Entry {
+            index: Index(index),
+            term: TERM.next(),
+            kind: store::EntryKind::Normal,
+            data: "request".into(),
+        });
     }
     saved::update(&disk, &mut None, &lineage(PLAIN, 10)).unwrap();
-    let peers = [Card::new(8, fork, &Default::default(), true)];
-    let objection = || rejoin::objection(&Contents::read(&disk).unwrap().cards(7), &peers);
+    let peers = [peer_card(fork)];
+    let objection = || rejoin::objection(&Contents::read(&disk).unwrap().cards(MemberId(7)), &peers);
     assert_eq!(objection(), None);
     Progress::of(&disk, IDENTITY, &PLAIN.store(APPLIED).view()).write(&disk).unwrap();
-    assert!(matches!(objection(), Some(Objection::Apart { peer: 8, .. })));
+    assert!(matches!(objection(), Some(Objection::Apart { peer: MemberId(8), .. })));
 }
 
 #[test]
@@ -201,22 +206,30 @@ fn an_empty_mount_point_loses_nothing_when_the_store_returns() {
 #[test]
 fn a_rejoin_spares_another_history_and_a_restore() {
     let objection = |disk: &SimDisk, peers: &[Lineage]| {
-        let peers: Vec<Card> = peers.iter().map(|it| Card::new(8, it.clone(), &Default::default(), true)).collect();
-        rejoin::objection(&Contents::read(disk).unwrap().cards(7), &peers)
+        let peers: Vec<Card> = peers.iter().map(|it| peer_card(it.clone())).collect();
+        rejoin::objection(&Contents::read(disk).unwrap().cards(MemberId(7)), &peers)
     };
     let (files, same, twin) = (PLAIN.files(), lineage(PLAIN, LAST), lineage(TWIN, LAST));
     for lost in [dirs::LOG, dirs::STORE] {
         let disk = disk_with(&with(&files, lost, &Files::new()), 1);
-        assert_eq!(objection(&disk, &[same.clone(), Lineage::unmarked(LAST, TERM, 99)]), None);
-        assert!(matches!(objection(&disk, &[same.clone(), twin.clone()]), Some(Objection::Apart { peer: 8, .. })));
+        assert_eq!(objection(&disk, &[same.clone(), Lineage::unmarked(Index(LAST), TERM, 99)]), None);
+        assert!(matches!(
+            objection(&disk, &[same.clone(), twin.clone()]),
+            Some(Objection::Apart { peer: MemberId(8), .. })
+        ));
     }
-    let (disk, members) = (disk(), vec![store::roster::Member { id: 7, ..Default::default() }]);
-    let cluster = store::RestoredCluster { members, index: 1, term: 1, bump: 0 };
+    let (disk, members) = (disk(), vec![store::roster::Member { id: MemberId(7), ..Default::default() }]);
+    let cluster = store::RestoredCluster { members, index: Index(1), term: Term(1), bump: 0 };
     let mut store = boot::restore(&disk, IDENTITY, &PLAIN.image(LAST)[..], &cluster, settings()).unwrap();
     assert_eq!(objection(&disk, &[]), Some(Objection::Restored));
     // A leader's empty entry is the same after every restore.
     for (index, data, expected) in [(2, Bytes::new(), Some(Objection::Restored)), (3, put(1, "k"), None)] {
-        store.apply(&[store::Entry { index, term: 2, kind: store::EntryKind::Normal, data }], &|_| false).unwrap();
+        store
+            .apply(
+                &[store::Entry { index: Index(index), term: Term(2), kind: store::EntryKind::Normal, data }],
+                &|_| false,
+            )
+            .unwrap();
         store.sync().unwrap();
         assert_eq!(objection(&disk, &[]), expected);
     }
@@ -282,10 +295,10 @@ fn a_start_keeps_the_copy_before_it_installs_a_pending_snapshot() {
     let disk = disk_with(&PLAIN.files(), 1);
     send(&PLAIN.store(70), &disk, false).unwrap();
     let (mut log, _) = Log::open(disk.clone(), dirs::LOG, 1 << 20).unwrap();
-    let snapshot = Some(SnapshotMeta { index: 70, term: TERM, conf_state: Default::default() });
-    let (mark, hard_state) = (AppendMark::default(), Some(HardState { commit: 70, ..HARD_STATE }));
+    let snapshot = Some(SnapshotMeta { index: Index(70), term: TERM, conf_state: Default::default() });
+    let (mark, hard_state) = (AppendMark::default(), Some(HardState { commit: Index(70), ..HARD_STATE }));
     log.append(&[Append { mark, entries: Vec::new(), hard_state, snapshot, must_sync: true }]).unwrap();
-    assert_eq!(open(&disk).store.applied(), (70, TERM));
+    assert_eq!(open(&disk).store.applied(), (Index(70), TERM));
     assert!(read(&disk, dirs::BEFORE_SNAPSHOT).into_values().eq([PLAIN.image(APPLIED)]));
 }
 
@@ -303,7 +316,7 @@ fn files_whose_keys_differ_from_a_peers_are_never_redundant() {
 /// The store of [`PLAIN`] at `index`, with one more request in the same term.
 fn continued(index: u64, data: Bytes) -> Store<SimDisk> {
     let mut store = PLAIN.store(index);
-    let entry = store::Entry { index: index + 1, term: store.applied().1, kind: store::EntryKind::Normal, data };
+    let entry = store::Entry { index: Index(index + 1), term: store.applied().1, kind: store::EntryKind::Normal, data };
     store.apply(&[entry], &|_| false).unwrap();
     store
 }
@@ -331,10 +344,17 @@ fn a_store_without_keys_is_copied_for_its_roles() {
 fn a_store_that_is_behind_its_saved_lineage_keeps_the_origin() {
     let disk = disk_with(&with(&RELEASED.files(), dirs::STORE, &Files::new()), 1);
     send(&PLAIN.store(APPLIED), &disk, false).unwrap();
-    repair::install_image(&disk, &options(), APPLIED, TERM).unwrap();
+    repair::install_image(&disk, &options(), Index(APPLIED), TERM).unwrap();
     assert!(!open(&disk).store.view().lineage().has_origin());
     let later = lineage(PLAIN, LAST);
     saved::update(&disk, &mut None, &later).unwrap();
     let opened = open(&disk).store.view().lineage().clone();
-    assert!(opened.applied < LAST && opened.id() == later.id() && opened.is_ancestor_of(&later), "{opened}");
+    assert!(opened.applied < Index(LAST) && opened.id() == later.id() && opened.is_ancestor_of(&later), "{opened}");
+}
+
+/// The card of a peer that has a leader.
+fn peer_card(lineage: Lineage) -> Card {
+    let mut card = Card::new(MemberId(8), lineage, &Default::default());
+    card.has_leader = true;
+    card
 }

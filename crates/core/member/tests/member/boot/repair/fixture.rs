@@ -6,12 +6,12 @@ use member::boot::repair::{self, Kind, Options, Outcome};
 use member::log::{Recovered, Release};
 use std::collections::BTreeMap;
 
-pub const TERM: u64 = 3;
+pub const TERM: Term = Term(3);
 /// The store has applied the entries up to this one.
 pub const APPLIED: u64 = 60;
 pub const COMMIT: u64 = 62;
 pub const LAST: u64 = 64;
-pub const HARD_STATE: HardState = HardState { term: TERM + 1, vote: 8, commit: COMMIT };
+pub const HARD_STATE: HardState = HardState { term: TERM.next(), vote: MemberId(8), commit: Index(COMMIT) };
 
 pub type Files = BTreeMap<String, Vec<u8>>;
 
@@ -33,7 +33,7 @@ impl History {
             let node_id = 6 + index;
             let context = format!(r#"{{"id":{node_id},"peerURLs":["http://m:{index}"]}}"#).into();
             let data = proto::raftpb::ConfChange { node_id, context, ..Default::default() }.encode_to_vec().into();
-            return Entry { kind: EntryKind::ConfChange, term: 1, index, data };
+            return Entry { kind: EntryKind::ConfChange, term: Term(1), index: Index(index), data };
         }
         let header = Some(pb::RequestHeader { id: self.is_twin.into(), ..Default::default() });
         let mut request = pb::InternalRaftRequest { header, ..Default::default() };
@@ -42,12 +42,14 @@ impl History {
             55 => request.compaction = Some(pb::CompactionRequest { revision: 30, physical: false }),
             _ => request.put = Some(pb::PutRequest { key, value, ..Default::default() }),
         }
-        Entry { kind: EntryKind::Normal, term: TERM, index, data: request.encode_to_vec().into() }
+        Entry { kind: EntryKind::Normal, term: TERM, index: Index(index), data: request.encode_to_vec().into() }
     }
 
     /// Applies the entries up to `last`.
     pub fn advance<D: Disk>(self, store: &mut Store<D>, last: u64) {
-        for Entry { kind, term, index, data } in (store.applied().0 + 1..=last).map(|index| self.entry(index)) {
+        for Entry { kind, term, index, data } in
+            store.applied().0.next().through(Index(last)).map(|index| self.entry(index.0))
+        {
             let kind = if kind == EntryKind::Normal { store::EntryKind::Normal } else { store::EntryKind::ConfChange };
             store.apply(&[store::Entry { index, term, kind, data }], &|_| false).unwrap();
             store.sync().unwrap();
@@ -59,12 +61,12 @@ impl History {
         let disk = disk();
         let mut log = Log::create(disk.clone(), dirs::LOG, IDENTITY, 11 << 10).unwrap();
         for index in 1..=LAST {
-            let state = HardState { term: TERM, vote: 7, commit: index.min(COMMIT) };
+            let state = HardState { term: TERM, vote: MemberId(7), commit: Index(index.min(COMMIT)) };
             let hard_state = Some(if index == LAST && !self.is_sole { HARD_STATE } else { state });
             let (mark, entries) = (AppendMark::default(), vec![self.entry(index)]);
             log.append(&[Append { mark, entries, hard_state, snapshot: None, must_sync: true }]).unwrap();
         }
-        log.release(Release::up_to(if self.is_released { APPLIED } else { 0 })).unwrap();
+        log.release(Release::up_to(if self.is_released { Index(APPLIED) } else { Index(0) })).unwrap();
         log.close().unwrap();
         let mut store = Store::create(disk.clone(), dirs::STORE, settings()).unwrap();
         self.advance(&mut store, APPLIED);
@@ -92,7 +94,7 @@ impl History {
     /// Completes a repair with the snapshot of a healthy member, which has its lineage.
     pub fn repair_peer<D: Disk>(self, disk: &D, index: u64) -> Result<repair::Report, Fault> {
         send(&self.store(index), disk, true).map_err(|error| store::Fault::disk(dirs::SNAPSHOTS, error))?;
-        repair::install_image(disk, &options(), index, TERM)
+        repair::install_image(disk, &options(), Index(index), TERM)
     }
 
     /// Starts the member as the server does. A peer has applied the entries up to [`APPLIED`].
@@ -103,7 +105,7 @@ impl History {
         }
         let report = match boot::repair(disk, options)? {
             Outcome::Repaired(report) => report,
-            Outcome::NeedsImage { index_min, .. } => self.repair_peer(disk, index_min.max(APPLIED))?,
+            Outcome::NeedsImage { index_min, .. } => self.repair_peer(disk, index_min.0.max(APPLIED))?,
             refusal => return Ok(Err(refusal)),
         };
         Ok(Ok(Some(report.kind)))
@@ -113,9 +115,9 @@ impl History {
     pub fn assert_data<D: Disk>(self, disk: &D, expected: &[u8], case: &str) -> Recovered {
         let opened = boot::open(disk.clone(), IDENTITY, Start::Join, config(), settings());
         let Opened { mut store, core, identity, .. } = opened.unwrap_or_else(|fault| panic!("{case}: {fault}"));
-        assert!(identity == IDENTITY && core.status().commit >= APPLIED, "{case}");
+        assert!(identity == IDENTITY && core.status().commit >= Index(APPLIED), "{case}");
         let (_, log) = Log::open(disk.clone(), dirs::LOG, 0).unwrap();
-        assert!(log.entries.iter().all(|entry| *entry == self.entry(entry.index)), "{case}");
+        assert!(log.entries.iter().all(|entry| *entry == self.entry(entry.index.0)), "{case}");
         self.advance(&mut store, LAST);
         assert!(image_of(&store) == expected, "{case}");
         log
@@ -135,12 +137,12 @@ pub fn options() -> Options {
 /// Stores a snapshot of `from` on `disk`. That of etcd has no lineage.
 pub fn send(from: &Store<SimDisk>, disk: &impl Disk, has_lineage: bool) -> std::io::Result<()> {
     let sidecar = if has_lineage { from.view().image().unwrap().snapshot_data().unwrap() } else { Vec::new() };
-    receive(disk, from.applied().0, &image_of(from), str::from_utf8(&sidecar).unwrap())
+    receive(disk, from.applied().0.0, &image_of(from), str::from_utf8(&sidecar).unwrap())
 }
 
-pub fn install<D: Disk>(disk: &D, image: &[u8], index: u64, term: u64) -> Result<repair::Report, Fault> {
+pub fn install<D: Disk>(disk: &D, image: &[u8], index: u64, term: Term) -> Result<repair::Report, Fault> {
     receive(disk, index, image, "").map_err(|error| store::Fault::disk(dirs::SNAPSHOTS, error))?;
-    repair::install_image(disk, &options(), index, term)
+    repair::install_image(disk, &options(), Index(index), term)
 }
 
 /// The files at or below `path`.

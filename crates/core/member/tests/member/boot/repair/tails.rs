@@ -23,7 +23,7 @@ fn losses(disk: &SimDisk) -> Vec<Loss> {
 }
 
 const RECORD: Progress =
-    Progress { identity: IDENTITY, applied: (APPLIED, TERM), is_only_voter: true, is_synced: true };
+    Progress { identity: IDENTITY, applied: (Index(APPLIED), TERM), is_only_voter: true, is_synced: true };
 
 #[test]
 fn a_doubt_survives_a_power_loss_at_any_step_of_a_start_or_repair() {
@@ -63,31 +63,34 @@ fn the_only_voter_refuses_logs_that_end_before_its_record() {
     let before = read(&disk, "member");
     assert!(refusal(&disk).contains("member/log ends at index 49, but member/progress records index 60"));
     assert!(matches!(boot::repair(&disk, &options()), Ok(Outcome::NotDamage)) && read(&disk, "member") == before);
-    assert!(matches!(&losses(&disk)[0], Loss::Entries { indexes, .. } if *indexes == (50..=APPLIED)));
+    assert!(matches!(&losses(&disk)[0], Loss::Entries { indexes, .. } if *indexes == (Index(50)..=Index(APPLIED))));
     assert!(try_open(&disk, Start::ForceNewCluster).unwrap().lost_log_end.is_some());
     assert_eq!(open(&disk).lost_log_end, None);
 }
 
 #[test]
 fn a_member_with_peers_doubts_logs_that_end_before_its_record() {
-    let opened =
-        open(&with_record(&PLAIN.files(), Progress { applied: (LAST + 1, TERM), is_only_voter: false, ..RECORD }));
+    let opened = open(&with_record(
+        &PLAIN.files(),
+        Progress { applied: (Index(LAST + 1), TERM), is_only_voter: false, ..RECORD },
+    ));
     assert!(opened.lost_log_end.is_some() && opened.core.status().doubt == Doubt::Waiting);
 }
 
 #[test]
 fn the_recorded_entry_is_committed_if_the_log_has_it() {
-    for (term, commit) in [(TERM, LAST), (TERM + 1, COMMIT)] {
-        let record = Progress { applied: (LAST, term), is_only_voter: false, ..RECORD };
-        assert_eq!(open(&with_record(&PLAIN.files(), record)).core.status().commit, commit);
+    for (term, commit) in [(TERM, LAST), (TERM.next(), COMMIT)] {
+        let record = Progress { applied: (Index(LAST), term), is_only_voter: false, ..RECORD };
+        assert_eq!(open(&with_record(&PLAIN.files(), record)).core.status().commit, Index(commit));
     }
 }
 
 #[test]
 fn a_record_that_is_unsynced_foreign_or_superseded_refuses_nothing() {
     assert!(open(&with_record(&cut(SOLE), Progress { is_synced: false, ..RECORD })).lost_log_end.is_some());
-    let foreign = Progress { identity: Identity { member_id: 99, ..IDENTITY }, ..RECORD };
-    let [outdated, superseded] = [(49, TERM), (APPLIED, TERM - 1)].map(|applied| Progress { applied, ..RECORD });
+    let foreign = Progress { identity: Identity { member_id: MemberId(99), ..IDENTITY }, ..RECORD };
+    let [outdated, superseded] =
+        [(Index(49), TERM), (Index(APPLIED), TERM.previous())].map(|applied| Progress { applied, ..RECORD });
     for record in [foreign, outdated, superseded] {
         assert_eq!(open(&with_record(&cut(SOLE), record)).lost_log_end, None, "{record:?}");
     }
