@@ -16,11 +16,21 @@ use crate::time::{Micros, SECOND};
 const SETTLE_TIME: Micros = 12 * SECOND;
 
 impl World {
+    /// Lets the faults from now on leave no majority.
+    pub fn begin_unlimited_faults(&mut self) {
+        self.unlimited_faults = true;
+    }
+
+    /// Whether the member in this slot is permanently down.
+    pub fn is_down(&self, slot: usize) -> bool {
+        self.slots[slot].down
+    }
+
     /// Ends all faults except disk corruption, then checks all responses.
     ///
     /// # Panics
     /// If a response was wrong, serving members differ, or an entry is committed without a majority.
-    pub(super) fn end_unlimited_faults(mut self) -> Outcome {
+    pub fn end_unlimited_faults(mut self) -> Outcome {
         (self.faults_ended, self.quiescing) = (Some(self.now), true);
         self.net = Net::new(NetProfile::reliable());
         for slot in &mut self.slots {
@@ -56,7 +66,7 @@ impl World {
     }
 
     /// Whether too many voters are permanently down for a quorum, in the configuration of every running member.
-    pub(super) fn has_halted(&self) -> bool {
+    pub fn has_halted(&self) -> bool {
         let gone = |id: &MemberId| self.slots.iter().any(|slot| slot.down && slot.id == *id);
         let lost = |slot: &super::Slot| {
             // A member that is about to restart may still find a quorum.
@@ -65,39 +75,5 @@ impl World {
             voters.iter().filter(|id| gone(id)).count() * 2 >= voters.len().max(1)
         };
         self.slots.iter().any(|slot| slot.down) && self.slots.iter().all(lost)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::faults::Fault;
-    use crate::world::Variant;
-
-    /// If a pause ended without its postponed ticks, the leader would never notice the loss.
-    #[test]
-    fn a_leader_that_was_paused_notices_that_the_majority_is_gone() {
-        for shorter in [None, Some(SECOND)] {
-            let mut world = World::scripted(Variant::of(1), 3);
-            world.run_for(5 * SECOND);
-            let leader = world.leader().expect("a leader is elected without faults");
-            world.inject(Fault::Pause(leader, 60 * SECOND));
-            world.run_for(SECOND);
-            shorter.into_iter().for_each(|time| world.inject(Fault::Pause(leader, time)));
-            world.unlimited_faults = true;
-            (0..3).filter(|slot| *slot != leader).for_each(|slot| world.lose_disk(slot));
-            assert!(world.end_unlimited_faults().halted, "two of three disks are lost");
-        }
-    }
-
-    #[test]
-    fn members_that_are_about_to_restart_count_towards_the_majority() {
-        let mut world = World::scripted(Variant::of(1), 3);
-        world.run_for(5 * SECOND);
-        world.unlimited_faults = true;
-        world.lose_disk(0);
-        world.inject(Fault::AllPowerLoss);
-        assert!(world.slots[0].down && !world.has_halted(), "two of three disks are intact");
-        assert!(!world.end_unlimited_faults().halted);
     }
 }

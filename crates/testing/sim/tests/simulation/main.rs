@@ -2,6 +2,7 @@
 
 mod canary;
 mod detection;
+mod halts;
 mod histories;
 mod scenarios;
 mod seeds;
