@@ -123,7 +123,7 @@ pub struct Metadata {
 /// The library of a caller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Agent {
-    /// The crate `client`.
+    /// `quorate-client`.
     Quorate,
     /// gRPC for Java, such as `grpc-java-netty/1.70.0`.
     Java,

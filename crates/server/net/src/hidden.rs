@@ -15,7 +15,7 @@ use tokio::sync::watch;
 /// What a client of HTTP/2 sends first. Its settings follow.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME_HEADER_BYTES: usize = 9;
-/// The crate `client` is known by this setting in plain text, which is 16 MiB for MAX_HEADER_LIST_SIZE, and by
+/// `quorate-client` is known by this setting in plain text, which is 16 MiB for MAX_HEADER_LIST_SIZE, and by
 /// [`tls::DIAGNOSIS`] with TLS. A library that has the same limit by chance gets refusals, and does not wait.
 const OWN_SETTING: [u8; 6] = [0, 6, 1, 0, 0, 0];
 /// One TLS record. A client whose greeting is longer waits.

@@ -1,4 +1,4 @@
-//! What is not compared in a lane with proxies. COMPAT.md lists the same differences.
+//! What is not compared in a lane with proxies. docs/internals/differences.md lists the same differences.
 
 use crate::lane::Proxied;
 use crate::request::{Request, Step};

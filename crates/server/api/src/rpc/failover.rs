@@ -55,7 +55,7 @@ const LAST_RESORT_TIMEOUTS: u32 = 5;
 /// How often a client repeats a refused call, each time at its next endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Retries {
-    /// etcd's Go client and the crate `client`. They also resume watches and renewals.
+    /// etcd's Go client and `quorate-client`. They also resume watches and renewals.
     Often,
     /// gRPC for Java, after REFUSED_STREAM. The library for C and Python reports that as an error.
     Once,
@@ -309,7 +309,7 @@ fn pause(age: Duration, gap: Duration, is_hasty: bool) -> Duration {
     }
 }
 
-/// Whether the client reopens the stream at `path` by itself. The crate `client` also has raw watch streams.
+/// Whether the client reopens the stream at `path` by itself. `quorate-client` also has raw watch streams.
 pub(super) fn is_resumed(path: &str, metadata: &Metadata, client: &Client) -> bool {
     let resumes_watch = path == path::WATCH && (metadata.agent != Agent::Quorate || metadata.resumes_watches);
     Retries::of(metadata, client) == Retries::Often && (resumes_watch || path == path::LEASE_KEEP_ALIVE)

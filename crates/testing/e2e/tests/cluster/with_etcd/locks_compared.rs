@@ -436,7 +436,7 @@ async fn observers(member: &Member) -> Vec<String> {
     side.lines
 }
 
-/// Intended differences: etcd's line and Quorate's. COMPAT.md gives the reasons.
+/// Intended differences: etcd's line and Quorate's. docs/internals/differences.md gives the reasons.
 const KNOWN_DIFFERENCES: [(&str, &str); 2] = [
     ("resigned without a lease: 1 lease more", "resigned without a lease: 0 lease more"),
     (

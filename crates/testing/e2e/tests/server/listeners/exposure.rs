@@ -100,7 +100,7 @@ mod with_etcd {
     use super::*;
     use testkit::etcd_3_7;
 
-    /// The differences that COMPAT.md lists.
+    /// The differences that docs/internals/differences.md lists.
     fn additions(setup: Setup, theirs: &Exposed) -> Exposed {
         let mut added = Exposed::from([("peer", "/quorate/raft"), ("peer", "/quorate/chain")]);
         if setup.has_http_urls {

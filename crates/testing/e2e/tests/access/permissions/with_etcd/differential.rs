@@ -149,7 +149,7 @@ impl Pair {
     }
 }
 
-/// COMPAT.md lists these. Neither changes the state.
+/// docs/internals/differences.md lists these. Neither changes the state.
 fn is_known_difference(call: &Call, etcd: &Outcome, ours: &Outcome) -> bool {
     match (call.path, etcd, ours) {
         (path::TXN, Err((_, etcd)), Ok(_)) => etcd == OLD_REVISION.1 && has_no_key(&decode(call.request.clone())),
