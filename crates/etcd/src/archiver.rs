@@ -3,6 +3,7 @@
 //! That member is the first connected voter by name. The leader would be a worse choice, because each start of an
 //! archiver costs a snapshot. The rule needs no agreement: two archivers at once do no harm.
 
+use backoff::Backoff;
 use config::Config;
 use futures_util::future::BoxFuture;
 use member::ids::MemberId;
@@ -22,9 +23,8 @@ const PARENT_PID_VARIABLE: &str = "QUORATE_ARCHIVER_PARENT_PID";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an earlier member must be away, or back, before this one acts. A restart takes less.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
-/// The pause after an exit doubles within these bounds.
-const RESTART_PAUSE_MIN: Duration = Duration::from_secs(1);
-const RESTART_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pause after an exit.
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) };
 /// How long an archiver may take to store its last changes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -74,9 +74,8 @@ async fn supervise(mut command: Command, handle: &Handle, ready: BoxFuture<'stat
                 error,
                 "the archiver does not run; starting it again. Its last line on stderr has the cause"
             );
-            let has_worked = started_at.elapsed() > RESTART_PAUSE_MAX;
-            pause =
-                if has_worked { RESTART_PAUSE_MIN } else { (2 * pause).clamp(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX) };
+            let has_worked = started_at.elapsed() > BACKOFF.max;
+            pause = if has_worked { BACKOFF.min } else { BACKOFF.after(pause) };
             (*child, next_start) = (None, Instant::now() + pause);
         }
         match child {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use backoff::Backoff;
 use tokio::time::sleep;
 
 /// The first and the longest pause between rounds over all endpoints, and between dials of one endpoint. Go's gRPC
 /// backs off from 1 s to 120 s; shorter pauses find a restarted member sooner.
-const PAUSE_MIN: Duration = Duration::from_millis(25);
-const PAUSE_MAX: Duration = Duration::from_millis(400);
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(25), max: Duration::from_millis(400) };
 
 /// Sleeps after this many consecutive failures, or rounds of failures.
 pub(crate) async fn back_off(failures: usize) {
@@ -26,9 +26,7 @@ pub(crate) async fn back_off_after_loss(lost: usize, endpoints: usize) {
 
 /// The pause after this many rounds, with ±50% jitter so that clients that failed together do not retry together.
 pub(crate) fn pause(rounds: usize) -> Duration {
-    let doublings = rounds.saturating_sub(1).min(8) as u32;
-    let full = (PAUSE_MIN * 2u32.pow(doublings)).min(PAUSE_MAX);
-    full.mul_f64(0.5 + fastrand::f64())
+    BACKOFF.nth(rounds.saturating_sub(1)).mul_f64(0.5 + fastrand::f64())
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use backoff::Backoff;
 use bytes::Bytes;
 use proto::etcdserverpb::compare::CompareResult;
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -30,7 +31,8 @@ use crate::txn::{Compare, Op, range_request};
 
 /// A put that got no response may be applied after the delete of its key. The delete is then repeated this often, after
 /// pauses that double from one second. This covers about an hour.
-const LATE_DELETES: u32 = 12;
+const LATE_DELETES: usize = 12;
+const LATE_BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::MAX };
 
 impl Session {
     /// Joins the end of the queue of a lock or an election. [`Session::lock`] also waits for the turn.
@@ -95,8 +97,8 @@ impl Entry {
                 self.delete(exists).await?;
             }
             if may_be_late.load(Ordering::Relaxed) {
-                for doublings in 0..LATE_DELETES {
-                    sleep(Duration::from_secs(1 << doublings)).await;
+                for number in 0..LATE_DELETES {
+                    sleep(LATE_BACKOFF.nth(number)).await;
                     self.delete(false).await?;
                 }
             }

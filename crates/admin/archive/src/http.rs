@@ -5,13 +5,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use http_body_util::{BodyExt, Full};
-use hyper::body::Body;
-use hyper::client::conn::http1::{self, SendRequest};
+use http1::{BodyError, SendRequest};
 use hyper::header::{HOST, HeaderValue};
 use hyper::{Response, Uri};
-use hyper_util::rt::TokioIo;
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
@@ -64,9 +61,8 @@ impl Http {
         let stream = connector.connect().await.map_err(|error| {
             HttpError::new(HttpErrorKind::Connect, io::Error::other(format!("{endpoint}: {error}")))
         })?;
-        let (requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
-        // The task exits when the requests are dropped. They report its errors.
-        tokio::spawn(connection);
+        let (requests, driver) = http1::connect(stream, drop).await.map_err(broken)?;
+        driver.detach();
         Ok(Connection { endpoint, requests, used: Instant::now() })
     }
 }
@@ -93,19 +89,17 @@ impl HttpService for Http {
 
         let upload = Duration::from_secs(request.body().content_length() as u64 / UPLOAD_BYTES_PER_SECOND_MIN);
         let response = timeout(SILENCE_MAX + upload, connection.requests.send_request(request)).await;
-        let (head, mut body) = response.map_err(|_| silent())?.map_err(broken)?.into_parts();
-        let mut content = BytesMut::with_capacity((body.size_hint().lower() as usize).min(16 << 20));
-        while let Some(frame) = timeout(SILENCE_MAX, body.frame()).await.map_err(|_| silent())? {
-            content.extend_from_slice(&frame.map_err(broken)?.into_data().unwrap_or_default());
-            if content.len() > RESPONSE_BYTES_MAX {
-                return Err(HttpError::new(HttpErrorKind::Decode, io::Error::other("the response is too large")));
-            }
-        }
+        let (head, body) = response.map_err(|_| silent())?.map_err(broken)?.into_parts();
+        let content = http1::read(body, RESPONSE_BYTES_MAX, Some(SILENCE_MAX)).await.map_err(|error| match error {
+            BodyError::Broken(error) => broken(error),
+            BodyError::TooLarge => HttpError::new(HttpErrorKind::Decode, io::Error::other("the response is too large")),
+            BodyError::Silent => silent(),
+        })?;
         if let Ok(Ok(())) = timeout(SILENCE_MAX, connection.requests.ready()).await {
             let connection = Connection { used: Instant::now(), ..connection };
             self.idle.lock().push(connection);
         }
-        let content = Full::new(content.freeze()).map_err(|never| match never {});
+        let content = Full::new(content).map_err(|never| match never {});
         Ok(Response::from_parts(head, HttpResponseBody::new(content)))
     }
 }
@@ -116,5 +110,5 @@ fn broken(error: hyper::Error) -> HttpError {
 }
 
 fn silent() -> HttpError {
-    HttpError::new(HttpErrorKind::Request, io::Error::other("the server did not respond in time"))
+    HttpError::new(HttpErrorKind::Request, io::Error::other(BodyError::Silent))
 }

@@ -24,6 +24,7 @@ mod upload;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backoff::Backoff;
 use quorate_client::Client;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -107,10 +108,8 @@ async fn timelines(context: &Arc<Context>, members: &mut Members) -> Result<(), 
             None if ended_by.is_some() && context.position().manifest.is_none() => return Err(unstored(reason)),
             None => return Ok(()),
         };
-        pause = match began.elapsed() < TIMELINE_PAUSE_MAX {
-            true => (pause * 2).clamp(context.settings.interval.min(RECONNECT_PAUSE), TIMELINE_PAUSE_MAX),
-            false => Duration::ZERO,
-        };
+        let backoff = Backoff { min: context.settings.interval.min(RECONNECT_PAUSE), max: TIMELINE_PAUSE_MAX };
+        pause = if began.elapsed() < backoff.max { backoff.after(pause) } else { Duration::ZERO };
         if context.unless_stopped(sleep(pause)).await.is_none() {
             return Err(unstored(reason));
         }

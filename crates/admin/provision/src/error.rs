@@ -5,6 +5,7 @@ use std::{fmt, io};
 
 use inspect::words::list;
 use quorate_client::Trouble;
+use syntax::go::system_error;
 
 const FOREIGN: &str = "has no certificate and key from the authorities of the admin folder. It belongs to another \
                        cluster, the admin folder is an outdated copy, or a file is missing or a link. `add-client \
@@ -109,11 +110,6 @@ pub enum Error {
         /// The folder with the files that they lack.
         authority: PathBuf,
     },
-}
-
-/// An OS error as Go formats it, like all others in the messages of etcd's tools.
-fn system_error(error: &io::Error) -> String {
-    error.to_string().split(" (os error").next().unwrap_or_default().to_lowercase()
 }
 
 /// The failed endpoints of a deadline error.

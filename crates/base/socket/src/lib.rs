@@ -4,8 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+
+/// The usual pause after `accept` has failed.
+pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// A connected socket.
 #[derive(Debug)]
@@ -151,4 +155,19 @@ impl Listener {
             Listener::Unix(listener) => listener.accept().await.map(|(stream, _)| Socket::Unix(stream)),
         }
     }
+}
+
+/// The connection, if `accept` has succeeded. Otherwise this reports the error and pauses, and the caller tries again.
+///
+/// Without a free file descriptor, the connection stays in the queue, so a loop that does not pause would spin.
+pub async fn accepted_or_pause<T>(
+    accepted: io::Result<T>,
+    pause: Duration,
+    report: impl FnOnce(io::Error),
+) -> Option<T> {
+    if let Ok(connection) = accepted.map_err(report) {
+        return Some(connection);
+    }
+    tokio::time::sleep(pause).await;
+    None
 }

@@ -7,6 +7,7 @@ use std::ffi::{OsStr, OsString};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
+use clap_complete::Shell;
 
 use crate::flag::{Flag, Kind};
 use crate::spec::{CommandSpec, arguments};
@@ -67,6 +68,26 @@ pub enum Parsed {
 }
 
 impl Program {
+    /// The script that `completion` prints, or the message for invalid arguments.
+    pub fn completion(&self, matches: &ArgMatches) -> Result<Vec<u8>, String> {
+        let arguments = arguments(matches);
+        let [shell] = arguments.as_slice() else {
+            return Err(format!("accepts 1 arg(s), received {}", arguments.len()));
+        };
+        let shell = match shell.as_slice() {
+            b"bash" => Shell::Bash,
+            b"zsh" => Shell::Zsh,
+            b"fish" => Shell::Fish,
+            b"powershell" => Shell::PowerShell,
+            other => {
+                return Err(format!("invalid argument {} for \"{} completion\"", syntax::go::quote(other), self.name));
+            }
+        };
+        let mut script = Vec::new();
+        clap_complete::generate(shell, &mut self.tree(), self.name, &mut script);
+        Ok(script)
+    }
+
     /// The whole command tree, for shell completion.
     pub fn tree(&self) -> Command {
         parser(self, &[]).subcommands(self.all().map(CommandSpec::tree))

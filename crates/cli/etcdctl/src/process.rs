@@ -1,10 +1,10 @@
-//! Exit statuses, spawn errors and OS errors, formatted as by Go's `os/exec` and `syscall`.
+//! Exit statuses and spawn errors, formatted as by Go's `os/exec` and `syscall`.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use syntax::go::quote;
+use syntax::go::{quote, system_error};
 
 /// Go's `syscall` names for signals, starting at signal 1.
 const SIGNALS: [&str; 15] = [
@@ -42,12 +42,6 @@ pub fn not_started(program: &[u8], error: &io::Error) -> String {
         return format!("exec: {}: executable file not found in $PATH", quote(program));
     }
     format!("fork/exec {}: {}", String::from_utf8_lossy(program), system_error(error))
-}
-
-/// Formats an OS error as Go does, for example `permission denied`.
-pub fn system_error(error: &io::Error) -> String {
-    // Rust's message is capitalized and includes the error number.
-    error.to_string().split(" (os error").next().unwrap_or_default().to_lowercase()
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl TlsFlags {
 
 /// Checks that a file is readable. The error matches Go's, for scripts.
 fn readable(path: &str) -> Result<()> {
-    let refusal = |step, error| Failure::arguments(format!("{step} {path}: {}", crate::process::system_error(&error)));
+    let refusal = |step, error| Failure::arguments(format!("{step} {path}: {}", syntax::go::system_error(&error)));
     let mut file = File::open(path).map_err(|error| refusal("open", error))?;
     io::copy(&mut file, &mut io::sink()).map_err(|error| refusal("read", error))?;
     Ok(())

@@ -2,11 +2,9 @@
 
 use std::time::SystemTime;
 
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::client::conn::http1;
+use http_body_util::Empty;
 use hyper::header::{DATE, HOST};
 use hyper::{Request, StatusCode};
-use hyper_util::rt::TokioIo;
 use tls::verify::CertificateInfo;
 use tokio::time::Instant;
 
@@ -57,16 +55,15 @@ impl Client {
 async fn get(dialer: &Dialer, host: &str, path: &str, connect_deadline: Instant) -> std::result::Result<Page, Reason> {
     let stream = dialer.connect(connect_deadline).await?;
     let certificate = stream.peer_certificate().and_then(|certificate| CertificateInfo::of(certificate).ok());
-    let (mut requests, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(Reason::of)?;
-    // The task exits after the last request. Connection errors are reported by the request.
-    tokio::spawn(connection);
+    let (mut requests, driver) = http1::connect(stream, drop).await.map_err(Reason::of)?;
+    driver.detach();
     let request = Request::get(path).header(HOST, host).body(Empty::<&[u8]>::new());
     let response = requests.send_request(request.map_err(Reason::of)?).await.map_err(Reason::of)?;
     if response.status() != StatusCode::OK {
         return Err(Reason::new(format!("{path} returned {}", response.status())));
     }
     let date = response.headers().get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
-    let body = Limited::new(response.into_body(), METRICS_BYTES_MAX).collect().await.map_err(Reason::of)?;
-    let text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
+    let body = http1::read(response.into_body(), METRICS_BYTES_MAX, None).await.map_err(Reason::of)?;
+    let text = String::from_utf8_lossy(&body).into_owned();
     Ok(Page { text, date, certificate: certificate.map(|info| (info.subject, info.not_after)) })
 }

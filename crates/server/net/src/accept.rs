@@ -9,6 +9,7 @@ use super::shutdown::shutdown_signal;
 use crate::connections::{Pool, Slot};
 use crate::edge::Edge;
 use crate::hidden;
+use socket::{ACCEPT_PAUSE, accepted_or_pause};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,8 +22,6 @@ const UNDECIDED_MAX: usize = 4096;
 const UNDECIDED_TLS_MAX: usize = 1024;
 /// The minimum interval between identical warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// The pause after `accept` fails, for example for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// A listening socket and its TLS mode.
 #[derive(Debug)]
@@ -60,20 +59,16 @@ pub async fn accept<F, S>(
             accepted = listener.accept() => accepted,
             () = &mut end => return,
         };
-        let socket = match accepted {
-            Ok(socket) => socket,
-            Err(error) => {
-                if let Some(suppressed) = throttle.due(&error.to_string(), Instant::now()) {
-                    tracing::warn!(
-                        %error,
-                        "suppressed-lines" = suppressed,
-                        "cannot accept a client's connection; is the limit of open files (ulimit -n) high enough?"
-                    );
-                }
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
+        let warn = |error: std::io::Error| {
+            if let Some(suppressed) = throttle.due(&error.to_string(), Instant::now()) {
+                tracing::warn!(
+                    %error,
+                    "suppressed-lines" = suppressed,
+                    "cannot accept a client's connection; is the limit of open files (ulimit -n) high enough?"
+                );
             }
         };
+        let Some(socket) = accepted_or_pause(accepted, ACCEPT_PAUSE, warn).await else { continue };
         // While this connection waits, further ones stay in the accept queue.
         let mut slot = tokio::select! {
             slot = pool.admit(limit) => slot,

@@ -6,10 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Empty, Full, Limited, combinators::BoxBody};
+use http_body_util::{BodyExt, Empty, Full, combinators::BoxBody};
+use http1::SendRequest;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::dial::Dialer;
@@ -106,14 +105,9 @@ impl Connection {
         url: &str,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     ) -> Result<Connection, RequestError> {
-        let (sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(|error| RequestError::unreachable(url, error))?;
-        // The task ends when the sender and the response body are dropped, or the peer closes the connection.
-        tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(error = %error, "connection to peer ended");
-            }
-        });
+        let connected = http1::connect(stream, |error| tracing::debug!(error = %error, "connection to peer ended"));
+        let (sender, driver) = connected.await.map_err(|error| RequestError::unreachable(url, error))?;
+        driver.detach();
         Ok(Connection { url: url.to_owned(), sender })
     }
 
@@ -173,9 +167,8 @@ async fn read_limited(
     bytes_max: usize,
 ) -> Result<Response<Bytes>, RequestError> {
     let (head, body) = response.into_parts();
-    let body = Limited::new(body, bytes_max);
-    let body = body.collect().await.map_err(|error| RequestError::failed(url, error))?;
-    Ok(Response::from_parts(head, body.to_bytes()))
+    let body = http1::read(body, bytes_max, None).await.map_err(|error| RequestError::failed(url, error))?;
+    Ok(Response::from_parts(head, body))
 }
 
 /// Why [`get`] failed. The message does not include the URL.

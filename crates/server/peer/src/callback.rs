@@ -16,10 +16,10 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use net::connections::{PEERS, PEERS_MAX, Slot, SlotId};
 use net::{Rejections, TlsAcceptor, TlsMode, http1, open_stream};
-use socket::{Listener, Socket};
+use socket::{ACCEPT_PAUSE, Listener, Socket, accepted_or_pause};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::proof;
 use super::reply::Reply;
@@ -29,8 +29,6 @@ use super::tokens::{has_token, new_token};
 pub(super) const DELIVERY_PATH: &str = "/quorate/image/delivery";
 /// The timeout for a handshake, and for the headers of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after `accept` has failed, for example for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Outlives the ports, so that the log is throttled across repeated requests.
 static REJECTIONS: LazyLock<Rejections> = LazyLock::new(Rejections::for_peers);
@@ -82,9 +80,8 @@ impl Callback {
         while !self.listeners.is_empty() {
             let accepting = self.listeners.iter().map(|(listener, _)| Box::pin(listener.accept()));
             let (accepted, number, _) = select_all(accepting).await;
-            match accepted {
-                Ok(socket) => return (socket, self.listeners[number].1.clone(), PEERS.admit(PEERS_MAX).await),
-                Err(_) => sleep(ACCEPT_PAUSE).await,
+            if let Some(socket) = accepted_or_pause(accepted, ACCEPT_PAUSE, drop).await {
+                return (socket, self.listeners[number].1.clone(), PEERS.admit(PEERS_MAX).await);
             }
         }
         pending().await

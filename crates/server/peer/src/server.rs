@@ -20,7 +20,7 @@ use prost::Message as _;
 use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse, ResponseHeader};
 use proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use raft::MessageKind;
-use socket::Listener;
+use socket::{ACCEPT_PAUSE, Listener, accepted_or_pause};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::is_rt_shutdown_err;
 use tokio::sync::Semaphore;
@@ -49,8 +49,6 @@ use telemetry::logging::throttle::Throttle;
 const LEASE_BYTES_MAX: usize = 64 * 1024;
 /// The timeout for a request's headers, which also limits the idle time between requests.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause after `accept` has failed, for example for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Permits to compute a hash. Each reads the whole store on a thread, and anyone at the peer port can request one.
 static HASHES: Semaphore = Semaphore::const_new(2);
@@ -64,18 +62,16 @@ pub(super) async fn serve(transport: Arc<Transport>, listener: Listener, tls: Op
     let security = Arc::new(tls.map_or(TlsMode::Plain, TlsMode::Tls));
     loop {
         while connections.try_join_next().is_some() {}
-        let socket = match listener.accept().await {
-            Ok(socket) => socket,
-            // The member is shutting down.
-            Err(error) if is_rt_shutdown_err(&error) => return,
-            Err(error) => {
-                if let Some(suppressed) = warnings.due("", Instant::now()) {
-                    tracing::warn!(%error, "suppressed-lines" = suppressed, "failed to accept a connection of a peer");
-                }
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
+        let accepted = listener.accept().await;
+        if accepted.as_ref().is_err_and(is_rt_shutdown_err) {
+            return;
+        }
+        let warn = |error: std::io::Error| {
+            if let Some(suppressed) = warnings.due("", Instant::now()) {
+                tracing::warn!(%error, "suppressed-lines" = suppressed, "failed to accept a connection of a peer");
             }
         };
+        let Some(socket) = accepted_or_pause(accepted, ACCEPT_PAUSE, warn).await else { continue };
         let mut slot = PEERS.admit(PEERS_MAX).await;
         let (transport, security, id) = (transport.clone(), security.clone(), slot.id());
         connections.spawn(async move {

@@ -1,7 +1,7 @@
 //! `etcd gateway`: forwards TCP connections to the members. It does not read what they carry.
 
 use net::Dialer;
-use socket::{Listener, Socket};
+use socket::{ACCEPT_PAUSE, Listener, Socket, accepted_or_pause};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,8 +13,6 @@ use tokio::time::{sleep, timeout};
 
 /// An endpoint that does not accept a connection within this time is down.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause after `accept` fails.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The minimum interval between identical warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The descriptors that are not used for clients.
@@ -55,21 +53,17 @@ pub async fn serve(listener: Listener, targets: Vec<Target>, retry_delay: Durati
             tracing::warn!(clients = clients_max, "new clients wait; raise the limit of open files (ulimit -n)");
         }
         let permit = clients.clone().acquire_owned().await;
-        match listener.accept().await {
-            Ok(socket) => {
-                let gateway = gateway.clone();
-                tokio::spawn(async move {
-                    gateway.forward(socket).await;
-                    drop(permit);
-                });
+        let warn = |error: io::Error| {
+            if warnings.due("accept", Instant::now()).is_some() {
+                tracing::warn!(%error, "cannot accept a client's connection");
             }
-            Err(error) => {
-                if warnings.due("accept", Instant::now()).is_some() {
-                    tracing::warn!(%error, "cannot accept a client's connection");
-                }
-                sleep(ACCEPT_PAUSE).await;
-            }
-        }
+        };
+        let Some(socket) = accepted_or_pause(listener.accept().await, ACCEPT_PAUSE, warn).await else { continue };
+        let gateway = gateway.clone();
+        tokio::spawn(async move {
+            gateway.forward(socket).await;
+            drop(permit);
+        });
     }
 }
 

@@ -11,8 +11,9 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use socket::accepted_or_pause;
 use tokio::net::TcpListener;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::context::Context;
 
@@ -29,14 +30,12 @@ pub async fn serve<T>(listener: Option<TcpListener>, context: &Context) -> T {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((socket, _)) => {
-                    let service = service_fn(async |request| Ok::<_, Infallible>(page(request.uri().path(), context)));
-                    let served = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(socket), service);
-                    connections.push(timeout(REQUEST_TIMEOUT, served));
-                }
-                Err(_) => sleep(ACCEPT_PAUSE).await,
-            },
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
+                let Some((socket, _)) = accepted_or_pause(accepted, ACCEPT_PAUSE, drop).await else { continue };
+                let service = service_fn(async |request| Ok::<_, Infallible>(page(request.uri().path(), context)));
+                let served = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(socket), service);
+                connections.push(timeout(REQUEST_TIMEOUT, served));
+            }
             Some(_) = connections.next() => {}
         }
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backoff::Backoff;
 use tokio::time::Instant;
 
 use super::context::Settings;
@@ -74,11 +75,8 @@ impl Schedule {
     pub fn pause_snapshots(&mut self, began: Instant, now: Instant, has_failed: bool, settings: &Settings) {
         let (took, usual) = (now - began, (now - began) * SNAPSHOT_PAUSE);
         let longest = usual.max(settings.interval * BACKOFF_INTERVALS_MAX);
-        self.retry_pause = if has_failed {
-            (self.retry_pause * 2).max(took).max(settings.interval).min(longest)
-        } else {
-            Duration::ZERO
-        };
+        let backoff = Backoff { min: took.max(settings.interval), max: longest };
+        self.retry_pause = if has_failed { backoff.after(self.retry_pause) } else { Duration::ZERO };
         self.next_snapshot = now + if has_failed { self.retry_pause } else { usual.max(settings.interval) };
     }
 
@@ -87,7 +85,7 @@ impl Schedule {
         let is_repeated =
             |(last, old): (Request, Summary)| summary.auth != old.auth && request.at - last.at < longest * 2;
         self.auth_pause = match self.last_snapshot.is_some_and(is_repeated) {
-            true => (self.auth_pause * 2).clamp(settings.interval, longest),
+            true => Backoff { min: settings.interval, max: longest }.after(self.auth_pause),
             false => Duration::ZERO,
         };
         self.last_snapshot = Some((request, summary));

@@ -12,3 +12,9 @@ pub mod size;
 pub use duration::Duration;
 pub use list::parse_list;
 pub use quote::quote;
+
+/// Formats an OS error as Go does, for example `permission denied`.
+pub fn system_error(error: &std::io::Error) -> String {
+    // Rust's message is capitalized and includes the error number.
+    error.to_string().split(" (os error").next().unwrap_or_default().to_lowercase()
+}

@@ -1,11 +1,10 @@
 //! `completion`: generates shell completion scripts.
 
 use clap::ArgMatches;
-use clap_complete::Shell;
 use cmdline::cli::Program;
 use cmdline::fail::{Exit, Failure, Result};
 use cmdline::out;
-use cmdline::spec::{CommandSpec, arguments};
+use cmdline::spec::CommandSpec;
 
 /// The command.
 pub const COMMAND: CommandSpec = CommandSpec {
@@ -28,25 +27,6 @@ To load completions for each session, write the script to a file that the shell 
 
 /// Runs the command.
 pub fn run(program: &Program, matches: &ArgMatches) -> Result<()> {
-    let arguments = arguments(matches);
-    let count = arguments.len();
-    let [shell] = arguments.as_slice() else {
-        let text = format!("accepts 1 arg(s), received {count}");
-        return Err(Failure::new(Exit::Error, text));
-    };
-    let shell = match shell.as_slice() {
-        b"bash" => Shell::Bash,
-        b"zsh" => Shell::Zsh,
-        b"fish" => Shell::Fish,
-        b"powershell" => Shell::PowerShell,
-        other => {
-            let other = syntax::go::quote(other);
-            let text = format!("invalid argument {other} for \"etcdctl completion\"");
-            return Err(Failure::new(Exit::Error, text));
-        }
-    };
-    let mut command = program.tree();
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut command, "etcdctl", &mut script);
+    let script = program.completion(matches).map_err(|text| Failure::new(Exit::Error, text))?;
     out::write(&script)
 }

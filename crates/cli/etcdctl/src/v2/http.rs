@@ -5,15 +5,13 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
+use http_body_util::Full;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{HeaderMap, Method};
-use hyper_util::rt::TokioIo;
 use quorate_client::internal::{ConnectError, Connector};
 use quorate_client::{Credentials, Tls};
 use serde_json::Value;
 use syntax::go::{path, query};
-use tokio::task::JoinSet;
 
 use super::error::Error;
 
@@ -136,14 +134,10 @@ impl Endpoint {
         let stream = before(deadline, self.connector.connect()).await;
         let stream =
             stream.ok_or_else(|| Error::Unreachable(slow().to_string()))?.map_err(|why| self.not_dialled(why))?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.broken(&error))?;
-        // Dropping the set closes the connection.
-        let mut driver = JoinSet::new();
-        driver.spawn(connection);
+        let (mut sender, _driver) = http1::connect(stream, drop).await.map_err(|error| self.broken(&error))?;
         let response = before(deadline, sender.send_request(self.message(request, credentials)?)).await;
         let (head, body) = response.ok_or_else(slow)?.map_err(|error| self.broken(&error))?.into_parts();
-        let body = body.collect().await.map_err(|error| self.broken(&error))?.to_bytes();
+        let body = http1::read(body, usize::MAX, None).await.map_err(|error| self.broken(&error))?;
         Ok(Response { status: head.status.as_u16(), body, headers: head.headers })
     }
 
@@ -177,8 +171,8 @@ impl Endpoint {
         }
     }
 
-    fn broken(&self, error: &hyper::Error) -> Error {
-        let cause = std::error::Error::source(error).map(|cause| format!(": {cause}")).unwrap_or_default();
+    fn broken(&self, error: &dyn std::error::Error) -> Error {
+        let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
         Error::Other(format!("{}: {error}{cause}", self.url))
     }
 }

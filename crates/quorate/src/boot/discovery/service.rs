@@ -3,15 +3,15 @@
 //! Each round reads the whole registry. A round can therefore be repeated after any interruption.
 
 use super::registry::{self, Registration, Registry, Step};
+use backoff::Backoff;
 use config::{Config, DiscoveryService, InitialCluster, Login};
 use proto::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
 use quorate_client::{Client, Code, Credentials, Error, Pair, Tls};
 use std::time::Duration;
 use syntax::url;
 
-/// The first pause after a failed request. It doubles up to [`BACKOFF_MAX`].
-const BACKOFF_MIN: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(8);
+/// The pause after a failed request.
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(250), max: Duration::from_secs(8) };
 /// The registry is read at least this often. A watch reports neither a new size nor a restore of the service.
 const READ_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -31,11 +31,11 @@ pub async fn join(config: &Config, settings: &DiscoveryService) -> Result<Initia
         Error::Tls(_) => format!("{error}; check --discovery-cacert, --discovery-cert and --discovery-key"),
         _ => format!("{error}; check --discovery-endpoints"),
     })?;
-    let (mut backoff, mut known) = (BACKOFF_MIN, Vec::new());
+    let (mut backoff, mut known) = (BACKOFF.min, Vec::new());
     loop {
         match round(&client, &mut registry, &mut known).await {
             Ok(Some(cluster)) => return Ok(cluster),
-            Ok(None) => backoff = BACKOFF_MIN,
+            Ok(None) => backoff = BACKOFF.min,
             Err(Failure::Registry(reason)) => return Err(reason),
             Err(Failure::Request(error)) if is_refusal(&error) => {
                 return Err(format!(
@@ -49,7 +49,7 @@ pub async fn join(config: &Config, settings: &DiscoveryService) -> Result<Initia
                 let reason = troubles.collect::<Vec<_>>().join("; ");
                 tracing::warn!(%error, reason, ?backoff, "retry connecting to discovery service");
                 tokio::time::sleep(backoff).await;
-                backoff = BACKOFF_MAX.min(2 * backoff);
+                backoff = BACKOFF.after(backoff);
             }
         }
     }

@@ -16,6 +16,7 @@ use crate::boot::peer_ports::PeerPorts;
 use crate::boot::plan::Plan;
 use crate::boot::refusals::{remember_run, resolve};
 use crate::{StartError, notify};
+use backoff::Backoff;
 use config::Config;
 use disk::OsDisk;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -33,9 +34,8 @@ use store::roster::{Member, identity};
 use syntax::url;
 use telemetry::logging::throttle::Throttle;
 
-/// The first pause between two rounds. It doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The pause between two rounds.
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(50), max: Duration::from_millis(500) };
 /// A final refusal must last this many election timeouts, up to [`GRACE_MAX`]. Meanwhile the leader may change, or
 /// `etcdctl member replace` may add the new member.
 const GRACE_ELECTIONS: u32 = 10;
@@ -145,7 +145,7 @@ impl<'a> Requester<'a> {
             match self.step(&mut survey).await {
                 // A service manager does not restart a removed member, so one slow response must not decide.
                 Step::Start if self.config.auto_rejoin && round < CONFIRMATIONS_MAX => {
-                    tokio::time::sleep(PAUSE_MAX).await;
+                    tokio::time::sleep(BACKOFF.max).await;
                 }
                 Step::Start | Step::Ask(Request { old: None, .. }) => break,
                 Step::Join(_) | Step::Ask(_) => return true,
@@ -161,7 +161,7 @@ impl<'a> Requester<'a> {
     /// If only an operator can continue.
     pub async fn run(mut self, mut survey: Survey, cause: &str) -> Result<Option<Admitted>, StartError> {
         let grace = GRACE_MAX.min(GRACE_ELECTIONS * self.config.election_timeout);
-        let (mut pause, mut final_since, mut warnings) = (PAUSE_MIN, None, Throttle::new(LOG_INTERVAL));
+        let (mut pause, mut final_since, mut warnings) = (BACKOFF.min, None, Throttle::new(LOG_INTERVAL));
         let mut has_lost_data = false;
         loop {
             let request = match self.step(&mut survey).await {
@@ -207,7 +207,7 @@ impl<'a> Requester<'a> {
             }
             notify::extend_start(ROUND_TIMEOUT, &format!("waiting to rejoin the cluster: {reason}"));
             tokio::time::sleep(pause).await;
-            pause = PAUSE_MAX.min(2 * pause);
+            pause = BACKOFF.after(pause);
             survey = self.survey().await;
         }
     }

@@ -10,6 +10,7 @@ mod reference;
 use self::reference::{Reference, undecided};
 use super::markers::with_marker;
 use crate::handle::Handle;
+use backoff::Backoff;
 use disk::OsDisk;
 use member::boot::record_differing_keys;
 use member::ids::MemberId;
@@ -18,9 +19,8 @@ use proto::quoratepb::key_comparison::Outcome::{Different, Equal, Undecided};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The pause between two rounds doubles from the first of these to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(500);
-const PAUSE_MAX: Duration = Duration::from_secs(3600);
+/// The pause between two rounds.
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(500), max: Duration::from_secs(3600) };
 /// It is also this many times as long as the last round, in which each member reads its whole history.
 const PAUSE_FACTOR: u32 = 10;
 /// A peer that sends no hash chain in this time is treated as etcd.
@@ -53,7 +53,7 @@ type Peers = BTreeMap<MemberId, Peer>;
 /// Runs until all peers have agreed or are removed. Members that are added later compare their own keys.
 pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
     while !handle.view().has_inherited_chain() {
-        tokio::time::sleep(PAUSE_MIN).await;
+        tokio::time::sleep(BACKOFF.min).await;
         if handle.is_stopping() {
             return;
         }
@@ -61,13 +61,13 @@ pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
     let mut peers: Peers = handle.view().roster().members().map(|member| (member.id, Peer::default())).collect();
     peers.remove(&handle.settings().member_id);
     publish(&handle, &peers);
-    let mut pause = PAUSE_MIN;
+    let mut pause = BACKOFF.min;
     let is_open = |peer: &Peer| peer.comparison.outcome() != Equal;
     while peers.values().any(is_open) && !handle.is_stopping() {
         peers.retain(|id, _| handle.view().roster().get(*id).is_some());
         let is_connected = peers.iter().any(|(id, peer)| is_open(peer) && handle.peers().active_since(*id).is_some());
         if !is_connected || handle.status().leader == MemberId::NONE || handle.linearizable().await.is_err() {
-            tokio::time::sleep(PAUSE_MIN).await;
+            tokio::time::sleep(BACKOFF.min).await;
             continue;
         }
         let chains = handle.peers().chains(CHAIN_TIMEOUT).await;
@@ -80,7 +80,7 @@ pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
             with_marker(&disk, |disk| record_differing_keys(disk, true)).await;
         }
         tokio::time::sleep(pause.max(PAUSE_FACTOR * started.elapsed())).await;
-        pause = PAUSE_MAX.min(2 * pause);
+        pause = BACKOFF.after(pause);
     }
     if !handle.is_stopping() {
         with_marker(&disk, |disk| record_differing_keys(disk, false)).await;

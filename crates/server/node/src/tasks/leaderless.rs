@@ -4,6 +4,7 @@
 //! module changes no state.
 
 use crate::handle::Handle;
+use backoff::Backoff;
 use member::ids::MemberId;
 use std::time::{Duration, Instant};
 
@@ -54,8 +55,8 @@ pub async fn report_missing_leader(handle: Handle, peer_urls: Vec<String>) {
 
 /// The pause before each log line.
 fn pauses(election_timeout: Duration) -> impl Iterator<Item = Duration> {
-    let first = (election_timeout * GRACE_TIMEOUTS).min(PAUSE_MAX);
-    std::iter::successors(Some(first), |pause| Some((*pause * 2).min(PAUSE_MAX)))
+    let backoff = Backoff { min: election_timeout * GRACE_TIMEOUTS, max: PAUSE_MAX };
+    (0..).map(move |number| backoff.nth(number))
 }
 
 fn log_unreachable(handle: &Handle, peer_urls: &[String], waited: Duration) {

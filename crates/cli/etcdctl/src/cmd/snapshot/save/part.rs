@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use cmdline::fail::{Exit, Failure, Result};
+use syntax::go::system_error;
 use tokio::fs::{File, OpenOptions};
 use tokio::io::{AsyncWriteExt, BufWriter};
 use tokio::task::JoinHandle;
-
-use crate::process::system_error;
 
 /// A snapshot contains all keys, so only the owner may read it.
 const MODE: u32 = 0o600;
