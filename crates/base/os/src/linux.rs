@@ -2,18 +2,18 @@
 
 mod routes;
 mod usage;
-mod user;
 
 pub use routes::{default_address, is_routing_table};
 pub use usage::usage;
-pub use user::set_thread_user;
 
 use rustix::fs::{Advice, FallocateFlags, MemfdFlags, SealFlags, fadvise, fallocate, fcntl_add_seals, memfd_create};
 use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketAddrUnix, sendmsg_addr};
 use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process};
-use rustix::thread::{CapabilitySet, capabilities};
+use rustix::thread::{
+    CapabilitySet, CapabilitySets, Gid, Uid, capabilities, set_capabilities, set_thread_res_gid, set_thread_res_uid,
+};
 use std::fs::{self, File};
 use std::io::{self, IoSliceMut, Write};
 use std::mem::MaybeUninit;
@@ -180,4 +180,20 @@ mod tests {
         assert!(resident_pages() < before / 2, "{} of {before} pages are left", resident_pages());
         assert!(blocks.iter().all(|(_, block)| *block == [1; 3_000]));
     }
+}
+
+/// Sets the effective user and group of the calling thread, in a process of root. The user 0 restores its privileges.
+///
+/// As another user, the thread can write only where that user can. It keeps root's capabilities to read any file and
+/// to use reserved disk space.
+///
+/// # Errors
+/// If the process lacks the privilege. The group may have changed.
+pub fn set_thread_user(user: u32, group: u32) -> io::Result<()> {
+    set_thread_res_uid(None, Uid::ROOT, None)?;
+    set_thread_res_gid(None, Gid::from_raw(group), None)?;
+    set_thread_res_uid(None, Uid::from_raw(user), None)?;
+    let sets = capabilities(None)?;
+    let kept = sets.permitted & (CapabilitySet::DAC_READ_SEARCH | CapabilitySet::SYS_RESOURCE);
+    Ok(set_capabilities(None, CapabilitySets { effective: sets.effective | kept, ..sets })?)
 }

@@ -15,7 +15,6 @@ mod misread;
 mod security;
 mod start_record;
 mod tracing;
-mod unused;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

@@ -5,7 +5,6 @@
 
 use super::protocol::{Accepted, TlsMode, detect};
 use super::rejected::Rejections;
-use super::shutdown::shutdown_signal;
 use crate::connections::{Pool, Slot};
 use crate::edge::Edge;
 use crate::hidden;
@@ -102,4 +101,10 @@ pub async fn accept<F, S>(
             tracing::warn!(%error, "cannot move a client connection to an edge thread");
         }
     }
+}
+
+/// Resolves when the member stops.
+pub async fn shutdown_signal(mut stopped: watch::Receiver<bool>) {
+    // An error means that the sender was dropped, which also signals shutdown.
+    let _ = stopped.wait_for(|stopped| *stopped).await;
 }

@@ -12,7 +12,6 @@ mod alt_names;
 mod certificate;
 mod chain;
 mod constraints;
-mod date;
 mod extensions;
 mod host;
 mod info;

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, OtherError};
+use x509_parser::time::ASN1Time;
 
-use super::{Unreadable, date};
+use super::Unreadable;
 
 /// Why a certificate is refused.
 ///
@@ -19,10 +20,10 @@ pub enum Refusal {
     #[error("certificate cannot be read: {0}")]
     Unreadable(#[from] Unreadable),
     /// It has expired.
-    #[error("certificate of {certificate} expired on {}; the current time is {}", date::text(*not_after), date::text(*now))]
+    #[error("certificate of {certificate} expired on {}; the current time is {}", date(*not_after), date(*now))]
     Expired { certificate: String, not_after: i64, now: i64 },
     /// It is not valid yet. A wrong clock is a common cause.
-    #[error("certificate of {certificate} is not valid before {}; the current time is {}", date::text(*not_before), date::text(*now))]
+    #[error("certificate of {certificate} is not valid before {}; the current time is {}", date(*not_before), date(*now))]
     NotYetValid { certificate: String, not_before: i64, now: i64 },
     /// Its issuer is neither a root nor among the intermediates.
     #[error("certificate of {certificate} is signed by an unknown authority, {issuer}")]
@@ -134,11 +135,22 @@ impl From<Refusal> for rustls::Error {
     }
 }
 
+/// Seconds since 1970 as RFC 3339, in UTC: `2026-01-02T03:04:05Z`.
+fn date(seconds: i64) -> String {
+    let Ok(time) = ASN1Time::from_timestamp(seconds) else {
+        return format!("{seconds} s after 1970");
+    };
+    let time = time.to_datetime();
+    let (year, month, day) = (time.year(), u8::from(time.month()), time.day());
+    let (hour, minute, second) = (time.hour(), time.minute(), time.second());
+    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+}
+
 #[cfg(test)]
 mod tests {
     use rustls::{AlertDescription, Error};
 
-    use super::{Refusal, Unreadable};
+    use super::{Refusal, Unreadable, date};
 
     #[test]
     fn refusals_map_to_matching_alerts() {
@@ -168,5 +180,14 @@ mod tests {
             let Error::InvalidCertificate(error) = Error::from(refusal.clone()) else { panic!("{refusal}") };
             assert_eq!(AlertDescription::from(error), alert, "{refusal}");
         }
+    }
+
+    #[test]
+    fn dates_are_shown_in_utc() {
+        assert_eq!(date(0), "1970-01-01T00:00:00Z");
+        assert_eq!(date(-1), "1969-12-31T23:59:59Z");
+        assert_eq!(date(1_767_323_045), "2026-01-02T03:04:05Z");
+        assert_eq!(date(253_402_300_799), "9999-12-31T23:59:59Z");
+        assert_eq!(date(i64::MAX), "9223372036854775807 s after 1970");
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{
     ClusterState, Config, DEFAULT_NAME, Discovery, ELECTION_TIMEOUT_MS_MAX, FOR_FIRST_START, LEASE_CHECKPOINT_INTERVAL,
     QUOTA_BYTES_DEFAULT, Security, WATCH_PROGRESS_INTERVAL_MIN, auth, compaction, host, log, misread, security,
-    start_record, tracing, unused,
+    start_record, tracing,
 };
 use crate::flags::{Read, Value, Values};
 use crate::gates::{self, Gates, HASH_CHECK};
@@ -34,7 +34,10 @@ impl Config {
         }
         let initial_advertise_peer_urls =
             host::advertised(values, "initial-advertise-peer-urls", "listen-peer-urls", records);
-        unused::check(values)?;
+        // The flag has no effect, but etcd rejects this value.
+        if values.text("discovery-fallback") == "proxy" {
+            return Err("v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"".to_owned());
+        }
         let discovery = Discovery::new(values, records)?;
         let security = Security::new(values)?;
         let (gates, feature_gates) = gates(values)?;

@@ -5,11 +5,10 @@
 
 mod freshness;
 mod part;
-mod progress;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use clap::ArgMatches;
 use cmdline::cancellation::Cancellation;
@@ -116,7 +115,7 @@ async fn download(
         while let Some(chunk) = snapshot.recv().await.map_err(not_written)? {
             part.write(&chunk.blob).await.map_err(not_written)?;
             checksum.update(&chunk.blob);
-            line.set(progress::text(checksum.size(), chunk.remaining_bytes, started.elapsed()));
+            line.set(progress_line(checksum.size(), chunk.remaining_bytes, started.elapsed()));
             version = chunk.version;
         }
         Ok::<(), Failure>(())
@@ -152,4 +151,24 @@ fn failed(why: impl std::fmt::Display) -> Failure {
 
 fn not_written(why: impl std::fmt::Display) -> Failure {
     failed(format!("could not write snapshot: {why}"))
+}
+
+/// The line for the bytes received and remaining.
+fn progress_line(done: u64, remaining: u64, elapsed: Duration) -> String {
+    let rate = done as f64 / elapsed.as_secs_f64().max(f64::EPSILON);
+    let left = Duration::from_secs((remaining as f64 / rate.max(1.0)).ceil() as u64);
+    format!("{} saved, {}/s, {} left, about {}", si(done), si(rate as u64), si(remaining), go::Duration::from(left))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_line_format() {
+        let text_of = |done, remaining, seconds| progress_line(done, remaining, Duration::from_secs(seconds));
+        assert_eq!(text_of(300_000_000, 6_500_000_000, 3), "300 MB saved, 100 MB/s, 6.5 GB left, about 1m5s");
+        assert_eq!(text_of(300_000_000, 0, 3), "300 MB saved, 100 MB/s, 0 B left, about 0s");
+        assert_eq!(text_of(0, 5, 0), "0 B saved, 0 B/s, 5 B left, about 5s");
+    }
 }
