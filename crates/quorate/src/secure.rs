@@ -164,11 +164,11 @@ fn server(security: &Security, side: &Side, pair: Pair, alpn: &[&'static str]) -
     };
     Server::new(settings)
         .map(Arc::new)
-        .map_err(|source| StartError::Tls { context: format!("TLS ({})", flag_of(side, &source.to_string())), source })
+        .map_err(|source| StartError::Tls { context: format!("TLS ({})", flag_of(side, &source)), source })
 }
 
-/// The flag for the file that an error message mentions.
-fn flag_of(side: &Side, reason: &str) -> String {
+/// The flag for the file that an error concerns.
+fn flag_of(side: &Side, error: &tls::SetupError) -> String {
     let prefix = side.prefix;
     let crl_flag = if prefix.is_empty() { "client-crl-file".to_owned() } else { format!("{prefix}crl-file") };
     let files = [
@@ -176,7 +176,11 @@ fn flag_of(side: &Side, reason: &str) -> String {
         (&side.authorities, format!("{prefix}trusted-ca-file")),
         (&side.key, format!("{prefix}key-file")),
     ];
-    let is_named = |file: &PathBuf| reason.contains(&*file.to_string_lossy());
+    let is_named = |file: &PathBuf| match error {
+        tls::SetupError::Io { path, .. } | tls::SetupError::Invalid { path, .. } => path == file,
+        tls::SetupError::KeyMismatch { certificate, key } => certificate == file || key == file,
+        _ => false,
+    };
     let named = files.into_iter().find(|(file, _)| file.as_ref().is_some_and(is_named));
     named.map_or_else(|| format!("--{prefix}cert-file and others"), |(_, flag)| format!("--{flag}"))
 }

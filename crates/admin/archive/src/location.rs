@@ -11,7 +11,6 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt, future};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::client::HttpError;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::prefix::PrefixStore;
@@ -25,8 +24,6 @@ use crate::scratch::blocking;
 /// Retries of one request. The archiver repeats an upload without a limit.
 const RETRIES_MAX: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The length to which the error page of a server is cut.
-const ERROR_CHARACTERS_MAX: usize = 700;
 
 /// Where the keys for S3 may come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +67,8 @@ impl Location {
             }
             None => {
                 fs::read_dir(text).map_err(Error::file("open the directory", Path::new(text)))?;
-                let files = LocalFileSystem::new_with_prefix(text).map_err(|error| Error::Store(error.to_string()))?;
+                let files =
+                    LocalFileSystem::new_with_prefix(text).map_err(|error| Error::Directory(Box::new(error)))?;
                 (Arc::new(files.with_fsync(true)), Some(PathBuf::from(text)))
             }
         };
@@ -106,14 +104,14 @@ impl Location {
         if let Some(root) = self.directory.as_ref().map(|directory| directory.join(ROOT)) {
             blocking(move || create_private(&root)).await?;
         }
-        self.objects.put(&key(name), object.into()).await.map(drop).map_err(|error| self.failed("write to", &error))
+        self.objects.put(&key(name), object.into()).await.map(drop).map_err(|error| self.failed("write to", error))
     }
 
     pub(crate) async fn get(&self, name: &Name) -> Result<Bytes, Error> {
         let object = async { self.objects.get(&key(name)).await?.bytes().await };
         object.await.map_err(|error| match error {
             object_store::Error::NotFound { .. } => Error::Object { path: name.to_string(), what: "is missing".into() },
-            error => self.failed("read from", &error),
+            error => self.failed("read from", error),
         })
     }
 
@@ -136,7 +134,7 @@ impl Location {
             }
             // A file of another program.
             Err(object_store::Error::InvalidPath { .. }) if self.directory.is_some() => None,
-            Err(error) => Some(Err(self.failed("list", &error))),
+            Err(error) => Some(Err(self.failed("list", error))),
         };
         self.objects.list(Some(&prefix)).filter_map(move |found| future::ready(entry(found))).boxed()
     }
@@ -148,7 +146,7 @@ impl Location {
         while let Some(result) = results.next().await {
             match result {
                 Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(self.failed("delete from", &error)),
+                Err(error) => return Err(self.failed("delete from", error)),
             }
         }
         Ok(())
@@ -171,20 +169,8 @@ impl Location {
         .await;
     }
 
-    fn failed(&self, what: &str, error: &object_store::Error) -> Error {
-        let text = error.to_string();
-        let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-        let mut sources = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-        let cause = match (element("Code"), sources.find_map(|error| error.downcast_ref::<HttpError>())) {
-            (Some(code @ ("SignatureDoesNotMatch" | "InvalidAccessKeyId")), _) => {
-                format!("{code}: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-            }
-            (Some(code), _) => format!("{code}: {}", element("Message").unwrap_or_default()),
-            (None, Some(error)) => error.to_string().replace("HTTP error: ", ""),
-            _ => text.split_once(" error: ").filter(|_| text.starts_with("Generic")).map_or(&*text, |it| it.1).into(),
-        };
-        let cause: String = cause.chars().take(ERROR_CHARACTERS_MAX).collect();
-        Error::Store(format!("cannot {what} {self}: {cause}"))
+    fn failed(&self, what: &'static str, source: object_store::Error) -> Error {
+        Error::Store { what, location: self.text.clone(), source: Box::new(source) }
     }
 }
 

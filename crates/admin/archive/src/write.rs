@@ -71,7 +71,7 @@ pub async fn run(
     let result = tokio::select! {
         result = Box::pin(timelines(&context, &mut members)) => result,
         () = stopped => match context.has_unstored_changes() {
-            true => Err(Error::Store(format!("the last changes could not be stored in {}", context.location))),
+            true => Err(Error::StopTimeout { location: context.location.to_string() }),
             false => Ok(()),
         },
         never = Box::pin(expire::repeatedly(&context)) => never,
@@ -151,10 +151,10 @@ async fn record(
         let error = match (end, cut) {
             (End::Stopped(None), Ok(())) => return Ok(None),
             (End::Stopped(Some(last)), _) => return Err(behind(last)),
-            (End::Stopped(_), Err(why)) => return Err(unstored(&why)),
+            (End::Stopped(_), Err(why)) => return Err(unstored(why)),
             (End::Broken(why), _) | (_, Err(why)) => {
-                context.report(Event::Ended { reason: why.clone() });
-                return Ok(Some(why));
+                context.report(Event::Ended { reason: why.to_string() });
+                return Ok(Some(why.to_string()));
             }
             (End::Refused(error), _)
                 if context.metrics.snapshots.get() == 0 && !context.position().is_uploading_snapshot =>
@@ -175,10 +175,10 @@ async fn record(
     }
 }
 
-fn unstored(why: &str) -> Error {
-    Error::Store(format!("the last changes were not stored: {why}"))
+fn unstored(why: impl ToString) -> Error {
+    Error::Unstored(why.to_string())
 }
 
 fn behind(revision: i64) -> Error {
-    unstored(&format!("the watch had reached only revision {revision}"))
+    unstored(format!("the watch had reached only revision {revision}"))
 }

@@ -8,7 +8,7 @@ use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use proto::mvccpb::KeyValue;
-use quorate_client::{Client, Code};
+use quorate_client::{Client, Code, ErrorKind};
 
 use crate::change::Change;
 
@@ -101,7 +101,7 @@ impl Writer {
 }
 
 fn is_too_large(error: &quorate_client::Error) -> bool {
-    ["too many operations", "too large", "larger than max"].iter().any(|text| error.to_string().contains(text))
+    matches!(error.kind(), ErrorKind::TooManyOperations | ErrorKind::RequestTooLarge | ErrorKind::MessageTooLarge)
 }
 
 /// Whether the txn has certainly had no effect.

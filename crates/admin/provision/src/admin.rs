@@ -7,7 +7,8 @@ use std::time::{Duration, SystemTime};
 use futures_util::future::select_ok;
 use proto::etcdserverpb::{Member, MemberListRequest};
 use quorate_client::{Client, Config, Tls, Trouble};
-use tls::{Issued, Issuer, Pair, Subject};
+use tls::verify::Refusal;
+use tls::{HandshakeError, Issued, Issuer, Pair, Subject};
 
 use crate::error::{Error, Result, troubles};
 use crate::files::{self, PUBLIC, SECRET};
@@ -176,10 +177,9 @@ impl Admin {
         let each = client.endpoints().iter().map(|url| client.at(url)).collect::<quorate_client::Result<Vec<_>>>()?;
         let asked = each.iter().map(|one| Box::pin(one.member_list(MemberListRequest { linearizable: true })));
         let (current, local) = tokio::join!(select_ok(asked), client.member_list(MemberListRequest::default()));
-        let is_unknown = |trouble: &Trouble| trouble.reason.contains("unknown authority");
         match current.map(|(list, _)| list).or(local) {
             Ok(list) => Ok(Some(list.members)),
-            Err(error) if troubles(&error).iter().any(is_unknown) => Err(Error::Outdated(self.path.clone())),
+            Err(error) if troubles(&error).iter().any(is_unknown_authority) => Err(Error::Outdated(self.path.clone())),
             Err(_) => Ok(None),
         }
     }
@@ -190,6 +190,16 @@ impl Admin {
         let tls = Tls::default().with_authorities(authorities).with_pair(certificate, key);
         Client::new(Config::to(endpoints).with_tls(tls).with_timeout(TIMEOUT)).map_err(Error::Connection)
     }
+}
+
+/// Whether no trusted authority has signed the certificate of the endpoint.
+fn is_unknown_authority(trouble: &Trouble) -> bool {
+    matches!(
+        trouble.source().and_then(|source| source.downcast_ref::<HandshakeError>()),
+        Some(HandshakeError::Refused(
+            Refusal::UnknownAuthority { .. } | Refusal::SelfSigned { .. } | Refusal::OtherKey { .. }
+        ))
+    )
 }
 
 fn write_authority(folder: &Path, side: &str, issuer: &Issuer, trusted: &str) -> Result<()> {

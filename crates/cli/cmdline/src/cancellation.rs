@@ -65,7 +65,8 @@ impl Cancelled {
     pub fn failure(self, context: &str) -> Failure {
         match self {
             Cancelled::Signal(number) => Failure::silent(Exit::Stopped(number)),
-            Cancelled::Timeout => Failure::new(Exit::Interrupted, format!("{context}context deadline exceeded")),
+            Cancelled::Timeout => Failure::new(Exit::Interrupted, format!("{context}context deadline exceeded"))
+                .of_kind(quorate_client::ErrorKind::Timeout),
         }
     }
 }

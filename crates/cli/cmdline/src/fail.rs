@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use quorate_client::Trouble;
+use quorate_client::{ErrorKind, Trouble};
 
 /// etcdctl's exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,8 @@ pub struct Failure {
     pub text: Option<String>,
     /// The endpoints that failed, for the log.
     pub troubles: Vec<Trouble>,
+    /// Why a request to the cluster has failed, if that is the cause.
+    pub kind: Option<ErrorKind>,
 }
 
 /// The result of a command.
@@ -64,7 +66,7 @@ pub type Result<T> = std::result::Result<T, Failure>;
 impl Failure {
     /// A failure that prints `Error: text`.
     pub fn new(exit: Exit, text: impl Display) -> Self {
-        Self { exit, text: Some(text.to_string()), troubles: Vec::new() }
+        Self { exit, text: Some(text.to_string()), troubles: Vec::new(), kind: None }
     }
 
     /// A failure for invalid arguments.
@@ -74,7 +76,7 @@ impl Failure {
 
     /// A failure that prints no message.
     pub fn silent(exit: Exit) -> Self {
-        Self { exit, text: None, troubles: Vec::new() }
+        Self { exit, text: None, troubles: Vec::new(), kind: None }
     }
 
     /// Sets the exit code.
@@ -83,10 +85,16 @@ impl Failure {
         self
     }
 
-    /// Attaches the failed endpoints of the error.
-    pub fn with_troubles(mut self, error: &quorate_client::Error) -> Self {
-        self.troubles = troubles(error).to_vec();
+    /// Sets the kind of the request's error.
+    pub fn of_kind(mut self, kind: ErrorKind) -> Self {
+        self.kind = Some(kind);
         self
+    }
+
+    /// Attaches the kind and the failed endpoints of the error.
+    pub fn caused_by(mut self, error: &quorate_client::Error) -> Self {
+        self.troubles = troubles(error).to_vec();
+        self.of_kind(error.kind())
     }
 
     /// Changes the message to `what (text)`.
@@ -106,7 +114,7 @@ pub fn troubles(error: &quorate_client::Error) -> &[Trouble] {
 
 impl From<quorate_client::Error> for Failure {
     fn from(error: quorate_client::Error) -> Self {
-        Failure::new(Exit::Error, &error).with_troubles(&error)
+        Failure::new(Exit::Error, &error).caused_by(&error)
     }
 }
 

@@ -156,11 +156,11 @@ fn failure(error: Error) -> Failure {
     let failure = Failure::new(Exit::Error, &error);
     match error {
         Error::Argument(_) | Error::NotAdmin(_) | Error::Foreign(_) => failure.exiting(Exit::BadArguments),
-        Error::Connection(source) => failure.with_troubles(&source).exiting(Exit::BadConnection),
+        Error::Connection(source) => failure.caused_by(&source).exiting(Exit::BadConnection),
         Error::Request(source)
         | Error::NotAdded(source)
         | Error::Unreachable { source, .. }
-        | Error::PendingLearner { source, .. } => failure.with_troubles(&source),
+        | Error::PendingLearner { source, .. } => failure.caused_by(&source),
         _ => failure,
     }
 }

@@ -109,10 +109,7 @@ impl<S: ReadAt> Image<S> {
         };
         let pages = source.len() / meta.page_bytes as u64;
         if meta.high_water > pages {
-            return Err(Error::NotADatabase(format!(
-                "it should have {} pages of {} bytes, but there are {pages}: the file is truncated",
-                meta.high_water, meta.page_bytes
-            )));
+            return Err(Error::Truncated { expected: meta.high_water, pages, page_bytes: meta.page_bytes });
         }
         Ok(Image { source, meta })
     }

@@ -44,6 +44,19 @@ pub enum Error {
     /// Neither meta page is valid: this is not a bbolt file, or both are corrupt.
     #[error("not a bbolt database: {0}")]
     NotADatabase(String),
+    /// The file ends before the last page that its meta page counts.
+    #[error(
+        "not a bbolt database: it should have {expected} pages of {page_bytes} bytes, but there are {pages}: the file \
+         is truncated"
+    )]
+    Truncated {
+        /// The number of pages according to the meta page.
+        expected: u64,
+        /// The number of whole pages in the file.
+        pages: u64,
+        /// The size of a page.
+        page_bytes: usize,
+    },
     /// A page is invalid.
     #[error("malformed bbolt database: page {page}: {what}")]
     Malformed {

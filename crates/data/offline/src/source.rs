@@ -59,7 +59,7 @@ impl Source {
         }
         if !skip_hash_check && !backup.has_hash() {
             let mut text = "snapshot missing hash but --skip-hash-check=false".to_owned();
-            if snapshot::position(&*backup).is_err_and(|fault| fault.to_string().contains("truncated")) {
+            if matches!(bolt::Image::open(&*backup), Err(bolt::Error::Truncated { .. })) {
                 text += &format!("\n{} is truncated: copy it again, or use another backup", path.display());
             }
             return Err(Error::Refused(text));

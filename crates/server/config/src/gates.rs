@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::value_error::ValueError;
 use syntax::go::number::parse_bool;
 
 /// etcd 3.7's gates.
@@ -56,7 +57,7 @@ impl Gates {
     /// # Errors
     /// An unknown gate, a value that is not a boolean, or `LeaseCheckpointPersist` without `LeaseCheckpoint`.
     pub fn read(text: &str, checkpoint: Option<bool>, persist: Option<bool>) -> Result<Gates, String> {
-        let given = pairs(text)?;
+        let given = pairs(text).map_err(|error| error.to_string())?;
         let set = |gate: &Gate| is_set(gate, &given, checkpoint, persist);
         let is_on = |name| GATES.iter().any(|gate| gate.name == name && set(gate));
         if is_on(LEASE_CHECKPOINT_PERSIST) && !is_on(LEASE_CHECKPOINT) {
@@ -91,7 +92,7 @@ pub type GateStatus = (&'static str, &'static str, bool);
 /// # Errors
 /// As [`pairs`].
 pub fn all(text: &str, checkpoint: Option<bool>, persist: Option<bool>) -> Result<Vec<GateStatus>, String> {
-    let given = pairs(text)?;
+    let given = pairs(text).map_err(|error| error.to_string())?;
     let stage = |is_beta| if is_beta { "BETA" } else { "ALPHA" };
     let gates = GATES.iter().map(|gate| (gate.name, stage(gate.is_beta), is_set(gate, &given, checkpoint, persist)));
     let stages = [("AllAlpha", false), ("AllBeta", true)];
@@ -103,13 +104,15 @@ pub fn all(text: &str, checkpoint: Option<bool>, persist: Option<bool>) -> Resul
 ///
 /// # Errors
 /// etcd's message for an unknown gate or a value that is not a boolean.
-pub fn pairs(text: &str) -> Result<Vec<(&str, bool)>, String> {
-    let pair = |pair| -> Result<(&str, bool), String> {
-        let (name, value) = str::split_once(pair, '=').ok_or_else(|| format!("missing bool value for {pair}"))?;
+pub fn pairs(text: &str) -> Result<Vec<(&str, bool)>, ValueError> {
+    let pair = |pair| -> Result<(&str, bool), ValueError> {
+        let (name, value) =
+            str::split_once(pair, '=').ok_or_else(|| ValueError::Other(format!("missing bool value for {pair}")))?;
         let (name, value) = (name.trim(), value.trim());
-        let value = parse_bool(value).map_err(|_| format!("invalid value of {name}={value}: not a boolean"))?;
+        let value =
+            parse_bool(value).map_err(|_| ValueError::Unexpected(format!("of {name}={value}: not a boolean")))?;
         if !matches!(name, "AllAlpha" | "AllBeta") && GATES.iter().all(|gate| gate.name != name) {
-            return Err(format!("unrecognized feature gate: {name}"));
+            return Err(ValueError::Other(format!("unrecognized feature gate: {name}")));
         }
         Ok((name, value))
     };

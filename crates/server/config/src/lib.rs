@@ -10,6 +10,7 @@ mod flags;
 mod gates;
 mod parse;
 mod settings;
+mod value_error;
 
 pub use banner::banner;
 pub use flags::file::read;

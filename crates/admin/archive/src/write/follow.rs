@@ -202,7 +202,7 @@ impl<'a> Follower<'a> {
         let response = response?.ok_or_else(|| End::Lost("it has closed the watch".to_owned()))?;
         if response.compact_revision > 0 {
             let (compacted, last) = (response.compact_revision, self.recording.recorder.position().revision);
-            return Err(End::Broken(format!("revision {compacted} was compacted while the archiver was at {last}")));
+            return Err(End::Broken(Broken::Compacted { compacted, last }));
         }
         match Watcher::cancellation(&response) {
             Some(error) if response.cancel_reason.contains("permission denied") => Err(End::Refused(error.to_string())),
@@ -337,7 +337,7 @@ impl<'a> Follower<'a> {
         } else if self.active.elapsed() > SILENCE_MAX {
             let revision = recorder.watch_from();
             return Err(match recorder.is_unchecked() {
-                true => End::Broken(format!("the watch has not repeated the recorded revision {revision}")),
+                true => End::Broken(Broken::NotRepeated(revision)),
                 false => End::Lost(format!("its watch has stopped after revision {revision}")),
             });
         }

@@ -4,6 +4,7 @@
 //! reads, so a member that is cut off cannot make it look current.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message;
@@ -11,9 +12,9 @@ use proto::mvccpb::event::EventType;
 use proto::mvccpb::{Event, KeyValue};
 use store::reply::key_value::KeyValueRef;
 
-use crate::Time;
 use crate::messages::{AuthState, EVENTS_FIELD, Fingerprint, Header, Mark, Summary};
 use crate::name::Chunk;
+use crate::{Error, Time};
 
 /// Revisions that arrive in the same period of this many milliseconds share a mark.
 const MARK_PERIOD: i64 = 100;
@@ -33,7 +34,33 @@ pub struct Probe {
 }
 
 /// Why the timeline cannot be continued.
-pub type Broken = String;
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Broken {
+    #[error("the connection broke before the first snapshot or change")]
+    NoFingerprint,
+    #[error("the id of the cluster has changed from {was:x} to {is:x}")]
+    ClusterId { was: u64, is: u64 },
+    #[error("the cluster has gone back from revision {from} to {to}")]
+    RevisionWentBack { from: i64, to: i64 },
+    #[error("the cluster has gone back from term {from} to {to}")]
+    TermWentBack { from: u64, to: u64 },
+    #[error("the clock has gone back from {from} to {to}")]
+    ClockWentBack { from: Time, to: Time },
+    #[error("the cluster's revision {0} is not the recorded one")]
+    OtherRevision(i64),
+    #[error("the watch has not repeated the recorded revision {0}")]
+    NotRepeated(i64),
+    #[error("the watch has sent an event without a key")]
+    NoKey,
+    #[error("the watch has sent revision {sent} after {last}")]
+    OutOfOrder { sent: i64, last: i64 },
+    #[error("revision {compacted} was compacted while the archiver was at {last}")]
+    Compacted { compacted: i64, last: i64 },
+    #[error("{limit} objects wait for the store, which is the limit")]
+    TooManyChunks { limit: i64 },
+    #[error(transparent)]
+    Spool(Arc<Error>),
+}
 
 pub struct Recorder {
     /// The revision after which the timeline began.
@@ -103,10 +130,10 @@ impl Recorder {
     /// Prepares for a new watch, after the first probe of its member. It must begin at [`Recorder::watch_from`].
     pub fn resume(&mut self, probe: Probe) -> Result<(), Broken> {
         let Some(fingerprint) = self.fingerprint else {
-            return Err("the connection broke before the first snapshot or change".to_owned());
+            return Err(Broken::NoFingerprint);
         };
         if probe.revision < self.revision {
-            return Err(format!("the cluster has gone back from revision {} to {}", self.revision, probe.revision));
+            return Err(Broken::RevisionWentBack { from: self.revision, to: probe.revision });
         }
         self.repeated = (fingerprint.changes > 0).then(Fingerprint::default);
         self.probe(probe)
@@ -129,13 +156,13 @@ impl Recorder {
     pub fn probe(&mut self, probe: Probe) -> Result<(), Broken> {
         let last = self.last_probe;
         if probe.cluster != last.cluster {
-            return Err(format!("the id of the cluster has changed from {:x} to {:x}", last.cluster, probe.cluster));
+            return Err(Broken::ClusterId { was: last.cluster, is: probe.cluster });
         } else if probe.revision < last.revision {
-            return Err(format!("the cluster has gone back from revision {} to {}", last.revision, probe.revision));
+            return Err(Broken::RevisionWentBack { from: last.revision, to: probe.revision });
         } else if probe.term < last.term {
-            return Err(format!("the cluster has gone back from term {} to {}", last.term, probe.term));
+            return Err(Broken::TermWentBack { from: last.term, to: probe.term });
         } else if last.sent.since(probe.sent) > CLOCK_STEP_MAX {
-            return Err(format!("the clock has gone back from {} to {}", last.sent, probe.sent));
+            return Err(Broken::ClockWentBack { from: last.sent, to: probe.sent });
         }
         self.last_probe = probe;
         if self.probes.len() == PROBES_MAX {
@@ -156,12 +183,12 @@ impl Recorder {
 
     /// Adds an event that has arrived at `now`. Returns its KeyValue if it is new.
     pub fn add<'a>(&mut self, event: &'a Event, now: Time) -> Result<Option<&'a KeyValue>, Broken> {
-        let kv = event.kv.as_ref().ok_or("the watch has sent an event without a key")?;
+        let kv = event.kv.as_ref().ok_or(Broken::NoKey)?;
         let KeyValue { key, create_revision, mod_revision, version, value, lease } = kv;
         let (create_revision, mod_revision, version, lease) = (*create_revision, *mod_revision, *version, *lease);
         let fields = KeyValueRef { key, create_revision, mod_revision, version, value, lease };
         let is_deletion = event.r#type == i32::from(EventType::Delete);
-        let differs = || Err(format!("the cluster's revision {} is not the recorded one", self.revision));
+        let differs = || Err(Broken::OtherRevision(self.revision));
         if let Some(repeated) = &mut self.repeated {
             repeated.add(is_deletion, &fields);
             if mod_revision != self.revision {
@@ -178,7 +205,7 @@ impl Recorder {
             self.complete(now);
             (self.revision, self.fingerprint) = (mod_revision, None);
         } else if mod_revision != self.revision {
-            return Err(format!("the watch has sent revision {mod_revision} after {}", self.revision));
+            return Err(Broken::OutOfOrder { sent: mod_revision, last: self.revision });
         }
         self.fingerprint.get_or_insert_default().add(is_deletion, &fields);
         prost::encoding::message::encode(EVENTS_FIELD, event, &mut self.events);
@@ -285,7 +312,7 @@ mod tests {
         for events in [&[(6, "a"), (7, "c")][..], &[(6, "a"), (6, "x"), (7, "c")], &[(7, "c")]] {
             let mut recorder = recorder();
             recorder.resume(probe(2000, 6)).unwrap();
-            assert!(add(&mut recorder, 2010, events).unwrap_err().contains("is not the recorded one"));
+            assert!(matches!(add(&mut recorder, 2010, events), Err(Broken::OtherRevision(6))));
             let (label, _, events) = cut(&mut recorder);
             assert_eq!((label.confirmed, events), (Time(1000), 2));
         }
@@ -293,7 +320,7 @@ mod tests {
         for other in [probe(2000, 5), probe(-20_000, 6), Probe { cluster: 2, ..good }, Probe { term: 1, ..good }] {
             assert!(recorder().resume(other).is_err(), "{other:?}");
         }
-        assert!(add(&mut recorder(), 1020, &[(8, "c")]).unwrap_err().contains("revision 8 after 6"));
+        assert!(matches!(add(&mut recorder(), 1020, &[(8, "c")]), Err(Broken::OutOfOrder { sent: 8, last: 6 })));
     }
 
     #[test]

@@ -98,10 +98,12 @@ impl Recording {
         self.change_bytes += content.len() as u64;
         let (name, object) = context.settings.recipients.seal(&self.id, Label::Chunk(label), &content);
         let spooled = match label.sequence - context.position().chunks {
-            PENDING_CHUNKS_MAX.. => Err(format!("{PENDING_CHUNKS_MAX} objects wait for the store, which is the limit")),
+            PENDING_CHUNKS_MAX.. => Err(Broken::TooManyChunks { limit: PENDING_CHUNKS_MAX }),
             _ => {
                 let pending_bytes = context.metrics.pending_bytes.get() as u64;
-                self.spool.push(object, pending_bytes, &context.settings.temp_dir).map_err(|error| error.to_string())
+                self.spool
+                    .push(object, pending_bytes, &context.settings.temp_dir)
+                    .map_err(|error| Broken::Spool(error.into()))
             }
         };
         let spooled = spooled.inspect_err(|why| self.broken = Some(why.clone()))?;

@@ -56,7 +56,7 @@ impl Spool {
             None => (Arc::new(scratch::file(dir)?), 0),
         };
         if total > BYTES_MAX.min(scratch::free_bytes(&file)) {
-            return Err(Error::Store(format!("{} MiB of changes wait for the store, which is the limit", total >> 20)));
+            return Err(Error::SpoolFull { bytes: total });
         }
         file.write_all_at(&object, offset).map_err(scratch::failed(dir))?;
         *self = Spool(Arc::downgrade(&file), offset + object.len() as u64);

@@ -15,13 +15,13 @@ pub fn parse_uint(text: &[u8], base: u32) -> Result<u64, ParseError> {
 }
 
 /// Parses the value of a signed flag, with the errors of Go's package `flag`.
-pub fn parse_flag_int(text: &str) -> Result<i64, ParseError> {
-    signed(text.as_bytes(), 0).map_err(Invalid::for_flag)
+pub fn parse_flag_int(text: &str) -> Result<i64, Invalid> {
+    signed(text.as_bytes(), 0)
 }
 
 /// Like [`parse_flag_int`], for an unsigned flag.
-pub fn parse_flag_uint(text: &str) -> Result<u64, ParseError> {
-    magnitude(text.as_bytes(), 0).map_err(Invalid::for_flag)
+pub fn parse_flag_uint(text: &str) -> Result<u64, Invalid> {
+    magnitude(text.as_bytes(), 0)
 }
 
 /// Equivalent to `strconv.ParseBool`.
@@ -33,9 +33,14 @@ pub fn parse_bool(text: &str) -> Result<bool, ParseError> {
     }
 }
 
-#[derive(Clone, Copy)]
-enum Invalid {
+/// Why a text is not an integer. The messages are those of Go's package `flag`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Invalid {
+    /// It is malformed.
+    #[error("parse error")]
     Syntax,
+    /// It is too large or too small.
+    #[error("value out of range")]
     Range,
 }
 
@@ -46,13 +51,6 @@ impl Invalid {
             Invalid::Range => "value out of range",
         };
         ParseError(format!("strconv.{function}: parsing {}: {why}", quote(text)))
-    }
-
-    fn for_flag(self) -> ParseError {
-        match self {
-            Invalid::Syntax => ParseError("parse error".to_owned()),
-            Invalid::Range => ParseError("value out of range".to_owned()),
-        }
     }
 }
 

@@ -56,7 +56,7 @@ pub fn interrupted(error: &WriteError, again: &str) -> Failure {
         WriteError::Conflict { .. } => Failure::new(Exit::Error, format!("{error}. {again}")),
         WriteError::Refused { .. } => Failure::new(Exit::Error, error),
         WriteError::Uncertain { source, .. } => {
-            Failure::new(Exit::Error, format!("{error}. {again}")).with_troubles(source)
+            Failure::new(Exit::Error, format!("{error}. {again}")).caused_by(source)
         }
     }
 }

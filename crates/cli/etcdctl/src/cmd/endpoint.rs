@@ -63,14 +63,16 @@ pub async fn health(matches: &ArgMatches) -> Result<()> {
         let session = session.clone();
         checks.push(tokio::spawn(async move { check(&session, endpoint).await }));
     }
-    let (mut all, mut failing) = (Vec::new(), Vec::new());
+    let (mut all, mut failures) = (Vec::new(), Vec::new());
     for check in checks {
-        let (health, troubles) = check.await.map_err(|error| Failure::new(Exit::Error, error))?;
+        let (health, failure) = check.await.map_err(|error| Failure::new(Exit::Error, error))?;
         all.push(health);
-        failing.extend(troubles);
+        failures.push(failure);
     }
     let unhealthy = all.iter().any(|health| !health.error.is_empty());
-    if all.iter().all(|health| is_unavailable(&health.error)) {
+    let may_lack_leader = failures.iter().all(|failure| failure.as_ref().is_some_and(is_unavailable));
+    let mut failing: Vec<Trouble> = failures.into_iter().flatten().flat_map(|failure| failure.troubles).collect();
+    if may_lack_leader {
         explain(&session, &mut failing).await;
     }
     log::troubles(&failing);
@@ -82,7 +84,7 @@ pub async fn health(matches: &ArgMatches) -> Result<()> {
 }
 
 /// An endpoint is healthy if a linearizable read succeeds or is denied permission, and no alarm is active.
-async fn check(session: &Session, endpoint: String) -> (Health, Vec<Trouble>) {
+async fn check(session: &Session, endpoint: String) -> (Health, Option<Failure>) {
     let connect = async {
         let client = session.timed().at(&endpoint)?;
         session.log_in(&client).await.map(|()| client)
@@ -90,26 +92,19 @@ async fn check(session: &Session, endpoint: String) -> (Health, Vec<Trouble>) {
     let client = match connect.await {
         Ok(client) => client,
         Err(failure) => {
-            return (
-                Health { endpoint, error: failure.text.unwrap_or_default(), took: String::new() },
-                failure.troubles,
-            );
+            let error = failure.text.clone().unwrap_or_default();
+            return (Health { endpoint, error, took: String::new() }, Some(failure));
         }
     };
     let started = Instant::now();
     let read = client.range(RangeRequest { key: "health".into(), ..RangeRequest::default() });
-    let (error, failing) = match read.await {
-        Err(error) if !error.has_message("etcdserver: permission denied") => {
-            (error.to_string(), troubles(&error).to_vec())
-        }
-        _ => Default::default(),
-    };
+    let failed = read.await.err().filter(|error| !error.has_message("etcdserver: permission denied"));
     let took = go::Duration::from(started.elapsed()).to_string();
-    let error = match error.as_str() {
-        "" => alarms(&client).await,
-        _ => error,
+    let error = match &failed {
+        Some(error) => error.to_string(),
+        None => alarms(&client).await,
     };
-    (Health { endpoint, error, took }, failing)
+    (Health { endpoint, error, took }, failed.map(Failure::from))
 }
 
 /// Describes the active alarms. Empty if there are none.
@@ -171,7 +166,7 @@ pub async fn hash_kv(matches: &ArgMatches) -> Result<()> {
             Err(error) => {
                 log::troubles(troubles(&error));
                 out::error_line(format_args!("Failed to get the hash of endpoint {endpoint} ({error})"));
-                failed = Some(Failure::new(Exit::Error, error));
+                failed = Some(Failure::new(Exit::Error, &error).of_kind(error.kind()));
             }
         }
     }
@@ -198,7 +193,7 @@ pub async fn endpoints(session: &Session, matches: &ArgMatches) -> Result<Vec<St
     let listed = session.timed().member_list(request).await;
     let listed = listed.map_err(|error| {
         let what = "failed to fetch endpoints from etcd cluster member list";
-        Failure::new(Exit::Error, format!("{what}: {error}")).with_troubles(&error)
+        Failure::new(Exit::Error, format!("{what}: {error}")).caused_by(&error)
     })?;
     let urls = listed.members.into_iter().flat_map(|member| member.client_urls);
     Ok(urls.collect())

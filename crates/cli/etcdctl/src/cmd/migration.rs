@@ -62,7 +62,9 @@ pub async fn finish(matches: &ArgMatches) -> Result<()> {
                         Name a Quorate member with --endpoints; `etcdctl migration status` lists the members";
             return Err(Failure::new(Exit::Error, text));
         }
-        Err(quorate_client::Error::Status(status)) => return Err(Failure::new(Exit::Error, status.message)),
+        Err(ref error @ quorate_client::Error::Status(ref status)) => {
+            return Err(Failure::new(Exit::Error, &status.message).of_kind(error.kind()));
+        }
         Err(error) => return Err(error.into()),
     };
     match session.style.format {

@@ -121,7 +121,7 @@ const GROUPS: &[Group] = &[
 pub async fn run_and_explain(path: &[&'static CommandSpec], matches: &ArgMatches) -> Result<()> {
     let mut result = run(path, matches).await;
     if let (Err(failure), Some(session)) = (&mut result, Session::opened())
-        && failure.text.as_deref().is_some_and(no_leader::is_unavailable)
+        && no_leader::is_unavailable(failure)
     {
         no_leader::explain(session, &mut failure.troubles).await;
     }

@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use cmdline::fail::Failure;
 use cmdline::log;
-use quorate_client::Trouble;
+use quorate_client::{ErrorKind, Trouble};
 
 use crate::advice;
 use crate::global::Session;
@@ -14,11 +15,9 @@ const TIMEOUT_SHARE: u32 = 10;
 const LOGIN: &str = "A login with a password needs a quorum. For a snapshot or a serializable read, omit --user and \
                      ETCDCTL_USER, and give a certificate as the user (--cert, --key). ";
 
-/// Whether a missing leader can cause this error.
-pub fn is_unavailable(error: &str) -> bool {
-    ["context deadline exceeded", "etcdserver: no leader", "etcdserver: request timed out"]
-        .iter()
-        .any(|it| error.contains(it))
+/// Whether a missing leader can cause this failure.
+pub fn is_unavailable(failure: &Failure) -> bool {
+    matches!(failure.kind, Some(ErrorKind::Timeout | ErrorKind::NoLeader))
 }
 
 /// Logs the state of the cluster if it has no leader. The endpoints that answer are then removed from `troubles`,

@@ -6,7 +6,7 @@ use cmdline::fail::troubles;
 use inspect::{measure_clock, members_of, observe, seconds};
 use proto::etcdserverpb::{MemberListRequest, MemberListResponse, StatusResponse};
 use proto::quoratepb::{Certificate, MemberSurvey, Observation, SurveyRequest};
-use quorate_client::{Client, Code, Error};
+use quorate_client::{Client, Code, Error, ErrorKind};
 use tokio::time::Instant;
 
 /// The client redials until its deadline, and has no event for a failed connection. It is polled at this interval.
@@ -107,7 +107,9 @@ fn now() -> f64 {
 }
 
 pub fn is_wrong_password(error: &Error) -> bool {
-    error.to_string().contains("authentication failed")
+    // etcd's client has no typed error for this message, so it has no kind.
+    const NO_PASSWORD_USER: &str = "auth: authentication failed, password was given for no password user";
+    error.kind() == ErrorKind::AuthFailed || error.has_message(NO_PASSWORD_USER)
 }
 
 /// The cause of an error at one endpoint.

@@ -80,7 +80,7 @@ impl Cluster {
             }
             self.endpoints.rotate_left(1);
         }
-        match errors.iter().position(|error| matches!(error, Error::NoV2(_))) {
+        match errors.iter().position(|error| matches!(error, Error::Disabled(_) | Error::MixedCluster(_))) {
             Some(at) => Err(errors.swap_remove(at)),
             None if request.is_once && errors.len() == 1 => Err(errors.swap_remove(0)),
             None => Err(Error::Cluster(errors)),
@@ -143,7 +143,7 @@ fn split_location<'a>(location: &'a str, origin: &'a str) -> Result<(&'a str, &'
 pub fn served(url: &str, response: Response) -> Result<Response, Error> {
     match response.status {
         // A listener for gRPC alone answers with 415.
-        404 | 415 if !response.json().is_object() => Err(Error::disabled(url)),
+        404 | 415 if !response.json().is_object() => Err(Error::Disabled(url.to_owned())),
         status @ 500.. => {
             let json = response.json();
             let mut reasons = ["cause", "message"].into_iter().filter_map(|name| json[name].as_str());
@@ -153,7 +153,7 @@ pub fn served(url: &str, response: Response) -> Result<Response, Error> {
                 .next()
                 .filter(|cause| !["leader", "timed out", "Raft Internal"].iter().any(|word| cause.contains(word)));
             Err(match reasons.find(|reason| *reason == v2keys::MIXED_CLUSTER) {
-                Some(reason) => Error::NoV2(format!("{url}: {reason}")),
+                Some(_) => Error::MixedCluster(url.to_owned()),
                 None if let Some(cause) = cause => Error::Other(format!("client: etcd member {url}: {cause}")),
                 None if matches!(status, 500 | 503) => Error::Other(format!("client: etcd member {url} has no leader")),
                 None => {

@@ -19,13 +19,17 @@ pub enum Error {
     Tls(String),
     /// The endpoint did not respond within `--timeout`.
     Slow(String),
-    /// The endpoint does not serve API version 2, for this reason.
-    NoV2(String),
+    /// This endpoint does not know the paths below `/v2`.
+    Disabled(String),
+    /// This endpoint does not serve API version 2 while its cluster has members of etcd.
+    MixedCluster(String),
+    /// The server has refused a request about a key.
+    Refused { code: u64, message: String, cause: String, index: u64 },
     /// Every endpoint failed.
     Cluster(Vec<Error>),
     /// `--total-timeout` has passed.
     Deadline,
-    /// Any other error, including those that the server reports.
+    /// Any other error.
     Other(String),
 }
 
@@ -38,11 +42,6 @@ impl Error {
         }
     }
 
-    /// The error of an endpoint that does not know the paths below `/v2`.
-    pub fn disabled(endpoint: &str) -> Error {
-        Error::NoV2(format!("{endpoint} does not serve API version 2. Start the members with --enable-v2"))
-    }
-
     /// The error of a response that cannot be parsed.
     pub fn invalid_json() -> Error {
         let text = "client: response is invalid json. The endpoint is probably not valid etcd cluster endpoint";
@@ -53,7 +52,12 @@ impl Error {
 impl Display for Error {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Unreachable(text) | Error::Tls(text) | Error::NoV2(text) | Error::Other(text) => out.write_str(text),
+            Error::Unreachable(text) | Error::Tls(text) | Error::Other(text) => out.write_str(text),
+            Error::Disabled(endpoint) => {
+                write!(out, "{endpoint} does not serve API version 2. Start the members with --enable-v2")
+            }
+            Error::MixedCluster(endpoint) => write!(out, "{endpoint}: {}", v2keys::MIXED_CLUSTER),
+            Error::Refused { code, message, cause, index } => write!(out, "{code}: {message} ({cause}) [{index}]"),
             Error::Slow(endpoint) => write!(out, "client: endpoint {endpoint} exceeded header timeout"),
             Error::Deadline => out.write_str("context deadline exceeded"),
             Error::Cluster(errors) => {

@@ -9,7 +9,6 @@ use cmdline::out;
 use quorate_client::{Client, Config};
 use syntax::go;
 use tokio::time::{Instant, sleep};
-use v2keys::MIXED_CLUSTER;
 
 use super::cluster::{Cluster, served};
 use super::error::Error;
@@ -98,10 +97,8 @@ async fn ask(line: &Line, cluster: &Cluster, endpoint: &Endpoint) -> Support {
     let is_v2 = json["members"].is_array() || (status != 404 && json["message"].is_string());
     match served(&endpoint.url, response) {
         // The keys are those of version 2 although they cannot be read yet. The members are the same in both versions.
-        Err(Error::NoV2(reason)) if reason.ends_with(MIXED_CLUSTER) && line.path[0].name() != "member" => {
-            Support::Present
-        }
-        Err(Error::NoV2(reason)) => Support::Absent(reason),
+        Err(Error::MixedCluster(_)) if line.path[0].name() != "member" => Support::Present,
+        Err(error @ (Error::Disabled(_) | Error::MixedCluster(_))) => Support::Absent(error.to_string()),
         _ if is_v2 => Support::Present,
         _ => Support::Unclear(format!("HTTP status {status}")),
     }

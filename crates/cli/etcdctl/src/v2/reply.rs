@@ -50,7 +50,7 @@ impl Reply {
             let message = json["message"].as_str().ok_or_else(Error::invalid_json)?;
             let [code, index] = ["errorCode", "index"].map(|name| json[name].as_u64().unwrap_or(0));
             let cause = json["cause"].as_str().unwrap_or_default();
-            return Err(Error::Other(format!("{code}: {message} ({cause}) [{index}]")));
+            return Err(Error::Refused { code, message: message.to_owned(), cause: cause.to_owned(), index });
         }
         if response.body.is_empty() {
             return Err(Error::Other("client: response body is empty".to_owned()));

@@ -81,7 +81,10 @@ fn one_valid_meta_page_is_enough() {
 fn a_truncated_image_is_an_error() {
     let image = valid_image();
     for len in (0..image.len()).step_by(97).chain([1, 15, 16, 79, 80, 1023, image.len() - 1]) {
-        assert!(matches!(read_all(&image[..len]), Err(Error::NotADatabase(_))), "cut to {len}");
+        assert!(
+            matches!(read_all(&image[..len]), Err(Error::NotADatabase(_) | Error::Truncated { .. })),
+            "cut to {len}"
+        );
     }
 }
 

@@ -14,8 +14,10 @@ mod yaml;
 use super::table::{FILE_ONLY, FLAGS, Flag, keys};
 use super::value::{Kind, Value};
 use super::{Values, hint};
+use crate::value_error::ValueError;
 pub use read::{Read, read};
 use std::collections::BTreeMap;
+use syntax::go::number::Invalid;
 use telemetry::logging::{Level, Record};
 use yaml::{Document, Entry, Node, Value as Tree};
 
@@ -191,12 +193,12 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
     };
     // Only free text keeps its surrounding whitespace.
     let text = if flag.kind == Kind::Text { text } else { text.trim() };
-    let invalid = |reason: String| {
+    let invalid = |reason: ValueError| {
         let shown = flag.redact(text);
-        match reason.strip_prefix("invalid value ") {
-            Some(expected) => format!("invalid value {shown:?} {expected}"),
-            None if reason == "parse error" => format!("invalid value {shown:?}"),
-            None => format!("invalid value {shown:?}: {reason}"),
+        match reason {
+            ValueError::Unexpected(expected) => format!("invalid value {shown:?} {expected}"),
+            ValueError::Syntax => format!("invalid value {shown:?}"),
+            ValueError::Other(reason) => format!("invalid value {shown:?}: {reason}"),
         }
     };
     let number = || scalar::integer(text).map_or_else(|| text.to_owned(), |number| number.to_string());
@@ -211,9 +213,7 @@ fn value(flag: &Flag, node: &Node) -> Result<Option<Value>, String> {
         Kind::Bool => scalar::boolean(text).map_or_else(|| flag.kind.parse(text), |value| Ok(Value::Bool(value))),
         Kind::Int | Kind::Uint | Kind::Uint32 => flag.kind.parse(&number()),
         Kind::Duration => match scalar::integer(text) {
-            Some(nanoseconds) => {
-                i64::try_from(nanoseconds).map(Value::Duration).map_err(|_| "value out of range".to_owned())
-            }
+            Some(nanoseconds) => i64::try_from(nanoseconds).map(Value::Duration).map_err(|_| Invalid::Range.into()),
             None => flag.kind.parse(text),
         },
         _ => flag.kind.parse(text),

@@ -3,8 +3,9 @@
 use std::fmt;
 
 use crate::gates;
+use crate::value_error::ValueError;
 use syntax::go::Duration;
-use syntax::go::number::{parse_bool, parse_flag_int, parse_flag_uint};
+use syntax::go::number::{Invalid, parse_bool, parse_flag_int, parse_flag_uint};
 use syntax::url::{Url, parse_list};
 use telemetry::logging::Level;
 
@@ -77,31 +78,34 @@ impl fmt::Display for Value {
 
 impl Kind {
     /// Parses a value. Errors use Go's and etcd's messages.
-    pub fn parse(self, text: &str) -> Result<Value, String> {
+    pub fn parse(self, text: &str) -> Result<Value, ValueError> {
         match self {
             Kind::Text => Ok(Value::Text(text.to_owned())),
-            Kind::Bool => parse_bool(text).map(Value::Bool).map_err(|_| "parse error".to_owned()),
+            Kind::Bool => parse_bool(text).map(Value::Bool).map_err(|_| ValueError::Syntax),
             Kind::Int => Ok(Value::Int(parse_flag_int(text)?)),
             Kind::Uint => Ok(Value::Uint(parse_flag_uint(text)?)),
             Kind::Uint32 => match parse_flag_uint(text)? {
                 value if value <= u64::from(u32::MAX) => Ok(Value::Uint(value)),
-                _ => Err("value out of range".to_owned()),
+                _ => Err(Invalid::Range.into()),
             },
-            Kind::Duration => Ok(Value::Duration(Duration::parse(text).map_err(|_| "parse error")?.0)),
+            Kind::Duration => Ok(Value::Duration(Duration::parse(text).map_err(|_| ValueError::Syntax)?.0)),
             Kind::Urls if text.is_empty() => Ok(Value::Urls(None)),
             Kind::Origins if matches!(text, "" | "*") => Ok(Value::Urls(None)),
             Kind::Urls | Kind::Origins => Ok(Value::Urls(Some(parse_list(text)?))),
             Kind::List if text.is_empty() => Ok(Value::List(Vec::new())),
             Kind::List => Ok(Value::List(text.split(',').map(|word| word.trim().to_owned()).collect())),
             Kind::OneOf(words) if words.contains(&text) => Ok(Value::Text(text.to_owned())),
-            Kind::OneOf(words) => Err(format!("invalid value (expected one of: {})", words.join(", "))),
+            Kind::OneOf(words) => Err(ValueError::Unexpected(format!("(expected one of: {})", words.join(", ")))),
             Kind::SomeOf(words) => match text.split(',').find(|word| !words.contains(word)) {
                 None => Ok(Value::Text(text.to_owned())),
-                Some(word) => Err(format!("invalid value {word:?} (expected one of: {})", words.join(", "))),
+                Some(word) => Err(ValueError::Unexpected(format!("{word:?} (expected one of: {})", words.join(", ")))),
             },
             Kind::Level => match Level::parse(text) {
                 Some(level) => Ok(Value::Text(level.name().to_owned())),
-                None => Err(format!("unrecognized level: {text:?} (expected one of: {})", Level::names().join(", "))),
+                None => {
+                    let names = Level::names().join(", ");
+                    Err(ValueError::Other(format!("unrecognized level: {text:?} (expected one of: {names})")))
+                }
             },
             Kind::Gates => gates::pairs(text).map(|_| Value::Text(text.to_owned())),
         }

@@ -64,7 +64,16 @@ const UNKNOWN: u8 = 2;
 impl Unavailable {
     /// Whether the request has timed out. It may still take effect.
     pub fn is_timeout(self) -> bool {
-        self.code_and_message().1.starts_with("etcdserver: request timed out")
+        use Unavailable as U;
+        matches!(
+            self,
+            U::TransferTimeout
+                | U::Timeout
+                | U::TimeoutLeaderFailed
+                | U::TimeoutConnectionLost
+                | U::TimeoutWaitApplied
+                | U::TimeoutStalled
+        )
     }
 
     /// The gRPC code and message, as etcd sends them. "Too many requests" has the code Unknown.

@@ -13,7 +13,7 @@ use proto::etcdserverpb::response_op::Response;
 use proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
-use quorate_client::Client;
+use quorate_client::{Client, ErrorKind};
 use tokio::task::JoinSet;
 use v2keys::{OFFSET, Path, Record};
 
@@ -75,11 +75,11 @@ impl Destination {
         let mut txn = create(path, record);
         txn.compare[0].result = CompareResult::Less.into();
         let Err(error) = self.0.txn(txn).await else { return Ok(()) };
-        let is_large = ["too large", "larger than"].iter().any(|text| error.to_string().contains(text));
+        let is_large = matches!(error.kind(), ErrorKind::RequestTooLarge | ErrorKind::MessageTooLarge);
         let advice = if is_large { ". Raise --max-request-bytes of the members and of etcdctl" } else { "" };
         let (name, bytes) = (name(path), record.value.len());
         let text = format!("the destination refuses {name}, whose value has {bytes} bytes: {error}{advice}");
-        Err(Failure::new(Exit::Error, text).with_troubles(&error))
+        Err(Failure::new(Exit::Error, text).caused_by(&error))
     }
 
     /// Makes new in-order keys sort after those of the source.

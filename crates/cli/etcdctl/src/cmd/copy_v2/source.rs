@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cmdline::fail::{Exit, Failure, Result};
 use hyper::Method;
 use jiff::Timestamp;
+use quorate_client::ErrorKind;
 use syntax::version::Version;
-use v2keys::{Action, MIXED_CLUSTER, Path, Record};
+use v2keys::{Action, Path, Record};
 
 use crate::v2::cluster::Cluster;
 use crate::v2::error::Error;
@@ -17,6 +18,8 @@ use crate::v2::reply::{Node, Reply};
 const QUORATE_MIN: (u64, u64) = (3, 6);
 /// The number of digits in the name of an in-order key.
 const ORDER_DIGITS: usize = 20;
+/// The error code of API version 2 for a user who lacks a permission.
+const UNAUTHORIZED: u64 = 110;
 
 /// What is copied.
 #[derive(Debug, Default)]
@@ -80,13 +83,16 @@ pub async fn read(source: &mut Cluster, paths: &[Path]) -> Result<Contents> {
 }
 
 fn failed(what: &str, error: Error) -> Failure {
-    let text = match error.to_string() {
+    let text = match error {
         // The server's advice to replace the last members of etcd would lose the keys.
-        text if text.ends_with(MIXED_CLUSTER) => "it is a Quorate member. Name one that still runs etcd".to_owned(),
-        text if text.starts_with("110: ") => format!("{text}. Give a user who may read all keys with --from-user"),
-        text => text,
+        Error::MixedCluster(_) => "it is a Quorate member. Name one that still runs etcd".to_owned(),
+        Error::Refused { code: UNAUTHORIZED, .. } => {
+            format!("{error}. Give a user who may read all keys with --from-user")
+        }
+        _ => error.to_string(),
     };
-    Failure::new(Exit::Error, format!("cannot read {what} from the source: {text}"))
+    let kind = (error == Error::Deadline).then_some(ErrorKind::Timeout);
+    Failure { kind, ..Failure::new(Exit::Error, format!("cannot read {what} from the source: {text}")) }
 }
 
 /// The current index of the source.

@@ -342,7 +342,7 @@ impl Replacement {
                 let why = if needs_leader { NEEDS_LEADER } else { NOT_LEADER };
                 self.misses = misses + 1;
                 if self.misses < MISSES_MAX {
-                    return Err(Waiting::Cluster(why.to_owned()).into());
+                    return Err(Waiting::Cluster(why.to_owned(), quorate_client::ErrorKind::NotLeader).into());
                 }
                 let text = format!("{why}. Run the command again to resume{}", self.name_hint());
                 return Err(Failure::new(Exit::Error, text).into());
@@ -374,7 +374,7 @@ impl Replacement {
             (Liveness::Reachable(_, own), Ok(other)) => {
                 Waiting::Behind(other.raft_index.saturating_sub(own.raft_applied_index))
             }
-            (_, Err(error)) => Waiting::Cluster(error.to_string()),
+            (_, Err(error)) => Waiting::after(&error),
             _ => Waiting::CatchingUp,
         }
     }
@@ -431,7 +431,8 @@ impl Replacement {
             }
             Cancelled::Timeout => {
                 let timeout = go::Duration::from(timeout);
-                Failure::new(Exit::Error, format!("{why} after {timeout}. {advice}"))
+                let kind = self.reporter.last().and_then(Waiting::error_kind);
+                Failure { kind, ..Failure::new(Exit::Error, format!("{why} after {timeout}. {advice}")) }
             }
         }
     }

@@ -85,12 +85,14 @@ pub async fn run(matches: &ArgMatches) -> Result<()> {
 
 /// Unlike other commands of etcd's etcdctl, this one prints the code of every refusal.
 fn refused(error: quorate_client::Error) -> Failure {
-    match error {
+    let kind = error.kind();
+    let failure = match error {
         quorate_client::Error::Status(quorate_client::Status { code, message, .. }) => {
             failed(format!("rpc error: code = {} desc = {message}", CODE_NAMES[code as usize]))
         }
         error => failed(error),
-    }
+    };
+    failure.of_kind(kind)
 }
 
 /// Downloads into the file and renames it. Returns the storage version.
@@ -112,7 +114,7 @@ async fn download(
     let mut checksum = Checksum::default();
     let line = Progress::new("waiting for the snapshot");
     let copied = async {
-        while let Some(chunk) = snapshot.recv().await.map_err(not_written)? {
+        while let Some(chunk) = snapshot.recv().await.map_err(|error| not_written(&error).of_kind(error.kind()))? {
             part.write(&chunk.blob).await.map_err(not_written)?;
             checksum.update(&chunk.blob);
             line.set(progress_line(checksum.size(), chunk.remaining_bytes, started.elapsed()));

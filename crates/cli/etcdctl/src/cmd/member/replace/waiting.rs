@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cmdline::fail::Result;
 use cmdline::out;
 use proto::quoratepb::MemberSurvey;
-use quorate_client::{Code, Error};
+use quorate_client::{Code, Error, ErrorKind};
 use syntax::go::size::si;
 
 use super::link::Link;
@@ -41,7 +41,7 @@ pub enum Waiting {
     /// Too few voters are connected.
     Unhealthy,
     /// A request failed with this temporary error.
-    Cluster(String),
+    Cluster(String, ErrorKind),
 }
 
 /// Fewer bytes may be heartbeats, and do not show the progress of a snapshot.
@@ -71,6 +71,20 @@ impl Waiting {
         }
     }
 
+    /// The reason to wait after an error that is known to be temporary.
+    pub fn after(error: &Error) -> Waiting {
+        Waiting::Cluster(error.to_string(), error.kind())
+    }
+
+    /// The kind of the error, if a failed request is the reason.
+    pub fn error_kind(&self) -> Option<ErrorKind> {
+        match self {
+            Waiting::Cluster(_, kind) => Some(*kind),
+            Waiting::Rejected(reason, _) => reason.error_kind(),
+            _ => None,
+        }
+    }
+
     /// The reason to wait after an error, or `None` if the error is permanent.
     pub fn of(error: &Error) -> Option<Waiting> {
         const TOO_FEW: &str = "etcdserver: re-configuration failed due to not enough started members";
@@ -83,9 +97,9 @@ impl Waiting {
         match error {
             error if error.has_message(TOO_FEW) => Some(Waiting::TooFewVoters),
             error if error.has_message("etcdserver: unhealthy cluster") => Some(Waiting::Unhealthy),
-            error if OUTDATED.iter().any(|text| error.has_message(text)) => Some(Waiting::Cluster(error.to_string())),
+            error if OUTDATED.iter().any(|text| error.has_message(text)) => Some(Waiting::after(error)),
             error => match error.code() {
-                Some(Code::Unavailable | Code::DeadlineExceeded) => Some(Waiting::Cluster(error.to_string())),
+                Some(Code::Unavailable | Code::DeadlineExceeded) => Some(Waiting::after(error)),
                 _ => None,
             },
         }
@@ -116,7 +130,7 @@ impl fmt::Display for Waiting {
             ),
             Waiting::TooFewVoters => out.write_str("too few voters have started"),
             Waiting::Unhealthy => out.write_str("too few voters have been connected to each other for 5 seconds"),
-            Waiting::Cluster(why) => write!(out, "the cluster cannot do it now: {why}"),
+            Waiting::Cluster(why, _) => write!(out, "the cluster cannot do it now: {why}"),
         }
     }
 }
