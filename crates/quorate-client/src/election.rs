@@ -16,7 +16,7 @@ use crate::error::{Code, Error, Result, Status};
 use crate::error_kind::LEADERSHIP_LOST;
 use crate::events::Changes;
 use crate::queue::{Waiter, by_age, pause_after, prefix_of};
-use crate::range::range_of;
+use crate::range::{key_range, prefix_range};
 use crate::reader::{Reader, Source, Step};
 use crate::session::Session;
 use crate::txn::{Compare, Op};
@@ -186,7 +186,7 @@ impl Leaders {
                 (header, Some(leader)) => self.follow(header, leader),
                 (header, None) => {
                     let Election { client, prefix } = &self.election;
-                    self.state = State::Vacant(Changes::new(client, range_of(prefix, true), header.revision));
+                    self.state = State::Vacant(Changes::new(client, prefix_range(prefix), header.revision));
                 }
             },
             State::Vacant(changes) => {
@@ -215,7 +215,7 @@ impl Leaders {
 
     fn follow(&mut self, header: ResponseHeader, leader: KeyValue) {
         // The watch includes the known revision, for the same reason as that of a waiter.
-        let changes = Changes::new(&self.election.client, range_of(&leader.key, false), header.revision);
+        let changes = Changes::new(&self.election.client, key_range(&leader.key), header.revision);
         self.state = State::Led(changes, header.revision);
         self.unread.push_back((header, leader));
     }

@@ -15,7 +15,7 @@ pub use self::metrics::Page;
 use crate::call::{Client, Retry};
 use crate::config::{Config, Credentials, Tls};
 use crate::error::Result;
-use crate::queue::Waiter;
+use crate::queue::{OnError, Waiter};
 use crate::range::{FROM_KEY, prefix_end};
 use crate::session::Session;
 
@@ -77,7 +77,7 @@ impl Session {
     /// Like [`Session::enqueue`], but this call and [`Waiter::turn`] return the first error of a request unchanged, as
     /// in Go. The loss of the session does not interrupt this call.
     pub async fn enqueue_once(&self, name: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<Waiter> {
-        self.join(name.as_ref(), value.as_ref(), false).await
+        self.join(name.as_ref(), value.as_ref(), OnError::Fail).await
     }
 }
 

@@ -27,6 +27,20 @@ const FILLER: [u8; HEADER_BYTES] = [0, 0, 0, 0x2a, 0, 0, 0, 0, 0];
 const SLOW_DOWNLOAD_BYTES: usize = 4 << 10;
 const SLOW_DOWNLOAD_TIME: Duration = Duration::from_millis(500);
 
+/// The two frames of a ping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ping {
+    Request,
+    Ack,
+}
+
+/// A call that waits for the socket to accept bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Output {
+    Write,
+    Flush,
+}
+
 /// The position in the frames of one direction.
 #[derive(Default)]
 struct Frames {
@@ -36,14 +50,14 @@ struct Frames {
 }
 
 impl Frames {
-    /// Advances by these bytes. Returns whether they complete the header of a ping, or else of its acknowledgement.
-    fn find_ping(&mut self, mut bytes: &[u8], is_ack: bool) -> bool {
+    /// Advances by these bytes. Returns whether they complete the header of such a frame.
+    fn find_ping(&mut self, mut bytes: &[u8], ping: Ping) -> bool {
         let mut is_found = false;
         while let Some((byte, rest)) = bytes.get(self.skip..).and_then(<[u8]>::split_first) {
             self.header.push(*byte);
             (self.skip, bytes) = (0, rest);
             if let Some(&[high, middle, low, kind, flags, ..]) = self.header.first_chunk::<HEADER_BYTES>() {
-                is_found |= kind == TYPE_PING && (flags & FLAG_ACK != 0) == is_ack;
+                is_found |= kind == TYPE_PING && (flags & FLAG_ACK != 0) == (ping == Ping::Ack);
                 self.skip = u32::from_be_bytes([0, high, middle, low]) as usize;
                 self.header.clear();
             }
@@ -102,9 +116,10 @@ impl<I> Liveness<I> {
     fn on_write<T>(
         &mut self,
         cx: &mut Context<'_>,
-        is_flush: bool,
+        output: Output,
         result: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
+        let is_flush = output == Output::Flush;
         if result.is_pending() {
             self.blocked_at.get_or_insert_with(Instant::now);
             self.is_flushing = is_flush;
@@ -128,7 +143,7 @@ impl<I: AsyncRead + Unpin> AsyncRead for Liveness<I> {
         }
         self.alive_at = Instant::now();
         self.unanswered.get_or_insert_with(|| (Instant::now(), 0)).1 += buf.filled().len() - before;
-        if self.input.find_ping(&buf.filled()[before..], true) {
+        if self.input.find_ping(&buf.filled()[before..], Ping::Ack) {
             self.pinged_at = None;
         }
         Poll::Ready(Ok(()))
@@ -139,7 +154,7 @@ impl<I: AsyncWrite + Unpin> Liveness<I> {
     fn poll_filler(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.filler.is_empty() {
             let result = Pin::new(&mut self.io).poll_write(cx, self.filler);
-            match ready!(self.on_write(cx, false, result))? {
+            match ready!(self.on_write(cx, Output::Write, result))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 written => (self.filler, self.unanswered) = (&self.filler[written..], None),
             }
@@ -160,13 +175,13 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for Liveness<I> {
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_filler(cx))?;
         let result = Pin::new(&mut self.io).poll_write_vectored(cx, pieces);
-        let written = ready!(self.on_write(cx, false, result))?;
+        let written = ready!(self.on_write(cx, Output::Write, result))?;
         self.unanswered = None;
         let mut left = written;
         for piece in pieces {
             let piece = &piece[..piece.len().min(left)];
             left -= piece.len();
-            if self.output.find_ping(piece, false) {
+            if self.output.find_ping(piece, Ping::Request) {
                 self.pinged_at = Some(Instant::now());
                 // The next read starts the timer.
                 cx.waker().wake_by_ref();
@@ -187,12 +202,12 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for Liveness<I> {
         }
         ready!(self.poll_filler(cx))?;
         let result = Pin::new(&mut self.io).poll_flush(cx);
-        self.on_write(cx, true, result)
+        self.on_write(cx, Output::Flush, result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.io).poll_shutdown(cx);
-        self.on_write(cx, true, result)
+        self.on_write(cx, Output::Flush, result)
     }
 }
 
@@ -207,9 +222,9 @@ mod tests {
         let ping = [&[0, 0, 8, TYPE_PING][..], &[0; 13]].concat();
         let bytes = [&[0, 0, 17, 0, 0, 0, 0, 0, 1][..], &ping, &[0; 9], &ping].concat();
         for length in 1..=bytes.len() {
-            for (is_ack, count) in [(false, 1), (true, 0)] {
+            for (kind, count) in [(Ping::Request, 1), (Ping::Ack, 0)] {
                 let mut frames = Frames::default();
-                assert_eq!(bytes.chunks(length).filter(|piece| frames.find_ping(piece, is_ack)).count(), count);
+                assert_eq!(bytes.chunks(length).filter(|piece| frames.find_ping(piece, kind)).count(), count);
             }
         }
     }

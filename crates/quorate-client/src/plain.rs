@@ -6,7 +6,7 @@ use crate::Client;
 use crate::error::Result;
 use crate::events::{Changes, Events};
 use crate::listing::Listing;
-use crate::range::range_of;
+use crate::range::{key_range, prefix_range};
 use crate::txn::{Txn, delete_request, put_request, range_request};
 
 impl Client {
@@ -25,17 +25,17 @@ pub struct Kv {
 impl Kv {
     /// Reads a key.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<KeyValue>> {
-        Ok(self.client.range(range_request(key.as_ref(), false)).await?.kvs.pop())
+        Ok(self.client.range(range_request(key_range(key.as_ref()))).await?.kvs.pop())
     }
 
     /// Reads all keys with a prefix in one response, in order. See [`Kv::list`] for many keys.
     pub async fn get_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<KeyValue>> {
-        Ok(self.client.range(range_request(prefix.as_ref(), true)).await?.kvs)
+        Ok(self.client.range(range_request(prefix_range(prefix.as_ref()))).await?.kvs)
     }
 
     /// Reads all keys with a prefix in pages, at the current revision.
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Listing> {
-        self.client.list(range_request(prefix.as_ref(), true)).await
+        self.client.list(range_request(prefix_range(prefix.as_ref()))).await
     }
 
     /// Writes a key, and detaches it from its lease, if any. Returns the revision of the write.
@@ -51,12 +51,12 @@ impl Kv {
 
     /// Deletes a key. Returns whether it existed.
     pub async fn delete(&self, key: impl AsRef<[u8]>) -> Result<bool> {
-        Ok(self.client.delete(delete_request(key.as_ref(), false)).await?.deleted > 0)
+        Ok(self.client.delete(delete_request(key_range(key.as_ref()))).await?.deleted > 0)
     }
 
     /// Deletes all keys with a prefix. Returns their number.
     pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<u64> {
-        Ok(self.client.delete(delete_request(prefix.as_ref(), true)).await?.deleted.unsigned_abs())
+        Ok(self.client.delete(delete_request(prefix_range(prefix.as_ref()))).await?.deleted.unsigned_abs())
     }
 
     /// An empty transaction.
@@ -68,11 +68,11 @@ impl Kv {
     ///
     /// Before 3.5.16, etcd omits a delete at `start_revision` if exactly that revision was compacted.
     pub fn watch(&self, key: impl AsRef<[u8]>, start_revision: i64) -> Events {
-        Events::new(Changes::new(&self.client, range_of(key.as_ref(), false), start_revision))
+        Events::new(Changes::new(&self.client, key_range(key.as_ref()), start_revision))
     }
 
     /// Like [`Kv::watch`], for all keys with a prefix. [`Listing::watch`] continues a listing without a gap.
     pub fn watch_prefix(&self, prefix: impl AsRef<[u8]>, start_revision: i64) -> Events {
-        Events::new(Changes::new(&self.client, range_of(prefix.as_ref(), true), start_revision))
+        Events::new(Changes::new(&self.client, prefix_range(prefix.as_ref()), start_revision))
     }
 }

@@ -25,7 +25,7 @@ use crate::error::{Error, Result};
 use crate::error_kind::ErrorKind;
 use crate::events::Changes;
 use crate::plain::Kv;
-use crate::range::range_of;
+use crate::range::{key_range, prefix_range};
 use crate::session::{Expiry, Session};
 use crate::txn::{Compare, Op, range_request};
 
@@ -34,10 +34,17 @@ use crate::txn::{Compare, Op, range_request};
 const LATE_DELETES: usize = 12;
 const LATE_BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::MAX };
 
+/// What follows a temporary error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnError {
+    Retry,
+    Fail,
+}
+
 impl Session {
     /// Joins the end of the queue of a lock or an election. [`Session::lock`] also waits for the turn.
     pub async fn enqueue(&self, name: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<Waiter> {
-        match self.expiry().before(self.join(name.as_ref(), value.as_ref(), true)).await {
+        match self.expiry().before(self.join(name.as_ref(), value.as_ref(), OnError::Retry)).await {
             Err(error) if error.kind() == ErrorKind::LeaseNotFound => {
                 self.expiry().end();
                 Err(Error::session_lost())
@@ -46,17 +53,17 @@ impl Session {
         }
     }
 
-    pub(crate) async fn join(&self, name: &[u8], value: &[u8], retries: bool) -> Result<Waiter> {
+    pub(crate) async fn join(&self, name: &[u8], value: &[u8], on_error: OnError) -> Result<Waiter> {
         let prefix = prefix_of(name);
         // Each further round skips an existing key.
         loop {
             let key = Bytes::from([&prefix, self.unique_name().as_bytes()].concat());
             let (report, created) = oneshot::channel();
             let (deleted, left) = oneshot::channel();
-            let entry = Entry { kv: self.client().kv(), key: key.clone(), expiry: self.expiry().clone(), retries };
+            let entry = Entry { kv: self.client().kv(), key: key.clone(), expiry: self.expiry().clone(), on_error };
             tokio::spawn(entry.manage(Op::put_with_lease(&key, value, self.lease()), report, left));
             if let Some(created) = created.await.map_err(|_| Error::session_lost())?? {
-                return Ok(Waiter { session: self.clone(), prefix, key, created, deleted, retries });
+                return Ok(Waiter { session: self.clone(), prefix, key, created, deleted, on_error });
             }
         }
     }
@@ -67,7 +74,7 @@ struct Entry {
     kv: Kv,
     key: Bytes,
     expiry: Expiry,
-    retries: bool,
+    on_error: OnError,
 }
 
 impl Entry {
@@ -84,7 +91,8 @@ impl Entry {
                 if report.is_closed() { Error::session_lost() } else { error }
             })
         };
-        let outcome = if self.retries { repeat(&self.expiry, attempt).await } else { attempt().await };
+        let outcome =
+            if self.on_error == OnError::Retry { repeat(&self.expiry, attempt).await } else { attempt().await };
         let was_unknown = was_unknown.load(Ordering::Relaxed);
         let created = outcome.map(|outcome| match outcome.get(&self.key) {
             Some(found) => was_unknown.then_some(found.create_revision),
@@ -148,7 +156,7 @@ pub struct Waiter {
     /// Tells the background task that the key is already deleted.
     deleted: oneshot::Sender<()>,
     /// Whether a wait continues after temporary errors.
-    retries: bool,
+    on_error: OnError,
 }
 
 /// The result of reaching the front of the queue.
@@ -186,10 +194,10 @@ impl Waiter {
     pub async fn turn(&self) -> Result<Turn> {
         let turn = async {
             let mut waited = false;
-            while self.wait_for_deletion(self.predecessor().await?, self.retries).await? {
+            while self.wait_for_deletion(self.predecessor().await?, self.on_error).await? {
                 waited = true;
             }
-            Ok(Turn { waited, own: self.own(self.retries).await? })
+            Ok(Turn { waited, own: self.own(self.on_error).await? })
         };
         self.session.expiry().before(turn).await
     }
@@ -208,14 +216,14 @@ impl Waiter {
         if !self.predecessor().await?.kvs.is_empty() {
             return Ok(false);
         }
-        self.own(self.retries).await.map(|_| true)
+        self.own(self.on_error).await.map(|_| true)
     }
 
     /// Waits until the session is lost, or the key is deleted or cannot be read. Temporary errors never end this wait.
     /// Cancel safe. Each call opens a watch.
     pub async fn lost(&self) {
         let deleted = async {
-            while self.wait_for_deletion(self.own(true).await?, true).await? {}
+            while self.wait_for_deletion(self.own(OnError::Retry).await?, OnError::Retry).await? {}
             Ok(())
         };
         drop(self.session.expiry().before(deleted).await);
@@ -223,32 +231,32 @@ impl Waiter {
 
     async fn predecessor(&self) -> Result<RangeResponse> {
         let newest = by_age(&self.prefix, SortOrder::Descend);
-        self.read(RangeRequest { max_create_revision: self.created - 1, ..newest }, self.retries).await
+        self.read(RangeRequest { max_create_revision: self.created - 1, ..newest }, self.on_error).await
     }
 
-    async fn own(&self, retries: bool) -> Result<RangeResponse> {
-        let own = self.read(range_request(&self.key, false), retries).await?;
+    async fn own(&self, on_error: OnError) -> Result<RangeResponse> {
+        let own = self.read(range_request(key_range(&self.key)), on_error).await?;
         let exists = own.kvs.first().is_some_and(|kv| kv.create_revision == self.created);
         if exists { Ok(own) } else { Err(Error::session_lost()) }
     }
 
-    async fn read(&self, request: RangeRequest, retries: bool) -> Result<RangeResponse> {
+    async fn read(&self, request: RangeRequest, on_error: OnError) -> Result<RangeResponse> {
         let read = || self.session.client().range(request.clone());
-        if retries { repeat(self.session.expiry(), read).await } else { Box::pin(read()).await }
+        if on_error == OnError::Retry { repeat(self.session.expiry(), read).await } else { Box::pin(read()).await }
     }
 
     /// Waits until the key that was found may have been deleted. Returns whether there was one.
-    async fn wait_for_deletion(&self, found: RangeResponse, retries: bool) -> Result<bool> {
+    async fn wait_for_deletion(&self, found: RangeResponse, on_error: OnError) -> Result<bool> {
         let Some(kv) = found.kvs.first() else { return Ok(false) };
         // Not the next revision: a compaction at the start revision can hide a delete in older versions of etcd.
         let revision = found.header.unwrap_or_default().revision;
-        let mut changes = Changes::new(self.session.client(), range_of(&kv.key, false), revision);
+        let mut changes = Changes::new(self.session.client(), key_range(&kv.key), revision);
         loop {
             match changes.receive().await {
                 Ok(response) if response.events.iter().all(|event| event.r#type() == EventType::Put) => continue,
                 Ok(_) => {}
                 // The next read reports a lasting refusal.
-                Err(error) if retries || changes.is_cancelled() => pause_after(&error).await,
+                Err(error) if on_error == OnError::Retry || changes.is_cancelled() => pause_after(&error).await,
                 Err(error) => return Err(error),
             }
             return Ok(true);
@@ -271,5 +279,5 @@ pub(crate) fn prefix_of(name: &[u8]) -> Vec<u8> {
 /// The request for the oldest or the newest key of a queue.
 pub(crate) fn by_age(prefix: &[u8], order: SortOrder) -> RangeRequest {
     let (sort_target, sort_order) = (SortTarget::Create.into(), order.into());
-    RangeRequest { sort_target, sort_order, limit: 1, ..range_request(prefix, true) }
+    RangeRequest { sort_target, sort_order, limit: 1, ..range_request(prefix_range(prefix)) }
 }

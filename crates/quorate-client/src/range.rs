@@ -22,11 +22,17 @@ pub fn prefix_end(prefix: &[u8]) -> Bytes {
 
 /// The start and the end of the range of one key, or of all keys with that prefix.
 pub fn range_of(key: &[u8], is_prefix: bool) -> (Bytes, Bytes) {
-    match is_prefix {
-        false => (Bytes::copy_from_slice(key), Bytes::new()),
-        true if key.is_empty() => (FROM_KEY, FROM_KEY),
-        true => (Bytes::copy_from_slice(key), prefix_end(key)),
-    }
+    if is_prefix { prefix_range(key) } else { key_range(key) }
+}
+
+/// The start and the end of the range of one key.
+pub fn key_range(key: &[u8]) -> (Bytes, Bytes) {
+    (Bytes::copy_from_slice(key), Bytes::new())
+}
+
+/// The start and the end of the range of all keys that begin with `prefix`.
+pub fn prefix_range(prefix: &[u8]) -> (Bytes, Bytes) {
+    if prefix.is_empty() { (FROM_KEY, FROM_KEY) } else { (Bytes::copy_from_slice(prefix), prefix_end(prefix)) }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use proto::mvccpb::KeyValue;
 
 use crate::Client;
 use crate::error::Result;
-use crate::range::range_of;
+use crate::range::{key_range, prefix_range};
 
 /// A transaction, from [`Kv::txn`](crate::Kv::txn). Conditions and operations can be added in any order.
 #[derive(Clone, Debug)]
@@ -89,7 +89,7 @@ impl Compare {
     }
 
     fn new(key: &[u8], is: CompareResult, target: CompareTarget, operand: TargetUnion) -> Compare {
-        let (key, range_end) = range_of(key, false);
+        let (key, range_end) = key_range(key);
         let (result, target) = (is.into(), target.into());
         Compare(etcdserverpb::Compare { key, range_end, result, target, target_union: Some(operand) })
     }
@@ -102,12 +102,12 @@ pub struct Op(pub Request);
 impl Op {
     /// Reads a key.
     pub fn get(key: impl AsRef<[u8]>) -> Op {
-        Op(Request::RequestRange(range_request(key.as_ref(), false)))
+        Op(Request::RequestRange(range_request(key_range(key.as_ref()))))
     }
 
     /// Reads all keys with a prefix.
     pub fn get_prefix(prefix: impl AsRef<[u8]>) -> Op {
-        Op(Request::RequestRange(range_request(prefix.as_ref(), true)))
+        Op(Request::RequestRange(range_request(prefix_range(prefix.as_ref()))))
     }
 
     /// Writes a key.
@@ -122,12 +122,12 @@ impl Op {
 
     /// Deletes a key.
     pub fn delete(key: impl AsRef<[u8]>) -> Op {
-        Op(Request::RequestDeleteRange(delete_request(key.as_ref(), false)))
+        Op(Request::RequestDeleteRange(delete_request(key_range(key.as_ref()))))
     }
 
     /// Deletes all keys with a prefix.
     pub fn delete_prefix(prefix: impl AsRef<[u8]>) -> Op {
-        Op(Request::RequestDeleteRange(delete_request(prefix.as_ref(), true)))
+        Op(Request::RequestDeleteRange(delete_request(prefix_range(prefix.as_ref()))))
     }
 }
 
@@ -169,8 +169,7 @@ impl TxnOutcome {
     }
 }
 
-pub(crate) fn range_request(key: &[u8], is_prefix: bool) -> RangeRequest {
-    let (key, range_end) = range_of(key, is_prefix);
+pub(crate) fn range_request((key, range_end): (Bytes, Bytes)) -> RangeRequest {
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
@@ -178,7 +177,6 @@ pub(crate) fn put_request(key: &[u8], value: &[u8], lease: i64) -> PutRequest {
     PutRequest { key: Bytes::copy_from_slice(key), value: Bytes::copy_from_slice(value), lease, ..Default::default() }
 }
 
-pub(crate) fn delete_request(key: &[u8], is_prefix: bool) -> DeleteRangeRequest {
-    let (key, range_end) = range_of(key, is_prefix);
+pub(crate) fn delete_request((key, range_end): (Bytes, Bytes)) -> DeleteRangeRequest {
     DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() }
 }

@@ -66,7 +66,8 @@ fn peers_trust_clients(peers: &Side, clients: &Side) -> bool {
 
 /// The values are those in effect, so that two spellings of one value do not differ.
 fn shared(config: &Config) -> BTreeMap<String, String> {
-    let is_set = |is_set| if is_set { "set" } else { "not set" }.to_owned();
+    const NOT_SET: &str = "not set";
+    let is_set = |is_set| if is_set { "set" } else { NOT_SET }.to_owned();
     let retention = match config.retention {
         Some(Retention::Period(period)) => format!("{period:?}"),
         Some(Retention::Revisions(count)) => format!("{count} revisions"),
@@ -77,7 +78,7 @@ fn shared(config: &Config) -> BTreeMap<String, String> {
         config.archive_args.iter().filter(|it| it.starts_with("--")).filter_map(|it| it.split('=').next());
     let settings = [
         ("archive-args", format!("[{}]", archive_flags.collect::<Vec<_>>().join(","))),
-        ("archive-location", config.archive_location.clone().unwrap_or_else(|| is_set(false))),
+        ("archive-location", config.archive_location.clone().unwrap_or_else(|| NOT_SET.to_owned())),
         ("audit-log", is_set(config.audit_log.is_some())),
         ("auth-token", config.auth.tokens.to_string()),
         ("auto-compaction-retention", retention),

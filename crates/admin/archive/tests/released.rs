@@ -33,7 +33,7 @@ async fn source(path: &Path) -> Source {
 
 /// A line of `states.txt`.
 async fn state(path: &Path, target: Target) -> String {
-    let (keys, point) = source(path).await.keys(&quorate_client::range::range_of(b"", true), target).await.unwrap();
+    let (keys, point) = source(path).await.keys(&quorate_client::range::prefix_range(b""), target).await.unwrap();
     let word = |KeyValue { key, value, create_revision, mod_revision, version, lease }: &KeyValue| {
         format!(" {}={},{create_revision},{mod_revision},{version},{lease:x}", key.escape_ascii(), value.escape_ascii())
     };
@@ -66,7 +66,7 @@ async fn times_hashes_and_versions_are_read() {
     let verified = open(options()).await.verify().await.unwrap();
     assert_eq!((verified.hashes, verified.hashed_revision, verified.problems), (2, 10, vec![]));
 
-    let all = quorate_client::range::range_of(b"", true);
+    let all = quorate_client::range::prefix_range(b"");
     let (found, _) = source(&fixture()).await.versions(&all, Target::Newest, 100).await.unwrap();
     let versions: Vec<_> = found.versions.iter().map(|it| (it.kv.mod_revision, it.time.is_some())).collect();
     assert_eq!(versions.iter().map(|it| it.0).collect::<Vec<_>>(), [10, 9, 8, 7, 7, 6, 6, 6, 5, 4, 3]);

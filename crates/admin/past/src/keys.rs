@@ -6,7 +6,7 @@ use archive::read::{Point, Source, Target};
 use bytes::Bytes;
 use proto::etcdserverpb::RangeRequest;
 use proto::mvccpb::KeyValue;
-use quorate_client::range::range_of;
+use quorate_client::range::{key_range, prefix_range};
 use quorate_client::{COMPACTED, Client, FUTURE_REVISION, Listing};
 
 use crate::error::{Error, Result, Warn, Warning};
@@ -23,7 +23,10 @@ pub enum Scope {
 impl Scope {
     /// The start and the end of the range.
     pub fn range(self, key: &[u8]) -> (Bytes, Bytes) {
-        range_of(key, self == Scope::Prefix)
+        match self {
+            Scope::Key => key_range(key),
+            Scope::Prefix => prefix_range(key),
+        }
     }
 }
 

@@ -125,7 +125,7 @@ pub async fn add_client(
         Access::Root => None,
     };
     let permission = limit.map(|(prefix, kind)| {
-        let (key, range_end) = quorate_client::range::range_of(prefix.as_bytes(), true);
+        let (key, range_end) = quorate_client::range::prefix_range(prefix.as_bytes());
         Permission { perm_type: kind.into(), key, range_end }
     });
     grant(&client, user, permission).await?;

@@ -5,6 +5,21 @@ use crate::error::{Error, Reason};
 /// The id of a stream. Clients open the odd ones in ascending order. 0 stands for the connection.
 pub type StreamId = u32;
 
+/// Whether a frame is the last that its side sends on the stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EndStream {
+    /// More frames follow.
+    No,
+    /// The frame has the flag END_STREAM.
+    Yes,
+}
+
+impl From<bool> for EndStream {
+    fn from(is_end: bool) -> EndStream {
+        if is_end { EndStream::Yes } else { EndStream::No }
+    }
+}
+
 /// The first bytes that a client sends.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The length of a frame header.

@@ -26,5 +26,5 @@ pub use connection::{Config, Connection};
 pub use error::{Error, Reason};
 pub use event::Event;
 pub use fields::Fields;
-pub use frame::StreamId;
+pub use frame::{EndStream, StreamId};
 pub use hpack::encoder::{Head, Prepared};

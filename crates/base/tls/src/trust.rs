@@ -3,6 +3,7 @@
 use crate::files::{self, CRL_BYTES_MAX, FromFiles, PEM_BYTES_MAX};
 use crate::identity::Expiry;
 use crate::pem;
+use crate::protocol::Version;
 use crate::setup_error::SetupError;
 use crate::verify::{self, Allowed, Refusal, RevocationList, Roots, Usage};
 use locks::Mutex;
@@ -166,9 +167,9 @@ impl Verifier {
         message: &[u8],
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
-        is_tls13: bool,
+        version: Version,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify::handshake_signature(message, certificate, signed, is_tls13)
+        verify::handshake_signature(message, certificate, signed, version)
             .map(|()| HandshakeSignatureValid::assertion())
             .map_err(|refusal| self.reject(refusal))
     }
@@ -204,7 +205,7 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signature(message, certificate, signed, false)
+        self.signature(message, certificate, signed, Version::Tls12)
     }
 
     fn verify_tls13_signature(
@@ -213,7 +214,7 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signature(message, certificate, signed, true)
+        self.signature(message, certificate, signed, Version::Tls13)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -246,7 +247,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signature(message, certificate, signed, false)
+        self.signature(message, certificate, signed, Version::Tls12)
     }
 
     fn verify_tls13_signature(
@@ -255,7 +256,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signature(message, certificate, signed, true)
+        self.signature(message, certificate, signed, Version::Tls13)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -72,6 +72,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// The beginning of the stored values of all directories.
+    pub const DIRECTORY: &str = "dir ";
+    /// The beginning of the stored values of all keys.
+    pub const FILE: &str = "file ";
+
     /// The value to store.
     pub fn encode(&self) -> Bytes {
         let line = format!("{}{} {} {}\n", self.content(), self.created, self.action.name(), self.expires.unwrap_or(0));
@@ -83,21 +88,18 @@ impl Record {
         let end = stored.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\n')?;
         let mut fields = std::str::from_utf8(&stored[..end]).ok()?.splitn(5, ' ');
         let kind = fields.next()?;
-        let is_dir = [true, false].into_iter().find(|is_dir| Record::kind(*is_dir).trim_end() == kind)?;
+        let is_dir =
+            [Record::DIRECTORY, Record::FILE].into_iter().find(|known| known.trim_end() == kind)? == Record::DIRECTORY;
         let created = fields.nth(1)?.parse().ok()?;
         let action = Action::parse(fields.next()?.as_bytes())?;
         let expires = Some(fields.next()?.parse().ok()?).filter(|expires| *expires != 0);
         Some(Record { is_dir, created, action, expires, value: stored.slice(end + 1..) })
     }
 
-    /// The beginning of the stored values of all directories, or of all keys.
-    pub fn kind(is_dir: bool) -> &'static str {
-        if is_dir { "dir " } else { "file " }
-    }
-
     /// The beginning of the stored values of all records with this kind and value. It ends with a space.
     pub fn content(&self) -> String {
-        format!("{}{:016x} ", Record::kind(self.is_dir), XxHash3_64::oneshot(&self.value))
+        let kind = if self.is_dir { Record::DIRECTORY } else { Record::FILE };
+        format!("{kind}{:016x} ", XxHash3_64::oneshot(&self.value))
     }
 }
 

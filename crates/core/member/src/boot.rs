@@ -29,7 +29,7 @@ use received::{open_snapshot, read_sidecar, sweep_snapshots};
 use store::Store;
 
 pub use crate::dirs;
-pub use before_snapshot::{Kept, keep_before_snapshot, record_differing_keys};
+pub use before_snapshot::{Kept, Keys, keep_before_snapshot, record_keys};
 pub use received::{ReceivedSnapshots, begin_snapshot, check_image, commit_snapshot, sidecar_path, snapshot_path};
 pub use repair::repair;
 pub use repaired_copy::RepairedCopy;

@@ -27,14 +27,19 @@ pub const ROW_KEY_LENGTH: usize = 17;
 /// The suffix of the row key of a delete.
 pub const TOMBSTONE_MARK: u8 = b't';
 
-/// The key of a row in the key bucket: main and sub revision, big-endian, with `_`
-/// between, and `t` appended for a delete. Rows sort as revisions do.
+/// A revision as etcd stores it: main and sub revision, big-endian, with `_` between. These sort as revisions do.
+pub fn revision_key(revision: Revision) -> [u8; ROW_KEY_LENGTH] {
+    let mut key = [b'_'; ROW_KEY_LENGTH];
+    key[..8].copy_from_slice(&revision.main.to_be_bytes());
+    key[9..].copy_from_slice(&i64::from(revision.sub).to_be_bytes());
+    key
+}
+
+/// The key of a row in the key bucket, and its length: the revision, with `t` appended for a delete.
 pub fn row_key(revision: Revision, tombstone: bool) -> ([u8; ROW_KEY_LENGTH + 1], usize) {
     let mut row = [0; ROW_KEY_LENGTH + 1];
-    row[..8].copy_from_slice(&revision.main.to_be_bytes());
-    row[8] = b'_';
-    row[9..17].copy_from_slice(&i64::from(revision.sub).to_be_bytes());
-    row[17] = TOMBSTONE_MARK;
+    row[..ROW_KEY_LENGTH].copy_from_slice(&revision_key(revision));
+    row[ROW_KEY_LENGTH] = TOMBSTONE_MARK;
     (row, ROW_KEY_LENGTH + usize::from(tombstone))
 }
 

@@ -143,12 +143,12 @@ fn select<F: DiskFile>(
     request: &RangeRequest,
     bytes_max: usize,
 ) -> Result<Option<(Vec<Hit>, RangeReply)>, ReadError> {
-    let summary = |more, count| RangeReply { revision: context.revision, kvs: Vec::new(), more, count };
+    let summary = |count| RangeReply { revision: context.revision, kvs: Vec::new(), more: false, count };
     let options = Options::of(context, request)?;
     let Options { at, limit, by_key, .. } = options;
     if request.count_only {
         let count = count(context, KeyRange::from_wire(&request.key, &request.range_end), at);
-        return Ok(Some((Vec::new(), summary(false, count))));
+        return Ok(Some((Vec::new(), summary(count))));
     }
     let Some((mut hits, Walked { count, passed })) = collect(context, request, &options, bytes_max)? else {
         return Ok(None);
@@ -165,7 +165,7 @@ fn select<F: DiskFile>(
             *kv = without_value(kv)?;
         }
     }
-    Ok(Some((hits, summary(more, count))))
+    Ok(Some((hits, RangeReply { more, ..summary(count) })))
 }
 
 /// The revision to read at.

@@ -104,7 +104,10 @@ impl Table {
 /// Registers the metrics at startup. `is_extensive` enables the latency histograms of calls. Each feature gate has a
 /// name, a stage and a value.
 pub fn configure_metrics(is_extensive: bool, feature_gates: &[(&str, &str, bool)]) {
-    telemetry::calls::register(is_extensive);
+    telemetry::calls::register();
+    if is_extensive {
+        telemetry::calls::register_latency();
+    }
     for (name, stage, is_on) in feature_gates {
         TABLE.features.with_label_values(&[name, stage]).set(i64::from(*is_on));
     }

@@ -19,6 +19,13 @@ pub(crate) struct Lane {
     pub is_costly: bool,
 }
 
+/// Whether an item leaves the queue as the result of [`FairQueue::next`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    InTurn,
+    OutOfTurn,
+}
+
 /// Identifies a queued item.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ticket {
@@ -136,10 +143,12 @@ impl<T> FairQueue<T> {
         oldest(&self.groups.members.get(&lane.group)?.content.lanes.members.get(&lane)?.content)
     }
 
-    /// Removes an item if it is still queued. Only the result of [`FairQueue::next`] can have `had_turn`.
-    pub fn remove(&mut self, ticket: Ticket, had_turn: bool) -> Option<T> {
+    /// Removes an item if it is still queued.
+    pub fn remove(&mut self, ticket: Ticket, order: Order) -> Option<T> {
         let mut removed = None;
-        self.update(ticket.lane, had_turn.then_some(ticket), |items| removed = items.remove(&ticket.sequence));
+        self.update(ticket.lane, (order == Order::InTurn).then_some(ticket), |items| {
+            removed = items.remove(&ticket.sequence)
+        });
         Some(removed?.1)
     }
 
@@ -171,7 +180,7 @@ mod tests {
         for &item in items {
             queue.push(Lane { group: item / 100, connection: item / 10, is_costly: false }, cost(item), item);
         }
-        let served = std::iter::from_fn(|| queue.remove(queue.next()?, true)).collect();
+        let served = std::iter::from_fn(|| queue.remove(queue.next()?, Order::InTurn)).collect();
         assert!(queue.groups.members.is_empty());
         served
     }

@@ -8,7 +8,7 @@ mod tests;
 
 use crate::flow::Flow;
 use crate::metrics::Delays;
-use crate::queue::{FairQueue, Lane, Ticket};
+use crate::queue::{FairQueue, Lane, Order, Ticket};
 use foldhash::HashMap;
 use locks::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
@@ -82,9 +82,10 @@ struct State {
 }
 
 impl State {
-    /// Takes capacity if there is enough. A request that is not `in_turn` can only use the reserve.
-    fn take(&mut self, lane: Lane, cost: usize, in_turn: bool) -> Option<Pool> {
-        let pool = if in_turn && (self.shared_used == 0 || self.shared_used.saturating_add(cost) <= self.limits.shared)
+    /// Takes capacity if there is enough. A request that is out of turn can only use the reserve.
+    fn take(&mut self, lane: Lane, cost: usize, order: Order) -> Option<Pool> {
+        let pool = if order == Order::InTurn
+            && (self.shared_used == 0 || self.shared_used.saturating_add(cost) <= self.limits.shared)
         {
             self.shared_used += cost;
             Pool::Shared
@@ -123,18 +124,18 @@ impl State {
     /// Takes capacity for a request that has just arrived. It never passes an older one of its lane.
     fn take_new(&mut self, lane: Lane, cost: usize) -> Option<Pool> {
         self.is_contended |= self.latest.replace(lane.connection).is_some_and(|latest| latest != lane.connection);
-        let in_turn = self.queue.next().is_none();
-        if in_turn || self.queue.first_of(lane).is_none() { self.take(lane, cost, in_turn) } else { None }
+        let order = if self.queue.next().is_none() { Order::InTurn } else { Order::OutOfTurn };
+        if order == Order::InTurn || self.queue.first_of(lane).is_none() { self.take(lane, cost, order) } else { None }
     }
 
-    fn take_queued(&mut self, ticket: Ticket, in_turn: bool) -> Option<(Ticket, Pool, Waiter)> {
-        let pool = self.take(ticket.lane, ticket.cost, in_turn)?;
-        Some((ticket, pool, self.dequeue(ticket, in_turn).expect("the ticket is from the queue")))
+    fn take_queued(&mut self, ticket: Ticket, order: Order) -> Option<(Ticket, Pool, Waiter)> {
+        let pool = self.take(ticket.lane, ticket.cost, order)?;
+        Some((ticket, pool, self.dequeue(ticket, order).expect("the ticket is from the queue")))
     }
 
-    fn dequeue(&mut self, ticket: Ticket, had_turn: bool) -> Option<Waiter> {
+    fn dequeue(&mut self, ticket: Ticket, order: Order) -> Option<Waiter> {
         self.entitled.remove(&ticket.sequence);
-        self.queue.remove(ticket, had_turn)
+        self.queue.remove(ticket, order)
     }
 
     /// Updates `entitled` after a change of a lane. Returns its first request if that is entitled.
@@ -146,10 +147,10 @@ impl State {
 
     /// Takes capacity for a queued request, if one fits.
     fn take_next(&mut self, changed: Option<Lane>) -> Option<(Ticket, Pool, Waiter)> {
-        let taken = self.take_queued(self.queue.next()?, true).or_else(|| {
+        let taken = self.take_queued(self.queue.next()?, Order::InTurn).or_else(|| {
             let own = changed.and_then(|lane| self.review(lane));
             let oldest = self.entitled.values().next().copied();
-            oldest.into_iter().chain(own).find_map(|ticket| self.take_queued(ticket, false))
+            oldest.into_iter().chain(own).find_map(|ticket| self.take_queued(ticket, Order::OutOfTurn))
         })?;
         self.review(taken.0.lane);
         Some(taken)
@@ -281,7 +282,7 @@ impl Drop for Queued<'_> {
     fn drop(&mut self) {
         if !self.receiver.is_terminated() {
             let mut state = self.scheduler.lock();
-            let _waiter = state.dequeue(self.ticket, false);
+            let _waiter = state.dequeue(self.ticket, Order::OutOfTurn);
             self.scheduler.dispatch(state, Some(self.ticket.lane));
         }
     }

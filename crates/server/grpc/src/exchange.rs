@@ -4,7 +4,7 @@ use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use http2::{Fields, Head, Reason, StreamId};
+use http2::{EndStream, Fields, Head, Reason, StreamId};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answer::{Answer, LongMessage};
@@ -104,7 +104,7 @@ fn grpc_request<'a, S: Service>(
         return Request::Other(Box::pin(async move {
             linger(&stream, limits.linger_timeout).await;
             let head = status.add_to(Head::default().with(":status", http).with("content-type", b"application/grpc"));
-            stream.with(|shared, id| shared.http2.send_headers(id, head, true));
+            stream.with(|shared, id| shared.http2.send_headers(id, head, EndStream::Yes));
         }));
     }
     match parse_head(service, headers, limits.message_bytes_max) {

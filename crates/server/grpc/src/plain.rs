@@ -12,7 +12,7 @@ use http::request::Parts;
 use http::uri::{Authority, Scheme};
 use http::{HeaderName, HeaderValue, Method, Request, Uri, Version};
 use http_body_util::BodyExt;
-use http2::{Fields, Head, Reason};
+use http2::{EndStream, Fields, Head, Reason};
 use hyper::body::{Body, Frame};
 
 use super::Service;
@@ -53,7 +53,7 @@ pub(super) fn parse_head(fields: &Fields) -> Option<Parts> {
 pub(super) async fn exchange<S: Service>(service: &S, mut head: Parts, stream: &Stream) {
     let has_body = head.method != Method::HEAD;
     if head.headers.get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
-        stream.with(|shared, id| shared.http2.send_headers(id, Head::default().with(":status", b"100"), false));
+        stream.with(|shared, id| shared.http2.send_headers(id, Head::default().with(":status", b"100"), EndStream::No));
     }
     let announced = head.headers.remove(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     let body = RequestBody { stream: stream.clone(), is_end: false, missing_bytes: announced.unwrap_or(0) };
@@ -69,13 +69,13 @@ pub(super) async fn exchange<S: Service>(service: &S, mut head: Parts, stream: &
         block = block.with(DATE.as_str(), httpdate::fmt_http_date(SystemTime::now()).as_bytes());
     }
     let mut is_end = !has_body || content.is_end_stream();
-    stream.with(|shared, id| shared.http2.send_headers(id, block, is_end));
+    stream.with(|shared, id| shared.http2.send_headers(id, block, EndStream::from(is_end)));
     while !is_end {
         let data = match content.frame().await {
             Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
             Some(Err(_)) => return stream.with(|shared, id| shared.reset(id, Reason::INTERNAL_ERROR)),
             None => {
-                stream.with(|shared, id| shared.http2.send_data(id, &[], Bytes::new(), true));
+                stream.with(|shared, id| shared.http2.send_data(id, &[], Bytes::new(), EndStream::Yes));
                 return;
             }
         };
@@ -83,7 +83,7 @@ pub(super) async fn exchange<S: Service>(service: &S, mut head: Parts, stream: &
         if poll_fn(|context| stream.with(|shared, id| shared.poll_writable(id, context))).await.is_err() {
             return;
         }
-        stream.with(|shared, id| shared.http2.send_data(id, &[], data, is_end));
+        stream.with(|shared, id| shared.http2.send_data(id, &[], data, EndStream::from(is_end)));
     }
 }
 

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
 use foldhash::HashMap;
-use http2::{Head, Prepared, Reason, StreamId};
+use http2::{EndStream, Head, Prepared, Reason, StreamId};
 use net::{Holder, turn};
 use tokio::time::Instant;
 
@@ -246,7 +246,7 @@ impl Shared {
     fn responding(&mut self, id: StreamId) -> Result<&mut State, Status> {
         let state = self.streams.get_mut(&id).ok_or_else(Status::canceled)?;
         if !std::mem::replace(&mut state.has_sent_head, true) {
-            self.http2.send_headers(id, self.response_head.into(), false);
+            self.http2.send_headers(id, self.response_head.into(), EndStream::No);
         }
         Ok(state)
     }
@@ -270,7 +270,7 @@ impl Shared {
         let whole = total_bytes.unwrap_or(*missing);
         *missing = whole.checked_sub(piece.len()).expect("the pieces do not exceed the declared length");
         let prefix = total_bytes.map(prefix);
-        let is_sent = self.http2.send_data(id, prefix.as_ref().map_or(&[], |prefix| prefix), piece, false);
+        let is_sent = self.http2.send_data(id, prefix.as_ref().map_or(&[], |prefix| prefix), piece, EndStream::No);
         if is_sent { Ok(()) } else { Err(Status::canceled()) }
     }
 
@@ -295,7 +295,7 @@ impl Shared {
             (false, Err(status)) if status.is_unprocessed => return self.reset(id, Reason::REFUSED_STREAM),
             (false, Err(status)) => status.add_to(self.response_head.into()),
         };
-        self.http2.send_headers(id, head, true);
+        self.http2.send_headers(id, head, EndStream::Yes);
     }
 }
 

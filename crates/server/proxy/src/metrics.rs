@@ -24,5 +24,5 @@ pub(crate) static METRICS: LazyLock<Metrics> = LazyLock::new(|| Metrics {
 /// Makes all metrics appear before their first change.
 pub(crate) fn register() {
     LazyLock::force(&METRICS);
-    telemetry::calls::register(false);
+    telemetry::calls::register();
 }

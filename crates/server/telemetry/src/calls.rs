@@ -16,12 +16,14 @@ const CANCELED: u8 = 1;
 const DEADLINE_EXCEEDED: u8 = 4;
 const UNAVAILABLE: u8 = 14;
 
-/// Registers the metrics at startup, with the latency histograms if `is_extensive`.
-pub fn register(is_extensive: bool) {
+/// Registers the metrics at startup.
+pub fn register() {
     LazyLock::force(&CALLS);
-    if is_extensive {
-        CALLS.enable_latency();
-    }
+}
+
+/// Also registers the latency histograms.
+pub fn register_latency() {
+    CALLS.enable_latency();
 }
 
 /// The latency histograms, if they are enabled.

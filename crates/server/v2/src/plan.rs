@@ -245,7 +245,7 @@ fn same_kind(node: &Node) -> Compare {
         unchanged(node)
     } else {
         // The records of directories sort before those of keys.
-        value(key, CompareResult::Greater, Record::kind(false).to_owned())
+        value(key, CompareResult::Greater, Record::FILE.to_owned())
     }
 }
 

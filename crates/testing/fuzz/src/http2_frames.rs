@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use http2::{Config, Connection, Event, Head, Prepared, Reason, StreamId};
+use http2::{Config, Connection, EndStream, Event, Head, Prepared, Reason, StreamId};
 use testkit::http2_frames::{
     ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, Frame, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS,
     WINDOW_UPDATE, frame, split,
@@ -273,7 +273,7 @@ impl Driver {
             RELEASE => self.release(input.stream(), input.size()),
             ADVANCE => _ = self.advance(input.size() * if is_other { 16 } else { 1 }),
             OPEN => {
-                if let Some(id) = self.connection.open(self.prepared.into(), is_end) {
+                if let Some(id) = self.connection.open(self.prepared.into(), EndStream::from(is_end)) {
                     self.model.streams.insert(id, Stream { is_end_given: is_end, ..Stream::default() });
                 }
             }
@@ -294,9 +294,13 @@ impl Driver {
                 let bytes = input.size();
                 let mut body = BODY.slice(stream.given_bytes % PERIOD..).split_to(bytes);
                 let is_sent = if code == SEND_HEADERS {
-                    self.connection.send_headers(id, Head::from(self.prepared).with("x", &body), is_end)
+                    self.connection.send_headers(
+                        id,
+                        Head::from(self.prepared).with("x", &body),
+                        EndStream::from(is_end),
+                    )
                 } else {
-                    self.connection.send_data(id, &body.split_to(bytes.min(5)), body, is_end)
+                    self.connection.send_data(id, &body.split_to(bytes.min(5)), body, EndStream::from(is_end))
                 };
                 assert!(!(is_sent && is_closed), "a closed side sends nothing");
                 stream.given_bytes += if is_sent && code == SEND_DATA { bytes } else { 0 };

@@ -30,6 +30,15 @@ struct Slot {
     is_kept: bool,
 }
 
+/// What a merged snapshot is written for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// It will be synced, so its parts are synced while it grows.
+    Keep,
+    /// It is read once and removed.
+    Check,
+}
+
 /// The rows of a snapshot at a revision.
 pub struct Layout {
     revision: i64,
@@ -84,7 +93,7 @@ impl Layout {
         rows: &Rows,
         leases: Leases,
         (mut file, path): (&File, &Path),
-        is_synced: bool,
+        purpose: Purpose,
         progress: &dyn Fn(u64),
     ) -> Result<(), Error> {
         let metadata =
@@ -106,7 +115,7 @@ impl Layout {
                 for piece in queue {
                     hash.update(&piece);
                     file.write_all(&piece)?;
-                    if is_synced && (bytes + piece.len()) / SYNC_BYTES > bytes / SYNC_BYTES {
+                    if purpose == Purpose::Keep && (bytes + piece.len()) / SYNC_BYTES > bytes / SYNC_BYTES {
                         // A sync that is already requested covers these bytes too.
                         let _ = syncs.try_send(());
                     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::OptionFuture;
 
 use super::archive::Archive;
-use super::merge::Layout;
+use super::merge::{Layout, Purpose};
 use super::select::{Point, Target};
 use crate::catalog::Span;
 use crate::messages::{AuthState, Header, LeaseTtl};
@@ -132,7 +132,7 @@ impl Archive {
         let (counts, path, progress) =
             ((layout.keys, leases.len() as u64), path.to_owned(), self.fetcher.progress.clone());
         let progress = move |percent| progress(format!("writing the snapshot: {percent} %"));
-        blocking(move || layout.write(&rows, leases, (&file, &path), true, &progress)).await?;
+        blocking(move || layout.write(&rows, leases, (&file, &path), Purpose::Keep, &progress)).await?;
         Ok(counts)
     }
 }

@@ -7,7 +7,7 @@ use offline::Backup;
 use store::Leases;
 
 use super::archive::Archive;
-use super::merge::Layout;
+use super::merge::{Layout, Purpose};
 use super::rows::Rows;
 use crate::Error;
 use crate::catalog::{Span, Timeline};
@@ -124,7 +124,7 @@ fn rebuild(rows: &Rows, hash: KvHash, dir: &Path) -> Result<Option<u32>, Error> 
         return Ok(None);
     }
     let file = scratch::file(dir)?;
-    layout.write(rows, Leases::default(), (&file, dir), false, &|_| ())?;
+    layout.write(rows, Leases::default(), (&file, dir), Purpose::Check, &|_| ())?;
     drop(layout);
     let hashed = store::snapshot::hash_kv(Backup::new(file, dir)?, 0);
     Ok(Some(hashed.map_err(|error| Error::Data(error.to_string()))?.hash))

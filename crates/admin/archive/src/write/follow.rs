@@ -18,7 +18,7 @@ use super::context::{Context, Event};
 use super::download::{Failed, Image, download};
 use super::recorder::{Broken, Probe};
 use super::recording::Recording;
-use super::schedule::Request;
+use super::schedule::{Download, Request};
 use super::upload::Job;
 use crate::Time;
 use crate::messages::{AuthState, KvHash, LeaseTtl};
@@ -145,7 +145,7 @@ pub async fn follow(
         };
         recording.leases.ask_again();
         let ((key, range_end), start_revision) =
-            (quorate_client::range::range_of(b"", true), recording.recorder.watch_from());
+            (quorate_client::range::prefix_range(b""), recording.recorder.watch_from());
         // etcd takes quadratic time to cut a response into fragments: a minute for a deletion of 100,000 keys.
         recording.is_etcd = !client.is_quorate().await.unwrap_or(false);
         let fragment = recording.needs_fragments || !recording.is_etcd;
@@ -260,9 +260,8 @@ impl<'a> Follower<'a> {
 
     fn ask_for_hash(&mut self) {
         let (client, began) = (self.member.client.clone().with_timeout(Some(HASH_TIMEOUT)), Instant::now());
-        // Also if this fails, or the connection ends first.
-        self.recording.schedule.pause_hashes(began, Duration::ZERO, false, &self.context.settings);
-        self.recording.schedule.last_hash.0 = self.recording.recorder.position().revision;
+        let revision = self.recording.recorder.position().revision;
+        self.recording.schedule.begin_hash(began, revision, &self.context.settings);
         self.hash = Step::Asked;
         self.calls.push(async move { Done::Hash(began, client.hash_kv(0).await) }.boxed());
     }
@@ -304,7 +303,8 @@ impl<'a> Follower<'a> {
                 }
             }
             Done::Snapshot(request, sequence, result) => {
-                schedule.pause_snapshots(request.at, now, result.is_err(), settings);
+                let download = if result.is_ok() { Download::Complete } else { Download::Failed };
+                schedule.pause_snapshots(request.at, now, download, settings);
                 self.snapshot = Step::Idle;
                 let error = match result {
                     Ok(image) if image.revision >= request.revision => {
@@ -391,7 +391,12 @@ impl<'a> Follower<'a> {
     /// Ends the connection. A download that this interrupts also delays the next one.
     fn abandon(self, end: End) -> End {
         if !self.snapshot.is_idle() {
-            self.recording.schedule.pause_snapshots(self.snapshot_began, Instant::now(), true, &self.context.settings);
+            self.recording.schedule.pause_snapshots(
+                self.snapshot_began,
+                Instant::now(),
+                Download::Failed,
+                &self.context.settings,
+            );
         }
         end
     }

@@ -32,6 +32,13 @@ pub struct Request {
     pub change_bytes: u64,
 }
 
+/// How the download of a snapshot has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Download {
+    Complete,
+    Failed,
+}
+
 pub struct Schedule {
     last_snapshot: Option<(Request, Summary)>,
     next_snapshot: Instant,
@@ -72,7 +79,8 @@ impl Schedule {
     }
 
     /// Ends a download. Most of the time of a failed one may have been a timeout, so its pause begins shorter.
-    pub fn pause_snapshots(&mut self, began: Instant, now: Instant, has_failed: bool, settings: &Settings) {
+    pub fn pause_snapshots(&mut self, began: Instant, now: Instant, download: Download, settings: &Settings) {
+        let has_failed = download == Download::Failed;
         let (took, usual) = (now - began, (now - began) * SNAPSHOT_PAUSE);
         let longest = usual.max(settings.interval * BACKOFF_INTERVALS_MAX);
         let backoff = Backoff { min: took.max(settings.interval), max: longest };
@@ -104,6 +112,11 @@ impl Schedule {
     pub fn is_last_hash_due(&self, revision: i64, is_etcd: bool) -> bool {
         let (hashed, took) = self.last_hash;
         self.has_snapshot() && hashed < revision && took <= if is_etcd { QUICK_HASH } else { LAST_HASH_MAX }
+    }
+
+    /// Begins the hash of a revision. The shortest pause follows, also if the connection ends before the hash does.
+    pub fn begin_hash(&mut self, now: Instant, revision: i64, settings: &Settings) {
+        (self.last_hash, self.next_hash) = ((revision, Duration::ZERO), now + settings.interval * HASH_INTERVALS);
     }
 
     /// Ends a hash, with or without success.
@@ -143,7 +156,12 @@ mod tests {
                 let request = Request { at, revision: 5, auth: Some(auth), change_bytes: 0 };
                 if schedule.is_snapshot_due(request, true, &settings) {
                     snapshots += 1;
-                    schedule.pause_snapshots(at, at, has_failed, &settings);
+                    schedule.pause_snapshots(
+                        at,
+                        at,
+                        if has_failed { Download::Failed } else { Download::Complete },
+                        &settings,
+                    );
                     if !has_failed {
                         schedule.took_snapshot(request, Summary { auth, ..Summary::default() }, &settings);
                     }
@@ -160,7 +178,7 @@ mod tests {
         let mut schedule = Schedule::new(first.at);
         assert!(schedule.is_snapshot_due(first, false, &settings));
         let auth = AuthState { revision: 3, is_enabled: false };
-        schedule.pause_snapshots(first.at, first.at + Duration::from_secs(10), false, &settings);
+        schedule.pause_snapshots(first.at, first.at + Duration::from_secs(10), Download::Complete, &settings);
         schedule.took_snapshot(first, Summary { bytes: 1 << 30, auth, ..Summary::default() }, &settings);
 
         let after = |hours: u32| Request { at: first.at + HOUR * hours, auth: Some(auth), ..first };

@@ -4,7 +4,9 @@ use super::{Connection, KEEPALIVE_PING, SHUTDOWN_PING, Shutdown};
 use crate::error::{Error, Reason};
 use crate::event::Event;
 use crate::fields::Fields;
-use crate::frame::{self, BlockStart, Frame, HEADER_BYTES, PAYLOAD_BYTES_MAX, StreamId, U31_MAX, flag, kind, setting};
+use crate::frame::{
+    self, BlockStart, EndStream, Frame, HEADER_BYTES, PAYLOAD_BYTES_MAX, StreamId, U31_MAX, flag, kind, setting,
+};
 use crate::hpack::encoder::Head;
 use crate::stream::Stream;
 
@@ -214,7 +216,7 @@ impl Connection {
         }
         self.streams.insert(id, Stream::new(self.config.stream_window_bytes, !is_end));
         if is_too_large {
-            self.send_headers(id, Head::default().with(":status", b"431"), true);
+            self.send_headers(id, Head::default().with(":status", b"431"), EndStream::Yes);
             self.abandon(id);
             return Ok(None);
         }

@@ -6,7 +6,7 @@
 use bytes::{Buf, Bytes};
 
 use super::Connection;
-use crate::frame::{PAYLOAD_BYTES_MAX, StreamId, U31_MAX};
+use crate::frame::{EndStream, PAYLOAD_BYTES_MAX, StreamId, U31_MAX};
 use crate::hpack::encoder::{Head, Prepared};
 use crate::stream::{Part, Stream, Turn};
 
@@ -23,18 +23,19 @@ impl Connection {
     }
 
     /// Opens a stream with the headers of a request. Returns `None` unless [`Connection::can_open`].
-    pub fn open(&mut self, head: Head, is_end: bool) -> Option<StreamId> {
+    pub fn open(&mut self, head: Head, end: EndStream) -> Option<StreamId> {
         if !self.can_open() {
             return None;
         }
         self.last_stream = (self.last_stream + 1) | 1;
         self.streams.insert(self.last_stream, Stream::new(self.config.stream_window_bytes, true));
-        self.send_headers(self.last_stream, head, is_end);
+        self.send_headers(self.last_stream, head, end);
         Some(self.last_stream)
     }
 
     /// Sends the headers of a response, or trailers. Returns false if this side of the stream is closed.
-    pub fn send_headers(&mut self, id: StreamId, head: Head, is_end: bool) -> bool {
+    pub fn send_headers(&mut self, id: StreamId, head: Head, end: EndStream) -> bool {
+        let is_end = end == EndStream::Yes;
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_sending) else { return false };
         stream.is_sending = !is_end;
         if stream.queue.is_empty() {
@@ -55,7 +56,8 @@ impl Connection {
     ///
     /// The queue has no limit. The caller bounds it through [`Connection::is_writable`] or
     /// [`Connection::queued_bytes`].
-    pub fn send_data(&mut self, id: StreamId, prefix: &[u8], body: Bytes, is_end: bool) -> bool {
+    pub fn send_data(&mut self, id: StreamId, prefix: &[u8], body: Bytes, end: EndStream) -> bool {
+        let is_end = end == EndStream::Yes;
         let window = self.unclaimed_window();
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.is_sending) else { return false };
         stream.is_sending = !is_end;

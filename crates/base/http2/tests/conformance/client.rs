@@ -1,6 +1,6 @@
 //! What differs in the client's end.
 
-use http2::{Connection, Head};
+use http2::{Connection, EndStream, Head};
 
 use crate::peer::*;
 
@@ -9,7 +9,7 @@ fn client() -> Peer {
     let mut peer = Peer::new(Connection::client(CONFIG));
     assert!(peer.connection.output().starts_with(PREFACE));
     peer.connection.advance(PREFACE.len());
-    assert_eq!(peer.connection.open(Head::default(), true), Some(1));
+    assert_eq!(peer.connection.open(Head::default(), EndStream::Yes), Some(1));
     assert!(!peer.connection.is_established());
     assert_eq!(peer.send(&settings(&[(STREAMS_MAX, 2)])), "SETTINGS 2=0 4=65535 6=16384, HEADERS 1 end, ACK");
     assert!(peer.connection.is_established());
@@ -19,10 +19,10 @@ fn client() -> Peer {
 #[test]
 fn sections_5_1_1_and_5_1_2_ids_ascend_within_the_servers_limit() {
     let mut peer = client();
-    assert_eq!(peer.connection.open(Head::default(), true), Some(3));
-    assert_eq!(peer.connection.open(Head::default(), true), None);
+    assert_eq!(peer.connection.open(Head::default(), EndStream::Yes), Some(3));
+    assert_eq!(peer.connection.open(Head::default(), EndStream::Yes), None);
     assert_eq!(peer.send(&last_block(1, b"\x88")), "headers 1 end, HEADERS 3 end");
-    assert_eq!(peer.connection.open(Head::default(), true), Some(5));
+    assert_eq!(peer.connection.open(Head::default(), EndStream::Yes), Some(5));
     assert!(!Connection::server(CONFIG).can_open());
 }
 

@@ -1,6 +1,6 @@
 //! The windows in both directions (sections 5.2 and 6.9).
 
-use http2::Config;
+use http2::{Config, EndStream};
 
 use crate::peer::*;
 
@@ -26,8 +26,8 @@ fn section_6_9_invalid_windows() {
 #[test]
 fn sections_5_2_1_and_6_9_1_data_stays_within_the_window_of_its_stream() {
     let mut peer = Peer::after(&[settings(&[(INITIAL_WINDOW, 3)]), open(1), open(3)]);
-    peer.connection.send_data(1, b"ab", "cdefg".into(), true);
-    peer.connection.send_data(3, b"x", "yz".into(), false);
+    peer.connection.send_data(1, b"ab", "cdefg".into(), EndStream::Yes);
+    peer.connection.send_data(3, b"x", "yz".into(), EndStream::No);
     let payloads: Vec<_> = peer.frames().into_iter().map(|frame| frame.payload).collect();
     assert_eq!(payloads, [b"xyz", b"abc"]);
     assert_eq!(peer.send(&window(0, 100)), "");
@@ -38,7 +38,7 @@ fn sections_5_2_1_and_6_9_1_data_stays_within_the_window_of_its_stream() {
 #[test]
 fn sections_4_2_and_6_9_1_data_stays_within_the_frame_size_and_the_window_of_the_connection() {
     let mut peer = Peer::after(&[settings(&[(INITIAL_WINDOW, 1 << 20)]), open(1)]);
-    peer.connection.send_data(1, &[], body(65_540), true);
+    peer.connection.send_data(1, &[], body(65_540), EndStream::Yes);
     assert_eq!(peer.read(), "DATA 1 16384, DATA 1 16384, DATA 1 16384, DATA 1 16383");
     assert_eq!(peer.send(&settings(&[(INITIAL_WINDOW, 1 << 21)])), "ACK", "6.9.2 the setting is for streams");
     assert_eq!(peer.send(&window(0, 2)), "DATA 1 2");
@@ -48,15 +48,15 @@ fn sections_4_2_and_6_9_1_data_stays_within_the_frame_size_and_the_window_of_the
 #[test]
 fn sections_5_2_1_and_6_9_1_only_data_needs_a_window() {
     let mut peer = Peer::after(&[settings(&[(INITIAL_WINDOW, 0)]), open(1), open(3), open(5)]);
-    peer.connection.send_headers(1, ok(), false);
-    peer.connection.send_data(1, &[], body(0), true);
+    peer.connection.send_headers(1, ok(), EndStream::No);
+    peer.connection.send_data(1, &[], body(0), EndStream::Yes);
     assert_eq!(peer.send(&ping()), "HEADERS 1, DATA 1 0 end, PONG 12345678");
 
     // The end waits only for the data before it.
-    peer.connection.send_data(3, &[], body(1), false);
-    peer.connection.send_headers(3, ok(), true);
-    peer.connection.send_data(5, &[], body(1), false);
-    peer.connection.send_data(5, &[], body(0), true);
+    peer.connection.send_data(3, &[], body(1), EndStream::No);
+    peer.connection.send_headers(3, ok(), EndStream::Yes);
+    peer.connection.send_data(5, &[], body(1), EndStream::No);
+    peer.connection.send_data(5, &[], body(0), EndStream::Yes);
     assert_eq!(peer.read(), "");
     assert_eq!(peer.send(&window(3, 1)), "DATA 3 1, HEADERS 3 end");
     assert_eq!(peer.send(&window(5, 1)), "DATA 5 1, DATA 5 0 end");
@@ -65,7 +65,7 @@ fn sections_5_2_1_and_6_9_1_only_data_needs_a_window() {
 #[test]
 fn sections_6_5_3_and_6_9_2_settings_apply_in_order_and_can_make_a_window_negative() {
     let mut peer = Peer::after(&[open(1), settings(&[(INITIAL_WINDOW, 100), (INITIAL_WINDOW, 10)])]);
-    peer.connection.send_data(1, &[], body(100), false);
+    peer.connection.send_data(1, &[], body(100), EndStream::No);
     assert_eq!(peer.read(), "DATA 1 10");
     assert_eq!(peer.send(&settings(&[(INITIAL_WINDOW, 4)])), "ACK");
     assert_eq!(peer.send(&window(1, 6)), "");

@@ -1,6 +1,6 @@
 //! The preface, and the layout of each frame (sections 3, 4, 6 and 7).
 
-use http2::{Config, Connection, Reason};
+use http2::{Config, Connection, EndStream, Reason};
 
 use crate::peer::*;
 
@@ -58,7 +58,7 @@ fn section_4_3_a_long_block_is_sent_in_contiguous_frames() {
     for (id, block_bytes, expected) in
         [(1, 16_384, "HEADERS 1 end"), (3, 40_000, "HEADERS 3 end more, CONTINUATION 3 more, CONTINUATION 3")]
     {
-        peer.connection.send_headers(id, ok().with("x", &body(block_bytes - 19)), true);
+        peer.connection.send_headers(id, ok().with("x", &body(block_bytes - 19)), EndStream::Yes);
         assert_eq!(peer.read(), expected);
     }
 }
@@ -151,11 +151,11 @@ fn section_6_7_the_answer_to_a_ping_is_reported() {
 #[test]
 fn section_5_4_1_nothing_follows_a_connection_error() {
     let mut peer = Peer::after(&[open(1), open(3), data(3, 40_000)]);
-    peer.connection.send_data(1, &[], body(100_000), false);
+    peer.connection.send_data(1, &[], body(100_000), EndStream::No);
     let error = peer.connection.receive(&mut &open(0)[..]).unwrap_err();
     assert_eq!(error.reason, Reason::PROTOCOL_ERROR);
 
-    assert!(!peer.connection.send_headers(3, ok(), true));
+    assert!(!peer.connection.send_headers(3, ok(), EndStream::Yes));
     peer.connection.release(3, 40_000);
     peer.connection.reset(3, Reason::CANCEL);
     peer.connection.ping();

@@ -1,6 +1,6 @@
 //! Header compression. Sections are those of RFC 7541.
 
-use http2::{Connection, Prepared};
+use http2::{Connection, EndStream, Prepared};
 
 use crate::peer::*;
 
@@ -146,7 +146,7 @@ fn appendix_c_1_and_section_5_1_lengths_are_encoded_as_integers() {
     let mut peer = Peer::after(&[open(1)]);
     for (length, expected) in [(10, "0a"), (126, "7e"), (127, "7f00"), (254, "7f7f"), (255, "7f8001"), (1337, "7fba09")]
     {
-        peer.connection.send_headers(1, http2::Head::default().with("a", &body(length)), false);
+        peer.connection.send_headers(1, http2::Head::default().with("a", &body(length)), EndStream::No);
         assert_eq!(peer.frames()[0].payload, [hex("00 01 61"), hex(expected), vec![0; length]].concat());
     }
     assert_eq!(decode(&[hex("3f 9a0a 82")]).unwrap(), [":method: GET"]);
@@ -178,7 +178,7 @@ fn sections_4_2_and_6_3_prepared_fields_follow_the_peers_table_size() {
         (&[], "88 bf be"),
     ] {
         assert_eq!(peer.send(&settings(&Vec::from_iter(sizes.iter().map(|size| (TABLE_SIZE, *size))))), "ACK");
-        peer.connection.send_headers(1, prepared.into(), false);
+        peer.connection.send_headers(1, prepared.into(), EndStream::No);
         assert_eq!(peer.frames()[0].payload, hex(expected), "after {sizes:?}");
     }
 }
@@ -189,10 +189,10 @@ fn section_2_2_blocks_are_encoded_in_the_order_in_which_they_are_sent() {
     peer.send(&[settings(&[(INITIAL_WINDOW, 0)]), open(3), open(5)].concat());
     // The blocks of streams 1 and 5 wait behind data. That of stream 5 is never sent.
     for id in [5, 1] {
-        peer.connection.send_data(id, &[], body(1), false);
-        peer.connection.send_headers(id, prepared.into(), true);
+        peer.connection.send_data(id, &[], body(1), EndStream::No);
+        peer.connection.send_headers(id, prepared.into(), EndStream::Yes);
     }
-    peer.connection.send_headers(3, prepared.into(), true);
+    peer.connection.send_headers(3, prepared.into(), EndStream::Yes);
     peer.write(&[reset(5), window(1, 1)].concat());
     let sent: Vec<_> = peer.frames().into_iter().map(|frame| (frame.stream, frame.payload)).collect();
     assert_eq!(sent, [(3, hex("88 4001610131 4001620132")), (1, vec![0]), (1, hex("88 bf be"))]);

@@ -1,6 +1,6 @@
 //! The limits on what a peer can make the server hold or do (section 10.5).
 
-use http2::{Config, Connection, Reason};
+use http2::{Config, Connection, EndStream, Reason};
 
 use crate::peer::*;
 
@@ -95,7 +95,7 @@ fn unread_answers_congest_the_connection_until_they_are_sent() {
 #[test]
 fn a_long_response_does_not_congest_the_connection() {
     let mut peer = Peer::after(&[settings(&[(INITIAL_WINDOW, 1 << 30)]), window(0, 1 << 30), open(1)]);
-    peer.connection.send_data(1, &[], body(4 << 20), true);
+    peer.connection.send_data(1, &[], body(4 << 20), EndStream::Yes);
     assert!((256 << 10..280 << 10).contains(&peer.connection.output().len()));
     assert!(!peer.connection.is_congested());
 }

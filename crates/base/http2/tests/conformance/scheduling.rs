@@ -1,6 +1,6 @@
 //! The queues of the streams, and the order in which they are sent.
 
-use http2::Reason;
+use http2::{EndStream, Reason};
 
 use crate::peer::*;
 
@@ -12,21 +12,21 @@ fn three_streams() -> Peer {
 #[test]
 fn long_responses_take_turns_of_one_frame_and_a_short_one_does_not_wait() {
     let mut peer = three_streams();
-    peer.connection.send_data(1, &[], body(33_000), true);
-    peer.connection.send_data(3, &[], body(17_000), true);
-    peer.connection.send_data(5, &[], body(10), true);
+    peer.connection.send_data(1, &[], body(33_000), EndStream::Yes);
+    peer.connection.send_data(3, &[], body(17_000), EndStream::Yes);
+    peer.connection.send_data(5, &[], body(10), EndStream::Yes);
     assert_eq!(peer.read(), "DATA 5 10 end, DATA 1 16384, DATA 3 16384, DATA 1 16384, DATA 3 616 end, DATA 1 232 end");
 }
 
 #[test]
 fn streams_share_a_scarce_window_of_the_connection() {
     let mut peer = three_streams();
-    peer.connection.send_data(1, &[], body(100_000), true);
+    peer.connection.send_data(1, &[], body(100_000), EndStream::Yes);
     peer.frames();
     // A new stream cannot take the window before one that waits for it.
     peer.write(&window(0, 10));
-    peer.connection.send_data(3, &[], body(10), false);
-    peer.connection.send_data(3, &[], body(10), true);
+    peer.connection.send_data(3, &[], body(10), EndStream::No);
+    peer.connection.send_data(3, &[], body(10), EndStream::Yes);
     assert_eq!(peer.read(), "DATA 1 10");
     for expected in ["DATA 3 10", "DATA 1 10", "DATA 3 10 end", "DATA 1 10"] {
         assert_eq!(peer.send(&window(0, 10)), expected);
@@ -37,7 +37,7 @@ fn streams_share_a_scarce_window_of_the_connection() {
 fn a_stream_gets_its_turn_while_a_long_response_fills_the_output() {
     let mut peer = three_streams();
     peer.write(&window(0, 1 << 30));
-    peer.connection.send_data(1, &[], body(2 << 20), true);
+    peer.connection.send_data(1, &[], body(2 << 20), EndStream::Yes);
     let count = peer.connection.output().len();
     assert_eq!(peer.connection.is_writable(3), Some(false));
     assert_eq!(peer.connection.next_writable(), None);
@@ -46,7 +46,7 @@ fn a_stream_gets_its_turn_while_a_long_response_fills_the_output() {
     let count = peer.connection.output().len();
     assert_eq!([peer.connection.next_writable(), peer.connection.next_writable()], [Some(3), None]);
     assert_eq!(peer.connection.is_writable(3), Some(true), "the turn lasts although the output is full");
-    peer.connection.send_data(3, &[], body(10), false);
+    peer.connection.send_data(3, &[], body(10), EndStream::No);
     assert_eq!(peer.connection.is_writable(3), Some(false));
 
     peer.connection.advance(count);
@@ -57,13 +57,13 @@ fn a_stream_gets_its_turn_while_a_long_response_fills_the_output() {
 #[test]
 fn a_stream_gets_its_turn_while_a_long_response_takes_the_window() {
     let mut peer = three_streams();
-    peer.connection.send_data(1, &[], body(100_000), true);
+    peer.connection.send_data(1, &[], body(100_000), EndStream::Yes);
     peer.frames();
     assert_eq!(peer.connection.is_writable(3), Some(false));
     assert_eq!(peer.send(&window(0, 10)), "DATA 1 10");
     assert_eq!(peer.send(&window(0, 10)), "DATA 1 10");
     assert_eq!(peer.connection.next_writable(), Some(3));
-    peer.connection.send_data(3, &[], body(10), true);
+    peer.connection.send_data(3, &[], body(10), EndStream::Yes);
     assert_eq!(peer.send(&window(0, 16_394)), "DATA 1 16384, DATA 3 10 end");
 }
 
@@ -80,11 +80,11 @@ fn a_stream_becomes_writable_when_its_window_opens() {
 #[test]
 fn a_waiting_stream_survives_the_removal_of_many_closed_ones() {
     let mut peer = three_streams();
-    peer.connection.send_data(1, &[], body(65_536), true);
+    peer.connection.send_data(1, &[], body(65_536), EndStream::Yes);
     peer.frames();
     for id in (7..2000).step_by(2) {
         peer.write(&open(id));
-        peer.connection.send_data(id, &[], body(1), true);
+        peer.connection.send_data(id, &[], body(1), EndStream::Yes);
         assert_eq!(peer.send(&reset(id)), format!("reset {id} CANCEL"));
     }
     assert_eq!(peer.send(&window(0, 100)), "DATA 1 1 end");
@@ -94,9 +94,9 @@ fn a_waiting_stream_survives_the_removal_of_many_closed_ones() {
 fn queued_bytes_count_a_part_until_it_is_encoded_or_dropped() {
     let mut peer = Peer::after(&[settings(&[(INITIAL_WINDOW, 0)]), open(1), open(3), open(5), open(7)]);
     for id in [1, 3, 5, 7] {
-        peer.connection.send_data(id, b"12345", body(95), false);
+        peer.connection.send_data(id, b"12345", body(95), EndStream::No);
     }
-    peer.connection.send_headers(1, ok(), true);
+    peer.connection.send_headers(1, ok(), EndStream::Yes);
     assert_eq!(peer.connection.queued_bytes(), 400 + literal(":status", "200").len());
     for (input, expected) in [(window(1, 99), 413), (window(1, 1), 300), (reset(3), 200), (window(5, 0), 100)] {
         peer.send(&input);
@@ -115,7 +115,7 @@ fn section_8_1_an_abandoned_stream_sends_a_complete_response_and_cancels_any_oth
         (last_block(1, POST), true, "DATA 1 16384, DATA 1 1 end"),
     ] {
         let mut peer = Peer::after(&[request]);
-        peer.connection.send_data(1, &[], body(16_385), is_complete);
+        peer.connection.send_data(1, &[], body(16_385), EndStream::from(is_complete));
         peer.connection.abandon(1);
         peer.connection.abandon(1);
         assert_eq!(peer.read(), expected);

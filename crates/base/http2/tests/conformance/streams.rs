@@ -1,6 +1,6 @@
 //! The states of streams, and the shutdown of a connection (sections 5 and 6.8).
 
-use http2::{Config, Reason};
+use http2::{Config, EndStream, Reason};
 
 use crate::peer::*;
 
@@ -40,9 +40,9 @@ fn section_5_1_half_closed_by_the_client() {
 #[test]
 fn section_5_1_half_closed_by_the_server() {
     let mut peer = Peer::after(&[open(1)]);
-    assert!(peer.connection.send_headers(1, ok(), true));
-    assert!(!peer.connection.send_headers(1, ok(), true));
-    assert!(!peer.connection.send_data(1, b"x", body(0), true));
+    assert!(peer.connection.send_headers(1, ok(), EndStream::Yes));
+    assert!(!peer.connection.send_headers(1, ok(), EndStream::Yes));
+    assert!(!peer.connection.send_data(1, b"x", body(0), EndStream::Yes));
     assert_eq!(peer.connection.is_writable(1), None);
     assert_eq!(peer.read(), "HEADERS 1 end");
 
@@ -55,7 +55,7 @@ fn section_5_1_half_closed_by_the_server() {
 #[test]
 fn section_5_1_closed_by_both_ends() {
     let mut peer = Peer::after(&[last_block(1, POST)]);
-    peer.connection.send_headers(1, ok(), true);
+    peer.connection.send_headers(1, ok(), EndStream::Yes);
     peer.connection.reset(1, Reason::CANCEL);
     assert_eq!(peer.send(&[window(1, 1), priority(1, 0), reset(1)].concat()), "HEADERS 1 end");
     assert_eq!(peer.send(&data(1, 1)), "RST 1 CLOSED");
@@ -74,9 +74,9 @@ fn section_5_1_closed_by_the_clients_reset() {
 #[test]
 fn section_6_4_nothing_is_sent_on_a_stream_after_the_clients_reset() {
     let mut peer = Peer::after(&[open(1), data(1, 30_000)]);
-    peer.connection.send_data(1, &[], body(20_000), false);
+    peer.connection.send_data(1, &[], body(20_000), EndStream::No);
     assert_eq!(peer.send(&reset(1)), "reset 1 CANCEL");
-    assert!(!peer.connection.send_headers(1, ok(), true));
+    assert!(!peer.connection.send_headers(1, ok(), EndStream::Yes));
     peer.connection.release(1, 30_000);
     assert_eq!(peer.read(), "WINDOW 0 30000");
 }
@@ -97,9 +97,9 @@ fn sections_5_1_2_and_8_7_a_stream_above_the_limit_is_refused_unprocessed() {
     let mut peer = Peer::of_server(Config { streams_max: 2, ..CONFIG });
     assert_eq!(peer.send(&[last_block(1, POST), open(3)].concat()), "request 1 end, request 3");
     // Half-closed streams count.
-    peer.connection.send_headers(3, ok(), true);
+    peer.connection.send_headers(3, ok(), EndStream::Yes);
     assert_eq!(peer.send(&[open(5), data(5, 1)].concat()), "HEADERS 3 end, RST 5 REFUSED");
-    peer.connection.send_headers(1, ok(), true);
+    peer.connection.send_headers(1, ok(), EndStream::Yes);
     assert_eq!(peer.send(&open(7)), "request 7, HEADERS 1 end");
 }
 
@@ -128,7 +128,7 @@ fn section_6_8_a_graceful_shutdown_serves_requests_that_are_on_their_way() {
     assert!(!peer.connection.is_finished());
     assert_eq!(peer.send(&[last_block(1, POST), pong].concat()), "request 1 end, GOAWAY 1 NO_ERROR");
 
-    peer.connection.send_data(1, &[], body(20_000), true);
+    peer.connection.send_data(1, &[], body(20_000), EndStream::Yes);
     assert!(!peer.connection.is_finished());
     assert_eq!(peer.read(), "DATA 1 16384, DATA 1 3616 end");
     assert!(peer.connection.is_finished());

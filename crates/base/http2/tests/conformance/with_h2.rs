@@ -15,7 +15,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use h2::{RecvStream, SendStream};
 use http::HeaderMap;
-use http2::{Config, Connection, Event, Head, Prepared, Reason, StreamId};
+use http2::{Config, Connection, EndStream, Event, Head, Prepared, Reason, StreamId};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 
 const SERVER_SEEDS: Range<u64> = 0..40;
@@ -200,11 +200,11 @@ impl Stream {
         let mut part = unsent.split_to(pick(rng, &[0, 7, 1000, 16_384, 50_000, 400_000]).min(unsent.len()));
         let is_end = unsent.is_empty() && *reset != Reset::Ours && rng.bool();
         let prefix = part.split_to(rng.usize(..=5).min(part.len()));
-        assert!(connection.send_data(id, &prefix, part, is_end && ours.trailers.is_none()));
+        assert!(connection.send_data(id, &prefix, part, EndStream::from(is_end && ours.trailers.is_none())));
         if is_end {
             self.unsent = None;
             if let Some(fields) = &ours.trailers {
-                assert!(connection.send_headers(id, with_fields(trailers.into(), fields), true));
+                assert!(connection.send_headers(id, with_fields(trailers.into(), fields), EndStream::Yes));
             }
         }
     }
@@ -235,7 +235,7 @@ impl Ours {
                 assert!(self.connection.send_headers(
                     id,
                     with_fields(self.prepared[0].into(), &exchange.ours.fields),
-                    false
+                    EndStream::No
                 ));
             }
             Event::Headers { stream, is_end } => {
@@ -277,7 +277,7 @@ impl Ours {
         {
             let head = Head::from(self.prepared[0]).with(":path", format!("/{index}").as_bytes());
             let head = with_fields(head.with(COMMON.0, COMMON.1.as_bytes()), &exchange.ours.fields);
-            self.streams.insert(self.connection.open(head, false).unwrap(), Stream::new(exchange, None));
+            self.streams.insert(self.connection.open(head, EndStream::No).unwrap(), Stream::new(exchange, None));
         }
         for (id, stream) in &mut self.streams {
             if rng.bool() {

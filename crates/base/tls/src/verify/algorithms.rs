@@ -23,6 +23,14 @@ static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
 /// Go accepts 1024 bits. The provider does not.
 const RSA_BITS_MIN: usize = 2048;
 
+/// The curves that a signature may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Curve {
+    Any,
+    /// Only the one that the scheme names, as in TLS 1.3.
+    OfScheme,
+}
+
 /// A public key.
 #[derive(Clone, Debug)]
 pub(super) struct Key {
@@ -71,12 +79,11 @@ impl Key {
         }
     }
 
-    /// `curve_is_bound`: the scheme also names the curve, as in TLS 1.3.
-    pub fn verify(&self, scheme: SignatureScheme, curve_is_bound: bool, message: &[u8], signature: &[u8]) -> bool {
+    pub fn verify(&self, scheme: SignatureScheme, curve: Curve, message: &[u8], signature: &[u8]) -> bool {
         let Some((_, algorithms)) = ALGORITHMS.mapping.iter().find(|(known, _)| *known == scheme) else {
             return false;
         };
-        let algorithms = if curve_is_bound { &algorithms[..1] } else { algorithms };
+        let algorithms = if curve == Curve::OfScheme { &algorithms[..1] } else { algorithms };
         let fitting = algorithms.iter().find(|algorithm| Some(algorithm.public_key_alg_id()) == self.kind);
         fitting.is_some_and(|algorithm| algorithm.verify_signature(&self.bytes, message, signature).is_ok())
     }

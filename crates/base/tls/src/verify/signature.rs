@@ -4,7 +4,9 @@ use rustls::pki_types::CertificateDer;
 use rustls::{DigitallySignedStruct, SignatureScheme};
 
 use super::Refusal;
+use super::algorithms::Curve;
 use super::certificate::Certificate;
+use crate::protocol::Version;
 
 /// Refuses `certificate` unless it is signed with the key of `authority`.
 pub(super) fn check(certificate: &Certificate, authority: &Certificate) -> Result<(), Refusal> {
@@ -16,7 +18,7 @@ pub(super) fn check(certificate: &Certificate, authority: &Certificate) -> Resul
         return Err(Refusal::ShortKey { certificate: authority.label(), bits: authority.key.rsa_bits });
     }
     // A signature scheme implies a curve only in TLS 1.3.
-    if authority.key.verify(scheme, false, &certificate.signed, &certificate.signature) {
+    if authority.key.verify(scheme, Curve::Any, &certificate.signed, &certificate.signature) {
         return Ok(());
     }
     Err(Refusal::OtherKey { certificate: certificate.label(), authority: authority.label() })
@@ -30,7 +32,7 @@ pub fn handshake_signature(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
-    is_tls13: bool,
+    version: Version,
 ) -> Result<(), Refusal> {
     let certificate = Certificate::read(certificate)?;
     if certificate.key.is_too_short() {
@@ -40,7 +42,9 @@ pub fn handshake_signature(
         signed.scheme,
         SignatureScheme::RSA_PKCS1_SHA256 | SignatureScheme::RSA_PKCS1_SHA384 | SignatureScheme::RSA_PKCS1_SHA512
     );
-    if !(is_tls13 && is_old_padding) && certificate.key.verify(signed.scheme, is_tls13, message, signed.signature()) {
+    let is_tls13 = version == Version::Tls13;
+    let curve = if is_tls13 { Curve::OfScheme } else { Curve::Any };
+    if !(is_tls13 && is_old_padding) && certificate.key.verify(signed.scheme, curve, message, signed.signature()) {
         return Ok(());
     }
     Err(Refusal::Handshake { certificate: certificate.label(), scheme: format!("{:?}", signed.scheme) })

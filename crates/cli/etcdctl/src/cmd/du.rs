@@ -12,7 +12,7 @@ use inspect::words::grouped;
 use prost::Message;
 use proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use proto::quoratepb::{UsageRequest, UsageResponse};
-use quorate_client::range::range_of;
+use quorate_client::range::prefix_range;
 use quorate_client::{Client, Code};
 
 use super::get::serializable;
@@ -67,7 +67,7 @@ async fn history(client: &Client, request: UsageRequest) -> quorate_client::Resu
 }
 
 async fn by_reading(client: &Client, request: UsageRequest, progress: &Progress) -> Result<UsageResponse> {
-    let (key, range_end) = range_of(&request.prefix, true);
+    let (key, range_end) = prefix_range(&request.prefix);
     let range = RangeRequest { key, range_end, serializable: request.serializable, ..RangeRequest::default() };
     let mut listing = client.list(range).await?;
     let (mut usage, mut done) = (Usage::new(request), 0);

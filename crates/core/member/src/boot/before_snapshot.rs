@@ -43,12 +43,21 @@ impl Kept {
     }
 }
 
+/// The result of comparing the keys of this member with its peers'.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keys {
+    /// No difference is known.
+    Agree,
+    /// They differ from a peer's.
+    Differ,
+}
+
 /// Records whether the keys of this member are known to differ from a peer's. While they do, a lineage proves nothing.
 ///
 /// # Errors
 /// If a disk operation fails.
-pub fn record_differing_keys<D: Disk>(disk: &D, differ: bool) -> Result<(), Fault> {
-    files::mark(disk, KEYS_DIFFER, differ)
+pub fn record_keys<D: Disk>(disk: &D, keys: Keys) -> Result<(), Fault> {
+    files::mark(disk, KEYS_DIFFER, keys == Keys::Differ)
 }
 
 /// Call this with the view of the store before the received snapshot at `index` is [installed](super::install).

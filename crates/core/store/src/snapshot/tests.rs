@@ -182,7 +182,7 @@ fn the_revision_is_never_below_the_compacted_revision() {
 
 #[test]
 fn a_scheduled_compaction_is_finished() {
-    let scheduled = crate::hash::row_key(Revision { main: 8, sub: 0 }, false).0;
+    let scheduled = crate::hash::revision_key(Revision { main: 8, sub: 0 });
     let pairs: Vec<(Vec<u8>, Bytes)> = rows()
         .into_iter()
         .map(|row| {
@@ -201,7 +201,7 @@ fn a_scheduled_compaction_is_finished() {
 
 #[test]
 fn invalid_rows_are_faults() {
-    let at = |main| crate::hash::row_key(Revision { main, sub: 0 }, false).0;
+    let at = |main| crate::hash::revision_key(Revision { main, sub: 0 });
     let image = |key: &[u8], value: &[u8]| bare(&[("key", &[(key, value)]), ("meta", &[TERM])]);
     let good = put((3, 0), "k", "v", 0, (3, 1)).kv;
     assert!(read(&image(&at(3)[..17], &good)).is_ok());

@@ -12,7 +12,7 @@ use proto::{etcdserverpb, leasepb};
 use super::{Metadata, name};
 use crate::auth::Auth;
 use crate::fault::Fault;
-use crate::hash::{ROW_KEY_LENGTH, append_pair, row_key};
+use crate::hash::{ROW_KEY_LENGTH, append_pair, revision_key, row_key};
 use crate::ids::MemberId;
 use crate::records::{Record, RowSize};
 use crate::revision::{NEVER_COMPACTED, Revision};
@@ -286,9 +286,9 @@ fn meta(metadata: &Metadata) -> Pairs {
     put(name::TERM, &metadata.term.0.to_be_bytes());
     put(name::CONF_STATE, &conf_state_to_json(metadata.roster.conf_state()));
     if metadata.compacted > NEVER_COMPACTED {
-        let (row, _) = row_key(Revision { main: metadata.compacted, sub: 0 }, false);
-        put(name::SCHEDULED_COMPACT, &row[..ROW_KEY_LENGTH]);
-        put(name::FINISHED_COMPACT, &row[..ROW_KEY_LENGTH]);
+        let compacted = revision_key(Revision { main: metadata.compacted, sub: 0 });
+        put(name::SCHEDULED_COMPACT, &compacted);
+        put(name::FINISHED_COMPACT, &compacted);
     }
     if let Some(version) = storage_version(metadata.roster.cluster_version()) {
         put(name::STORAGE_VERSION, version.as_bytes());

@@ -44,6 +44,13 @@ pub enum StoreJob {
     End,
 }
 
+/// Whether requests compete with a sweep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Load {
+    Idle,
+    Busy,
+}
+
 /// The dependencies and settings of the worker.
 pub struct Context {
     pub disk: OsDisk,
@@ -232,7 +239,8 @@ impl Worker {
 
     /// Begins a step of reclaiming disk space, if the pause after the last one has ended.
     pub fn sweep_if_due(&mut self, is_busy: bool) {
-        if self.swept.is_some_and(|swept| swept.elapsed() >= self.sweep_pause(is_busy)) {
+        let load = if is_busy { Load::Busy } else { Load::Idle };
+        if self.swept.is_some_and(|swept| swept.elapsed() >= self.sweep_pause(load)) {
             self.sweep();
         }
     }
@@ -299,19 +307,27 @@ impl Worker {
     }
 
     /// The minimum time between sweep steps. It leaves the processors and the disk to requests.
-    fn sweep_pause(&self, is_busy: bool) -> Duration {
-        let factor = match (self.reclaim.is_awaited(), is_busy) {
-            (true, false) => 0,
-            (true, true) | (false, false) => 1,
-            (false, true) => BUSY_PAUSE_FACTOR,
+    fn sweep_pause(&self, load: Load) -> Duration {
+        let factor = match (self.reclaim.is_awaited(), load) {
+            (true, Load::Idle) => 0,
+            (true, Load::Busy) | (false, Load::Idle) => 1,
+            (false, Load::Busy) => BUSY_PAUSE_FACTOR,
         };
         // Without work to do, a step only looks for some.
-        if self.has_sweeps || !is_busy { (self.sweep_took * factor).min(SWEEP_PAUSE_MAX) } else { SWEEP_PAUSE_MAX }
+        if self.has_sweeps || load == Load::Idle {
+            (self.sweep_took * factor).min(SWEEP_PAUSE_MAX)
+        } else {
+            SWEEP_PAUSE_MAX
+        }
     }
 
     /// How long the store thread may wait for a job.
     pub fn idle_timeout(&self) -> Duration {
-        if self.swept.is_some() && self.driver.store().wants_sweep() { self.sweep_pause(false) } else { FLUSH_EVERY }
+        if self.swept.is_some() && self.driver.store().wants_sweep() {
+            self.sweep_pause(Load::Idle)
+        } else {
+            FLUSH_EVERY
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use super::markers::with_marker;
 use crate::handle::Handle;
 use backoff::Backoff;
 use disk::OsDisk;
-use member::boot::record_differing_keys;
+use member::boot::{Keys, record_keys};
 use member::ids::MemberId;
 use proto::quoratepb::KeyComparison;
 use proto::quoratepb::key_comparison::Outcome::{Different, Equal, Undecided};
@@ -77,13 +77,13 @@ pub async fn compare_inherited_keys(handle: Handle, disk: OsDisk) {
         let started = Instant::now();
         round(&handle, &mut peers).await;
         if peers.values().any(|peer| peer.comparison.outcome() == Different) {
-            with_marker(&disk, |disk| record_differing_keys(disk, true)).await;
+            with_marker(&disk, |disk| record_keys(disk, Keys::Differ)).await;
         }
         tokio::time::sleep(pause.max(PAUSE_FACTOR * started.elapsed())).await;
         pause = BACKOFF.after(pause);
     }
     if !handle.is_stopping() {
-        with_marker(&disk, |disk| record_differing_keys(disk, false)).await;
+        with_marker(&disk, |disk| record_keys(disk, Keys::Agree)).await;
     }
 }
 

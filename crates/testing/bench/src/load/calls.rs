@@ -7,7 +7,7 @@
 use anyhow::{Context, Result, bail};
 use bytes::{Buf, Bytes, BytesMut};
 use foldhash::HashMap;
-use http2::{Config, Connection, Event, Fields, Prepared, Reason, StreamId};
+use http2::{Config, Connection, EndStream, Event, Fields, Prepared, Reason, StreamId};
 
 use crate::grpc;
 
@@ -69,7 +69,7 @@ impl Calls {
     /// When the server allows no further stream.
     pub fn request(&mut self, tag: u32, body: &[u8]) -> Result<()> {
         let stream = self.begin(self.head, tag, false)?;
-        self.http2.send_data(stream, body, Bytes::new(), true);
+        self.http2.send_data(stream, body, Bytes::new(), EndStream::Yes);
         Ok(())
     }
 
@@ -80,7 +80,7 @@ impl Calls {
             self.heads.len() - 1
         });
         let stream = self.begin(self.heads[index].1, tag, false)?;
-        self.http2.send_data(stream, body, Bytes::new(), true);
+        self.http2.send_data(stream, body, Bytes::new(), EndStream::Yes);
         Ok(())
     }
 
@@ -94,7 +94,7 @@ impl Calls {
 
     /// Sends a message on an open stream.
     pub fn send(&mut self, stream: StreamId, body: &[u8]) {
-        self.http2.send_data(stream, body, Bytes::new(), false);
+        self.http2.send_data(stream, body, Bytes::new(), EndStream::No);
     }
 
     /// Cancels every call. Their tags are not reported.
@@ -103,7 +103,7 @@ impl Calls {
     }
 
     fn begin(&mut self, head: Prepared, tag: u32, is_open: bool) -> Result<StreamId> {
-        let stream = self.http2.open(head.into(), false).context("the server allows no further stream")?;
+        let stream = self.http2.open(head.into(), EndStream::No).context("the server allows no further stream")?;
         self.calls.insert(stream, Call { tag, is_open, body: self.spare.pop().unwrap_or_default() });
         Ok(stream)
     }

@@ -3,6 +3,7 @@
 use rcgen::{KeyPair, RsaKeySize, SignatureAlgorithm, SigningKey};
 use rustls::internal::msgs::codec::{Codec, Reader};
 use rustls::{DigitallySignedStruct, SignatureScheme};
+use tls::Version::{Tls12, Tls13};
 use tls::verify::handshake_signature;
 
 use super::draft::{Draft, Key};
@@ -39,9 +40,9 @@ fn every_kind_of_key_signs_handshakes() {
             let identity = Draft::new("node").with(|draft| (draft.key, draft.version) = (key.clone(), version));
             let identity = identity.self_signed();
             let signed = signature(&key, scheme);
-            assert_eq!(handshake_signature(MESSAGE, &identity.der, &signed, false), Ok(()));
-            assert_eq!(handshake_signature(MESSAGE, &identity.der, &signed, true).is_ok(), is_good_in_tls13);
-            assert!(handshake_signature(b"something else", &identity.der, &signed, false).is_err());
+            assert_eq!(handshake_signature(MESSAGE, &identity.der, &signed, Tls12), Ok(()));
+            assert_eq!(handshake_signature(MESSAGE, &identity.der, &signed, Tls13).is_ok(), is_good_in_tls13);
+            assert!(handshake_signature(b"something else", &identity.der, &signed, Tls12).is_err());
         }
     }
 }
@@ -52,8 +53,8 @@ fn only_tls_1_3_binds_a_curve_to_its_hash() {
     let signed = received(SignatureScheme::ECDSA_NISTP256_SHA256, &pair.sign(MESSAGE).unwrap());
     let key = Key::new(pair, SignatureScheme::ECDSA_NISTP521_SHA512);
     let identity = Draft::new("node").with(|draft| draft.key = key).self_signed();
-    assert_eq!(handshake_signature(MESSAGE, &identity.der, &signed, false), Ok(()));
-    assert!(handshake_signature(MESSAGE, &identity.der, &signed, true).is_err());
+    assert_eq!(handshake_signature(MESSAGE, &identity.der, &signed, Tls12), Ok(()));
+    assert!(handshake_signature(MESSAGE, &identity.der, &signed, Tls13).is_err());
 }
 
 #[test]
@@ -61,7 +62,7 @@ fn a_handshake_needs_the_key_of_the_certificate() {
     let [one, two] = [Draft::new("one").self_signed(), Draft::new("two").self_signed()];
     let signed = signature(&two.key, SignatureScheme::ECDSA_NISTP256_SHA256);
     assert_eq!(
-        handshake_signature(MESSAGE, &one.der, &signed, true).unwrap_err().to_string(),
+        handshake_signature(MESSAGE, &one.der, &signed, Tls13).unwrap_err().to_string(),
         "the handshake is not signed with the key in the certificate of CN=one (ECDSA_NISTP256_SHA256)"
     );
 }

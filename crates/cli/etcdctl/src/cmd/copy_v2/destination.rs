@@ -158,7 +158,7 @@ fn create(path: &Path, record: &Record) -> TxnRequest {
     let mut guards = vec![compare(path.key().clone(), CompareTarget::Create, CompareResult::Equal, absent)];
     if let Some(parent) = path.parent().filter(|parent| !parent.is_root()) {
         // The records of directories sort before those of keys. The comparison fails for a missing key.
-        let file = TargetUnion::Value(Record::kind(false).into());
+        let file = TargetUnion::Value(Record::FILE.into());
         guards.push(compare(parent.key().clone(), CompareTarget::Value, CompareResult::Less, file));
     }
     put(guards, path.key().clone(), record.encode())

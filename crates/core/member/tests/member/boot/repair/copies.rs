@@ -264,7 +264,7 @@ fn an_ancestor_is_copied_while_its_keys_are_known_to_differ() {
     let disk = disk();
     let copies = ["inherited", "first", "last", "last"].map(|name| format!("{}/{name}.db", dirs::BEFORE_SNAPSHOT));
     for (differ, kept) in copies.map(|path| (true, Kept::InDoubt(path))).into_iter().chain([(false, Kept::NotNeeded)]) {
-        boot::record_differing_keys(&disk, differ).unwrap();
+        boot::record_keys(&disk, if differ { boot::Keys::Differ } else { boot::Keys::Agree }).unwrap();
         assert_eq!(keep(&disk, &PLAIN.store(20), &PLAIN.store(LAST), true), kept);
     }
 }
@@ -306,7 +306,7 @@ fn a_start_keeps_the_copy_before_it_installs_a_pending_snapshot() {
 fn files_whose_keys_differ_from_a_peers_are_never_redundant() {
     for differ in [false, true] {
         let disk = disk_with(&PLAIN.files(), 1);
-        boot::record_differing_keys(&disk, differ).unwrap();
+        boot::record_keys(&disk, if differ { boot::Keys::Differ } else { boot::Keys::Agree }).unwrap();
         repair::set_aside(&disk).unwrap();
         assert_eq!(repair::free_space(&disk, &lineage(PLAIN, LAST)).unwrap(), !differ);
         assert!(!disk.exists(dirs::KEYS_DIFFER).unwrap());
